@@ -43,45 +43,50 @@ begin
     (select r.cost from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank, r.seq limit 1), 1);
 end $$;
 
--- The lane with this name, locked so that no claim closes it as empty. The comparison of pairs makes PostgreSQL use the
--- index of the names. A plan from a time when the table was empty could use another index, and read all lanes of the group.
-create function fn.hold_lane(p_group int, p_partition text, p_tenant text) returns bigint language plpgsql as $$
-begin
-  return (select x.id from sluice.lanes x
-           where x.group_id = p_group and (x.partition_key, x.tenant) >= (p_partition, p_tenant)
-             and (x.partition_key, x.tenant) <= (p_partition, p_tenant)
-           order by x.partition_key, x.tenant for key share);
-end $$;
-
--- The ids of these lanes of a tenant, in this order, locked like in fn.hold_lane. Creates missing lanes.
+-- The ids of these lanes of a tenant, in this order. Creates missing lanes, in places behind each other. Locks the others, so
+-- that no claim closes them as empty. p_costs: the costs of the first jobs.
 create function fn.hold_lanes(p_tenant text, p_groups int[], p_partitions text[], p_costs int[]) returns bigint[] language plpgsql as $$
 declare
   ids bigint[];
 begin
   for tries in 1 .. 3 loop
-    ids := array(select fn.hold_lane(k.group_id, k.partition_key, p_tenant)
-                   from unnest(p_groups, p_partitions) with ordinality k (group_id, partition_key, nth) order by k.nth);
-    if array_position(ids, null) is null then return ids; end if;
-    perform fn.make_lanes(p_tenant, p_groups, p_partitions, p_costs);
+    -- The comparison of pairs makes PostgreSQL use the index of the names. A plan from a time when the table was empty could
+    -- use another index, and read all lanes of the group.
+    ids := array(
+      select (select x.id from sluice.lanes x
+               where x.group_id = k.group_id and (x.partition_key, x.tenant) >= (k.partition_key, p_tenant)
+                 and (x.partition_key, x.tenant) <= (k.partition_key, p_tenant)
+               order by x.partition_key, x.tenant for key share)
+        from unnest(p_groups, p_partitions) with ordinality k (group_id, partition_key, nth) order by k.nth);
+    if array_position(ids, null) is not null then ids := fn.make_lanes(p_tenant, p_groups, p_partitions, p_costs, ids); end if;
+    if ids is not null then return ids; end if;
   end loop;
   raise exception 'lanes were deleted while jobs were put into them' using errcode = 'serialization_failure';
 end $$;
 
--- Creates the missing lanes of a tenant, in places behind each other. p_costs: the costs of their first jobs.
-create function fn.make_lanes(p_tenant text, p_groups int[], p_partitions text[], p_costs int[]) returns void language plpgsql as $$
+-- Creates the lanes whose id is null, and returns all ids. null: another transaction has created one of these lanes.
+create function fn.make_lanes(p_tenant text, p_groups int[], p_partitions text[], p_costs int[], p_ids bigint[]) returns bigint[]
+language plpgsql as $$
+declare
+  ids bigint[];
 begin
-  with missing as materialized (
-    select k.group_id, k.partition_key, sum(k.cost) over (partition by k.group_id order by k.partition_key collate "C") - k.cost as behind
-      from unnest(p_groups, p_partitions, p_costs) k (group_id, partition_key, cost)
-     where fn.hold_lane(k.group_id, k.partition_key, p_tenant) is null),
+  with lane as materialized (
+    select k.*, coalesce(k.old_id, nextval('sluice.lanes_id_seq')) as id
+      from unnest(p_groups, p_partitions, p_costs, p_ids) with ordinality k (group_id, partition_key, cost, old_id, nth)),
+  missing as materialized (
+    select l.*, sum(l.cost) over (partition by l.group_id order by l.partition_key collate "C") - l.cost as behind
+      from lane l where l.old_id is null),
   place as materialized (
-    select g.group_id, fn.next_place(g.group_id, p_tenant, fn.front_place(g.group_id)) as first from (select distinct m.group_id from missing m) g)
-  -- Sorted, to prevent a deadlock between two intakes that create the same lanes.
-  insert into sluice.lanes (group_id, tenant, partition_key, next_at)
-  select m.group_id, p_tenant, m.partition_key, p.first + m.behind * interval '1 microsecond'
-    from missing m join place p on p.group_id = m.group_id
-   order by m.group_id, m.partition_key collate "C"
-      on conflict (group_id, partition_key, tenant) do nothing;
+    select g.group_id, fn.next_place(g.group_id, p_tenant, fn.front_place(g.group_id)) as first from (select distinct m.group_id from missing m) g),
+  made as (
+    -- Sorted, to prevent a deadlock between two intakes that create the same lanes.
+    insert into sluice.lanes (id, group_id, tenant, partition_key, next_at) overriding system value
+    select m.id, m.group_id, p_tenant, m.partition_key, p.first + m.behind * interval '1 microsecond'
+      from missing m join place p on p.group_id = m.group_id
+     order by m.group_id, m.partition_key collate "C"
+        on conflict (group_id, partition_key, tenant) do nothing returning 1)
+  select array_agg(l.id order by l.nth) into ids from lane l having count(l.old_id) + (select count(*) from made) = count(*);
+  return ids;
 end $$;
 
 -- Assigns places to these lanes of a group, behind each other. Tenants whose lanes opened earlier come first.
@@ -133,10 +138,10 @@ begin
   -- A claim needs FOR UPDATE to close an empty lane. So it cannot miss the new jobs of this transaction.
   perform 1 from sluice.lanes l where l.id = any (p_lanes) order by l.id for key share;
   for g in
-    select l.group_id, array_agg(distinct l.id) filter (where l.closed_by = any (p_closed_by)
-                                                  or l.closed_by = 'stopped' and s.state = 'asking') as closed
-      from unnest(p_lanes) x (id) cross join lateral (select * from sluice.lanes y where y.id = x.id offset 0) l
-      left join sluice.stops s on s.lane_id = l.id
+    select l.group_id, array_agg(l.id) filter (
+             where l.closed_by = any (p_closed_by)
+                or l.closed_by is not distinct from 'stopped' and (select s.state from sluice.stops s where s.lane_id = l.id) = 'asking') as closed
+      from (select y.id, y.group_id, y.closed_by from sluice.lanes y where y.id = any (p_lanes) order by y.id offset 0) l
      group by l.group_id order by l.group_id
   loop
     perform fn.share_group(g.group_id);

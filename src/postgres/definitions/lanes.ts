@@ -1,4 +1,5 @@
 /** Finds and creates the lanes of new jobs; see sql/turn.sql. */
+import { column } from '../connection/column.ts';
 import type { Database } from '../connection/database.ts';
 import { fn } from '../connection/functions.ts';
 import type { TransactionClient } from '../connection/transaction.ts';
@@ -32,12 +33,12 @@ export async function holdLanes(
   });
   if (keys.length === 0) return placeOf;
   const [row] = await client.query<{ ids: number[] }>(
-    `select ${fn}.hold_lanes($1, $2::int[], $3::text[], $4::int[]) as ids`,
+    `select to_json(${fn}.hold_lanes($1, $2::int[], $3::text[], $4::int[])) as ids`,
     [
       tenant,
-      keys.map(({ groupId }) => groupId),
-      keys.map(({ partitionKey }) => partitionKey),
-      keys.map(({ cost }) => cost),
+      column(keys.map(({ groupId }) => groupId)),
+      column(keys.map(({ partitionKey }) => partitionKey)),
+      column(keys.map(({ cost }) => cost)),
     ],
     'hold-lanes',
   );

@@ -160,11 +160,11 @@ t.test('hundreds that wait, for one batch and for many, ask no more often than o
     ...ids.map((id) => wait(id, '?wait=60')),
   ];
   await waitFor(
-    () => count('eta-windows'),
-    (n) => n >= 10,
+    () => count('find-unfinished'),
+    (n) => n >= 110,
     20_000,
   );
-  t.ok((await count('eta-windows')) <= 25, 'a batch is counted once, and once more for all who have come meanwhile');
+  t.equal(await count('count-batch-jobs'), 0, 'a batch is not counted while its last job waits');
   const [asked, all] = [await count('find-moved'), await count()];
   await waitFor(
     () => count('find-moved'),

@@ -8,11 +8,16 @@ import { ProblemError } from '../../domain/errors.ts';
 import { parseSnapshot, type Snapshot } from '../../domain/event-position.ts';
 import { type Database, DatabaseUnavailableError } from '../../postgres/connection/database.ts';
 import { type JobEvent, readBatchEvents, readBatchSnapshot } from '../../postgres/reads/read-batch-events.ts';
-import { findLastUnfinished, findMoved, type UnfinishedJob } from '../../postgres/reads/read-unfinished.ts';
+import {
+  findLastUnfinished,
+  findMoved,
+  findUnfinished,
+  type UnfinishedJob,
+} from '../../postgres/reads/read-unfinished.ts';
 import type { Clock } from '../../system/clock.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { BatchCounts } from './batch-counts.ts';
-import type { BatchProgress } from './batches.ts';
+import { type BatchProgress, requireBatch } from './batches.ts';
 
 export interface WatchDependencies {
   readonly database: Database;
@@ -34,6 +39,8 @@ const tickMs = 250;
 const shortestGapMs = 500;
 /** The pause after a count is this many times as long as the count, so counting takes at most a tenth of the time. */
 const gapForCost = 10;
+/** If one of the last items is unfinished, a client can start to wait without a count of the batch. */
+const lastItems = 100;
 /** Batches that one statement checks. */
 const batchesOfTick = 1_000;
 /** Pages of events that are kept for other followers of the same batch, because most of them ask for the same pages. */
@@ -91,7 +98,7 @@ export class BatchWatches {
 
   /**
    * Returns the batch when it has ended, or its current state after `ms` milliseconds or when `signal` aborts. Throws a
-   * ProblemError `not_found` if retention has deleted the batch, and DatabaseUnavailableError at the end of the time.
+   * ProblemError `not_found` if the tenant has no such batch, and DatabaseUnavailableError at the end of the time.
    */
   async waitForEnd(
     { tenant, batchId }: { readonly tenant: string; readonly batchId: string },
@@ -99,7 +106,13 @@ export class BatchWatches {
     signal: AbortSignal,
   ): Promise<BatchProgress> {
     const endMs = this.#clock.monotonicMs() + ms;
-    const watched = this.#enter(tenant, batchId, false);
+    const { counts, cancelledAt } = await requireBatch(this.#database, tenant, batchId);
+    const pivot = await findUnfinished(this.#database, batchId, { below: counts.total, most: lastItems });
+    if (pivot === null || cancelledAt !== null) {
+      const batch = await this.#counts.read(tenant, batchId);
+      if (isDone(batch)) return batch;
+    }
+    const watched = this.#enter(tenant, batchId, false, pivot ?? undefined);
     try {
       let seen: BatchLook | undefined;
       for (;;) {
@@ -127,13 +140,13 @@ export class BatchWatches {
     };
   }
 
-  #enter(tenant: string, batchId: string, follows: boolean): Watched {
+  #enter(tenant: string, batchId: string, follows: boolean, pivot?: UnfinishedJob): Watched {
     const watched = this.#watched.get(keyOf({ tenant, batchId })) ?? {
       tenant,
       batchId,
       clients: 0,
       followers: 0,
-      pivot: undefined,
+      pivot,
       nextLookMs: 0,
       look: undefined,
       looking: undefined,

@@ -88,11 +88,10 @@ function addBatch(app: FastifyInstance, counts: BatchCounts, watches: BatchWatch
       const preferred = wait === undefined ? preferredWait(request.headers.prefer, maxWaitSeconds) : undefined;
       const seconds = wait ?? preferred ?? 0;
       const name = { tenant: request.principal.tenant, batchId: request.params.batch_id };
-      let batch = await counts.read(name.tenant, name.batchId);
-      if (seconds > 0 && !isDone(batch)) {
-        const { signal, release } = untilGone(reply, closing);
-        batch = await watches.waitForEnd(name, seconds * 1000, signal).finally(release);
-      }
+      const { signal, release } = untilGone(reply, closing);
+      const reading =
+        seconds > 0 ? watches.waitForEnd(name, seconds * 1000, signal) : counts.read(name.tenant, name.batchId);
+      const batch = await reading.finally(release);
       if (preferred !== undefined) reply.header('preference-applied', `wait=${preferred}`);
       return showProgress(batch);
     },

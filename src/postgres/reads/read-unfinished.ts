@@ -14,7 +14,7 @@ export interface UnfinishedJob {
 }
 
 /** The last unfinished job among the `most` items below the index `below`, because the last jobs usually end last. */
-async function findUnfinished(
+export async function findUnfinished(
   database: Database,
   batchId: string,
   { below, most }: { readonly below: number; readonly most: number },
@@ -30,14 +30,14 @@ async function findUnfinished(
 /** The number of items that one statement searches. */
 const itemsOfLook = 20_000;
 
-/** The last unfinished job among all items below the index `below`. */
+/** The last unfinished job among all items, or among the items below the index `below`. */
 export async function findLastUnfinished(
   database: Database,
   batchId: string,
-  below = Number.POSITIVE_INFINITY,
+  below?: number,
 ): Promise<UnfinishedJob | null> {
-  const items = (await readBatchSnapshot(database, batchId))?.items ?? 0;
-  for (let top = Math.min(below, items); top > 0; top -= itemsOfLook) {
+  const end = below ?? (await readBatchSnapshot(database, batchId))?.items ?? 0;
+  for (let top = end; top > 0; top -= itemsOfLook) {
     const found = await findUnfinished(database, batchId, { below: top, most: itemsOfLook });
     if (found !== null) return found;
   }

@@ -67,7 +67,12 @@ async function copyTemplate(template: string): Promise<{ connectionString: strin
   const server = await serverOfThisRun();
   databases += 1;
   const name = `test_${process.pid}_${databases}`;
-  await asAdmin(server, (admin) => admin.query(`CREATE DATABASE ${name} TEMPLATE ${template}`));
+  await asAdmin(server, async (admin) => {
+    // From version 15 on, the default strategy takes three times as long.
+    const { rows } = await admin.query<{ server_version_num: string }>('SHOW server_version_num');
+    const strategy = Number(rows[0]!.server_version_num) >= 150_000 ? 'STRATEGY FILE_COPY' : '';
+    await admin.query(`CREATE DATABASE ${name} TEMPLATE ${template} ${strategy}`);
+  });
   const url = new URL(server);
   url.pathname = `/${name}`;
   return { connectionString: url.href, drop: () => dropDatabase(server, name) };
@@ -133,13 +138,9 @@ async function dropDatabase(server: string, name: string): Promise<void> {
   });
 }
 
-async function asAdmin(server: string, work: (admin: pg.Client) => Promise<unknown>): Promise<void> {
-  const admin = new pg.Client({ connectionString: server });
-  admin.on('error', () => undefined);
-  await admin.connect();
-  try {
-    await work(admin);
-  } finally {
-    await admin.end();
-  }
+let admins: pg.Pool | undefined;
+
+async function asAdmin(server: string, work: (admin: pg.Pool) => Promise<unknown>): Promise<void> {
+  admins ??= new pg.Pool({ connectionString: server, allowExitOnIdle: true }).on('error', () => undefined);
+  await work(admins);
 }

@@ -59,6 +59,7 @@ async function keepOwnServer(): Promise<void> {
     };
     const server = await startServer(place);
     try {
+      await speedUpLogin(server.connectionString);
       await lendTemplate(server.connectionString);
     } finally {
       await stopServer(server, place);
@@ -66,6 +67,15 @@ async function keepOwnServer(): Promise<void> {
   } finally {
     await rm(home, { recursive: true, force: true });
   }
+}
+
+/** Tests open thousands of connections, and hashing the password takes a third of the time of each. */
+async function speedUpLogin(connectionString: string): Promise<void> {
+  const admin = new pg.Client({ connectionString });
+  await admin.connect();
+  const password = pg.escapeLiteral(new URL(connectionString).password);
+  await admin.query(`SET scram_iterations = 1; ALTER ROLE CURRENT_USER PASSWORD ${password}`);
+  await admin.end();
 }
 
 /** Until the test run ends. */

@@ -8,12 +8,19 @@ export const jsonPointerSchema = storableTextSchema
 /** undefined: there is nothing at this place. */
 export function valueAt(json: unknown, pointer: string): unknown {
   let value = json;
-  for (const part of pointer.split('/').slice(1)) {
-    const name = part.replaceAll('~1', '/').replaceAll('~0', '~');
+  for (const name of namesOf(pointer)) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return undefined;
     value = (value as Record<string, unknown>)[name];
   }
   return value;
+}
+
+/** The names of members, or the indexes of elements, from the root on. */
+export function namesOf(pointer: string): string[] {
+  return pointer
+    .split('/')
+    .slice(1)
+    .map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'));
 }
 
 /** undefined: the text is not JSON. */

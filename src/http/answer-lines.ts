@@ -4,11 +4,11 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { StoredAnswer } from '../application/batches/answers.ts';
-import { jsonPointerSchema, parseJson, valueAt } from '../domain/json-pointer.ts';
+import { jsonPointerSchema } from '../domain/json-pointer.ts';
+import { jsonAt } from '../domain/json-spans.ts';
 import { excerptOf } from '../domain/outcome/excerpt.ts';
 import { upstreamMessage } from '../domain/outcome/upstream-message.ts';
-import { exceededLimit, holdsLargeNumber, quoteUnsafeNumbers } from '../domain/submission/json-source.ts';
-import { maxNesting, maxValues } from '../domain/submission/submission.ts';
+import { jsonCell, textCell } from './csv-cell.ts';
 
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
@@ -19,7 +19,7 @@ export type AnswerForm = { readonly fields: readonly string[] } | { readonly cur
 
 /** Returns the text in parts, so that the body is copied only once, when the caller joins many answers. */
 export function writeAnswer(answer: StoredAnswer, form: AnswerForm): Buffer[] {
-  return 'fields' in form ? [Buffer.from(tableRow(answer, form.fields))] : answerLine(answer, form.cursor);
+  return 'fields' in form ? tableRow(answer, form.fields) : answerLine(answer, form.cursor);
 }
 
 /** Returns one line, including its line feed. */
@@ -45,84 +45,81 @@ const nothing = Buffer.from('null');
 function bodyMember({ body, contentType }: StoredAnswer): [name: 'body' | 'body_base64', value: Buffer] {
   if (body === null) return ['body', nothing];
   if (!isUtf8(body)) return ['body_base64', Buffer.from(`"${body.toString('base64')}"`)];
-  const isJson = mayBeJson(contentType) && parseBounded(asLatin1(body)) !== undefined;
-  return ['body', isJson ? onOneLine(body) : Buffer.from(JSON.stringify(body.toString()))];
+  const isJson = mayBeJson(contentType) && jsonAt(body, []) !== null;
+  return ['body', isJson ? onOneLine(body) : asJsonString(body)];
 }
 
 function mayBeJson(contentType: string): boolean {
   return contentType === '' || /^[^;]*[/+]json\s*(;|$)/i.test(contentType);
 }
 
-/** Twice as fast as decoding UTF-8. Valid JSON stays valid, because non-ASCII bytes occur only inside strings. */
-function asLatin1(body: Buffer): string {
-  return body.toString('latin1');
-}
-
-/** Returns undefined if the text is not JSON, or would take far more memory than its text. */
-function parseBounded(text: string): unknown {
-  return exceededLimit(text, { levels: maxNesting, values: maxValues }) === null ? parseJson(text) : undefined;
+/** Escapes the text in steps, because it can grow to six times its size. Latin-1 passes the bytes of UTF-8 unchanged. */
+function asJsonString(text: Buffer): Buffer {
+  const step = 16_384;
+  // The system provides memory only for the part that is written.
+  const json = Buffer.allocUnsafe(6 * text.length + 2);
+  let length = json.write('"');
+  for (let at = 0; at < text.length; at += step) {
+    length += json.write(JSON.stringify(text.toString('latin1', at, at + step)).slice(1, -1), length, 'latin1');
+  }
+  return json.subarray(0, length + json.write('"', length));
 }
 
 /** In JSON, line ends are white space between tokens: texts have them escaped. */
 function onOneLine(json: Buffer): Buffer {
   if (!json.includes(lineFeed) && !json.includes(carriageReturn)) return json;
-  return Buffer.from(json.map((byte) => (byte === lineFeed || byte === carriageReturn ? space : byte)));
+  return Buffer.from(json.map((byte) => (byte === lineFeed || byte === carriageReturn ? space : byte)).buffer);
 }
 
 /** The default columns. */
 export const usualFields = ['idempotency_key', 'state', 'status', 'reason', 'message'] as const;
 const fieldNames = new Set(['index', 'job_id', 'complete', 'body', ...usualFields]);
 
-/** Whether a column can have this: a member of the lines, or a JSON pointer into the body. */
-export function isField(field: string): boolean {
-  return fieldNames.has(field) || jsonPointerSchema.safeParse(field).success;
+const mostFields = 200;
+/** Limits the size of a row: each of these columns can be twice as long as the body. */
+const mostCopies = 3;
+
+const isPointer = (field: string) => field.startsWith('/');
+
+/** Why a table cannot have these columns, or null. */
+export function fieldsFault(fields: readonly string[]): string | null {
+  if (fields.length > mostFields) return `has ${fields.length} columns, the limit is ${mostFields}`;
+  for (const field of fields) {
+    const shown = JSON.stringify(field.slice(0, 100));
+    if (!fieldNames.has(field) && !jsonPointerSchema.safeParse(field).success) {
+      return `has ${shown}, which is neither a member of a line nor a JSON pointer`;
+    }
+    const copies = fields.filter((other) => contains(other, field)).length;
+    if (copies > mostCopies) return `has ${copies} columns that contain ${shown}, the limit is ${mostCopies}`;
+  }
+  return null;
+}
+
+function contains(outer: string, inner: string): boolean {
+  return outer === inner || inner.startsWith(outer === 'body' ? '/' : `${outer}/`);
 }
 
 /** The names of the columns. */
-export function tableHead(fields: readonly string[]): string {
-  return `${fields.map((field) => cell(field)).join(',')}\n`;
+export function tableHead(fields: readonly string[]): Buffer {
+  return Buffer.concat(rowOf(fields.map(textCell)));
 }
 
-function tableRow(answer: StoredAnswer, fields: readonly string[]): string {
+function tableRow(answer: StoredAnswer, fields: readonly string[]): Buffer[] {
+  const { body } = answer;
   const plain: Readonly<Record<string, unknown>> = plainFields(answer);
-  const needsBody = fields.some((field) => field === 'body' || field.startsWith('/'));
-  const text = needsBody && answer.body !== null ? answer.body.toString() : undefined;
-  const json = text === undefined ? undefined : parseBounded(text);
-  let quoted: unknown;
-  const show = (field: string) => {
-    if (!field.startsWith('/')) return cell(field === 'body' ? text : plain[field]);
-    const value = valueAt(json, field);
-    if (!holdsLargeNumber(value)) return cell(value);
-    quoted ??= parseJson(quoteUnsafeNumbers(text!));
-    const exact = exactJson(value, valueAt(quoted, field));
-    return typeof value === 'number' ? exact : cell(exact);
-  };
-  return `${fields.map(show).join(',')}\n`;
+  const pointers = fields.filter(isPointer);
+  const values = body === null || pointers.length === 0 ? null : jsonAt(body, pointers);
+  return rowOf(
+    fields.map((field) => {
+      if (isPointer(field)) return jsonCell(values?.[pointers.indexOf(field)] ?? nothing);
+      return textCell(field === 'body' ? (body ?? '') : String(plain[field] ?? ''));
+    }),
+  );
 }
 
-/** Writes JSON with all digits. @param quoted the same value with its unsafe numbers as strings */
-function exactJson(value: unknown, quoted: unknown): string {
-  if (typeof value === 'number') return String(quoted);
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  const isArray = Array.isArray(value);
-  // Unlike `join`, `+=` does not copy the text again at each level.
-  let members = '';
-  for (const [name, member] of isArray ? value.entries() : Object.entries(value)) {
-    if (members !== '') members += ',';
-    if (!isArray) members += `${JSON.stringify(name)}:`;
-    members += exactJson(member, (quoted as Record<string, unknown>)[name]);
-  }
-  return isArray ? `[${members}]` : `{${members}}`;
-}
+const comma = Buffer.from(',');
+const endOfRow = Buffer.from('\n');
 
-/** A spreadsheet treats text with this prefix as a formula, and may run it. */
-const formulaStart = /^[=+\-@\t\r]/;
-
-function cell(value: unknown): string {
-  if (value === null || value === undefined) return '';
-  if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-  const text = typeof value === 'string' ? value : JSON.stringify(value);
-  const harmless = formulaStart.test(text) ? `'${text}` : text;
-  // With a string as the pattern, V8 would keep separate objects for each of millions of quotes.
-  return /[",\r\n]/.test(harmless) ? `"${harmless.replace(/"/g, '""')}"` : harmless;
+function rowOf(cells: readonly Buffer[]): Buffer[] {
+  return cells.flatMap((cell, at) => [cell, at === cells.length - 1 ? endOfRow : comma]);
 }

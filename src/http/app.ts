@@ -104,7 +104,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
   app.setErrorHandler(handleError);
   // Bodies are JSON or nothing: a form that another site submits is never read.
   app.removeContentTypeParser('text/plain');
-  takeEmptyBodies(app);
+  addJsonParser(app);
 
   const shutdown = refuseWhenClosing(app);
   const methodsOf = watchMethods(app);
@@ -159,8 +159,8 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
   return app;
 }
 
-/** Many clients name a content type also where they send nothing; a route that needs a body says so itself. */
-function takeEmptyBodies(app: FastifyInstance): void {
+/** Checks the limits before it parses. Accepts an empty body, because many clients always send a content type. */
+function addJsonParser(app: FastifyInstance): void {
   const parse = app.getDefaultJsonParser('error', 'error');
   app.removeContentTypeParser('application/json');
   app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body, done) => {

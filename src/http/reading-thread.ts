@@ -3,6 +3,7 @@ import { parentPort } from 'node:worker_threads';
 import { ProblemError } from '../domain/errors.ts';
 import type { Submission, SubmittedItem } from '../domain/submission/submission.ts';
 import { type AnswerForm, writeAnswer } from './answer-lines.ts';
+import { movableMemory } from './movable-memory.ts';
 import { type LineContext, readLine } from './ndjson/read-line.ts';
 import { readSubmission, textOf } from './read-submission.ts';
 
@@ -33,7 +34,8 @@ const functions = {
   },
 
   answer(answer: Parameters<typeof writeAnswer>[0], form: AnswerForm): Uint8Array[] {
-    return writeAnswer({ ...answer, body: answer.body && Buffer.from(answer.body) }, form);
+    const { body } = answer;
+    return writeAnswer({ ...answer, body: body && Buffer.from(body.buffer, body.byteOffset, body.length) }, form);
   },
 };
 
@@ -46,7 +48,10 @@ export type Result =
   | { readonly value: unknown }
   | { readonly problem: Pick<ProblemError, 'code' | 'message' | 'errors'> };
 
-parentPort?.on('message', (call: Call) => parentPort!.postMessage(run(call)));
+parentPort?.on('message', (call: Call) => {
+  const result = run(call);
+  parentPort!.postMessage(result, 'value' in result && Array.isArray(result.value) ? movableMemory(result.value) : []);
+});
 
 function run({ name, args }: Call): Result {
   try {

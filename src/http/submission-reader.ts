@@ -2,6 +2,7 @@
 import type { StreamLine } from '../application/submit/line-chunks.ts';
 import type { SubmittedItem } from '../domain/submission/submission.ts';
 import { FairTurns } from '../system/fair-turns.ts';
+import { movableMemory } from './movable-memory.ts';
 import type { LineContext } from './ndjson/read-line.ts';
 import { type ReadSubmission, readSmallSubmission, small, textOf } from './read-submission.ts';
 import type { ReadingThreads } from './reading-threads.ts';
@@ -48,9 +49,7 @@ export class SubmissionReader {
 
   async #readLarge(tenant: string, bytes: Buffer, hasKey: boolean): Promise<ReadSubmission> {
     return this.#threads.lend(tenant, async (ask) => {
-      // A large body has memory of its own, which moves to the thread without being copied.
-      const moved = bytes.length > small.bytes ? [bytes.buffer as ArrayBuffer] : [];
-      const { submission, fingerprint } = await ask('submission', [bytes, hasKey], moved);
+      const { submission, fingerprint } = await ask('submission', [bytes, hasKey], movableMemory([bytes]));
       const items: SubmittedItem[] = [];
       for (let more = await ask('nextItems', []); more.length > 0; more = await ask('nextItems', []))
         items.push(...more);

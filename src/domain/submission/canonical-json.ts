@@ -10,12 +10,34 @@
  * must limit the nesting (`exceededLimit`).
  */
 export function canonicalJson(value: unknown): string {
+  let text = '';
+  const pieces: string[] = [];
+  write(value, (piece) => {
+    // Millions of separate pieces would take many times the memory of their text.
+    if (pieces.push(piece) === 4_096) text += pieces.splice(0).join('');
+  });
+  return text + pieces.join('');
+}
+
+function write(value: unknown, add: (piece: string) => void): void {
   if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`${value} has no form in JSON`);
   // For values without members, JSON.stringify is canonical: shortest doubles, -0 as 0, and the same escapes.
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`;
-  const members = value as Record<string, unknown>;
-  // Without a comparison function, sort compares code units.
-  const names = Object.keys(members).sort();
-  return `{${names.map((name) => `${JSON.stringify(name)}:${canonicalJson(members[name])}`).join(',')}}`;
+  if (typeof value !== 'object' || value === null) add(JSON.stringify(value));
+  else if (Array.isArray(value)) {
+    add('[');
+    value.forEach((element, at) => {
+      if (at > 0) add(',');
+      write(element, add);
+    });
+    add(']');
+  } else {
+    add('{');
+    // Without a comparison function, sort compares code units.
+    const names = Object.keys(value).sort();
+    names.forEach((name, at) => {
+      add(`${at > 0 ? ',' : ''}${JSON.stringify(name)}:`);
+      write((value as Record<string, unknown>)[name], add);
+    });
+    add('}');
+  }
 }

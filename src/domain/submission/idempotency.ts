@@ -43,7 +43,7 @@ export function fingerprint({ upstream, method, path, headers, body }: Fingerpri
   if (body !== null)
     form += 'text' in body ? `"body_text":${canonicalJson(body.text)},` : `"body":${canonicalJson(body.json)},`;
   if (headers !== null && Object.keys(headers).length > 0) form += `"headers":${canonicalJson(headers)},`;
-  return sha256(`${form}"method":"${method}","path":${canonicalJson(path)},"upstream":${canonicalJson(upstream)}}`);
+  return sha256(`${form}"method":"${method}","path":${JSON.stringify(path)},"upstream":${JSON.stringify(upstream)}}`);
 }
 
 /**

@@ -154,21 +154,6 @@ export function unsafeNumbers(
   return found;
 }
 
-/** Turns the numbers that parsing would change into strings. @param text well-formed JSON */
-export function quoteUnsafeNumbers(text: string): string {
-  const tokens = /"|-?\d[\d.eE+-]*/g;
-  let quoted = '';
-  let copied = 0;
-  for (let found = tokens.exec(text); found !== null; found = tokens.exec(text)) {
-    if (found[0] === '"') tokens.lastIndex = endOfString(text, found.index) + 1;
-    else if (changesWhenParsed(found[0])) {
-      quoted += `${text.slice(copied, found.index)}"${found[0]}"`;
-      copied = tokens.lastIndex;
-    }
-  }
-  return quoted + text.slice(copied);
-}
-
 function changesWhenParsed(token: string): boolean {
   // The shortest one is 1e309 or -2^53 in digits; most numbers are shorter.
   if (token.length < 5) return false;

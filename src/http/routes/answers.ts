@@ -7,9 +7,11 @@ import type { BatchWatches, WatchDependencies } from '../../application/batches/
 import { requireBatch } from '../../application/batches/batches.ts';
 import { ProblemError } from '../../domain/errors.ts';
 import { type EventPosition, parseEventId, startPosition } from '../../domain/event-position.ts';
+import { LongWork } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { prefersCsv } from '../accept.ts';
-import { type AnswerForm, isField, tableHead, usualFields, writeAnswer } from '../answer-lines.ts';
+import { type AnswerForm, fieldsFault, tableHead, usualFields, writeAnswer } from '../answer-lines.ts';
+import { movableMemory } from '../movable-memory.ts';
 import { ndjson } from '../ndjson/answer-stream.ts';
 import { problemLine } from '../ndjson/problem-line.ts';
 import type { ReadingThreads } from '../reading-threads.ts';
@@ -130,10 +132,9 @@ export function addBatchAnswers(
         const options = { ...filter, position, heartbeatMs };
         try {
           for await (const answers of followAnswers({ ...deps, following }, batchId, options, signal)) {
-            const lines = answers.map(async ({ answer, position: at }) =>
-              write(answer, { cursor: (await request.sealCursor(at)) ?? undefined }),
-            );
-            yield lines.length === 0 ? Buffer.from(heartbeat) : Buffer.concat((await Promise.all(lines)).flat());
+            if (answers.length === 0) yield Buffer.from(heartbeat);
+            const cursors = await Promise.all(answers.map((each) => request.sealCursor(each.position)));
+            yield* textOfGroup(answers, ({ answer }, at) => write(answer, { cursor: cursors[at] ?? undefined }));
           }
         } finally {
           following.end();
@@ -150,8 +151,25 @@ export function addBatchAnswers(
 async function* textsOf(
   groups: AsyncIterable<readonly StoredAnswer[]>,
   write: (answer: StoredAnswer) => Promise<Uint8Array[]>,
-): AsyncGenerator<Buffer> {
-  for await (const group of groups) yield Buffer.concat((await Promise.all(group.map(write))).flat());
+): AsyncGenerator<Uint8Array> {
+  for await (const group of groups) yield* textOfGroup(group, write);
+}
+
+/** Joins short parts, so that they need only one write. Long parts are sent without a copy. */
+async function* textOfGroup<T>(
+  group: readonly T[],
+  write: (each: T, at: number) => Promise<Uint8Array[]>,
+): AsyncGenerator<Uint8Array> {
+  const work = new LongWork();
+  const short: Uint8Array[] = [];
+  for (const [at, each] of group.entries()) {
+    // All parts of a line are ready before the first is sent, so that an error does not end up inside a line.
+    const parts = await write(each, at);
+    if (parts.every(({ length }) => length <= mostAtOnce)) short.push(...parts);
+    else yield* [Buffer.concat(short.splice(0)), ...parts].filter(({ length }) => length > 0);
+    await work.rest();
+  }
+  if (short.length > 0) yield Buffer.concat(short);
 }
 
 /** Reading a longer body could hold up the event loop for 50 ms. */
@@ -165,14 +183,14 @@ async function textOfAnswer(
   form: AnswerForm,
 ): Promise<Uint8Array[]> {
   if (answer.body === null || answer.body.length <= mostAtOnce) return writeAnswer(answer, form);
-  return threads.lend(tenant, (ask) => ask('answer', [answer, form]));
+  return threads.lend(tenant, (ask) => ask('answer', [answer, form], movableMemory([answer.body])));
 }
 
 function sendLines(
   { logger }: AnswerDependencies,
   request: FastifyRequest,
   reply: FastifyReply,
-  lines: AsyncIterable<Buffer>,
+  lines: AsyncIterable<Uint8Array>,
 ): never {
   const all = async function* (): AsyncGenerator<Uint8Array | string> {
     try {
@@ -187,12 +205,9 @@ function sendLines(
 function columnsOf(fields: string | undefined): readonly string[] {
   if (fields === undefined) return usualFields;
   const columns = fields.split(',').map((field) => field.trim());
-  const unknown = columns.find((field) => !isField(field));
-  if (unknown === undefined) return columns;
-  throw invalid(
-    'fields',
-    `has ${JSON.stringify(unknown.slice(0, 100))}, which is neither a member of a line nor a JSON pointer`,
-  );
+  const fault = fieldsFault(columns);
+  if (fault !== null) throw invalid('fields', fault);
+  return columns;
 }
 
 function positionOf(id: string | undefined): EventPosition {

@@ -11,5 +11,6 @@ begin
      where c.waits_for is null or b.cancelled_at is not null
         or (select true from sluice.jobs j where j.id = c.waits_for) is null
         or (select true from sluice.done_jobs d where d.job_id = c.waits_for)
-     limit p_most;
+     -- Tenants take turns.
+     order by row_number() over (partition by b.tenant order by c.batch_id) limit p_most;
 end $$;

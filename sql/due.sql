@@ -23,18 +23,23 @@ begin
          exists (select 1 from sluice.ready_jobs r where r.expires_at <= p_now)
          or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state = 'scheduled')
     into due, late;
-  return due and fn.promote_due_jobs(p_now, k_most) = k_most or late and fn.expire_jobs(p_now, k_most) >= k_most;
+  return due and fn.promote_due_jobs(p_now, k_most) >= k_most or late and fn.expire_jobs(p_now, k_most) >= k_most;
 end $$;
 
--- Makes scheduled jobs ready that are due. Returns how many.
+-- Makes scheduled jobs ready that are due, and returns how many. After the oldest p_most, it also takes the newest ones, so that
+-- they do not wait for a million jobs that another client has scheduled for one moment.
 create function fn.promote_due_jobs(p_now timestamptz, p_most int) returns int language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   v_lanes bigint[];
   v_count int;
 begin
-  with due as materialized (
-    select d.job_id from sluice.parked_jobs d where d.due_at <= p_now order by d.due_at limit p_most for update skip locked),
+  with oldest as materialized (
+    select d.job_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now order by d.due_at limit p_most for update skip locked),
+  newest as materialized (
+    select d.job_id from sluice.parked_jobs d where d.due_at <= p_now and d.due_at > (select max(o.due_at) from oldest o)
+     order by d.due_at desc limit p_most / 10 for update skip locked),
+  due as materialized (select o.job_id from oldest o union all select n.job_id from newest n),
   gone as (
     delete from sluice.parked_jobs p using due where p.job_id = any (array[due.job_id]) returning p.*),
   put as (

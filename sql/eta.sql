@@ -67,12 +67,15 @@ begin
       left join sluice.attempts a on a.job_id = x.job_id and a.number = x.calls;
 end $$;
 
--- The costs that the next jobs of a lane name for rate limits, relative to their `cost`. null: they name none.
+-- The costs that the next jobs of a lane name for its rate limits, relative to their `cost`. null: they name none.
 create function fn.cost_factors(p_lane bigint) returns jsonb language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   k_most constant int := 20;
+  limits text[] := (select g.shared_limits || g.partition_limits from sluice.lane_groups g
+                     where g.id = (select l.group_id from sluice.lanes l where l.id = p_lane));
 begin
+  if limits = '{}' then return null; end if;
   return (
     with next as materialized (
       (select r.job_id, r.cost from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank, r.seq limit k_most)
@@ -81,7 +84,7 @@ begin
     job as materialized (
       select n.cost, j.costs from next n cross join lateral (select x.costs from sluice.jobs x where x.id = n.job_id offset 0) j)
     select jsonb_object_agg(k.name, (select sum(coalesce((j.costs ->> k.name)::bigint, j.cost)) / sum(j.cost) from job j))
-      from (select distinct jsonb_object_keys(j.costs) as name from job j) k);
+      from unnest(limits) k (name) where exists (select 1 from job j where j.costs ? k.name));
 end $$;
 
 -- The number and the cost of the ready jobs of a lane, up to a place (null: to its end). Counts up to p_most jobs, and

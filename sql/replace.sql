@@ -40,11 +40,14 @@ end $$;
 
 -- Puts each job of p_new in the place of the job of p_old at the same position: jobs that wait are cancelled, and none of
 -- p_old is sent again. Gives the new jobs that are held, because the earlier call may have had its effect.
-create function fn.replace_jobs(p_old uuid[], p_new uuid[]) returns uuid[] language plpgsql as $$
+-- This can take seconds, and claims can wait for a lane that is being opened. So lanes open last, including p_lanes, the
+-- lanes of the new jobs.
+create function fn.replace_jobs(p_old uuid[], p_new uuid[], p_lanes bigint[]) returns uuid[] language plpgsql as $$
 declare
   k_reason constant text := 'replaced_outcome_unknown';
   held uuid[] := '{}';
   waiting fn.waiting_job[];
+  cancelled fn.waiting_job[] := '{}';
   unknown boolean;
   ended record;
 begin
@@ -52,7 +55,11 @@ begin
     -- A duplicate may stand for a job that was replaced itself.
     continue when exists (select 1 from sluice.done_jobs d where d.job_id = p_new[i] and d.replaced_by is not null);
     unknown := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[i] and p.reason = k_reason);
-    perform fn.cancel_jobs(array[p_old[i]], fn.at_us(fn.clock_us()));
+    waiting := fn.take_waiting(array[p_old[i]]);
+    if waiting <> '{}' then
+      perform fn.end_jobs(waiting, 'cancelled', 'cancelled', fn.at_us(fn.clock_us()));
+      cancelled := cancelled || waiting[1];
+    end if;
     update sluice.done_jobs d set dismissed_at = coalesce(d.dismissed_at, fn.at_us(fn.clock_us())), replaced_by = p_new[i]
      where d.job_id = p_old[i] and d.state <> 'succeeded' returning d.outcome_unknown, d.reason into ended;
     if not found then
@@ -65,5 +72,7 @@ begin
       if waiting <> '{}' then held := held || p_new[i]; end if;
     end if;
   end loop;
+  perform fn.reopen_after_removal(cancelled);
+  perform fn.open_lanes(p_lanes);
   return held;
 end $$;

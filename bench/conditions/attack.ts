@@ -22,6 +22,13 @@ export async function attack(scene: Scene, { slots = 256, minutes }: Options): P
   const hostile = await scene.startUpstream(fleet.client, 'hostile', { timeout_ms: 30_000, outage: null });
   await hostile.script({ answer: { ending: 'stalled' } });
   await scene.startUpstream(fleet.client, 'waiting', { paused: true });
+  await scene.startUpstream(fleet.client, 'priced', { paused: true });
+  await fleet.client.putRateLimit('priced', {
+    limit: 1_000,
+    per: 1,
+    upstreams: ['priced'],
+    cost_from: { add: ['/0/id'] },
+  });
   await scene.startUpstream(fleet.client, 'calm');
   const calm = await tenantClient(fleet, 'calm');
   const quiet = await longestWaits(scene, calm, 'before', beforeMs);

@@ -1,6 +1,6 @@
 /**
- * A process that floods a service with small batches, and opens waves of connections whose bodies never end. It ends with its
- * parent. Arguments: URL of the service, API key.
+ * A process that floods a service with small batches, and opens waves of connections whose bodies never end. Each wave also
+ * misuses other operations. It ends with its parent. Arguments: URL of the service, API key.
  */
 import { connect } from 'node:net';
 import { request } from 'undici';
@@ -15,21 +15,40 @@ const blanks = Buffer.alloc(15_000_000, ' ');
 
 process.once('disconnect', () => process.exit());
 for (let client = 0; client < floods; client += 1) void flood(client);
-for (;;) {
+for (let wave = 0; ; wave += 1) {
   const sockets = Array.from({ length: endlessBodies }, sendForever);
-  await clock.sleep(waveMs);
+  await Promise.all([clock.sleep(waveMs), misuse(wave)]);
   for (const socket of sockets) socket.destroy();
 }
 
 async function flood(client: number): Promise<void> {
-  const headers = { authorization: `Bearer ${key}`, 'content-type': 'application/json' };
   for (let batch = 0; ; batch += 1) {
-    const defaults = { upstream: 'waiting', path: '/' };
-    const body = JSON.stringify({ defaults, items: items(`flood-${client}-${batch}`, 10) });
-    await request(`${url}/v1/batches`, { method: 'POST', headers, body })
-      .then((response) => response.body.dump())
-      .catch(() => undefined);
+    await submit(items(`flood-${client}-${batch}`, 10));
     await clock.sleep(100);
+  }
+}
+
+/** Times out at the other tenant's upstream, replaces a chain of jobs, and cancels one batch many times at once. */
+async function misuse(wave: number): Promise<void> {
+  await submit(items(`hasty-${wave}`, 30), { upstream: 'calm', timeout_ms: 1, max_attempts: 1 });
+  const link = (n: number) => ({ idempotency_key: `${wave}:${n}`, ...(n > 0 && { replaces: `${wave}:${n - 1}` }) });
+  const batch = await submit(Array.from({ length: 500 }, (_, n) => link(n)));
+  await Promise.all(Array.from({ length: 200 }, () => post(`${batch}/cancel`, {})));
+}
+
+function submit(list: readonly object[], defaults = {}): Promise<string> {
+  return post('/v1/batches', { defaults: { upstream: 'waiting', path: '/', ...defaults }, items: list });
+}
+
+/** Returns the `Location` of the response, or nothing. */
+async function post(path: string, body: object): Promise<string> {
+  const headers = { authorization: `Bearer ${key}`, 'content-type': 'application/json' };
+  try {
+    const response = await request(url + path, { method: 'POST', headers, body: JSON.stringify(body) });
+    await response.body.dump();
+    return String(response.headers.location ?? '');
+  } catch {
+    return '';
   }
 }
 

@@ -3,7 +3,9 @@
  * 300 MB for 16 MiB of small members, and it changes large numbers.
  */
 import { namesOf } from './json-pointer.ts';
-import { maxNesting } from './submission/submission.ts';
+
+/** The scanner recurses once per level. */
+const mostLevels = 512;
 
 /** The members or elements to find, each with the ones to find inside it. */
 type Wanted = Map<string, Wanted>;
@@ -67,7 +69,7 @@ class Scanner {
     this.#skipBlanks();
     const start = this.#at;
     const first = this.#text[start];
-    if (first === '{' || first === '[') return depth < maxNesting ? this.#container(wanted, depth) : null;
+    if (first === '{' || first === '[') return depth < mostLevels ? this.#container(wanted, depth) : null;
     const valid = first === '"' ? this.#string() : this.#skip(literal);
     return valid ? { start, end: this.#at, members: undefined } : null;
   }

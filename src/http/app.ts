@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify';
 import { Cursors } from '../application/cursors.ts';
-import { identify } from '../application/operate/api-keys.ts';
+import { createIdentify } from '../application/operate/api-keys.ts';
 import { createReadinessCheck } from '../application/operate/readiness.ts';
 import { type Fault, ProblemError } from '../domain/errors.ts';
 import type { Database } from '../postgres/connection/database.ts';
@@ -116,7 +116,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
     throw new ProblemError('method_not_allowed', `it takes ${methods.join(', ')}`);
   });
   addRequestLog(app, deps);
-  addAuth(app, { adminKey: deps.adminKey, identify: (key) => identify(deps, key) });
+  addAuth(app, { adminKey: deps.adminKey, identify: createIdentify(deps) });
   refuseUnknownParameters(app);
   refuseUnreadBodies(app);
   refuseOtherCharsets(app);

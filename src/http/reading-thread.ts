@@ -1,6 +1,7 @@
 /** The entry point of the threads in reading-threads.ts. Each message calls one of these functions and gets its result. */
 import { parentPort } from 'node:worker_threads';
 import { ProblemError } from '../domain/errors.ts';
+import { costsOf } from '../domain/submission/estimate-cost.ts';
 import type { Submission, SubmittedItem } from '../domain/submission/submission.ts';
 import { type AnswerForm, writeAnswer } from './answer-lines.ts';
 import { movableMemory } from './movable-memory.ts';
@@ -32,6 +33,8 @@ const functions = {
     const line = readLine({ kind: 'line', bytes: Buffer.from(bytes.buffer) }, index, context);
     return { ...line, item: line.item() };
   },
+
+  costs: costsOf,
 
   answer(answer: Parameters<typeof writeAnswer>[0], form: AnswerForm): Uint8Array[] {
     const { body } = answer;

@@ -43,7 +43,7 @@ export class SubmissionReader {
   async readLine(tenant: string, bytes: Buffer, index: number, context: LineContext): Promise<StreamLine> {
     return this.#threads.lend(tenant, async (ask) => {
       const line = await ask('line', [Uint8Array.from(bytes), index, context]);
-      return { ...line, item: () => line.item };
+      return { ...line, item: () => this.#withThread(tenant, line.item) };
     });
   }
 
@@ -52,8 +52,14 @@ export class SubmissionReader {
       const { submission, fingerprint } = await ask('submission', [bytes, hasKey], movableMemory([bytes]));
       const items: SubmittedItem[] = [];
       for (let more = await ask('nextItems', []); more.length > 0; more = await ask('nextItems', []))
-        items.push(...more);
+        items.push(...more.map((item) => this.#withThread(tenant, item)));
       return { submission: { ...submission, items }, fingerprint: () => fingerprint };
     });
+  }
+
+  #withThread(tenant: string, item: SubmittedItem): SubmittedItem {
+    const { job } = item;
+    if (job?.body == null || job.body.length <= small.bytes) return item;
+    return { ...item, costsInThread: (limits) => this.#threads.lend(tenant, (ask) => ask('costs', [job, limits])) };
   }
 }

@@ -47,6 +47,16 @@ export class LongWork {
     await lastTurn;
     this.#sinceMs = performance.now();
   }
+
+  /** Maps one value after the other, and rests between them. */
+  async map<T, R>(values: readonly T[], step: (value: T, at: number) => R | Promise<R>): Promise<R[]> {
+    const results: R[] = [];
+    for (const value of values) {
+      results.push(await step(value, results.length));
+      await this.rest();
+    }
+    return results;
+  }
 }
 
 /** Resolves at the end of this turn of the event loop, after callbacks that were queued earlier (`setImmediate`). */

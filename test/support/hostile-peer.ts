@@ -101,6 +101,17 @@ const places: Readonly<Record<string, (value: Value) => Sent>> = {
       `{${defaults},"items":[${Array.from({ length: many(text, value) }, () => item(`"headers":${text}`))}]}`,
     );
   },
+  'the text of an item whose cost is estimated': (value) =>
+    batch(
+      `{${defaults},"items":[${item(`"upstream":"priced","body_text":${JSON.stringify(value.text(8_000_000))}`)}]}`,
+    ),
+  'a dry run with many lanes and costs': (value) => {
+    const costs = (i: number) => Array.from({ length: 32 }, (_, n) => `"c${i}x${n}":1`).join();
+    const items = Array.from({ length: many(costs(10_000), value) }, (_, i) =>
+      item(`"upstream":"hostile","partition_key":"p${i % 2 === 0 ? i : ''}","costs":{${costs(i)}}`),
+    );
+    return { ...batch(`{${defaults},"items":[${items}]}`), path: '/v1/batches?dry_run=true' };
+  },
   'the items': (value) => batch(`{${defaults},"items":${value.text()}}`),
   'an item': (value) => batch(`{${defaults},"items":[${value.text()}]}`),
   'the defaults': (value) => batch(`{"defaults":${value.text()},"items":[{}]}`),
@@ -184,13 +195,16 @@ upstream.listen(0, '127.0.0.1', async () => {
     outage: null,
     answers: { max_bytes: 16_777_216 },
   };
-  for (const [name, body] of Object.entries({ hostile: definition, waiting: { ...definition, paused: true } })) {
+  const paused = { ...definition, paused: true };
+  for (const [name, body] of Object.entries({ hostile: definition, waiting: paused, priced: paused })) {
     const stored = await send({ method: 'PUT', path: `/admin/upstreams/${name}`, body: JSON.stringify(body) });
     // With a key that may only submit, others have declared them.
     if (key === undefined && !stored.includes('"base_url"')) throw new Error(stored);
   }
   const limit = { limit: 1_000_000, per: 1, upstreams: ['hostile'], settle_from: ['/member1', '/0/id'] };
   await send({ method: 'PUT', path: '/admin/rate-limits/costly', body: JSON.stringify(limit) });
+  const priced = { limit: 1_000_000, per: 1, upstreams: ['priced'], cost_from: { add: ['/member1', '/0/id'] } };
+  await send({ method: 'PUT', path: '/admin/rate-limits/priced', body: JSON.stringify(priced) });
   for (const each of attempts()) {
     const what = `${each.place}: ${each.value.what}`;
     const text = each.place === 'an answer' ? each.value.text() : '';

@@ -51,3 +51,18 @@ t.test(
     t.ok(calls - 50 <= 50 + mostProbes, `${calls - 50} calls met the outage`);
   },
 );
+
+t.test('jobs with a short time limit of their own cannot cause an outage', async (t) => {
+  const server = createServer((request) => request.resume());
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  t.teardown(() => new Promise((resolve) => server.close(resolve).closeAllConnections()));
+  const intake = await useIntake(t);
+  const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await intake.putUpstream('api', { base_url, allow_private_addresses: true });
+  await intake.submit(
+    Array.from({ length: 20 }, (_, i) => ({ idempotency_key: `k${i}`, timeout_ms: 1, max_attempts: 1 })),
+  );
+  await startWorker(t, { connectionString: intake.connectionString });
+  await eventually('all calls to end', async () => (await intake.count('attempts')) >= 20);
+  t.equal(await intake.count('cooldowns'), 0);
+});

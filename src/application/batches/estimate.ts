@@ -3,6 +3,7 @@ import { type CostFactors, projectEnd, type Work } from '../../domain/eta.ts';
 import type { RequestedJob } from '../../domain/submission/submission.ts';
 import type { Database } from '../../postgres/connection/database.ts';
 import { type AddedWork, type EtaQuestion, readEtaFacts } from '../../postgres/reads/read-eta.ts';
+import { LongWork } from '../../system/clock.ts';
 
 export interface Eta {
   readonly at: Date;
@@ -18,22 +19,37 @@ export function estimateBatch(
   return estimate(database, { tenant, jobs: { batchId, items }, added: [] });
 }
 
-/** For a batch that is not stored. @param jobIds existing jobs that would belong to the batch */
-export function estimateSubmission(
-  database: Database,
-  {
-    tenant,
-    jobs,
-    jobIds,
-    nowUs,
-  }: {
-    readonly tenant: string;
-    readonly jobs: readonly RequestedJob[];
-    readonly jobIds: readonly string[];
-    readonly nowUs: number;
-  },
-): Promise<Eta | null> {
-  return estimate(database, { tenant, jobs: { ids: jobIds }, added: byLane(jobs, nowUs) });
+/** A batch that is not stored. */
+export interface PlannedBatch {
+  readonly tenant: string;
+  readonly jobs: readonly RequestedJob[];
+  /** Existing jobs that would belong to the batch. */
+  readonly jobIds: readonly string[];
+  /** The names of the rate limits that cover the jobs. Costs under other names do not count. */
+  readonly limits: ReadonlySet<string>;
+  readonly nowUs: number;
+}
+
+export async function estimateSubmission(database: Database, batch: PlannedBatch): Promise<Eta | null> {
+  return estimate(database, {
+    tenant: batch.tenant,
+    jobs: { ids: batch.jobIds },
+    added: likelyLast(await byLane(batch)),
+  });
+}
+
+/** The estimate compares each lane with all others, so 10,000 lanes would block the event loop for seconds. */
+const mostOfEachKind = 50;
+
+/** The lanes with the most work, the lanes with the latest jobs, and a lane of each queue at each upstream. */
+function likelyLast(lanes: readonly AddedWork[]): AddedWork[] {
+  const lightestFirst = lanes.toSorted((a, b) => a.cost - b.cost);
+  const kinds = [
+    lightestFirst,
+    lanes.toSorted((a, b) => (a.scheduled?.lastUs ?? 0) - (b.scheduled?.lastUs ?? 0)),
+    [...new Map(lightestFirst.map((lane) => [`${lane.queue}/${lane.upstream}`, lane])).values()],
+  ];
+  return [...new Set(kinds.flatMap((kind) => kind.slice(-mostOfEachKind)))];
 }
 
 async function estimate(database: Database, question: EtaQuestion): Promise<Eta | null> {
@@ -41,7 +57,7 @@ async function estimate(database: Database, question: EtaQuestion): Promise<Eta 
   return end === null ? null : { at: new Date(Math.ceil(end.atUs / 1_000)), limitedBy: end.limitedBy };
 }
 
-function byLane(jobs: readonly RequestedJob[], nowUs: number): AddedWork[] {
+async function byLane({ jobs, limits, nowUs }: PlannedBatch): Promise<AddedWork[]> {
   const lanes = new Map<string, RequestedJob[]>();
   for (const job of jobs) {
     const name = JSON.stringify([job.queue, job.upstream, job.partitionKey]);
@@ -49,7 +65,7 @@ function byLane(jobs: readonly RequestedJob[], nowUs: number): AddedWork[] {
     if (known === undefined) lanes.set(name, [job]);
     else known.push(job);
   }
-  return [...lanes.values()].map((inLane) => {
+  return new LongWork().map([...lanes.values()], (inLane) => {
     const { queue, upstream, partitionKey } = inLane[0]!;
     const later = inLane.filter((job) => dueUs(job) > nowUs);
     // A batch has at most 10,000 items, so this is safe as arguments.
@@ -60,7 +76,7 @@ function byLane(jobs: readonly RequestedJob[], nowUs: number): AddedWork[] {
       queue,
       upstream,
       partitionKey: partitionKey ?? '',
-      costFactors: costFactorsOf(inLane),
+      costFactors: costFactorsOf(inLane, limits),
       scheduled: later.length === 0 ? null : scheduled,
     };
   });
@@ -74,9 +90,13 @@ function workOf(jobs: readonly RequestedJob[]): Work {
   return { count: jobs.length, cost: jobs.reduce((sum, { cost }) => sum + cost, 0) };
 }
 
-function costFactorsOf(jobs: readonly RequestedJob[]): CostFactors {
-  const names = new Set(jobs.flatMap(({ costs }) => Object.keys(costs ?? {})));
+function costFactorsOf(jobs: readonly RequestedJob[], limits: ReadonlySet<string>): CostFactors {
   const { cost: total } = workOf(jobs);
-  const sumUnder = (name: string) => jobs.reduce((sum, { cost, costs }) => sum + (costs?.[name] ?? cost), 0);
-  return Object.fromEntries([...names].map((name) => [name, sumUnder(name) / total]));
+  const sums = new Map<string, number>();
+  for (const { cost, costs } of jobs) {
+    for (const name of Object.keys(costs ?? {})) {
+      if (limits.has(name)) sums.set(name, (sums.get(name) ?? total) + costs![name]! - cost);
+    }
+  }
+  return Object.fromEntries([...sums].map(([name, sum]) => [name, sum / total]));
 }

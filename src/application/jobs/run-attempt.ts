@@ -182,6 +182,9 @@ function toRow(
   { result, response, endedAfterMs }: EndedCall,
 ): SettleRow {
   const answer = result?.kind === 'answered' ? result.answer : null;
+  // A short time limit of a job says nothing about the upstream. Otherwise, one client could close it for all tenants.
+  const gaveUpEarly =
+    job.timeoutMs !== null && job.timeoutMs < upstream.timeout_ms && (endedAfterMs ?? 0) >= job.timeoutMs;
   return {
     jobId: job.jobId,
     epoch: job.epoch,
@@ -196,7 +199,7 @@ function toRow(
     // The response to a reconcile call contains no costs.
     costs: answer === null || settlement.reconciliation !== null ? null : costsInAnswer(job.settleFrom, answer),
     quota: null,
-    outage: result !== null && failedAsInOutage(result, settlement) ? upstream.outage : null,
+    outage: result !== null && !gaveUpEarly && failedAsInOutage(result, settlement) ? upstream.outage : null,
     // Without an attempt and without a reconcile call, no request left.
     permitUnused: settlement.outcome === null && settlement.reconciliation === null,
     // Last, because members after a spread make an object many times slower to create.

@@ -7,7 +7,7 @@ import { validate as isUuid, v7 as newId } from 'uuid';
 import type { Principal, Scope } from '../../domain/access.ts';
 import { apiKeyText, hashOfKey, idOfApiKey, isSameHash, secretBytes } from '../../domain/api-key.ts';
 import { ProblemError } from '../../domain/errors.ts';
-import type { Database } from '../../postgres/connection/database.ts';
+import { type Database, halfOf } from '../../postgres/connection/database.ts';
 import {
   insertApiKey,
   readApiKey,
@@ -16,6 +16,7 @@ import {
   deleteApiKey as removeApiKey,
   type StoredApiKey,
 } from '../../postgres/definitions/api-keys.ts';
+import { sharedReads } from '../../system/shared-reads.ts';
 
 export interface ApiKeyDependencies {
   readonly database: Database;
@@ -60,14 +61,21 @@ export async function deleteApiKey({ database }: ApiKeyDependencies, id: string)
 }
 
 /**
- * Finds the owner of a key, or null. A text that does not look like a key causes no database query.
- * Throws DatabaseUnavailableError.
+ * Returns a function that finds the owner of a key, or null, and throws DatabaseUnavailableError. A flood of requests does not
+ * delay the keys of other clients: requests with the same key share reads, and new keys use only half of the connections.
  */
-export async function identify({ database }: ApiKeyDependencies, text: string): Promise<Principal | null> {
-  const id = idOfApiKey(text);
-  const known = id === null ? undefined : await readKnownKey(database, id);
-  if (known === undefined || !isSameHash(hashOfKey(text), known.hash)) return null;
-  return { tenant: known.tenant, scopes: new Set(known.scopes), key: id, name: known.name };
+export function createIdentify({ database }: ApiKeyDependencies): (text: string) => Promise<Principal | null> {
+  const forNewKeys = halfOf(database);
+  const seen = new Set<string>();
+  const read = sharedReads((id) => readKnownKey(seen.has(id) ? database : forNewKeys, id));
+  return async (text) => {
+    const id = idOfApiKey(text);
+    if (id === null) return null;
+    const known = await read(id);
+    if (known === undefined || !isSameHash(hashOfKey(text), known.hash)) return null;
+    seen.add(id);
+    return { tenant: known.tenant, scopes: new Set(known.scopes), key: id, name: known.name };
+  };
 }
 
 function unknownId(): ProblemError {

@@ -38,9 +38,10 @@ export async function dryRunBatch(
   const { database } = deps;
   await checkCallback(deps, callback);
   if (requestKey !== null) await findReplay(database, tenant, requestKey);
-  const { items: checked } = await withLaneGroups(database, async (client) =>
-    lockReplaced(client, tenant, (await checkItems(client, items, 0)).items, 0),
-  );
+  const { checked, groups } = await withLaneGroups(database, async (client) => {
+    const found = await checkItems(client, items, 0);
+    return { groups: found.groups, checked: (await lockReplaced(client, tenant, found.items, 0)).items };
+  });
   const keyed = checked.map(({ job, faults }) =>
     job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: faults.length === 0 },
   );
@@ -76,6 +77,7 @@ export async function dryRunBatch(
       tenant,
       jobs: verdicts.flatMap(({ verdict }, index) => (verdict === 'accepted' ? [checked[index]!.job!] : [])),
       jobIds: [...new Set(unfinished.flatMap(({ jobId }) => jobId ?? []))],
+      limits: new Set([...groups.values()].flatMap(({ limits }) => limits.map(({ name }) => name))),
       nowUs,
     });
   }

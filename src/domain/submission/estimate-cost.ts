@@ -4,7 +4,8 @@
  * older than the rule.
  */
 import { z } from 'zod';
-import { jsonPointerSchema, parseJson, valueAt } from '../json-pointer.ts';
+import { jsonPointerSchema, valueAt } from '../json-pointer.ts';
+import { jsonAt } from '../json-spans.ts';
 
 /** The largest capacity of a rate limit. */
 export const largestCost = 2_147_483_647;
@@ -31,6 +32,11 @@ export type CostFrom = z.output<typeof costFromSchema>;
 /** Costs by rate limit. */
 export type Costs = Readonly<Record<string, number>>;
 
+export interface PricingLimit {
+  readonly name: string;
+  readonly cost_from?: CostFrom | null | undefined;
+}
+
 interface PricedJob {
   readonly costs: Costs | null;
   /** JSON text of the body, or of the text to send as a JSON string; null: no body. */
@@ -39,27 +45,28 @@ interface PricedJob {
 }
 
 /** The costs of the job that are not its `cost`, with those that its limits estimate. null: there are none. */
-export function costsOf(
-  { costs, body, bodyIsText }: PricedJob,
-  limits: ReadonlyArray<{ readonly name: string; readonly cost_from?: CostFrom | null | undefined }>,
-): Costs | null {
+export function costsOf({ costs, body, bodyIsText }: PricedJob, limits: readonly PricingLimit[]): Costs | null {
   const estimating = limits.filter(({ name, cost_from }) => cost_from && !Object.hasOwn(costs ?? {}, name));
   if (estimating.length === 0) return costs;
-  const sent = body !== null && bodyIsText ? (JSON.parse(body) as string) : (body ?? '');
-  const json = estimating.some(({ cost_from }) => cost_from!.add) ? parseJson(sent) : undefined;
-  const estimates = estimating.map(({ name, cost_from }) => [name, estimateCost(cost_from!, sent, json)] as const);
+  const sent = Buffer.from(body !== null && bodyIsText ? (JSON.parse(body) as string) : (body ?? ''));
+  const estimates = estimating.map(({ name, cost_from }) => [name, estimateCost(cost_from!, sent)] as const);
   return { ...costs, ...Object.fromEntries(estimates) };
 }
 
-function estimateCost({ bytes_per_unit, add = [] }: CostFrom, sent: string, json: unknown): number {
-  const ofLength = bytes_per_unit === undefined ? 0 : Math.ceil(Buffer.byteLength(sent) / bytes_per_unit);
-  return Math.min(Math.max(1, ofLength + sumOfMembers(json, add)), largestCost);
+function estimateCost({ bytes_per_unit, add }: CostFrom, sent: Buffer): number {
+  const ofLength = bytes_per_unit === undefined ? 0 : Math.ceil(sent.length / bytes_per_unit);
+  const members = add && jsonAt(sent, add)?.map((json) => Number(json?.toString('latin1')));
+  return Math.min(Math.max(1, ofLength + sumOfNumbers(members ?? [])), largestCost);
 }
 
-/** The sum of the numbers at these places, each rounded up. Negative numbers and other types count as 0. */
 export function sumOfMembers(json: unknown, pointers: readonly string[]): number {
-  return pointers.reduce((sum, pointer) => {
-    const value = valueAt(json, pointer);
-    return typeof value === 'number' ? sum + Math.max(0, Math.ceil(value)) : sum;
-  }, 0);
+  return sumOfNumbers(pointers.map((pointer) => valueAt(json, pointer)));
+}
+
+/** Rounds each number up. Negative numbers and other types count as 0. */
+function sumOfNumbers(values: readonly unknown[]): number {
+  return values.reduce<number>(
+    (sum, value) => (typeof value === 'number' && value > 0 ? sum + Math.ceil(value) : sum),
+    0,
+  );
 }

@@ -5,7 +5,7 @@
 import type { Callback } from '../callback.ts';
 import type { Fault } from '../errors.ts';
 import type { JobState, KeySource, Method, Verdict } from '../job.ts';
-import type { Costs } from './estimate-cost.ts';
+import type { Costs, PricingLimit } from './estimate-cost.ts';
 
 /** Most items in one JSON batch. */
 export const maxItems = 10_000;
@@ -64,6 +64,8 @@ export interface SubmittedItem {
   readonly terms?: JobTerms | undefined;
   /** The errors of the item. Pointers start at the root of the request. */
   readonly faults: readonly Fault[];
+  /** Replaces `costsOf` for a body that is too long to be read on the event loop. */
+  readonly costsInThread?: (limits: readonly PricingLimit[]) => Promise<Costs | null>;
 }
 
 export interface Submission {

@@ -59,6 +59,8 @@ export class LineSplitter {
       }
       bytes = this.#begun.subarray(0, this.#length);
       this.#length = 0;
+      // A stream can be silent for hours after a long line.
+      this.#begun = Buffer.alloc(0);
     }
     if (bytes.at(-1) === carriageReturn) bytes = bytes.subarray(0, -1);
     if (bytes.length > maxLineBytes) {

@@ -4,6 +4,7 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { actOnFailures, type FailureSelection, groupFailures } from '../../application/jobs/failures.ts';
 import type { JobDependencies } from '../../application/jobs/jobs.ts';
+import { forTenant } from '../../postgres/connection/database.ts';
 import type { FailureGroup } from '../../postgres/reads/failures.ts';
 import {
   batchFailureRequestSchema,
@@ -54,7 +55,13 @@ export function batchFailureRoutes(app: FastifyInstance, deps: JobDependencies):
       const { tenant } = request.principal;
       const action = { kind: 'retry', freshKey: false } as const;
       const selection = selectionOf(request.params.batch_id, request.body);
-      const { done, skipped } = await actOnFailures(deps, tenant, selection, action, request.body?.dry_run ?? false);
+      const { done, skipped } = await actOnFailures(
+        forTenant(deps, tenant),
+        tenant,
+        selection,
+        action,
+        request.body?.dry_run ?? false,
+      );
       return { retried: done, skipped };
     },
   );
@@ -77,7 +84,13 @@ export function batchFailureRoutes(app: FastifyInstance, deps: JobDependencies):
       const { tenant } = request.principal;
       const selection = selectionOf(request.params.batch_id, request.body);
       const dryRun = request.body?.dry_run ?? false;
-      const { done, skipped } = await actOnFailures(deps, tenant, selection, { kind: 'dismiss' }, dryRun);
+      const { done, skipped } = await actOnFailures(
+        forTenant(deps, tenant),
+        tenant,
+        selection,
+        { kind: 'dismiss' },
+        dryRun,
+      );
       return { dismissed: done, skipped };
     },
   );

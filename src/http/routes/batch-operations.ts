@@ -7,6 +7,7 @@ import { cancelBatch } from '../../application/batches/cancel.ts';
 import { closeBatch } from '../../application/batches/close-batch.ts';
 import { type BatchSummary, listBatches } from '../../application/lists.ts';
 import { resumeBatch } from '../../application/operate/resume.ts';
+import { forTenant } from '../../postgres/connection/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import { batchProgressSchema, batchSummarySchema } from '../schemas/batches.ts';
 import { idInPath } from '../schemas/ids.ts';
@@ -51,7 +52,8 @@ export function batchOperationRoutes(app: FastifyInstance, deps: BatchDependenci
         response: { 200: batchProgressSchema.describe('The current state') },
       },
     },
-    async (request) => showProgress(await cancelBatch(deps, request.principal.tenant, request.params.batch_id)),
+    async ({ principal: { tenant }, params }) =>
+      showProgress(await cancelBatch(forTenant(deps, tenant), tenant, params.batch_id)),
   );
 
   typed.post(
@@ -67,7 +69,8 @@ export function batchOperationRoutes(app: FastifyInstance, deps: BatchDependenci
         response: { 200: batchProgressSchema.describe('The current state') },
       },
     },
-    async (request) => showProgress(await resumeBatch(deps, request.principal.tenant, request.params.batch_id)),
+    async ({ principal: { tenant }, params }) =>
+      showProgress(await resumeBatch(forTenant(deps, tenant), tenant, params.batch_id)),
   );
 
   app.withTypeProvider<ZodTypeProvider>().post(
@@ -83,7 +86,8 @@ export function batchOperationRoutes(app: FastifyInstance, deps: BatchDependenci
         response: { 200: batchProgressSchema.describe('The current state') },
       },
     },
-    async (request) => showProgress(await closeBatch(deps, request.principal.tenant, request.params.batch_id)),
+    async ({ principal: { tenant }, params }) =>
+      showProgress(await closeBatch(forTenant(deps, tenant), tenant, params.batch_id)),
   );
 }
 

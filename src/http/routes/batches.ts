@@ -14,10 +14,11 @@ import { type SubmitDependencies, submitBatch } from '../../application/submit/s
 import { ProblemError } from '../../domain/errors.ts';
 import { keyFault, keyFromHeader, needsRetry } from '../../domain/submission/idempotency.ts';
 import type { BatchVerdict, ItemVerdict } from '../../domain/submission/submission.ts';
-import { tenantShares } from '../../postgres/connection/database.ts';
+import { forTenant } from '../../postgres/connection/database.ts';
 import { FairTurns } from '../../system/fair-turns.ts';
 import { answerSerializer } from '../answer-serializer.ts';
 import { type AnswerStreamDependencies, answerStream, ndjson, type StreamAnswer } from '../ndjson/answer-stream.ts';
+import { OpenStreams } from '../ndjson/open-streams.ts';
 import { refuseStreamParameters, streamParameters } from '../ndjson/stream-parameters.ts';
 import type { ReadingThreads } from '../reading-threads.ts';
 import { validatorButForBody } from '../request-validation.ts';
@@ -60,7 +61,7 @@ function addSubmission(app: FastifyInstance, deps: BatchRouteDependencies): void
   );
   const reader = new SubmissionReader(deps.threads);
   const streamDeps = { ...deps, chunkTurns: new FairTurns(mostChunks, mostChunks - 1), reader };
-  const databaseOf = tenantShares(deps.database);
+  const streams = new OpenStreams();
   const closing = new AbortController();
   app.addHook('preClose', async () => {
     closing.abort(
@@ -104,10 +105,11 @@ function addSubmission(app: FastifyInstance, deps: BatchRouteDependencies): void
     async (request, reply) => {
       const { dry_run: asked, ...query } = request.query;
       const { tenant } = request.principal;
-      const own = { ...streamDeps, database: databaseOf(tenant) };
+      const own = forTenant(streamDeps, tenant);
       const isDryRun = asked === 'true';
       if (request.mediaType === ndjson) {
         if (isDryRun) throw noDryStream();
+        streams.add(tenant, reply.raw);
         const key = requestKey(request.headers['idempotency-key']);
         const body = (request.body ?? undefined) as unknown as Readable | undefined;
         const traceparent = traceparentOf(request);

@@ -7,6 +7,7 @@ import { explainJob, type JobExplanation } from '../../application/jobs/explain.
 import { dismissJob } from '../../application/jobs/failures.ts';
 import type { JobDependencies } from '../../application/jobs/jobs.ts';
 import { retryJob } from '../../application/jobs/retry.ts';
+import { forTenant } from '../../postgres/connection/database.ts';
 import { explanationSchema } from '../schemas/explain.ts';
 import { dismissedJobSchema, dismissJobRequestSchema } from '../schemas/failures.ts';
 import { idInPath } from '../schemas/ids.ts';
@@ -50,7 +51,8 @@ export function jobOperationRoutes(app: FastifyInstance, deps: JobDependencies):
         response: { 200: jobSchema.describe('Cancelled') },
       },
     },
-    async (request) => showJob(await cancelJob(deps, request.principal.tenant, request.params.job_id)),
+    async ({ principal: { tenant }, params }) =>
+      showJob(await cancelJob(forTenant(deps, tenant), tenant, params.job_id)),
   );
 
   typed.post(
@@ -67,12 +69,8 @@ export function jobOperationRoutes(app: FastifyInstance, deps: JobDependencies):
         response: { 200: jobSchema.describe('The job will run again') },
       },
     },
-    async (request) =>
-      showJob(
-        await retryJob(deps, request.principal.tenant, request.params.job_id, {
-          freshKey: request.body?.fresh_key ?? false,
-        }),
-      ),
+    async ({ principal: { tenant }, params, body }) =>
+      showJob(await retryJob(forTenant(deps, tenant), tenant, params.job_id, { freshKey: body?.fresh_key ?? false })),
   );
 
   typed.post(
@@ -89,8 +87,9 @@ export function jobOperationRoutes(app: FastifyInstance, deps: JobDependencies):
         response: { 200: dismissedJobSchema.describe('Dismissed') },
       },
     },
-    async ({ principal, params, body }) => {
-      const { job, done, skipped } = await dismissJob(deps, principal.tenant, params.job_id, body?.dry_run ?? false);
+    async ({ principal: { tenant }, params, body }) => {
+      const dryRun = body?.dry_run ?? false;
+      const { job, done, skipped } = await dismissJob(forTenant(deps, tenant), tenant, params.job_id, dryRun);
       return { ...showJob(job), dismissed: done, skipped };
     },
   );

@@ -160,14 +160,18 @@ export function shareOf(database: Database, most: number): Database {
   return withQuery({ ...database, most, turns: [new Semaphore(most, systemClock), ...database.turns] });
 }
 
-/** Returns the share of each tenant. It leaves half of the connections free, so that others do not wait behind its batches. */
-export function tenantShares(database: Database): (tenant: string) => Database {
-  const shares = new Map<string, Database>();
-  return (tenant) => {
-    const share = shares.get(tenant) ?? shareOf(database, Math.ceil(database.most / 2));
-    shares.set(tenant, share);
-    return share;
-  };
+export function halfOf(database: Database): Database {
+  return shareOf(database, Math.ceil(database.most / 2));
+}
+
+const tenantShares = new WeakMap<Database, Map<string, Database>>();
+
+/** The same dependencies with the tenant's half of the connections, so that other tenants do not wait behind its writes. */
+export function forTenant<T extends { readonly database: Database }>(deps: T, tenant: string): T {
+  const shares = tenantShares.get(deps.database) ?? new Map<string, Database>();
+  const database = shares.get(tenant) ?? halfOf(deps.database);
+  tenantShares.set(deps.database, shares.set(tenant, database));
+  return { ...deps, database };
 }
 
 /** The same database with a shorter time limit for each statement, also within transactions. */

@@ -62,6 +62,7 @@ export async function insertBatchRows(
   client: TransactionClient,
   batch: RowsPlace,
   rows: readonly BatchRow[],
+  { opensLanes }: { readonly opensLanes: boolean },
 ): Promise<ReadonlySet<string>> {
   const jobs = rows.map(({ verdict, behind }) =>
     verdict === 'accepted' && behind?.kind === 'new' ? behind.job : null,
@@ -95,11 +96,12 @@ export async function insertBatchRows(
       ofJobs((job) => job.maxAttempts),
       ofJobs((job) => job.payloadVersion),
       ofJobs((job) => job.expiresAt),
-      ofJobs((job) => (job.costs === null ? null : JSON.stringify(job.costs))),
+      textArray(jobs.map((job) => (job?.costs ? JSON.stringify(job.costs) : null))),
       ofJobs((job) => job.timeoutMs),
       batch.first,
       batch.lines ?? [],
       batch.lines !== null,
+      opensLanes,
     ],
     'insert-batch-rows',
   );
@@ -120,7 +122,7 @@ const insertText = `
   item as materialized (
     select * from unnest($4::text[], $5::text[], $6::text[], $7::uuid[], $8::text[], $9::text[], $10::timestamptz[], $11::bigint[],
                          $12::int[], $13::text[], $14::text[], $15::text[], $16::text[], $17::text[], $18::text[], $19::text[],
-                         $20::boolean[], $21::int[], $22::int[], $23::text[], $24::timestamptz[], $25::jsonb[], $26::int[], $28::text[])
+                         $20::boolean[], $21::int[], $22::int[], $23::text[], $24::timestamptz[], $25::text[], $26::int[], $28::text[])
            with ordinality u (key, key_source, verdict, job_id, job_state, errors, run_at, lane_id, rank, queue, upstream,
                               partition_key, method, path, headers, body, body_is_text, cost, max_attempts,
                               payload_version, expires_at, costs, timeout_ms, line, place)),
@@ -129,7 +131,7 @@ const insertText = `
                              key_source, method, path, headers, body, body_is_text, cost, costs, max_attempts, payload_version,
                              correlation_id, run_at, expires_at, timeout_ms, created_at, item_index)
     select i.job_id, $2, $1, i.lane_id, i.rank, nextval('sluice.job_seq'), i.queue, i.upstream, i.partition_key, i.key,
-           i.key_source, i.method, i.path, i.headers, i.body, i.body_is_text, i.cost, i.costs, i.max_attempts, i.payload_version,
+           i.key_source, i.method, i.path, i.headers, i.body, i.body_is_text, i.cost, i.costs::jsonb, i.max_attempts, i.payload_version,
            $3, i.run_at, i.expires_at, i.timeout_ms, b.now, case when $29 then -1 else $27::int + i.place - 1 end
       from item i cross join batch b
      where i.verdict = 'accepted'
@@ -156,5 +158,5 @@ const insertText = `
   woken as materialized (
     select array_agg(r.lane_id) as lanes from (select distinct lane_id from ready) r)
   select (select array_agg(p.job_id) from parked p) as parked,
-         case when w.lanes is not null then ${fn}.open_lanes(w.lanes) end
+         case when $30::boolean and w.lanes is not null then ${fn}.open_lanes(w.lanes) end
     from woken w`;

@@ -86,7 +86,10 @@ export async function storeItems(
   const [taken, laneIds] = await Promise.all([takeKeys(client, tenant, items), holdLanes(client, tenant, lanes)]);
   const rows = items.map((item, at) => toRow(item, { at, first }, items, taken, laneIds[at]!));
   // If both fail, the error of the first statement arrives first.
-  const [, scheduled] = await Promise.all([writeBatchRow(taken.verdicts), insertBatchRows(client, place, rows)]);
+  const [, scheduled] = await Promise.all([
+    writeBatchRow(taken.verdicts),
+    insertBatchRows(client, place, rows, { opensLanes: !replaces }),
+  ]);
   const held = replaces ? await replaceJobs(client, replacing, rows) : none;
   return rows.map((row, at) => toVerdict(row, first + at, { scheduled, held }));
 }

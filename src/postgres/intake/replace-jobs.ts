@@ -5,10 +5,11 @@
  * exactly one of the two is sent. Jobs are locked before keys and lanes, like in a retry.
  */
 import type { Fault } from '../../domain/errors.ts';
-import type { JobState, Verdict } from '../../domain/job.ts';
+import type { JobState } from '../../domain/job.ts';
 import type { SubmittedItem } from '../../domain/submission/submission.ts';
 import { fn } from '../connection/functions.ts';
 import type { TransactionClient } from '../connection/transaction.ts';
+import type { BatchRow } from './insert-batch-rows.ts';
 
 interface ReplacedJob {
   readonly key: string;
@@ -80,13 +81,13 @@ function cannotReplace(index: number, message: string): Fault {
 }
 
 /**
- * Replaces the jobs after the items were stored. A duplicate replaces too, because its job is the corrected one. Returns
- * the ids of new jobs that are held, because the earlier call may have had its effect.
+ * Replaces the jobs after the items were stored, and opens the lanes of the items. A duplicate replaces too, because its job
+ * is the corrected one. Returns the ids of new jobs that are held, because the earlier call may have had its effect.
  */
 export async function replaceJobs(
   client: TransactionClient,
   { items, stored }: Replacements,
-  verdicts: ReadonlyArray<{ readonly verdict: Verdict; readonly jobId: string | null }>,
+  verdicts: readonly BatchRow[],
 ): Promise<ReadonlySet<string>> {
   const jobOf = new Map<string | null, string>();
   const pairs: Array<readonly [earlier: string, by: string]> = [];
@@ -98,10 +99,10 @@ export async function replaceJobs(
       pairs.push([stored.get(replaces)?.jobId ?? jobOf.get(replaces)!, jobId]);
     jobOf.set(key, jobId);
   });
-  if (pairs.length === 0) return new Set();
+  const lanes = new Set(verdicts.flatMap(({ laneId }) => laneId ?? []));
   const [row] = await client.query<{ held: string[] }>(
-    `select ${fn}.replace_jobs($1::uuid[], $2::uuid[]) as held`,
-    [pairs.map(([earlier]) => earlier), pairs.map(([, by]) => by)],
+    `select ${fn}.replace_jobs($1::uuid[], $2::uuid[], $3::bigint[]) as held`,
+    [pairs.map(([earlier]) => earlier), pairs.map(([, by]) => by), [...lanes]],
     'replace-jobs',
   );
   return new Set(row!.held);

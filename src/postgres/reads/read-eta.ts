@@ -11,11 +11,11 @@ import { fn } from '../connection/functions.ts';
 import { rateLimitJson } from '../definitions/definitions.ts';
 import { windowStateJson } from './read-rate-windows.ts';
 
-/** The items of a batch that are read. */
+/** The items of a batch that are read, and its lanes. */
 const mostItems = 200;
 /** The waiting jobs that are counted, in all lanes together. */
 const mostRows = 2_000;
-/** The lanes of the batch, and the busy lanes of all tenants. */
+/** The busy lanes of all tenants. */
 const mostLanes = 1_000;
 /** The number of recent calls whose duration is read. */
 const recentCalls = 200;
@@ -124,7 +124,7 @@ async function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left
     lanes: lanes
       .filter((row) => row.ready + row.scheduled > 0)
       .sort((a, b) => b.ready + b.scheduled - a.ready - a.scheduled)
-      .slice(0, mostLanes),
+      .slice(0, mostItems),
     scale,
     running: sum((row) => row.running) * scale,
     observed: {

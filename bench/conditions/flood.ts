@@ -34,6 +34,9 @@ async function misuse(wave: number): Promise<void> {
   const link = (n: number) => ({ idempotency_key: `${wave}:${n}`, ...(n > 0 && { replaces: `${wave}:${n - 1}` }) });
   const batch = await submit(Array.from({ length: 500 }, (_, n) => link(n)));
   await Promise.all(Array.from({ length: 200 }, () => post(`${batch}/cancel`, {})));
+  // Just small enough to be parsed on the event loop.
+  const body = Array.from({ length: 15_000 }, (_, n) => ({ [`m${n}`]: 1 }));
+  await Promise.all(Array.from({ length: 30 }, (_, n) => submit([{ idempotency_key: `dense-${wave}-${n}`, body }])));
 }
 
 function submit(list: readonly object[], defaults = {}): Promise<string> {

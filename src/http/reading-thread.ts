@@ -8,25 +8,25 @@ import { movableMemory } from './movable-memory.ts';
 import { type LineContext, readLine } from './ndjson/read-line.ts';
 import { readSubmission, textOf } from './read-submission.ts';
 
-/** Items per message. A larger message would block the main event loop. */
-const mostItems = 500;
+/** Items, headers, costs and errors per message. The main event loop needs a few milliseconds to receive this many. */
+const mostParts = 500;
 
-let left: readonly SubmittedItem[] = [];
+let left: SubmittedItem[] = [];
 
 const functions = {
   /** Returns the submission without its items. Call `nextItems` for them. */
   submission(bytes: Uint8Array, hasKey: boolean): { submission: Omit<Submission, 'items'>; fingerprint: string } {
     const { submission, fingerprint } = readSubmission(textOf(bytes));
     const { items, ...rest } = submission;
-    left = items;
+    left = [...items];
     return { submission: rest, fingerprint: hasKey ? fingerprint() : '' };
   },
 
   /** Empty: there are no more. */
   nextItems(): readonly SubmittedItem[] {
-    const items = left.slice(0, mostItems);
-    left = left.slice(mostItems);
-    return items;
+    let count = 0;
+    for (let parts = 0; count < left.length && parts < mostParts; count += 1) parts += partsOf(left[count]!);
+    return left.splice(0, count);
   },
 
   line(bytes: Uint8Array, index: number, context: LineContext) {
@@ -41,6 +41,11 @@ const functions = {
     return writeAnswer({ ...answer, body: body && Buffer.from(body.buffer, body.byteOffset, body.length) }, form);
   },
 };
+
+function partsOf({ job, terms, faults }: SubmittedItem): number {
+  const { headers, costs } = job ?? terms ?? {};
+  return 1 + Object.keys(headers ?? {}).length + Object.keys(costs ?? {}).length + faults.length;
+}
 
 export type Functions = typeof functions;
 export interface Call {

@@ -1,7 +1,9 @@
 /** Reads submissions and lines of streams: small ones at once, large ones in a thread. */
 import type { StreamLine } from '../application/submit/line-chunks.ts';
 import type { SubmittedItem } from '../domain/submission/submission.ts';
+import { LongWork, systemClock } from '../system/clock.ts';
 import { FairTurns } from '../system/fair-turns.ts';
+import { LoopShare } from '../system/loop-share.ts';
 import { movableMemory } from './movable-memory.ts';
 import type { LineContext } from './ndjson/read-line.ts';
 import { type ReadSubmission, readSmallSubmission, small, textOf } from './read-submission.ts';
@@ -14,6 +16,7 @@ const mostLarge = 3;
 
 export class SubmissionReader {
   readonly #threads: ReadingThreads;
+  readonly #loop = new LoopShare(systemClock);
   readonly #small = new FairTurns(mostSmall, mostSmall - 1);
   readonly #large = new FairTurns(mostLarge, mostLarge - 1);
 
@@ -31,7 +34,7 @@ export class SubmissionReader {
   ): Promise<T> {
     if (bytes.length <= small.bytes) {
       const stored = await this.#small.run(tenant, async () => {
-        const read = readSmallSubmission(textOf(bytes));
+        const read = await this.#loop.run(tenant, () => readSmallSubmission(textOf(bytes)));
         return read && { result: await store(read) };
       });
       if (stored !== null) return stored.result;
@@ -51,8 +54,11 @@ export class SubmissionReader {
     return this.#threads.lend(tenant, async (ask) => {
       const { submission, fingerprint } = await ask('submission', [bytes, hasKey], movableMemory([bytes]));
       const items: SubmittedItem[] = [];
-      for (let more = await ask('nextItems', []); more.length > 0; more = await ask('nextItems', []))
+      const work = new LongWork();
+      for (let more = await ask('nextItems', []); more.length > 0; more = await ask('nextItems', [])) {
         items.push(...more.map((item) => this.#withThread(tenant, item)));
+        await work.rest();
+      }
       return { submission: { ...submission, items }, fingerprint: () => fingerprint };
     });
   }

@@ -40,6 +40,7 @@ export class Semaphore {
       return;
     }
     this.#line.delete(first);
-    first.abort();
+    // Without a reason, each call would create an error with a stack.
+    first.abort('called');
   }
 }

@@ -8,7 +8,7 @@
  */
 import { v4 as newHolder } from 'uuid';
 import { ProblemError } from '../../domain/errors.ts';
-import type { ItemVerdict, RequestKey, SubmittedItem } from '../../domain/submission/submission.ts';
+import type { ItemVerdict, RequestKey } from '../../domain/submission/submission.ts';
 import { DatabaseUnavailableError } from '../../postgres/connection/database.ts';
 import { appendToBatch } from '../../postgres/intake/append-to-batch.ts';
 import {
@@ -231,12 +231,7 @@ class Intake {
     const { tenant, correlationId } = this.#stream;
     const first = this.#count;
     if (!held) throw mismatch(`the batch was ended with ${stored} lines, and this stream has more`);
-    const items: SubmittedItem[] = [];
-    const work = new LongWork();
-    for (const line of lines) {
-      items.push(line.item());
-      await work.rest();
-    }
+    const items = await new LongWork().map(lines, (line) => line.item());
     const appended = await appendToBatch(database, {
       batchId,
       tenant,

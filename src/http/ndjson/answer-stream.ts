@@ -107,8 +107,8 @@ function showLine(item: ItemVerdict, stored: number, showVerdict: (item: ItemVer
   return item.index < stored ? { ...showVerdict(item), replayed: true } : showVerdict(item);
 }
 
-/** A longer line could take over 0.1 s to read. */
-const mostAtOnce = 128 * 1024;
+/** A longer line could take over 25 ms to read. */
+const mostAtOnce = 32 * 1024;
 /** A stream can wait longer than a single request. */
 const longestMemoryWaitMs = 60_000;
 

@@ -18,6 +18,8 @@ import { envelopeSchema } from './schemas/batches.ts';
 const itemLevel = 2;
 /** Each item gets a copy of the defaults. Without this limit, a request of 16 MiB could grow to 160 GB. */
 const mostDefaultsBytes = 32 * 1_048_576;
+/** Each different name of a header or a cost takes about 1 kB until the batch is stored. */
+const mostNames = 20_000;
 /** Reading a batch of this size takes milliseconds. An invalid item takes much longer than a valid one. */
 export const small = { bytes: 192 * 1024, items: 1_000, faults: 100 } as const;
 
@@ -33,7 +35,23 @@ export interface ReadSubmission {
  */
 export function readSubmission(text: string): ReadSubmission {
   const { items, context, withItems } = readEnvelope(text);
-  return withItems(items.map((item, index) => readItem(item, index, context)));
+  const names = new Set<string>();
+  const read = items.map((sent, index) => {
+    const item = readItem(sent, index, context);
+    for (const name of namesIn(item)) names.add(name);
+    if (names.size <= mostNames) return item;
+    throw new ProblemError(
+      'payload_too_large',
+      `the items have over ${mostNames} different names of headers and costs`,
+    );
+  });
+  return withItems(read);
+}
+
+/** The names of the headers and costs of an item. */
+export function namesIn({ job, terms }: SubmittedItem): string[] {
+  const { headers, costs } = job ?? terms ?? {};
+  return [...Object.keys(headers ?? {}), ...Object.keys(costs ?? {})];
 }
 
 /** Like `readSubmission`, but returns null if the batch would block the event loop for long. */

@@ -6,7 +6,7 @@ import type { Submission, SubmittedItem } from '../domain/submission/submission.
 import { type AnswerForm, writeAnswer } from './answer-lines.ts';
 import { movableMemory } from './movable-memory.ts';
 import { type LineContext, readLine } from './ndjson/read-line.ts';
-import { readSubmission, textOf } from './read-submission.ts';
+import { namesIn, readSubmission, textOf } from './read-submission.ts';
 
 /** Items, headers, costs and errors per message. The main event loop needs a few milliseconds to receive this many. */
 const mostParts = 500;
@@ -42,9 +42,8 @@ const functions = {
   },
 };
 
-function partsOf({ job, terms, faults }: SubmittedItem): number {
-  const { headers, costs } = job ?? terms ?? {};
-  return 1 + Object.keys(headers ?? {}).length + Object.keys(costs ?? {}).length + faults.length;
+function partsOf(item: SubmittedItem): number {
+  return 1 + namesIn(item).length + item.faults.length;
 }
 
 export type Functions = typeof functions;

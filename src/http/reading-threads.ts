@@ -10,6 +10,8 @@ import type { Call, Functions, Result } from './reading-thread.ts';
 
 /** A text can be made to take some seconds. A tenant that sends such texts has one thread, and leaves the other free. */
 const mostThreads = 2;
+/** With a smaller heap than the default, V8 collects garbage earlier. No text within the limits needs half of it. */
+const resourceLimits = { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: 512 };
 
 /** Runs a function of the thread. `moved` is transferred, so the caller can no longer use it. */
 export type Ask = <K extends keyof Functions>(
@@ -29,7 +31,7 @@ export class ReadingThreads {
   async lend<T>(tenant: string, use: (ask: Ask) => Promise<T>): Promise<T> {
     return this.#turns.run(tenant, async () => {
       const entry = new URL(`./reading-thread${import.meta.url.slice(-3)}`, import.meta.url);
-      const thread = this.#idle.pop() ?? new Worker(entry);
+      const thread = this.#idle.pop() ?? new Worker(entry, { resourceLimits });
       thread.ref();
       let failed = false;
       const ask = async (name: Call['name'], args: readonly unknown[], moved: ArrayBuffer[] = []) => {

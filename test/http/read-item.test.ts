@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import { readItem } from '../../src/http/read-item.ts';
+import { readSubmission } from '../../src/http/read-submission.ts';
 import { itemSchema } from '../../src/http/schemas/batches.ts';
 
 const context = {
@@ -37,4 +38,12 @@ t.test('what has any other member is shown to it', async (t) => {
   t.same(codes({ idempotency_key: 'k', body_text: 1 }), ['/items/0/body_text invalid']);
   t.same(codes({ body: {}, path: 1 }), ['/items/0/path invalid']);
   t.same(codes([]), ['/items/0 invalid']);
+});
+
+t.test('the items of a batch may use 20,000 different names, and no more', async (t) => {
+  const costs = (i: number) => Object.fromEntries(Array.from({ length: 32 }, (_, n) => [`c${i}x${n}`, 1]));
+  const items = Array.from({ length: 625 }, (_, i) => ({ idempotency_key: `k${i}`, costs: costs(i) }));
+  const batch = (more: object) => JSON.stringify({ defaults: { upstream: 'api', path: '/', ...more }, items });
+  t.doesNotThrow(() => readSubmission(batch({})));
+  t.throws(() => readSubmission(batch({ headers: { 'x-more': '1' } })), { code: 'payload_too_large' });
 });

@@ -106,7 +106,7 @@ const places: Readonly<Record<string, (value: Value) => Sent>> = {
       `{${defaults},"items":[${item(`"upstream":"priced","body_text":${JSON.stringify(value.text(8_000_000))}`)}]}`,
     ),
   'a dry run with many lanes and costs': (value) => {
-    const costs = (i: number) => Array.from({ length: 32 }, (_, n) => `"c${i}x${n}":1`).join();
+    const costs = (i: number) => Array.from({ length: 32 }, (_, n) => `"c${i % 600}x${n}":1`).join();
     const items = Array.from({ length: many(costs(10_000), value) }, (_, i) =>
       item(`"upstream":"hostile","partition_key":"p${i % 2 === 0 ? i : ''}","costs":{${costs(i)}}`),
     );

@@ -16,7 +16,7 @@ import {
   deleteApiKey as removeApiKey,
   type StoredApiKey,
 } from '../../postgres/definitions/api-keys.ts';
-import { sharedReads } from '../../system/shared-reads.ts';
+import { jointReads } from '../../system/joint-reads.ts';
 
 export interface ApiKeyDependencies {
   readonly database: Database;
@@ -65,9 +65,12 @@ export async function deleteApiKey({ database }: ApiKeyDependencies, id: string)
  * delay the keys of other clients: requests with the same key share reads, and new keys use only half of the connections.
  */
 export function createIdentify({ database }: ApiKeyDependencies): (text: string) => Promise<Principal | null> {
-  const forNewKeys = halfOf(database);
+  let forNewKeys: Database | undefined;
   const seen = new Set<string>();
-  const read = sharedReads((id) => readKnownKey(seen.has(id) ? database : forNewKeys, id));
+  const read = jointReads((id) => {
+    forNewKeys ??= halfOf(database);
+    return readKnownKey(seen.has(id) ? database : forNewKeys, id);
+  });
   return async (text) => {
     const id = idOfApiKey(text);
     if (id === null) return null;

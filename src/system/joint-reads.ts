@@ -8,7 +8,7 @@ interface Line<T> {
   next?: Promise<T>;
 }
 
-export function sharedReads<T>(read: (key: string) => Promise<T>): (key: string) => Promise<T> {
+export function jointReads<T>(read: (key: string) => Promise<T>): (key: string) => Promise<T> {
   const lines = new Map<string, Line<T>>();
   const start = (key: string): Promise<T> => {
     const line: Line<T> = { current: read(key) };

@@ -231,8 +231,9 @@ begin
   if held <> '{}' then
     if t.rooms is not null then held := fn.keep_extras(held, t.rooms[cardinality(p_shared) + 1:], t.cost); end if;
     if t.cost > 0 then held := fn.charge_windows(held, own_us, gate.permit_ms, t.cost); end if;
+    if t.drained then return t; end if;
     until := fn.windows_open_at(held, own_us, coalesce(t.blocked_cost, 1), t.blocked_costs[cardinality(p_shared) + 1:]);
-    if until > fn.at_us(own_us) and not t.drained then
+    if until > fn.at_us(own_us) then
       -- Other lanes that share the window open a little earlier, so they are first next time.
       perform fn.close_lane(l.id, until + (t.cost > 0)::int * interval '0.3 milliseconds', 'window', (held[1].rule).name);
       t.closed := true;

@@ -11,7 +11,7 @@ create function fn.take(l sluice.lanes, p_gate fn.gate, p_jobs int, p_bytes bigi
 declare
   t fn.taking := fn.nothing_taken(p_tracks_in_flight => p_gate.tracks_in_flight);
   picks fn.pick[] := '{}';  -- PostgreSQL appends to a variable in place, but copies the whole array in a field of `t`
-  entries_before bigint := fn.entries_read();
+  entries bigint := fn.entries_read();
   marked boolean := coalesce(l.from_until > p_now, false);
   at_rank int := case when marked then l.from_rank else -2147483648 end;
   at_seq bigint := case when marked then l.from_seq else -1 end;
@@ -82,7 +82,12 @@ begin
     if unwanted_costs is not null then t.rooms := fn.less(t.rooms, unwanted_costs); end if;
   end if;
   t.picks := picks;
-  perform fn.mark_after(l, at_rank, at_seq, fn.entries_read() - entries_before, cardinality(found_jobs), p_now);
+  entries := fn.entries_read() - entries;
+  if l.from_until > p_now and found_jobs = '{}' then
+    update sluice.lanes x set from_until = null where x.id = l.id;
+  elsif entries > 5000 + 10 * cardinality(found_jobs) then
+    perform fn.mark_after(l, at_rank, at_seq, entries, p_now);
+  end if;
   return t;
 end $$;
 
@@ -112,20 +117,16 @@ create function fn.entries_read() returns bigint language sql volatile as $$
   select pg_stat_get_xact_tuples_returned('sluice.ready_jobs_pkey'::regclass)
 $$;
 
--- Sets, moves or removes the mark of a lane after a search. A dead entry costs about 0.1 microseconds. The time until the
+-- Sets or moves the mark of a lane after a long search. A dead entry costs about 0.1 microseconds. The time until the
 -- next full search is 20 times as long as a full search.
-create function fn.mark_after(l sluice.lanes, p_rank int, p_seq bigint, p_entries bigint, p_found int, p_now timestamptz)
+create function fn.mark_after(l sluice.lanes, p_rank int, p_seq bigint, p_entries bigint, p_now timestamptz)
 returns void language plpgsql as $$
 begin
-  if l.from_until > p_now and p_found = 0 then
-    update sluice.lanes x set from_until = null where x.id = l.id;
-  elsif p_entries > 5000 + 10 * p_found then
-    update sluice.lanes x
-       set from_rank = p_rank, from_seq = p_seq,
-           from_until = case when l.from_until > p_now then l.from_until
-                             else p_now + least(p_entries * interval '2 microseconds', interval '2 seconds') end
-     where x.id = l.id;
-  end if;
+  update sluice.lanes x
+     set from_rank = p_rank, from_seq = p_seq,
+         from_until = case when l.from_until > p_now then l.from_until
+                           else p_now + least(p_entries * interval '2 microseconds', interval '2 seconds') end
+   where x.id = l.id;
 end $$;
 
 -- Leases the taken jobs to the worker, and returns them with their requests. Jobs after the first p_starts are prefetched,

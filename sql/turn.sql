@@ -252,7 +252,7 @@ declare
   share int := fn.fair_share(p_jobs, cardinality(p_places) - p_nth + 1);
 begin
   if p_places[p_nth + 1] is null or p_places[p_nth + 1] >= fn.end_of_places() then return share; end if;
-  return greatest(share, least(p_jobs, extract(epoch from p_places[p_nth + 1] - p_places[p_nth]) * 1000000));
+  return greatest(share, least(p_jobs, date_part('epoch', p_places[p_nth + 1] - p_places[p_nth]) * 1000000));
 end $$;
 
 -- Puts groups that a claim has served behind the others. If the lowest weight of a queue is 1, a queue of weight 3 moves

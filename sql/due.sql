@@ -26,8 +26,8 @@ begin
   return due and fn.promote_due_jobs(p_now, k_most) >= k_most or late and fn.expire_jobs(p_now, k_most) >= k_most;
 end $$;
 
--- Makes scheduled jobs ready that are due, and returns how many. After the oldest p_most, it also takes the newest ones, so that
--- they do not wait for a million jobs that another client has scheduled for one moment.
+-- Makes scheduled jobs ready that are due, and returns how many: the oldest p_most, and a few of the newest. Otherwise, a
+-- million jobs that are due at one moment would delay all jobs that are due after them.
 create function fn.promote_due_jobs(p_now timestamptz, p_most int) returns int language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare

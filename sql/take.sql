@@ -11,7 +11,8 @@ create function fn.take(l sluice.lanes, p_gate fn.gate, p_jobs int, p_bytes bigi
 declare
   t fn.taking := fn.nothing_taken(p_tracks_in_flight => p_gate.tracks_in_flight);
   picks fn.pick[] := '{}';  -- PostgreSQL appends to a variable in place, but copies the whole array in a field of `t`
-  entries bigint := fn.entries_read();
+  entries_before bigint := fn.entries_read();
+  entries bigint;
   marked boolean := coalesce(l.from_until > p_now, false);
   at_rank int := case when marked then l.from_rank else -2147483648 end;
   at_seq bigint := case when marked then l.from_seq else -1 end;
@@ -82,8 +83,9 @@ begin
     if unwanted_costs is not null then t.rooms := fn.less(t.rooms, unwanted_costs); end if;
   end if;
   t.picks := picks;
-  entries := fn.entries_read() - entries;
+  entries := fn.entries_read() - entries_before;
   if l.from_until > p_now and found_jobs = '{}' then
+    -- No job is left behind the mark, so the next search starts at the front.
     update sluice.lanes x set from_until = null where x.id = l.id;
   elsif entries > 5000 + 10 * cardinality(found_jobs) then
     perform fn.mark_after(l, at_rank, at_seq, entries, p_now);

@@ -85,6 +85,7 @@ begin
       from missing m join place p on p.group_id = m.group_id
      order by m.group_id, m.partition_key collate "C"
         on conflict (group_id, partition_key, tenant) do nothing returning 1)
+  -- If a lane was neither found nor made, there is no row, and `ids` is null.
   select array_agg(l.id order by l.nth) into ids from lane l having count(l.old_id) + (select count(*) from made) = count(*);
   return ids;
 end $$;

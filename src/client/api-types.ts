@@ -1,6 +1,6 @@
 /**
  * Types of the API, generated from openapi/openapi.json. Do not edit them: change the schemas of the routes, then run
- * `npm run openapi`. Checksum: c039042950765c2dfdf9f20fd36d3ed3256f7897e49a0122a69e095631717169
+ * `npm run openapi`. Checksum: 4994e469ebc8bd332f8f0603be80fecfeb1683ffa6a37e25a479f25b5e2cc5c4
  */
 /** A batch of calls to make */
 export interface BatchInput {
@@ -3155,7 +3155,7 @@ export interface ExportAnswersParams {
   follow?: "true" | "false";
   /** With `follow=true`: the `cursor` of the last line that was received */
   cursor?: string;
-  /** Columns of the table, separated by commas: members of the lines, or JSON pointers into the body, like `/data/id`. Default: `idempotency_key,state,status,reason,message` */
+  /** Columns of the table, separated by commas: members of the lines, or JSON pointers into the body, like `/data/id`. At most 200 columns, of which three may contain the same value. Default: `idempotency_key,state,status,reason,message` */
   fields?: string;
   /** Id of the batch, from the response to its submission */
   batchId: string;

@@ -44,7 +44,7 @@ function treeOf(paths: readonly string[][]): Wanted {
 }
 
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
-/** With an unlimited number of escapes, the regular expression would overflow its stack. */
+/** Escapes, and all bytes except control characters, quotes and backslashes. More repeats could overflow the stack. */
 const partOfString = /(?:[ !#-[\]-\xff]+|\\["\\/bfnrt]|\\u[\da-fA-F]{4}){1,1000}/y;
 const blanks = /[ \t\n\r]+/y;
 

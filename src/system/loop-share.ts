@@ -1,5 +1,5 @@
 /**
- * Gives each owner at most half of the event loop for work that blocks it. A request needs about ten turns of the loop. If each
+ * Gives each owner about half of the event loop for work that blocks it. A request needs about ten turns of the loop. If each
  * turn parsed a batch of another tenant, the request would wait for ten batches.
  */
 import type { Clock } from './clock.ts';

@@ -161,7 +161,7 @@ t.test('hundreds that wait, for one batch and for many, ask no more often than o
   ];
   await waitFor(
     () => count('find-unfinished'),
-    (n) => n >= 110,
+    (n) => n >= 10,
     20_000,
   );
   t.equal(await count('count-batch-jobs'), 0, 'a batch is not counted while its last job waits');
@@ -171,6 +171,7 @@ t.test('hundreds that wait, for one batch and for many, ask no more often than o
     (n) => n >= asked + 4,
     20_000,
   );
+  t.ok((await count('find-unfinished')) <= 25, 'the clients of one batch share their first reads');
   const more = (await count()) - all;
   t.ok(more < 4 * 20, `${more} statements in 4 rounds, for 110 clients`);
   await finish();

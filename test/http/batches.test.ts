@@ -335,7 +335,7 @@ t.test('costs by limit are checked, estimated and shown, and are no part of the 
   t.same(await costsOf(named), { tokens: 7, other: 2 });
   t.same(await costsOf(estimated), { tokens: 525 }, '100 bytes and 500');
   const [long] = await submit([{ idempotency_key: 'f', body_text: `{"list":[${'{},'.repeat(100_000)}1],"max":700}` }]);
-  t.match(long!.errors, [{ message: /estimated cost of 75706 / }], 'a long body is read in a thread');
+  t.match(long!.errors, [{ message: /estimated cost of 75706 / }], 'a long body has the same estimate');
   const faults = [dear, tooLong, wrong].map((item) => item!.errors!.map(({ pointer, code }) => [pointer, code]));
   t.same(faults, [
     [['/items/2/costs/tokens', 'cost_exceeds_limit']],

@@ -1,7 +1,6 @@
 /** The requests of one tenant leave database connections to the others. */
 import pg from 'pg';
 import t from 'tap';
-import { waitsForALock } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 import { defaults, useIntake } from '../support/intake.ts';
 import { tenantClient } from '../support/tenants.ts';
@@ -32,7 +31,13 @@ t.test('a tenant is served while more cancellations of another one wait than the
   await locker.query('begin; select from sluice.ready_jobs for update');
   const cancel = async () => intake.app.app.inject({ method: 'POST', url: `/v1/jobs/${job!.job_id}/cancel` });
   const waiting = Array.from({ length: 8 }, cancel);
-  await waitsForALock(intake);
+  // A lock on a tuple shows that a second cancellation waits behind the first.
+  await eventually('two cancellations to wait', async () => {
+    const { rowCount } = await locker.query(
+      `select from pg_locks l join pg_database d on d.oid = l.database where not l.granted and d.datname = current_database()`,
+    );
+    return rowCount !== 0;
+  });
 
   const body = { defaults, items: [{ idempotency_key: 'quick' }] };
   t.equal((await other.send('POST', '/v1/batches', { body })).status, 202);

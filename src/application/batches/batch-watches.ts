@@ -15,6 +15,7 @@ import {
   type UnfinishedJob,
 } from '../../postgres/reads/read-unfinished.ts';
 import type { Clock } from '../../system/clock.ts';
+import { jointReads } from '../../system/joint-reads.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { BatchCounts } from './batch-counts.ts';
 import { type BatchProgress, requireBatch } from './batches.ts';
@@ -87,6 +88,13 @@ export class BatchWatches {
   readonly #watched = new Map<string, Watched>();
   readonly #wake: WakeSignal;
   #running = false;
+  /** A job that proves that the batch has not ended, or null. The key is JSON: the tenant and the id of the batch. */
+  readonly #firstPivot = jointReads(async (key) => {
+    const [tenant, batchId] = JSON.parse(key) as [string, string];
+    const { counts, cancelledAt } = await requireBatch(this.#database, tenant, batchId);
+    if (cancelledAt !== null) return null;
+    return findUnfinished(this.#database, batchId, { below: counts.total, most: lastItems });
+  });
 
   /** @param counts shared with other readers, so that each batch is counted once */
   constructor({ database, clock }: WatchDependencies, counts: BatchCounts) {
@@ -98,7 +106,7 @@ export class BatchWatches {
 
   /**
    * Returns the batch when it has ended, or its current state after `ms` milliseconds or when `signal` aborts. Throws a
-   * ProblemError `not_found` if the tenant has no such batch, and DatabaseUnavailableError at the end of the time.
+   * ProblemError `not_found` if the tenant has no such batch, and DatabaseUnavailableError at the start or the end.
    */
   async waitForEnd(
     { tenant, batchId }: { readonly tenant: string; readonly batchId: string },
@@ -106,9 +114,8 @@ export class BatchWatches {
     signal: AbortSignal,
   ): Promise<BatchProgress> {
     const endMs = this.#clock.monotonicMs() + ms;
-    const { counts, cancelledAt } = await requireBatch(this.#database, tenant, batchId);
-    const pivot = await findUnfinished(this.#database, batchId, { below: counts.total, most: lastItems });
-    if (pivot === null || cancelledAt !== null) {
+    const pivot = await this.#firstPivot(JSON.stringify([tenant, batchId]));
+    if (pivot === null) {
       const batch = await this.#counts.read(tenant, batchId);
       if (isDone(batch)) return batch;
     }

@@ -41,9 +41,10 @@ export async function estimateSubmission(database: Database, batch: PlannedBatch
 /** The estimate compares each lane with all others, so 10,000 lanes would block the event loop for seconds. */
 const mostOfEachKind = 50;
 
-/** The lanes with the most work, the lanes with the latest jobs, and a lane of each queue at each upstream. */
+/** The lanes with the most work, the lanes with the latest jobs, and lanes of different queues and upstreams. */
 function likelyLast(lanes: readonly AddedWork[]): AddedWork[] {
-  const lightestFirst = lanes.toSorted((a, b) => a.cost - b.cost);
+  const weights = new Map(lanes.map((lane) => [lane, lane.cost * Math.max(1, ...Object.values(lane.costFactors))]));
+  const lightestFirst = lanes.toSorted((a, b) => weights.get(a)! - weights.get(b)!);
   const kinds = [
     lightestFirst,
     lanes.toSorted((a, b) => (a.scheduled?.lastUs ?? 0) - (b.scheduled?.lastUs ?? 0)),

@@ -10,7 +10,7 @@ import type { ClaimedJob } from '../../domain/job.ts';
 import { buildOutboundRequest, buildReconcileRequest, type OutboundRequest } from '../../domain/outbound-request.ts';
 import { costsInAnswer } from '../../domain/outcome/costs-in-answer.ts';
 import { excerptBytes, upToCharacter } from '../../domain/outcome/excerpt.ts';
-import { failedAsInOutage } from '../../domain/outcome/outage.ts';
+import { failedAsInOutage, gaveUpEarly } from '../../domain/outcome/outage.ts';
 import { type CallResult, missingSecretCode, type UpstreamAnswer } from '../../domain/outcome/outcome.ts';
 import { readQuota } from '../../domain/outcome/rate-headers.ts';
 import { decideReconciliation } from '../../domain/outcome/reconcile.ts';
@@ -182,9 +182,10 @@ function toRow(
   { result, response, endedAfterMs }: EndedCall,
 ): SettleRow {
   const answer = result?.kind === 'answered' ? result.answer : null;
-  // A short time limit of a job says nothing about the upstream. Otherwise, one client could close it for all tenants.
-  const gaveUpEarly =
-    job.timeoutMs !== null && job.timeoutMs < upstream.timeout_ms && (endedAfterMs ?? 0) >= job.timeoutMs;
+  const failed =
+    result !== null &&
+    failedAsInOutage(result, settlement) &&
+    !gaveUpEarly(job, upstream, settlement, endedAfterMs ?? 0);
   return {
     jobId: job.jobId,
     epoch: job.epoch,
@@ -199,7 +200,7 @@ function toRow(
     // The response to a reconcile call contains no costs.
     costs: answer === null || settlement.reconciliation !== null ? null : costsInAnswer(job.settleFrom, answer),
     quota: null,
-    outage: result !== null && !gaveUpEarly && failedAsInOutage(result, settlement) ? upstream.outage : null,
+    outage: failed ? upstream.outage : null,
     // Without an attempt and without a reconcile call, no request left.
     permitUnused: settlement.outcome === null && settlement.reconciliation === null,
     // Last, because members after a spread make an object many times slower to create.

@@ -61,10 +61,11 @@ export async function deleteApiKey({ database }: ApiKeyDependencies, id: string)
 }
 
 /**
- * Returns a function that finds the owner of a key, or null, and throws DatabaseUnavailableError. A flood of requests does not
- * delay the keys of other clients: requests with the same key share reads, and new keys use only half of the connections.
+ * Returns a function that finds the owner of a key, or null, and throws DatabaseUnavailableError. Requests with the same key
+ * share reads. Keys that this process has not accepted before use half of the connections, so guessed keys delay only those.
  */
 export function createIdentify({ database }: ApiKeyDependencies): (text: string) => Promise<Principal | null> {
+  // Set on first use, because the app can be built without a database.
   let forNewKeys: Database | undefined;
   const seen = new Set<string>();
   const read = jointReads((id) => {

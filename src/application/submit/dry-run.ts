@@ -10,6 +10,7 @@ import type { ItemVerdict, RequestKey, Submission, SubmittedItem } from '../../d
 import { readClock } from '../../postgres/connection/read-clock.ts';
 import { withLaneGroups } from '../../postgres/definitions/lane-groups.ts';
 import { checkItems } from '../../postgres/intake/check-items.ts';
+import { estimateAhead } from '../../postgres/intake/estimate-ahead.ts';
 import { reusedKey } from '../../postgres/intake/insert-batch.ts';
 import { lockReplaced } from '../../postgres/intake/replace-jobs.ts';
 import { readKnownKeys } from '../../postgres/intake/take-keys.ts';
@@ -38,8 +39,9 @@ export async function dryRunBatch(
   const { database } = deps;
   await checkCallback(deps, callback);
   if (requestKey !== null) await findReplay(database, tenant, requestKey);
+  const estimated = await estimateAhead(database, items);
   const { checked, groups } = await withLaneGroups(database, async (client) => {
-    const found = await checkItems(client, items, 0);
+    const found = await checkItems(client, estimated, 0);
     return { groups: found.groups, checked: (await lockReplaced(client, tenant, found.items, 0)).items };
   });
   const keyed = checked.map(({ job, faults }) =>

@@ -26,3 +26,17 @@ export function failedAsInOutage(result: SettledCall, { outcome, reconciliation 
       return false;
   }
 }
+
+/**
+ * Whether a call ran into a time limit of its job that is under a tenth of the upstream's. This says nothing about the upstream,
+ * and one client could use it to close the upstream for all tenants.
+ */
+export function gaveUpEarly(
+  { timeoutMs }: { readonly timeoutMs: number | null },
+  upstream: { readonly timeout_ms: number },
+  { outcome }: Pick<Settlement, 'outcome'>,
+  tookMs: number,
+): boolean {
+  if (timeoutMs === null || timeoutMs >= upstream.timeout_ms / 10) return false;
+  return tookMs >= timeoutMs && (outcome === 'timeout' || outcome === 'not_sent' || outcome === 'unknown');
+}

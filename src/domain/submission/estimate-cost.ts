@@ -55,6 +55,7 @@ export function costsOf({ costs, body, bodyIsText }: PricedJob, limits: readonly
 
 function estimateCost({ bytes_per_unit, add }: CostFrom, sent: Buffer): number {
   const ofLength = bytes_per_unit === undefined ? 0 : Math.ceil(sent.length / bytes_per_unit);
+  // The JSON text of any other type gives NaN.
   const members = add && jsonAt(sent, add)?.map((json) => Number(json?.toString('latin1')));
   return Math.min(Math.max(1, ofLength + sumOfNumbers(members ?? [])), largestCost);
 }

@@ -66,6 +66,8 @@ export interface SubmittedItem {
   readonly faults: readonly Fault[];
   /** Replaces `costsOf` for a body that is too long to be read on the event loop. */
   readonly costsInThread?: (limits: readonly PricingLimit[]) => Promise<Costs | null>;
+  /** The result of `costsOf`, if it is known already. */
+  readonly estimatedCosts?: Costs | null;
 }
 
 export interface Submission {

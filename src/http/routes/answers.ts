@@ -83,7 +83,7 @@ export function addBatchAnswers(
             .string()
             .optional()
             .describe(
-              `Columns of the table, separated by commas: members of the lines, or JSON pointers into the body, like \`/data/id\`. Default: \`${usualFields.join(',')}\``,
+              `Columns of the table, separated by commas: members of the lines, or JSON pointers into the body, like \`/data/id\`. At most 200 columns, of which three may contain the same value. Default: \`${usualFields.join(',')}\``,
             ),
         }),
         response: { 200: z.string().describe('The answers') },
@@ -175,7 +175,7 @@ async function* textOfGroup<T>(
 /** Reading a longer body could hold up the event loop for 50 ms. */
 const mostAtOnce = 256 * 1024;
 
-/** The text of an answer, written in a thread if it is long. */
+/** The text of an answer, written in a thread if it is long. Its body is then empty in this thread. */
 async function textOfAnswer(
   threads: ReadingThreads,
   tenant: string,

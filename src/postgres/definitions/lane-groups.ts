@@ -92,12 +92,15 @@ export async function ensureLaneGroups(
   client: TransactionClient,
   keys: readonly LaneGroupKey[],
 ): Promise<readonly (number | null)[]> {
-  let groups = await findLaneGroups(client, keys);
-  if (groups.some(isMissing)) {
-    await makeLaneGroups(client, keys);
-    groups = await findLaneGroups(client, keys);
-  }
+  const groups = await findOrMakeLaneGroups(client, keys);
   return groups.map(({ id, queueExists, upstreamExists }) => (queueExists && upstreamExists ? id : null));
+}
+
+export async function findOrMakeLaneGroups(client: Queryable, keys: readonly LaneGroupKey[]): Promise<LaneGroup[]> {
+  const groups = await findLaneGroups(client, keys);
+  if (!groups.some(isMissing)) return groups;
+  await makeLaneGroups(client, groups.filter(isMissing));
+  return findLaneGroups(client, keys);
 }
 
 /** Whether the group does not exist but can be created. */

@@ -3,7 +3,6 @@
 import { costsOf } from '../../domain/submission/estimate-cost.ts';
 import { createItemCheck } from '../../domain/submission/item-faults.ts';
 import type { SubmittedItem } from '../../domain/submission/submission.ts';
-import { LongWork } from '../../system/clock.ts';
 import { type Queryable, readNamesNear } from '../definitions/definitions.ts';
 import {
   findLaneGroups,
@@ -42,20 +41,22 @@ export async function checkItems(
   const checks = new Map<string, ReturnType<typeof createItemCheck>>();
   for (const group of groups) checks.set(groupName(group), createItemCheck(group, suggestions));
   const byName = new Map(groups.map((group) => [groupName(group), group]));
-  const checked = await new LongWork().map(items, async (item, at) => {
-    const terms = item.job ?? item.terms;
-    if (terms === undefined) return item;
-    const name = groupName(terms);
-    const { limits } = byName.get(name)!;
-    const estimates = item.job !== null && limits.some(({ cost_from }) => cost_from);
-    const costs = estimates ? await (item.costsInThread?.(limits) ?? costsOf(item.job, limits)) : terms.costs;
-    const faults = checks.get(name)!(terms, costs);
-    const job = estimates ? { ...item.job, costs } : item.job;
-    if (faults.length === 0) return job === item.job ? item : { ...item, job };
-    const placed = faults.map((fault) => ({ ...fault, pointer: `/items/${first + at}${fault.pointer}` }));
-    return { ...item, job, faults: [...item.faults, ...placed] };
-  });
-  return { items: checked, groups: byName };
+  return {
+    items: items.map((item, at) => {
+      const terms = item.job ?? item.terms;
+      if (terms === undefined) return item;
+      const costs =
+        item.job === null
+          ? terms.costs
+          : (item.estimatedCosts ?? costsOf(item.job, byName.get(groupName(terms))!.limits));
+      const faults = checks.get(groupName(terms))!(terms, costs);
+      const job = item.job === null || costs === item.job.costs ? item.job : { ...item.job, costs };
+      if (faults.length === 0) return job === item.job ? item : { ...item, job };
+      const placed = faults.map((fault) => ({ ...fault, pointer: `/items/${first + at}${fault.pointer}` }));
+      return { ...item, job, faults: [...item.faults, ...placed] };
+    }),
+    groups: byName,
+  };
 }
 
 async function suggest(client: Queryable, unknown: readonly LaneGroup[]) {

@@ -1,7 +1,7 @@
 /**
  * Inserts the rows of a batch with one statement: jobs, their state rows, and items with their verdicts. An accepted item
  * of a JSON batch needs no row, because its job has all its data (the view `batch_items`). Jobs with a `run_at` in the
- * future are parked; the database's clock decides. The others are ready, and their lanes are opened. `job_seq` numbers the
+ * future are parked; the database's clock decides. The others are ready; `opensLanes` opens their lanes. `job_seq` numbers the
  * accepted items in their order. The caller holds the lanes FOR KEY SHARE.
  */
 

@@ -21,14 +21,16 @@ import { holdLanes, type LaneKey } from '../definitions/lanes.ts';
 import { newId } from './ascending-ids.ts';
 import { insertCallback } from './callbacks.ts';
 import { checkItems, groupName } from './check-items.ts';
+import { estimateAhead } from './estimate-ahead.ts';
 import { type BatchRow, type BatchToInsert, insertBatchRows, type RowsPlace } from './insert-batch-rows.ts';
 import { lockReplaced, replaceJobs } from './replace-jobs.ts';
 import { type TakenKeys, takeKeys } from './take-keys.ts';
 
 /** The batch is durable when this returns. null: another request has the request key, and nothing was stored. */
 export async function insertBatch(database: Database, batch: BatchToInsert): Promise<BatchVerdict | null> {
+  const items = await estimateAhead(database, batch.items);
   try {
-    return await inIntake(database, (client) => insertAll(client, batch));
+    return await inIntake(database, (client) => insertAll(client, { ...batch, items }));
   } catch (error) {
     // An identical request was first. The insert has waited for its commit.
     if (error instanceof pg.DatabaseError && error.constraint === 'batches_request_key') return null;

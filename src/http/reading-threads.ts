@@ -10,7 +10,7 @@ import type { Call, Functions, Result } from './reading-thread.ts';
 
 /** A text can be made to take some seconds. A tenant that sends such texts has one thread, and leaves the other free. */
 const mostThreads = 2;
-/** With a smaller heap than the default, V8 collects garbage earlier. No text within the limits needs half of it. */
+/** With a smaller heap than the default, V8 collects garbage earlier. No text within the limits comes near this size. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: 512 };
 
 /** Runs a function of the thread. `moved` is transferred, so the caller can no longer use it. */

@@ -40,7 +40,7 @@ async function totals(intake: Intake): Promise<number[]> {
   return counts;
 }
 
-t.test('the number of statements is the same for 1 item and for 10,000 (brianc/node-postgres#2292)', async (t) => {
+t.test('10,000 items need only one statement more than 1 item (brianc/node-postgres#2292)', async (t) => {
   const intake = await useIntake(t, { max: 1 });
   let statements = 0;
   intake.database.pool.on('acquire', (client) => {
@@ -61,13 +61,13 @@ t.test('the number of statements is the same for 1 item and for 10,000 (brianc/n
   await verdictsOf(intake.database, numbered(1, 'first'));
   const one = await statementsOf(numbered(1, 'one'));
   const all = await statementsOf(numbered(10_000, 'all'));
-  t.same(all, { statements: one.statements, accepted: 10_000 });
+  t.same(all, { statements: one.statements + 1, accepted: 10_000 }, 'the limits are read before the transaction');
   t.ok(one.statements > 2, 'and the count counts');
   t.equal(await intake.count('jobs'), 10_002);
 
   const mixed = [...numbered(5_000, 'all'), ...numbered(5_000, 'more')];
   const half = await statementsOf(mixed);
-  t.same(half, { statements: one.statements + 1, accepted: 5_000 }, 'known keys are asked for in one more');
+  t.same(half, { statements: all.statements + 1, accepted: 5_000 }, 'known keys are asked for in one more');
 });
 
 t.test('an accepted item is its job, without a row beside it, and reads as any other', async (t) => {

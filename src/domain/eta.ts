@@ -43,6 +43,9 @@ export interface BusyLane extends Work {
   readonly paused: boolean;
 }
 
+/** Work under some rate limits. */
+export type LimitedWork = Pick<BusyLane, 'count' | 'cost' | 'limits' | 'costFactors'>;
+
 /** A lane in which the batch has something to start. */
 export interface BatchLane extends Omit<BusyLane, 'count' | 'cost'> {
   readonly fifo: boolean;
@@ -69,8 +72,10 @@ export interface EtaCooldown {
 export interface EtaFacts {
   readonly nowUs: number;
   readonly lanes: readonly BatchLane[];
-  /** Every lane that has something due, the batch's own as well. */
+  /** Stored lanes with due jobs, including the lanes of the batch. */
   readonly busy: readonly BusyLane[];
+  /** All due work of the batch, if `busy` may lack some of its lanes. Otherwise empty. */
+  readonly totals: readonly LimitedWork[];
   readonly limits: ReadonlyMap<string, EtaLimit>;
   readonly cooldowns: readonly EtaCooldown[];
   /** The total slots of live workers. */
@@ -159,7 +164,7 @@ interface Gate {
 
 /** null: a gate is closed for ever, or nothing is known about the speed. */
 function gatesOver(lane: BatchLane, facts: EtaFacts, lanesUnder: Map<string, BusyLane[]>): Gate[] | null {
-  const { limits, slots, observed, busy } = facts;
+  const { limits, slots, observed, busy, totals } = facts;
   const { callsPerJob, callMs, perSecond } = observed;
   const gates: Gate[] = [];
   const paced = (perCallUs: number) => (fromUs: number, work: Work) => fromUs + work.count * callsPerJob * perCallUs;
@@ -175,7 +180,9 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, lanesUnder: Map<string, Bus
         .filter((each) => each.limits.includes(name) && (!rule.by_partition || each.partitionKey === key))
         .map((each) => ({ ...each, ...workUnder(name, each, each) }));
     lanesUnder.set(`${name} ${key}`, sharing);
-    const shared = (own: Work) => sharedWork(sharing, lane.id, own);
+    const covered = rule.by_partition ? [] : totals.filter((each) => each.limits.includes(name));
+    const priced = covered.map((each) => workUnder(name, each, each));
+    const shared = (own: Work) => atLeast(priced, sharedWork(sharing, lane.id, own));
     const window = windows.get(key);
     if (window?.paused || rule.limit === 0) return null;
     if (rule.limit !== null) {
@@ -191,16 +198,17 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, lanesUnder: Map<string, Bus
   }
   const eachUs = (callMs ?? assumedCallMs) * 1_000;
   if (lane.fifo) gates.push({ name: null, opensUs: paced(eachUs), shared: (own) => own });
-  gates.push({ name: null, opensUs: paced(eachUs / slots), shared: (own) => sharedWork(busy, lane.id, own) });
+  gates.push({
+    name: null,
+    opensUs: paced(eachUs / slots),
+    shared: (own) => atLeast(totals, sharedWork(busy, lane.id, own)),
+  });
   if (!limited) {
     if (perSecond === null) return null;
     // The measured rate applies to the whole batch, so add up all its lanes.
     const own = facts.lanes.reduce((sum, each) => sum + each.ready.count + (each.scheduled?.count ?? 0), 0);
-    gates.push({
-      name: null,
-      opensUs: (fromUs) => fromUs + (own / perSecond) * 1e6,
-      shared: (work) => work,
-    });
+    const { count } = atLeast(totals, { count: own, cost: 0 });
+    gates.push({ name: null, opensUs: (fromUs) => fromUs + (count / perSecond) * 1e6, shared: (work) => work });
   }
   return gates;
 }
@@ -248,4 +256,14 @@ function sharedWork(lanes: readonly BusyLane[], laneId: number, own: Work): Work
     cost += (turns * lane.cost) / lane.count;
   }
   return { count, cost };
+}
+
+/** The sum of `parts`, or `work` if that is more. */
+function atLeast(parts: readonly Work[], work: Work): Work {
+  const larger = (field: keyof Work) =>
+    Math.max(
+      work[field],
+      parts.reduce((sum, part) => sum + part[field], 0),
+    );
+  return { count: larger('count'), cost: larger('cost') };
 }

@@ -63,6 +63,7 @@ function facts(lanes: readonly BatchLane[], limits: Record<string, object>, more
     lanes,
     busy: lanes.map((each) => busyOf(each)),
     limits: new Map(Object.entries(limits).map(([name, each]) => [name, { rule: rule(each), windows: new Map() }])),
+    totals: [],
     cooldowns: [],
     slots: 32,
     running: 0,

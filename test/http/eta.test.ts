@@ -91,6 +91,32 @@ t.test('of limits by partition the longest partition decides', async (t) => {
   isAbout(t, await left(batch_id), 20.3, 'each');
 });
 
+t.test('under a shared limit, all partition keys count, in a dry run too', async (t) => {
+  const { app, post, left, putLimit, clock } = await useEstimated(t);
+  await putLimit('shared', { limit: 10, per: 1, upstreams: ['api'] });
+  const items = Array.from({ length: 2_000 }, (_, i) => ({
+    idempotency_key: `k-${i}`,
+    partition_key: `p${i}`,
+    cost: 2,
+  }));
+  const dry = await app.app.inject({ method: 'POST', url: '/v1/batches?dry_run=true', payload: { defaults, items } });
+  const { at, limited_by } = dry.json<Batch>().eta!;
+  isAbout(t, [(Date.parse(at) - clock.nowMs()) / 1000, limited_by], 427, 'shared');
+  isAbout(t, await left((await post({ defaults, items })).body.batch_id), 427, 'shared');
+});
+
+t.test('a dry run finds the longest of many partitions', async (t) => {
+  const { app, putLimit, clock } = await useEstimated(t);
+  await putLimit('each', { limit: 5, per: 1, by_partition: true, upstreams: ['api'] });
+  const items = Array.from({ length: 500 }, (_, i) => ({
+    idempotency_key: `k-${i}`,
+    partition_key: i >= 200 && i < 300 ? 'long' : `p${i}`,
+  }));
+  const dry = await app.app.inject({ method: 'POST', url: '/v1/batches?dry_run=true', payload: { defaults, items } });
+  const { at, limited_by } = dry.json<Batch>().eta!;
+  isAbout(t, [(Date.parse(at) - clock.nowMs()) / 1000, limited_by], 20.3, 'each');
+});
+
 t.test('fixed windows and token buckets count as they let through', async (t) => {
   const { bring, left, putLimit } = await useEstimated(t);
   await putLimit('shape', { limit: 10, per: 5, algorithm: 'fixed_window', upstreams: ['api'] });

@@ -16,7 +16,7 @@ export function estimateBatch(
   database: Database,
   { tenant, batchId, items }: { readonly tenant: string; readonly batchId: string; readonly items: number },
 ): Promise<Eta | null> {
-  return estimate(database, { tenant, jobs: { batchId, items }, added: [] });
+  return estimate(database, { tenant, jobs: { batchId, items }, added: [], totals: [] });
 }
 
 /** A batch that is not stored. */
@@ -31,10 +31,12 @@ export interface PlannedBatch {
 }
 
 export async function estimateSubmission(database: Database, batch: PlannedBatch): Promise<Eta | null> {
+  const due = batch.jobs.filter((job) => dueUs(job) <= batch.nowUs);
   return estimate(database, {
     tenant: batch.tenant,
     jobs: { ids: batch.jobIds },
-    added: likelyLast(await byLane(batch)),
+    added: likelyLast(await byLane(batch, (job) => job.partitionKey ?? '')),
+    totals: likelyLast(await byLane({ ...batch, jobs: due }, () => '')),
   });
 }
 
@@ -58,16 +60,19 @@ async function estimate(database: Database, question: EtaQuestion): Promise<Eta 
   return end === null ? null : { at: new Date(Math.ceil(end.atUs / 1_000)), limitedBy: end.limitedBy };
 }
 
-async function byLane({ jobs, limits, nowUs }: PlannedBatch): Promise<AddedWork[]> {
+async function byLane(
+  { jobs, limits, nowUs }: PlannedBatch,
+  partitionOf: (job: RequestedJob) => string,
+): Promise<AddedWork[]> {
   const lanes = new Map<string, RequestedJob[]>();
   for (const job of jobs) {
-    const name = JSON.stringify([job.queue, job.upstream, job.partitionKey]);
+    const name = JSON.stringify([job.queue, job.upstream, partitionOf(job)]);
     const known = lanes.get(name);
     if (known === undefined) lanes.set(name, [job]);
     else known.push(job);
   }
   return new LongWork().map([...lanes.values()], (inLane) => {
-    const { queue, upstream, partitionKey } = inLane[0]!;
+    const { queue, upstream } = inLane[0]!;
     const later = inLane.filter((job) => dueUs(job) > nowUs);
     // A batch has at most 10,000 items, so this is safe as arguments.
     const times = later.map(dueUs);
@@ -76,7 +81,7 @@ async function byLane({ jobs, limits, nowUs }: PlannedBatch): Promise<AddedWork[
       ...workOf(inLane),
       queue,
       upstream,
-      partitionKey: partitionKey ?? '',
+      partitionKey: partitionOf(inLane[0]!),
       costFactors: costFactorsOf(inLane, limits),
       scheduled: later.length === 0 ? null : scheduled,
     };

@@ -24,7 +24,10 @@ const recentCalls = 200;
 export interface EtaQuestion {
   readonly tenant: string;
   readonly jobs: { readonly batchId: string; readonly items: number } | { readonly ids: readonly string[] };
+  /** The lanes that may end last. */
   readonly added: readonly AddedWork[];
+  /** All added jobs that are due, by queue and upstream. */
+  readonly totals: readonly AddedWork[];
 }
 
 /** New jobs in one lane. */
@@ -69,6 +72,7 @@ export async function readEtaFacts(database: Database, question: EtaQuestion): P
       const rules = rulesOf(lane);
       return { ...lane, ...rules, paused: lane.stopped || rules.paused };
     }),
+    totals: [...question.totals, ...scaledSample(waiting, left)].map((work) => ({ ...work, ...rulesOf(work) })),
     limits: new Map(limits.map(({ name, rule }) => [name, { rule, windows: windows.get(name) ?? new Map() }])),
     running: left.running,
     observed: left.observed,
@@ -234,6 +238,15 @@ function readLanes(
     ],
     'busy-lanes',
   );
+}
+
+/** Estimates the due jobs of the batch from its sample. Empty: there are few lanes, so their counts are more exact. */
+function scaledSample(waiting: readonly WaitingLane[], { lanes, scale }: Left): WaitingLane[] {
+  if (waiting.length <= mostItems) return [];
+  const ready = new Map(lanes.map((lane) => [lane.lane_id, lane.ready * scale]));
+  return waiting
+    .filter(({ id, count }) => ready.has(id) && count > 0)
+    .map((lane) => ({ ...lane, count: ready.get(lane.id)!, cost: (ready.get(lane.id)! * lane.cost) / lane.count }));
 }
 
 type OwnLane = Omit<BatchLane, 'limits' | 'paused' | 'fifo'>;

@@ -25,8 +25,12 @@ begin
     return fn.sliding_rebuild(w, v_width, v_horizon, v_slots, now_us);
   end if;
   v_tail := greatest(w.tail, (now_us - v_horizon) / v_width);
-  if w.used > 0 then
-    for k in 0 .. (least(v_tail - 1, w.head) - w.tail)::int loop
+  if w.used > 0 and v_tail > w.head then
+    -- Nothing counts any more. This is usual for the window of a partition key, and saves a loop over 100 slots.
+    w.ring := array_fill(0, array[array_length(w.ring, 1)]);
+    w.used := 0;
+  elsif w.used > 0 then
+    for k in 0 .. (v_tail - 1 - w.tail)::int loop
       v_slot := (w.tail + k) % array_length(w.ring, 1) + 1;
       if w.ring[v_slot] <> 0 then
         w.used := w.used - w.ring[v_slot];

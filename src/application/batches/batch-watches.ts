@@ -57,7 +57,8 @@ interface Watched {
   pivot: UnfinishedJob | null | undefined;
   nextLookMs: number;
   look: BatchLook | undefined;
-  looking: Promise<BatchLook> | undefined;
+  /** Reads the state. Callers at the same time share a read. */
+  readonly lookNow: () => Promise<BatchLook>;
   failure: { readonly error: unknown } | undefined;
   readonly listeners: Set<() => void>;
   readonly pages: Map<string, Promise<JobEvent[]>>;
@@ -88,9 +89,8 @@ export class BatchWatches {
   readonly #watched = new Map<string, Watched>();
   readonly #wake: WakeSignal;
   #running = false;
-  /** A job that proves that the batch has not ended, or null. The key is JSON: the tenant and the id of the batch. */
-  readonly #firstPivot = jointReads(async (key) => {
-    const [tenant, batchId] = JSON.parse(key) as [string, string];
+  /** A job that proves that the batch has not ended, or null. */
+  readonly #firstPivot = jointReads(async (tenant: string, batchId: string) => {
     const { counts, cancelledAt } = await requireBatch(this.#database, tenant, batchId);
     if (cancelledAt !== null) return null;
     return findUnfinished(this.#database, batchId, { below: counts.total, most: lastItems });
@@ -114,7 +114,7 @@ export class BatchWatches {
     signal: AbortSignal,
   ): Promise<BatchProgress> {
     const endMs = this.#clock.monotonicMs() + ms;
-    const pivot = await this.#firstPivot(JSON.stringify([tenant, batchId]));
+    const pivot = await this.#firstPivot(tenant, batchId);
     if (pivot === null) {
       const batch = await this.#counts.read(tenant, batchId);
       if (isDone(batch)) return batch;
@@ -137,7 +137,7 @@ export class BatchWatches {
     const watched = this.#enter(tenant, batchId, true);
     let ended = false;
     return {
-      now: () => this.#fresh(watched),
+      now: watched.lookNow,
       next: (seen, ms, signal) => this.#next(watched, seen, ms, signal),
       page: (range) => this.#page(watched, range),
       end: () => {
@@ -148,7 +148,7 @@ export class BatchWatches {
   }
 
   #enter(tenant: string, batchId: string, follows: boolean, pivot?: UnfinishedJob): Watched {
-    const watched = this.#watched.get(keyOf({ tenant, batchId })) ?? {
+    const watched: Watched = this.#watched.get(keyOf({ tenant, batchId })) ?? {
       tenant,
       batchId,
       clients: 0,
@@ -156,7 +156,7 @@ export class BatchWatches {
       pivot,
       nextLookMs: 0,
       look: undefined,
-      looking: undefined,
+      lookNow: jointReads(() => this.#look(watched)),
       failure: undefined,
       listeners: new Set(),
       pages: new Map(),
@@ -218,7 +218,7 @@ export class BatchWatches {
   async #tryLook(watched: Watched): Promise<void> {
     const startMs = this.#clock.monotonicMs();
     try {
-      const { batch } = await this.#fresh(watched);
+      const { batch } = await watched.lookNow();
       if (isDone(batch) || watched.pivot !== null) return;
       // No job was found, but the batch is unfinished: a person retried a later job, or new items arrived. Search from the top.
       watched.pivot = await findLastUnfinished(this.#database, watched.batchId);
@@ -227,16 +227,6 @@ export class BatchWatches {
       if (error instanceof DatabaseUnavailableError) throw error;
       this.#fail([watched], error);
     }
-  }
-
-  /** A state that is read after this call. All callers in the meantime share it. */
-  async #fresh(watched: Watched): Promise<BatchLook> {
-    // A read in progress may have started too early to include what the caller knows.
-    if (watched.looking !== undefined) await watched.looking.catch(() => undefined);
-    watched.looking ??= this.#look(watched).finally(() => {
-      watched.looking = undefined;
-    });
-    return watched.looking;
   }
 
   async #look(watched: Watched): Promise<BatchLook> {

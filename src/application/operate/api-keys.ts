@@ -68,7 +68,7 @@ export function createIdentify({ database }: ApiKeyDependencies): (text: string)
   // Set on first use, because the app can be built without a database.
   let forNewKeys: Database | undefined;
   const seen = new Set<string>();
-  const read = jointReads((id) => {
+  const read = jointReads((id: string) => {
     forNewKeys ??= halfOf(database);
     return readKnownKey(seen.has(id) ? database : forNewKeys, id);
   });

@@ -1,6 +1,6 @@
 /**
  * Types of the API, generated from openapi/openapi.json. Do not edit them: change the schemas of the routes, then run
- * `npm run openapi`. Checksum: 4994e469ebc8bd332f8f0603be80fecfeb1683ffa6a37e25a479f25b5e2cc5c4
+ * `npm run openapi`. Checksum: 232fd73d1fbedda32d43f7dcbd6bd43b000e70edc7fb134024ad225be22d4619
  */
 /** A batch of calls to make */
 export interface BatchInput {
@@ -73,7 +73,7 @@ export interface BatchInput {
     costs?: Partial<Record<string, number>>;
     /** Default: the upstream's */
     max_attempts?: number | null;
-    /** Time limit for one call, in milliseconds. Default: the upstream's */
+    /** Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage */
     timeout_ms?: number | null;
     /** Sent as `Sluice-Payload-Version` */
     payload_version?: string | null;
@@ -131,7 +131,7 @@ export interface BatchInput {
     costs?: Partial<Record<string, number>>;
     /** Default: the upstream's */
     max_attempts?: number | null;
-    /** Time limit for one call, in milliseconds. Default: the upstream's */
+    /** Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage */
     timeout_ms?: number | null;
     /** Sent as `Sluice-Payload-Version` */
     payload_version?: string | null;
@@ -189,7 +189,7 @@ export interface StreamLineInput {
   costs?: Partial<Record<string, number>>;
   /** Default: the upstream's */
   max_attempts?: number | null;
-  /** Time limit for one call, in milliseconds. Default: the upstream's */
+  /** Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage */
   timeout_ms?: number | null;
   /** Sent as `Sluice-Payload-Version` */
   payload_version?: string | null;

@@ -119,7 +119,9 @@ export const itemSchema = z.strictObject({
     .max(maxTimeoutMs)
     .nullable()
     .optional()
-    .describe("Time limit for one call, in milliseconds. Default: the upstream's"),
+    .describe(
+      "Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage",
+    ),
   payload_version: z
     .string()
     .regex(/^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/, 'must be 1 to 255 visible ASCII characters')

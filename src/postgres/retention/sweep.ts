@@ -72,9 +72,8 @@ export async function sweepWindows(
          from unnest($1::text[], $2::text[]) n (limit_name, partition_key)
          join sluice.rate_windows x on x.limit_name = n.limit_name and x.partition_key = n.partition_key
          join sluice.rate_limits r on r.name = x.limit_name
-        cross join lateral (select (${fn}.window_roll(x, r, ${fn}.clock_us())).*) now
         where (x.partition_key <> '' or r.deleted_at is not null) and (not x.paused or r.deleted_at is not null)
-          and now.used = 0
+          and (${fn}.window_roll(x, r, ${fn}.clock_us())).used = 0
         order by x.limit_name, x.partition_key for update of x skip locked) gone
       where w.limit_name = gone.limit_name and w.partition_key = gone.partition_key
      returning w.limit_name`,

@@ -35,11 +35,15 @@ declare
   v_count int;
 begin
   with oldest as materialized (
-    select d.job_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now order by d.due_at limit p_most for update skip locked),
+    select d.job_id, d.lane_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now
+     order by d.due_at limit p_most for update skip locked),
   newest as materialized (
-    select d.job_id from sluice.parked_jobs d where d.due_at <= p_now and d.due_at > (select max(o.due_at) from oldest o)
+    select d.job_id, d.lane_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now and d.due_at > (select max(o.due_at) from oldest o)
      order by d.due_at desc limit p_most / 10 for update skip locked),
-  due as materialized (select o.job_id from oldest o union all select n.job_id from newest n),
+  due as materialized (
+    select unnest(l.jobs) as job_id
+      from (select d.lane_id, array_agg(d.job_id) as jobs from (table oldest union all table newest) d group by d.lane_id offset 0) l
+     where not fn.is_being_opened(l.lane_id)),
   gone as (
     delete from sluice.parked_jobs p using due where p.job_id = any (array[due.job_id]) returning p.*),
   put as (
@@ -51,6 +55,14 @@ begin
   select array_agg(distinct put.lane_id), count(*) into v_lanes, v_count from put;
   if v_lanes is not null then perform fn.open_lanes(v_lanes); end if;
   return v_count;
+end $$;
+
+-- Whether another transaction has locked this closed lane. An intake of 10,000 lanes can do that for a second, and the jobs
+-- of other tenants must not wait for it. A closed lane that is free stays locked by the caller.
+create function fn.is_being_opened(p_lane bigint) returns boolean language plpgsql as $$
+begin
+  return exists (select 1 from sluice.lanes l where l.id = p_lane and l.closed_by is not null)
+     and not exists (select 1 from sluice.lanes l where l.id = p_lane for no key update skip locked);
 end $$;
 
 -- A job whose outcome is unknown may have had its effect: it is held, never 'expired'. Returns how many jobs were late.

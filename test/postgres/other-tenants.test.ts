@@ -2,6 +2,7 @@
 import pg from 'pg';
 import t from 'tap';
 import { claimJobs } from '../../src/postgres/claim/claim-jobs.ts';
+import { fn } from '../../src/postgres/connection/functions.ts';
 import { findCallbacks } from '../../src/postgres/intake/callbacks.ts';
 import { newWorker, useClaims, waitsForALock } from '../support/claims.ts';
 import { useIntake } from '../support/intake.ts';
@@ -42,4 +43,27 @@ t.test('a claim does not wait for a batch that is replacing jobs', async (t) => 
   t.match(jobs, [{ idempotencyKey: 'later' }]);
   await replacing;
   t.match((await claimJobs(database, request)).jobs, [{ idempotencyKey: 'b' }]);
+});
+
+t.test('a claim does not wait for an intake that opens the lane of a due job', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.addJobs({ count: 1, tenant: 'slow', runAt: `now() + interval '1 day'` });
+  await store.claim(10);
+  await store.addJobs({ count: 1, tenant: 'other', runAt: `now() + interval '1 day'` });
+  await store.database.query('update sluice.parked_jobs set due_at = now()');
+
+  const intake = new pg.Client(store.connectionString);
+  await intake.connect();
+  await intake.query(`begin; select ${fn}.open_lanes(array(select id from sluice.lanes where tenant = 'slow'))`);
+  const request = { workerId: store.workerId, slots: 10 };
+  const { jobs } = await claimJobs(store.database, request, 10_000).finally(async () => {
+    await intake.query('rollback');
+    await intake.end();
+  });
+  t.same(
+    jobs.map(({ tenant }) => tenant),
+    ['other'],
+  );
+  t.match((await store.claim(10)).jobs, [{ tenant: 'slow' }], 'the due job runs, although the intake was rolled back');
 });

@@ -36,6 +36,8 @@ export class SingleJobs {
     this.#stopping.abort();
     const endMs = clock.monotonicMs() + patienceMs;
     await Promise.race([this.#loop, clock.sleep(patienceMs)]);
+    // Reading a log of 100,000 calls blocks the upstream for seconds, so the last job must arrive before that.
+    await clock.sleep(Math.min(patienceMs, 1_000));
     let waits = await this.#waits(upstream);
     while (waits.uncalled > 0 && clock.monotonicMs() < endMs) {
       await clock.sleep(pollMs);

@@ -1,6 +1,6 @@
 -- The claim decides which jobs a worker may start now. It is one statement in one transaction, so the counts of the rate
 -- windows are committed together with the leases. It skips rows that another claim has locked, and reports that. It
--- waits only to open a lane (due.sql).
+-- can wait only when it moves due or expired jobs (due.sql).
 --
 -- A claim does not read closed, empty or idle groups and lanes, so its cost depends only on the jobs that it takes. The SET
 -- clauses allow only look-ups by index. If statistics say that the tables are empty, another plan would read every dead

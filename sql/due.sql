@@ -43,7 +43,7 @@ begin
   due as materialized (
     select unnest(l.jobs) as job_id
       from (select d.lane_id, array_agg(d.job_id) as jobs from (table oldest union all table newest) d group by d.lane_id offset 0) l
-     where not fn.is_being_opened(l.lane_id)),
+     where fn.try_lock_to_open(l.lane_id)),
   gone as (
     delete from sluice.parked_jobs p using due where p.job_id = any (array[due.job_id]) returning p.*),
   put as (
@@ -57,12 +57,15 @@ begin
   return v_count;
 end $$;
 
--- Whether another transaction has locked this closed lane. An intake of 10,000 lanes can do that for a second, and the jobs
--- of other tenants must not wait for it. A closed lane that is free stays locked by the caller.
-create function fn.is_being_opened(p_lane bigint) returns boolean language plpgsql as $$
+-- Takes the locks that fn.open_lanes needs for a lane, without waiting. false: another transaction has them. An intake of
+-- 10,000 lanes can have them for a second, and the jobs of other tenants must not wait for that.
+create function fn.try_lock_to_open(p_lane bigint) returns boolean language plpgsql as $$
+declare
+  reason text;
 begin
-  return exists (select 1 from sluice.lanes l where l.id = p_lane and l.closed_by is not null)
-     and not exists (select 1 from sluice.lanes l where l.id = p_lane for no key update skip locked);
+  select l.closed_by into reason from sluice.lanes l where l.id = p_lane for key share skip locked;
+  if reason in ('empty', 'fifo') then perform 1 from sluice.lanes l where l.id = p_lane for no key update skip locked; end if;
+  return found;
 end $$;
 
 -- A job whose outcome is unknown may have had its effect: it is held, never 'expired'. Returns how many jobs were late.

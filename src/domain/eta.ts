@@ -74,7 +74,7 @@ export interface EtaFacts {
   readonly lanes: readonly BatchLane[];
   /** Stored lanes with due jobs, including the lanes of the batch. */
   readonly busy: readonly BusyLane[];
-  /** All due work of the batch, if `busy` may lack some of its lanes. Otherwise empty. */
+  /** The least work that the batch has left. `lanes` and `busy` have only a part if there are many lanes. */
   readonly totals: readonly LimitedWork[];
   readonly limits: ReadonlyMap<string, EtaLimit>;
   readonly cooldowns: readonly EtaCooldown[];
@@ -101,10 +101,10 @@ export interface ProjectedEnd {
 
 /** Returns null if the batch is stopped or its end is unknown. */
 export function projectEnd(facts: EtaFacts): ProjectedEnd | null {
-  const { lanes, nowUs, slots, running, observed } = facts;
+  const { lanes, slots, running, observed } = facts;
   if (slots === 0 || lanes.some(({ paused }) => paused)) return null;
   if (lanes.length === 0 && running === 0) return null;
-  let latest: ProjectedEnd = { atUs: nowUs, limitedBy: null };
+  let latest = endOfTotals(facts);
   /** The lanes under each window, so that they are searched once. */
   const lanesUnder = new Map<string, BusyLane[]>();
   for (const lane of lanes) {
@@ -113,6 +113,24 @@ export function projectEnd(facts: EtaFacts): ProjectedEnd | null {
     if (end.atUs > latest.atUs) latest = end;
   }
   return { ...latest, atUs: Math.ceil(latest.atUs + (observed.callMs ?? 0) * 1_000) };
+}
+
+/** The earliest time at which the slots and the shared rate limits can have admitted the work of all lanes together. */
+function endOfTotals({ totals, limits, nowUs, slots, observed: { callsPerJob, callMs } }: EtaFacts): ProjectedEnd {
+  const callsUs = sumOf(totals).count * callsPerJob * (callMs ?? assumedCallMs) * 1_000;
+  let end: ProjectedEnd = { atUs: nowUs + callsUs / slots, limitedBy: null };
+  for (const name of new Set(totals.flatMap((each) => each.limits))) {
+    const { rule, windows } = limits.get(name)!;
+    if (rule.by_partition) continue;
+    const work = sumOf(totals.filter((each) => each.limits.includes(name)).map((each) => workUnder(name, each, each)));
+    const atUs = admittedUs(windows.get('')?.state ?? null, rule, nowUs, work, callsPerJob) ?? nowUs;
+    if (atUs > end.atUs) end = { atUs, limitedBy: name };
+  }
+  return end;
+}
+
+function sumOf(parts: readonly Work[]): Work {
+  return parts.reduce((a, b) => ({ count: a.count + b.count, cost: a.cost + b.cost }), { count: 0, cost: 0 });
 }
 
 /** When the last job of the lane starts, or null if that is unknown. */
@@ -180,9 +198,7 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, lanesUnder: Map<string, Bus
         .filter((each) => each.limits.includes(name) && (!rule.by_partition || each.partitionKey === key))
         .map((each) => ({ ...each, ...workUnder(name, each, each) }));
     lanesUnder.set(`${name} ${key}`, sharing);
-    const covered = rule.by_partition ? [] : totals.filter((each) => each.limits.includes(name));
-    const priced = covered.map((each) => workUnder(name, each, each));
-    const shared = (own: Work) => atLeast(priced, sharedWork(sharing, lane.id, own));
+    const shared = (own: Work) => sharedWork(sharing, lane.id, own);
     const window = windows.get(key);
     if (window?.paused || rule.limit === 0) return null;
     if (rule.limit !== null) {
@@ -201,13 +217,13 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, lanesUnder: Map<string, Bus
   gates.push({
     name: null,
     opensUs: paced(eachUs / slots),
-    shared: (own) => atLeast(totals, sharedWork(busy, lane.id, own)),
+    shared: (own) => sharedWork(busy, lane.id, own),
   });
   if (!limited) {
     if (perSecond === null) return null;
     // The measured rate applies to the whole batch, so add up all its lanes.
     const own = facts.lanes.reduce((sum, each) => sum + each.ready.count + (each.scheduled?.count ?? 0), 0);
-    const { count } = atLeast(totals, { count: own, cost: 0 });
+    const count = Math.max(own, sumOf(totals).count);
     gates.push({ name: null, opensUs: (fromUs) => fromUs + (count / perSecond) * 1e6, shared: (work) => work });
   }
   return gates;
@@ -256,14 +272,4 @@ function sharedWork(lanes: readonly BusyLane[], laneId: number, own: Work): Work
     cost += (turns * lane.cost) / lane.count;
   }
   return { count, cost };
-}
-
-/** The sum of `parts`, or `work` if that is more. */
-function atLeast(parts: readonly Work[], work: Work): Work {
-  const larger = (field: keyof Work) =>
-    Math.max(
-      work[field],
-      parts.reduce((sum, part) => sum + part[field], 0),
-    );
-  return { count: larger('count'), cost: larger('cost') };
 }

@@ -31,12 +31,11 @@ export interface PlannedBatch {
 }
 
 export async function estimateSubmission(database: Database, batch: PlannedBatch): Promise<Eta | null> {
-  const due = batch.jobs.filter((job) => dueUs(job) <= batch.nowUs);
   return estimate(database, {
     tenant: batch.tenant,
     jobs: { ids: batch.jobIds },
     added: likelyLast(await byLane(batch, (job) => job.partitionKey ?? '')),
-    totals: likelyLast(await byLane({ ...batch, jobs: due }, () => '')),
+    totals: likelyLast(await byLane(batch, () => '')),
   });
 }
 

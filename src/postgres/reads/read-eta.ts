@@ -26,7 +26,7 @@ export interface EtaQuestion {
   readonly jobs: { readonly batchId: string; readonly items: number } | { readonly ids: readonly string[] };
   /** The lanes that may end last. */
   readonly added: readonly AddedWork[];
-  /** All added jobs that are due, by queue and upstream. */
+  /** All added jobs, by queue and upstream. */
   readonly totals: readonly AddedWork[];
 }
 
@@ -240,13 +240,15 @@ function readLanes(
   );
 }
 
-/** Estimates the due jobs of the batch from its sample. Empty: there are few lanes, so their counts are more exact. */
+/** The waiting jobs of the batch, estimated from its sample. Empty: they are in one lane, whose count is more exact. */
 function scaledSample(waiting: readonly WaitingLane[], { lanes, scale }: Left): WaitingLane[] {
-  if (waiting.length <= mostItems) return [];
-  const ready = new Map(lanes.map((lane) => [lane.lane_id, lane.ready * scale]));
-  return waiting
-    .filter(({ id, count }) => ready.has(id) && count > 0)
-    .map((lane) => ({ ...lane, count: ready.get(lane.id)!, cost: (ready.get(lane.id)! * lane.cost) / lane.count }));
+  if (lanes.length === 1) return [];
+  return lanes.flatMap(({ lane_id, ready, scheduled, scheduled_cost }) => {
+    const lane = waiting.find(({ id }) => id === lane_id);
+    if (lane === undefined) return [];
+    const readyCost = (ready * lane.cost) / Math.max(1, lane.count);
+    return { ...lane, count: (ready + scheduled) * scale, cost: (readyCost + scheduled_cost) * scale };
+  });
 }
 
 type OwnLane = Omit<BatchLane, 'limits' | 'paused' | 'fifo'>;

@@ -121,7 +121,8 @@ export class BatchWatches {
     }
     const watched = this.#enter(tenant, batchId, false, pivot ?? undefined);
     try {
-      let seen: BatchLook | undefined;
+      // An earlier state may be from before a retry.
+      let seen = watched.look;
       for (;;) {
         const look = await this.#next(watched, seen, Math.max(0, endMs - this.#clock.monotonicMs()), signal);
         if (look === null) return await this.#counts.read(tenant, batchId);

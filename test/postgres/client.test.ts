@@ -46,6 +46,7 @@ t.test('sslmode means what it means in libpq', async (t) => {
     if (outcome.test('ok')) t.equal(encrypted(), before + 1, 'encrypted');
   }
   t.match(await outcomeOf(`${connectionString}?sslmode=require`), /does not support SSL/, 'a server without TLS');
+  t.match(await outcomeOf(`${connectionString}?sslrootcert=system`), /does not support SSL/);
   t.throws(() => new Client(clientConfig(`${connectionString}?sslmode=verify-ca&sslrootcert=/none`, 'test')), {
     message: /needs the root certificate \/none/,
   });

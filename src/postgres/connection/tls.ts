@@ -25,7 +25,8 @@ export function tlsOf({ parameters }: DatabaseTarget): Tls | undefined {
     minVersion: (parameters.ssl_min_protocol_version ?? 'TLSv1.2') as SecureVersion,
     ...(parameters.ssl_max_protocol_version && { maxVersion: parameters.ssl_max_protocol_version as SecureVersion }),
   };
-  return { optional: sslmode === 'prefer' || sslmode === 'allow', options };
+  // If the certificate must be checked, a server must not escape the check by offering no TLS.
+  return { optional: !options.rejectUnauthorized && (sslmode === 'prefer' || sslmode === 'allow'), options };
 }
 
 /** `require` encrypts without checking who answers, unless there is a root certificate. */

@@ -79,7 +79,7 @@ export async function dryRunBatch(
       tenant,
       jobs: verdicts.flatMap(({ verdict }, index) => (verdict === 'accepted' ? [checked[index]!.job!] : [])),
       jobIds: [...new Set(unfinished.flatMap(({ jobId }) => jobId ?? []))],
-      limits: new Set([...groups.values()].flatMap(({ limits }) => limits.map(({ name }) => name))),
+      limits: new Set([...new Set(groups)].flatMap((group) => group?.limits.map(({ name }) => name) ?? [])),
       nowUs,
     });
   }

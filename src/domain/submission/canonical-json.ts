@@ -10,6 +10,7 @@
  * must limit the nesting (`exceededLimit`).
  */
 export function canonicalJson(value: unknown): string {
+  if (isSorted(value)) return JSON.stringify(value);
   let text = '';
   const pieces: string[] = [];
   write(value, (piece) => {
@@ -17,6 +18,16 @@ export function canonicalJson(value: unknown): string {
     if (pieces.push(piece) === 4_096) text += pieces.splice(0).join('');
   });
   return text + pieces.join('');
+}
+
+/** Whether JSON.stringify gives the canonical text. It is several times as fast as `write`. */
+function isSorted(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value !== 'number' || Number.isFinite(value);
+  if (Array.isArray(value)) return value.every(isSorted);
+  const members = value as Record<string, unknown>;
+  return Object.keys(members).every(
+    (name, at, names) => (at === 0 || names[at - 1]! < name) && isSorted(members[name]),
+  );
 }
 
 function write(value: unknown, add: (piece: string) => void): void {

@@ -110,8 +110,8 @@ export function firstOfEachKey(items: ReadonlyArray<KeyedItem | null>): Map<stri
 export function keyVerdicts(
   items: ReadonlyArray<KeyedItem | null>,
   known: ReadonlyMap<string, KnownKey>,
+  firsts = firstOfEachKey(items),
 ): KeyVerdict[] {
-  const firsts = firstOfEachKey(items);
   return items.map((item, position): KeyVerdict => {
     if (item === null) return { verdict: 'rejected' };
     const stored = known.get(item.key);

@@ -15,8 +15,8 @@ import {
 export interface CheckedItems {
   /** With the errors and the estimated costs that follow from the definitions. */
   readonly items: readonly SubmittedItem[];
-  /** By `groupName`. */
-  readonly groups: ReadonlyMap<string, LaneGroup>;
+  /** The group of each item. undefined: the item names no upstream. */
+  readonly groups: ReadonlyArray<LaneGroup | undefined>;
 }
 
 /** How many unknown names of a batch get a suggestion. */
@@ -29,33 +29,35 @@ export async function checkItems(
   first: number,
 ): Promise<CheckedItems> {
   const keys = new Map<string, LaneGroupKey>();
-  for (const item of items) {
+  const names = items.map((item) => {
     const terms = item.job ?? item.terms;
-    if (terms !== undefined) keys.set(groupName(terms), terms);
-  }
+    if (terms === undefined) return '';
+    const name = groupName(terms);
+    keys.set(name, terms);
+    return name;
+  });
   const groups = await findLaneGroups(client, [...keys.values()]);
   const missing = groups.filter(isMissing);
   if (missing.length > 0) throw new LaneGroupsMissing(missing);
   const unknown = groups.filter(({ queueExists, upstreamExists }) => !queueExists || !upstreamExists);
   const suggestions = await suggest(client, unknown.slice(0, mostSuggestions));
-  const checks = new Map<string, ReturnType<typeof createItemCheck>>();
-  for (const group of groups) checks.set(groupName(group), createItemCheck(group, suggestions));
-  const byName = new Map(groups.map((group) => [groupName(group), group]));
+  const byName = new Map(
+    groups.map((group) => [groupName(group), { ...group, check: createItemCheck(group, suggestions) }]),
+  );
+  const groupOf = names.map((name) => byName.get(name));
   return {
     items: items.map((item, at) => {
       const terms = item.job ?? item.terms;
       if (terms === undefined) return item;
-      const costs =
-        item.job === null
-          ? terms.costs
-          : (item.estimatedCosts ?? costsOf(item.job, byName.get(groupName(terms))!.limits));
-      const faults = checks.get(groupName(terms))!(terms, costs);
+      const { limits, check } = groupOf[at]!;
+      const costs = item.job === null ? terms.costs : (item.estimatedCosts ?? costsOf(item.job, limits));
+      const faults = check(terms, costs);
       const job = item.job === null || costs === item.job.costs ? item.job : { ...item.job, costs };
       if (faults.length === 0) return job === item.job ? item : { ...item, job };
       const placed = faults.map((fault) => ({ ...fault, pointer: `/items/${first + at}${fault.pointer}` }));
       return { ...item, job, faults: [...item.faults, ...placed] };
     }),
-    groups: byName,
+    groups: groupOf,
   };
 }
 

@@ -11,7 +11,7 @@ import type { KeySource, Verdict } from '../../domain/job.ts';
 import type { RequestedJob, RequestKey, SubmittedItem } from '../../domain/submission/submission.ts';
 import type { StoredState } from '../claim/job-state.ts';
 import { textArray } from '../connection/binary-array.ts';
-import { type ColumnValue, column } from '../connection/column.ts';
+import { type ColumnValue, column, shortColumn } from '../connection/column.ts';
 import { fn } from '../connection/functions.ts';
 import type { TransactionClient } from '../connection/transaction.ts';
 
@@ -69,6 +69,8 @@ export async function insertBatchRows(
   );
   const ofRows = (value: (row: BatchRow) => ColumnValue) => column(rows.map(value));
   const ofJobs = (value: (job: RequestedJob) => ColumnValue) => column(jobs.map((job) => job && value(job)));
+  const usuallyEqual = (value: (job: RequestedJob) => NonNullable<ColumnValue>) =>
+    shortColumn(jobs.map((job) => job && value(job)));
   const [result] = await client.query<{ readonly parked: string[] | null }>(
     insertText,
     [
@@ -82,17 +84,17 @@ export async function insertBatchRows(
       ofRows(({ behind }) => (behind?.kind === 'stored' ? (behind.state ?? gone) : null)),
       textArray(rows.map(({ faults }) => (faults.length === 0 ? null : JSON.stringify(faults)))),
       ofRows(({ behind }) => (behind?.kind === 'new' ? behind.job.runAt : null)),
-      ofRows(({ laneId }) => laneId),
-      ofJobs((job) => -job.priority),
-      ofJobs((job) => job.queue),
-      ofJobs((job) => job.upstream),
-      ofJobs((job) => job.partitionKey ?? ''),
-      ofJobs((job) => job.method),
-      ofJobs((job) => job.path),
+      shortColumn(rows.map(({ laneId }) => laneId)),
+      usuallyEqual((job) => -job.priority),
+      usuallyEqual((job) => job.queue),
+      usuallyEqual((job) => job.upstream),
+      usuallyEqual((job) => job.partitionKey ?? ''),
+      usuallyEqual((job) => job.method),
+      usuallyEqual((job) => job.path),
       textArray(jobs.map((job) => (job?.headers ? JSON.stringify(job.headers) : null))),
       textArray(jobs.map((job) => job?.body ?? null)),
-      ofJobs((job) => job.bodyIsText),
-      ofJobs((job) => job.cost),
+      usuallyEqual((job) => job.bodyIsText),
+      usuallyEqual((job) => job.cost),
       ofJobs((job) => job.maxAttempts),
       ofJobs((job) => job.payloadVersion),
       ofJobs((job) => job.expiresAt),
@@ -119,21 +121,22 @@ const insertText = `
   with batch as materialized (
     select case when $29::boolean then clock_timestamp() else b.created_at end as now
       from sluice.batches b where b.id = $1),
-  item as materialized (
-    select * from unnest($4::text[], $5::text[], $6::text[], $7::uuid[], $8::text[], $9::text[], $10::timestamptz[], $11::bigint[],
-                         $12::int[], $13::text[], $14::text[], $15::text[], $16::text[], $17::text[], $18::text[], $19::text[],
-                         $20::boolean[], $21::int[], $22::int[], $23::text[], $24::timestamptz[], $25::text[], $26::int[], $28::text[])
-           with ordinality u (key, key_source, verdict, job_id, job_state, errors, run_at, lane_id, rank, queue, upstream,
-                              partition_key, method, path, headers, body, body_is_text, cost, max_attempts,
-                              payload_version, expires_at, costs, timeout_ms, line, place)),
   job as (
     insert into sluice.jobs (id, tenant, batch_id, lane_id, rank, seq, queue, upstream, partition_key, idempotency_key,
                              key_source, method, path, headers, body, body_is_text, cost, costs, max_attempts, payload_version,
                              correlation_id, run_at, expires_at, timeout_ms, created_at, item_index)
-    select i.job_id, $2, $1, i.lane_id, i.rank, nextval('sluice.job_seq'), i.queue, i.upstream, i.partition_key, i.key,
-           i.key_source, i.method, i.path, i.headers, i.body, i.body_is_text, i.cost, i.costs::jsonb, i.max_attempts, i.payload_version,
+    select i.job_id, $2, $1, coalesce(i.lane_id, $11[1]), coalesce(i.rank, $12[1]), nextval('sluice.job_seq'),
+           coalesce(i.queue, $13[1]), coalesce(i.upstream, $14[1]), coalesce(i.partition_key, $15[1]), i.key,
+           i.key_source, coalesce(i.method, $16[1]), coalesce(i.path, $17[1]), i.headers, i.body,
+           coalesce(i.body_is_text, $20[1]), coalesce(i.cost, $21[1]), i.costs::jsonb, i.max_attempts, i.payload_version,
            $3, i.run_at, i.expires_at, i.timeout_ms, b.now, case when $29 then -1 else $27::int + i.place - 1 end
-      from item i cross join batch b
+      from batch b cross join
+           unnest($4::text[], $5::text[], $6::text[], $7::uuid[], $10::timestamptz[], $11::bigint[], $12::int[], $13::text[],
+                  $14::text[], $15::text[], $16::text[], $17::text[], $18::text[], $19::text[], $20::boolean[], $21::int[],
+                  $22::int[], $23::text[], $24::timestamptz[], $25::text[], $26::int[])
+           with ordinality i (key, key_source, verdict, job_id, run_at, lane_id, rank, queue,
+                              upstream, partition_key, method, path, headers, body, body_is_text, cost,
+                              max_attempts, payload_version, expires_at, costs, timeout_ms, place)
      where i.verdict = 'accepted'
     returning id, lane_id, rank, seq, cost, run_at, expires_at, created_at),
   ready as (
@@ -153,8 +156,10 @@ const insertText = `
                 else nullif(coalesce(i.job_state, case when i.run_at > b.now then 'scheduled' else 'ready' end),
                             '${gone}') end,
            i.errors, decode(i.line, 'hex')
-      from item i cross join batch b
-     where $29 or i.verdict <> 'accepted'),
+      from batch b cross join unnest($4, $5, $6, $7, $8::text[], $9::text[], $10, $28::text[])
+           with ordinality i (key, key_source, verdict, job_id, job_state, errors, run_at, line, place)
+     -- With the first condition, PostgreSQL reads no item of a JSON batch that was accepted completely.
+     where (select $29 or 'accepted' <> any ($6)) and ($29 or i.verdict <> 'accepted')),
   woken as materialized (
     select array_agg(r.lane_id) as lanes from (select distinct lane_id from ready) r)
   select (select array_agg(p.job_id) from parked p) as parked,

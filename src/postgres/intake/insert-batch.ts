@@ -20,7 +20,7 @@ import { type LaneGroup, withLaneGroups } from '../definitions/lane-groups.ts';
 import { holdLanes, type LaneKey } from '../definitions/lanes.ts';
 import { newId } from './ascending-ids.ts';
 import { insertCallback } from './callbacks.ts';
-import { checkItems, groupName } from './check-items.ts';
+import { checkItems } from './check-items.ts';
 import { estimateAhead } from './estimate-ahead.ts';
 import { type BatchRow, type BatchToInsert, insertBatchRows, type RowsPlace } from './insert-batch-rows.ts';
 import { lockReplaced, replaceJobs } from './replace-jobs.ts';
@@ -84,7 +84,9 @@ export async function storeItems(
   const { items: checked, groups } = await checkItems(client, submitted, first);
   const replacing = await lockReplaced(client, tenant, checked, first);
   const { items, replaces } = replacing;
-  const lanes = items.map(({ job, faults }) => (job === null || faults.length > 0 ? null : laneOf(job, groups)));
+  const lanes = items.map(({ job, faults }, at) =>
+    job === null || faults.length > 0 ? null : laneOf(job, groups[at]!),
+  );
   const [taken, laneIds] = await Promise.all([takeKeys(client, tenant, items), holdLanes(client, tenant, lanes)]);
   const rows = items.map((item, at) => toRow(item, { at, first }, items, taken, laneIds[at]!));
   // If both fail, the error of the first statement arrives first.
@@ -135,8 +137,8 @@ async function insertBatchRow(
   return row!.created_at;
 }
 
-function laneOf(job: RequestedJob, groups: ReadonlyMap<string, LaneGroup>): LaneKey {
-  return { groupId: groups.get(groupName(job))!.id!, partitionKey: job.partitionKey ?? '', cost: job.cost };
+function laneOf(job: RequestedJob, group: LaneGroup): LaneKey {
+  return { groupId: group.id!, partitionKey: job.partitionKey ?? '', cost: job.cost };
 }
 
 function toRow(

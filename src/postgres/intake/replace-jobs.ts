@@ -36,7 +36,7 @@ export async function lockReplaced(
   items: readonly SubmittedItem[],
   first: number,
 ): Promise<Replacements> {
-  const keys = new Set(items.flatMap(({ job }) => job?.replaces ?? []));
+  const keys = new Set(items.map(({ job }) => job?.replaces).filter((key) => key != null));
   if (keys.size === 0) return { replaces: false, items, stored: new Map() };
   const jobs = await client.query<ReplacedJob>(
     `select * from ${fn}.lock_replaced($1, $2::text[])`,

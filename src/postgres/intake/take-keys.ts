@@ -39,9 +39,9 @@ export async function takeKeys(
     fingerprints: positions.map((position) => keyed[position]!.fingerprint),
     jobIds: positions.map((position) => jobIds[position]!),
   });
-  const onlyAsked = keyed.flatMap((item) => (item === null || firstOf.has(item.key) ? [] : [item.key]));
+  const onlyAsked = keyed.filter((item) => item !== null && !firstOf.has(item.key)).map((item) => item!.key);
   if (taken === keys.length && onlyAsked.length === 0) {
-    return { verdicts: keyVerdicts(keyed, new Map()), jobIds };
+    return { verdicts: keyVerdicts(keyed, new Map(), firstOf), jobIds };
   }
 
   const known = await readKnownKeys(client, tenant, [
@@ -50,7 +50,7 @@ export async function takeKeys(
   ]);
   const knownFirsts = keys.filter((key) => known.has(key)).length;
   if (taken + knownFirsts < keys.length) throw new KeyForgottenError();
-  return { verdicts: keyVerdicts(keyed, known), jobIds };
+  return { verdicts: keyVerdicts(keyed, known, firstOf), jobIds };
 }
 
 /** Returns how many keys were new. Waits for other transactions that take the same keys. */
@@ -63,11 +63,11 @@ async function insertNewKeys(
   const [row] = await client.query<{ taken: number }>(
     `with taken as (
        insert into sluice.idempotency_keys (tenant, key, fingerprint, job_id)
-       select $1, u.key, decode(u.fingerprint, 'hex'), u.job_id
-         from unnest($2::text[], $3::text[], $4::uuid[]) u (key, fingerprint, job_id)
+       select $1, u.key, substr($3::bytea, 32 * u.nth::int - 31, 32), u.job_id
+         from unnest($2::text[], $4::uuid[]) with ordinality u (key, job_id, nth)
            on conflict (tenant, key) do nothing returning 1)
      select count(*)::int as taken from taken`,
-    [tenant, textArray(keys), textArray(fingerprints), column(jobIds)],
+    [tenant, textArray(keys), Buffer.from(fingerprints.join(''), 'hex'), column(jobIds)],
     'take-keys',
   );
   return row!.taken;

@@ -3,9 +3,9 @@
  * the event loop for 0.3 s.
  */
 
-/** Texts without NUL and without lone surrogates, for `unnest`, which fills a short array with nulls. */
+/** Texts without NUL and without lone surrogates. */
 export function textArray(texts: ReadonlyArray<string | null>): Buffer {
-  return binaryArray(25, texts.every((text) => text === null) ? [] : texts);
+  return binaryArray(25, texts);
 }
 
 export function byteaArray(elements: readonly Buffer[]): Buffer {

@@ -4,7 +4,7 @@ import { jointReads } from '../../src/system/joint-reads.ts';
 t.test('callers that arrive during a read share the next one, and other keys do not wait', async (t) => {
   let reads = 0;
   const read = jointReads(async (key: string) => `${key}${++reads}`);
-  t.same(await Promise.all([...'aaab'].map(read)), ['a1', 'a3', 'a3', 'b2']);
+  t.same(await Promise.all([...'aaab'].map((key) => read(key))), ['a1', 'a3', 'a3', 'b2']);
   t.equal(await read('a'), 'a4');
 });
 

@@ -16,6 +16,9 @@ const mostPrefetched = 512;
 /** The speed of calls is measured over enough calls, so that two slow calls that end together do not look like fast ones. */
 const sample = { calls: 16, shortestMs: 10, longestMs: 500 };
 
+/** A job without a rate limit holds no quota, so it may wait this many times as long. Fewer claims then fetch more jobs. */
+export const patienceWithoutLimit = 2;
+
 /** The calls of a group of lanes. */
 interface Activity {
   calls: number;
@@ -25,6 +28,8 @@ interface Activity {
   changedAtMs: number;
   /** Calls that end per millisecond while there are calls. */
   speed: number;
+  /** Whether its last call needed a permit. */
+  limited?: boolean;
 }
 
 export class ClaimPace {
@@ -56,8 +61,10 @@ export class ClaimPace {
   }
 
   /** A call starts. */
-  started(groupId: number): void {
-    this.#activity(groupId).calls += 1;
+  started(groupId: number, limited: boolean): void {
+    const group = this.#activity(groupId);
+    group.calls += 1;
+    group.limited = limited;
   }
 
   /** A call ended. */
@@ -89,7 +96,8 @@ export class ClaimPace {
       group.ended = 0;
       group.activeMs = 0;
     }
-    return Math.floor(Math.min(mostPrefetched / this.#groups.size, group.speed * (this.#claimMs + marginMs)));
+    const waitMs = (this.#claimMs + marginMs) * (group.limited ? 1 : patienceWithoutLimit);
+    return Math.floor(Math.min(mostPrefetched / this.#groups.size, group.speed * waitMs));
   }
 
   /** The time without a call does not count: with a distant database, calls end in bursts. */

@@ -17,8 +17,8 @@ const mostRows = 500;
 /** Bodies in one write, in bytes, unless a single one is longer. */
 const mostBodyBytes = 8_388_608;
 /**
- * If many calls end, writes start at least this long after each other, because a few large writes are cheaper than many
- * small ones.
+ * The pause after a write of many outcomes. A few large writes are cheaper than many small ones, and the slower the
+ * database is, the larger they become.
  */
 const paceMs = 12;
 const manyRows = 8;
@@ -133,13 +133,12 @@ export class Settler {
       // Write at once if other calls must stop, or if a job can run again.
       const leftMs = nextAtMs - clock.monotonicMs();
       if (leftMs > 0 && !this.#stopped && !this.#waiting.some(isUrgent)) await clock.sleep(leftMs);
-      const startedMs = clock.monotonicMs();
       const rows =
         again !== undefined ? [again.row] : (this.#parts.pop() ?? this.#waiting.splice(0, rowsOfWrite(this.#waiting)));
       this.#writing = rows;
       try {
         await this.#write(rows, patientMs(outOfTime));
-        nextAtMs = rows.length < manyRows ? 0 : startedMs + paceMs;
+        nextAtMs = rows.length < manyRows ? 0 : clock.monotonicMs() + paceMs;
         failures = 0;
         this.#failing = false;
         outOfTime = 0;

@@ -20,7 +20,7 @@ import type { Logger } from '../system/logger.ts';
 import type { MemoryBudget } from '../system/memory-budget.ts';
 import { AnswerMemory } from './answer-memory.ts';
 import { ClaimLoop, type TimedClaim } from './claim-loop.ts';
-import { ClaimPace } from './claim-pace.ts';
+import { ClaimPace, patienceWithoutLimit } from './claim-pace.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
 import { maintain } from './maintenance.ts';
@@ -238,8 +238,7 @@ export class WorkerPool {
       cancel: { aborted: false },
       startedAtMs,
       startedWallMs,
-      // A job without a rate limit holds no quota, so it may wait twice as long.
-      goodForMs: job.permitMs ?? 2 * (request.permitMs ?? 0),
+      goodForMs: job.permitMs ?? patienceWithoutLimit * (request.permitMs ?? 0),
       prefetchId: job.prefetched ? prefetchId : null,
     }));
     for (const each of held) this.#hold(each);
@@ -301,7 +300,7 @@ export class WorkerPool {
   /** Makes the call of a job that has a slot. */
   #call(held: Held): void {
     const { job, upstream, cancel, startedAtMs } = held;
-    this.#pace.started(job.groupId);
+    this.#pace.started(job.groupId, job.permitMs !== null);
     const terms = {
       startedAtMs,
       mayStillSend: () => this.#mayStillSend(held),

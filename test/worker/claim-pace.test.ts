@@ -11,7 +11,7 @@ t.test('the time in which no call runs does not make the next claim smaller', as
   for (let burst = 0; burst < 3; burst += 1) {
     nowMs += 100;
     pace.claimed(100);
-    for (let call = 0; call < 32; call += 1) pace.started(groupId);
+    for (let call = 0; call < 32; call += 1) pace.started(groupId, true);
     nowMs += 10;
     for (let call = 0; call < 32; call += 1) pace.ended(groupId);
     pace.prefetch(groupId);
@@ -31,11 +31,11 @@ t.test('permits that expire together lengthen the next ones only once', async (t
   t.equal(pace.permitMs, 75);
 });
 
-function setup() {
+function setup({ limited = true } = {}) {
   const time = { nowMs: 0 };
   const pace = new ClaimPace({ ...systemClock, monotonicMs: () => time.nowMs });
   pace.claimed(10);
-  for (let call = 0; call < 32; call += 1) pace.started(groupId);
+  for (let call = 0; call < 32; call += 1) pace.started(groupId, limited);
   return { time, pace };
 }
 
@@ -65,4 +65,11 @@ t.test('expired permits do not make prefetches larger', async (t) => {
   pace.expired();
   pace.claimed(10);
   t.equal(pace.prefetch(groupId), 40);
+});
+
+t.test('a group without a rate limit prefetches twice as many jobs', async (t) => {
+  const { time, pace } = setup({ limited: false });
+  time.nowMs += 10;
+  for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+  t.equal(pace.prefetch(groupId), 80);
 });

@@ -125,7 +125,7 @@ interface Row extends ClaimedJob {
   readonly about: Partial<Claim>;
 }
 
-function toJob({ about: _, ...job }: Row): ClaimedJob {
+function toJob(job: ClaimedJob): ClaimedJob {
   return { ...job, headers: job.headers ?? {}, body: bodyToSend(job.body, job.bodyIsText) };
 }
 

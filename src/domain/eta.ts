@@ -74,7 +74,7 @@ export interface EtaFacts {
   readonly lanes: readonly BatchLane[];
   /** Stored lanes with due jobs, including the lanes of the batch. */
   readonly busy: readonly BusyLane[];
-  /** The least work that the batch has left. `lanes` and `busy` have only a part if there are many lanes. */
+  /** An estimate of all work that the batch has left. `lanes` and `busy` have only a part if there are many lanes. */
   readonly totals: readonly LimitedWork[];
   readonly limits: ReadonlyMap<string, EtaLimit>;
   readonly cooldowns: readonly EtaCooldown[];

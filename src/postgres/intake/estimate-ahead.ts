@@ -1,6 +1,7 @@
 /**
  * Estimates the costs of items with long bodies before their transaction begins. Reading the bodies can take seconds, and must
  * block neither the event loop nor a transaction. If a limit is added in between, the claim estimates its cost (sql/cost.sql).
+ * Only if it is the first such limit of the item, `checkItems` does it on the event loop.
  */
 import { costsOf } from '../../domain/submission/estimate-cost.ts';
 import type { SubmittedItem } from '../../domain/submission/submission.ts';

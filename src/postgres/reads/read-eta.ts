@@ -26,7 +26,7 @@ export interface EtaQuestion {
   readonly jobs: { readonly batchId: string; readonly items: number } | { readonly ids: readonly string[] };
   /** The lanes that may end last. */
   readonly added: readonly AddedWork[];
-  /** All added jobs, by queue and upstream. */
+  /** The added jobs by queue and upstream. If there are many such pairs, only some of them. */
   readonly totals: readonly AddedWork[];
 }
 

@@ -248,3 +248,18 @@ t.test('with one connection, one of those who share it is in front of the others
   await Promise.all([held, direct, ...shared]);
   t.equal(order.indexOf('direct'), 1);
 });
+
+t.test('a caller does not wait for a slow new connection if another one becomes free', async (t) => {
+  const { connectionString } = await createTestDatabase(t);
+  const slow = await startTcpProxy(t, connectionString, { delayMs: () => 100 });
+  const proxy = await startTcpProxy(t, connectionString);
+  const database = openDatabase({ connectionString: proxy.connectionString, max: 2, logger });
+  const pid = () => database.query('SELECT pg_backend_pid()');
+  const known = await pid();
+  proxy.pointTo(slow.connectionString);
+  const { asked } = await withClient(database, async () => ({ asked: pid() }));
+  t.same(await asked, known);
+  await eventually('the new connection is idle too', async () => database.pool.idleCount === 2);
+  t.equal(database.pool.listenerCount('release'), 0);
+  await database.close();
+});

@@ -12,6 +12,7 @@ import type { Logger } from '../../system/logger.ts';
 import { Semaphore } from '../../system/semaphore.ts';
 import { Client, type ClientConfig } from './client.ts';
 import { type EndedJobs, readEndedJobs } from './ended-jobs.ts';
+import { firstFree } from './first-free.ts';
 import { beginWithSettings, sessionSettings } from './settings.ts';
 
 /** How long things may take, in milliseconds. */
@@ -129,9 +130,12 @@ export function openDatabase({
     connectionTimeoutMillis: limits.turnMs,
     Client: PromptClient as unknown as new () => pg.ClientBase,
   });
+  // Each waiting caller adds a listener (`firstFree`).
+  pool.setMaxListeners(0);
   // Without these listeners, a lost connection would end the process.
   pool.on('error', (err) => logger.warn({ err }, 'an idle PostgreSQL connection was lost'));
   pool.on('connect', (client) => {
+    provenAt.set(client, lossesOf(pool));
     client.on('error', (err) => logger.debug({ err }, 'a PostgreSQL connection was lost'));
     client.on('notice', (notice) => {
       if (notice.routine === 'SyncRepWaitForLSN') unreplicated.add(client);
@@ -272,8 +276,8 @@ function lossesOf(pool: pg.Pool): number {
  */
 async function borrow(pool: pg.Pool): Promise<pg.PoolClient> {
   for (;;) {
-    const client = await connectPatiently(pool);
-    if ((provenAt.get(client) ?? Number.POSITIVE_INFINITY) >= lossesOf(pool)) return client;
+    const client = await firstFree(pool, () => connectPatiently(pool));
+    if (provenAt.get(client) === lossesOf(pool)) return client;
     // Close the socket first, because the pool would wait for an answer to its goodbye.
     client.connection.stream.destroy();
     client.release(true);

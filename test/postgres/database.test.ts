@@ -122,10 +122,13 @@ t.test('while the server has no connection left, statements wait for those that 
     await database.close();
     await other.query(`DROP ROLE ${role}`);
   });
-  const answers = await Promise.all(
-    Array.from({ length: 30 }, () => database.query('SELECT 1 AS n FROM pg_sleep(0.01)')),
-  );
-  t.equal(answers.length, 30);
+  const { answers } = await inTransaction(other, async (client) => {
+    await client.query('SELECT pg_advisory_xact_lock(1)');
+    const all = Array.from({ length: 30 }, () => database.query('SELECT pg_advisory_xact_lock_shared(1)'));
+    await eventually('the pool stops opening connections', () => database.pool.waitingCount >= 28, 7_000);
+    return { answers: Promise.all(all) };
+  });
+  t.equal((await answers).length, 30);
   t.ok(database.pool.totalCount <= 2);
 });
 
@@ -251,15 +254,17 @@ t.test('with one connection, one of those who share it is in front of the others
 
 t.test('a caller does not wait for a slow new connection if another one becomes free', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const slow = await startTcpProxy(t, connectionString, { delayMs: () => 100 });
+  const slow = await startTcpProxy(t, connectionString, { delayMs: () => 250 });
   const proxy = await startTcpProxy(t, connectionString);
-  const database = openDatabase({ connectionString: proxy.connectionString, max: 2, logger });
+  const database = openDatabase({ connectionString: proxy.connectionString, max: 5, logger });
   const pid = () => database.query('SELECT pg_backend_pid()');
   const known = await pid();
   proxy.pointTo(slow.connectionString);
-  const { asked } = await withClient(database, async () => ({ asked: pid() }));
-  t.same(await asked, known);
+  for (let caller = 0; caller < 3; caller += 1) {
+    const { asked } = await withClient(database, async () => ({ asked: pid() }));
+    t.same(await asked, known);
+  }
+  t.equal(database.pool.totalCount, 2, 'later callers count on the connection that is being opened');
   await eventually('the new connection is idle too', async () => database.pool.idleCount === 2);
-  t.equal(database.pool.listenerCount('release'), 0);
   await database.close();
 });

@@ -8,7 +8,7 @@ import { type Database, queryAlone, withClient } from './database.ts';
 export async function checkWritable(database: Database, timeoutMs: number): Promise<void> {
   const question = 'update sluice.definition_version set version = version where false';
   // Does not wait with the callers of `shareOf`.
-  await withClient({ pool: database.pool, turns: [] }, (client) =>
+  await withClient({ ...database, turns: [] }, (client) =>
     queryAlone(database, client, question, undefined, undefined, { withinMs: timeoutMs }),
   );
 }

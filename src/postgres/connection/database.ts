@@ -53,6 +53,8 @@ const keepAliveMs = 5_000;
 
 export interface Database {
   readonly pool: pg.Pool;
+  /** Takes a connection from the pool. Only for `withClient`. */
+  readonly connect: () => Promise<pg.PoolClient>;
   readonly faultPoints: FaultPoints;
   /** Limits the connections of these callers (`shareOf`). The smallest share comes first. */
   readonly turns: readonly Semaphore[];
@@ -130,8 +132,6 @@ export function openDatabase({
     connectionTimeoutMillis: limits.turnMs,
     Client: PromptClient as unknown as new () => pg.ClientBase,
   });
-  // Each waiting caller adds a listener (`firstFree`).
-  pool.setMaxListeners(0);
   // Without these listeners, a lost connection would end the process.
   pool.on('error', (err) => logger.warn({ err }, 'an idle PostgreSQL connection was lost'));
   pool.on('connect', (client) => {
@@ -147,6 +147,7 @@ export function openDatabase({
   });
   return withQuery({
     pool,
+    connect: firstFree(pool, () => connectPatiently(pool), logger),
     faultPoints,
     turns: [],
     most: max,
@@ -224,22 +225,21 @@ export function beginOf({ pooled }: Pick<Database, 'pooled'>): string {
  * Runs `work` with a connection. `work` must not ask for another connection: with a pool of 1, it would wait for itself.
  */
 export async function withClient<T>(
-  { pool, turns: [turns, ...wider] }: Pick<Database, 'pool' | 'turns'>,
+  { pool, connect, turns: [turns, ...wider] }: Pick<Database, 'pool' | 'connect' | 'turns'>,
   work: (client: pg.PoolClient) => Promise<T>,
 ): Promise<T> {
-  if (turns === undefined) return lend(pool, work);
+  if (turns === undefined) return lend(pool, await borrow(pool, connect), work);
   if (!(await turns.take(usualLimits.turnMs))) {
     throw new DatabaseUnavailableError(new Error('timed out while waiting for a free connection'));
   }
   try {
-    return await withClient({ pool, turns: wider }, work);
+    return await withClient({ pool, connect, turns: wider }, work);
   } finally {
     turns.give();
   }
 }
 
-async function lend<T>(pool: pg.Pool, work: (client: pg.PoolClient) => Promise<T>): Promise<T> {
-  const client = await borrow(pool);
+async function lend<T>(pool: pg.Pool, client: pg.PoolClient, work: (client: pg.PoolClient) => Promise<T>): Promise<T> {
   try {
     const result = await work(client);
     if (unreplicated.has(client))
@@ -262,7 +262,7 @@ async function lend<T>(pool: pg.Pool, work: (client: pg.PoolClient) => Promise<T
  */
 const unreplicated = new WeakSet<pg.ClientBase>();
 
-/** How many connections of a pool were lost so far, and for each connection, this number when it last worked. */
+/** How many connections of a pool were lost so far, and for each connection, this number when it was opened or last worked. */
 const losses = new WeakMap<pg.Pool, number>();
 const provenAt = new WeakMap<pg.PoolClient, number>();
 
@@ -274,9 +274,9 @@ function lossesOf(pool: pg.Pool): number {
  * Returns a new connection, or one that has worked since the last loss. Usually, all connections are lost together, and
  * each of the others would cost its caller the whole time limit.
  */
-async function borrow(pool: pg.Pool): Promise<pg.PoolClient> {
+async function borrow(pool: pg.Pool, connect: Database['connect']): Promise<pg.PoolClient> {
   for (;;) {
-    const client = await firstFree(pool, () => connectPatiently(pool));
+    const client = await connect();
     if (provenAt.get(client) === lossesOf(pool)) return client;
     // Close the socket first, because the pool would wait for an answer to its goodbye.
     client.connection.stream.destroy();
@@ -302,7 +302,8 @@ async function connectPatiently(pool: pg.Pool): Promise<pg.PoolClient> {
       if (!isFull || systemClock.monotonicMs() >= endMs) throw new DatabaseUnavailableError(error);
       const max = shrunkPools.get(pool)?.max ?? pool.options.max;
       shrunkPools.set(pool, { max, untilMs: systemClock.monotonicMs() + shrunkForMs });
-      pool.options.max = Math.max(1, pool.totalCount);
+      // If other callers wait, `totalCount` already includes the pool's next attempt.
+      pool.options.max = Math.max(1, Math.min(pool.options.max - 1, pool.totalCount));
       if (pool.totalCount === 0) await systemClock.sleep(fullServerPauseMs * (0.5 + Math.random()));
     }
   }

@@ -207,11 +207,14 @@ function expandSecrets(
 
 /** Appends the path of the item to `base_url`, and combines their queries. */
 function targetUrl(upstream: Upstream, path: string): URL {
-  const { prefix, query: ownQuery } = preparedOf(upstream);
+  const prepared = preparedOf(upstream);
+  if (prepared.last?.path === path) return prepared.last.url;
   const [pathname, query] = splitQuery(path);
-  const search = [ownQuery, query].filter((part) => part !== '').join('&');
+  const search = [prepared.query, query].filter((part) => part !== '').join('&');
   // Joined as text, because in a relative URL, `//host` would name another host.
-  return new URL(`${prefix}${pathname}${search === '' ? '' : `?${search}`}`);
+  const url = new URL(`${prepared.prefix}${pathname}${search === '' ? '' : `?${search}`}`);
+  prepared.last = { path, url };
+  return url;
 }
 
 /** The parts that all calls of an upstream have in common. */
@@ -223,6 +226,8 @@ interface Prepared {
   readonly declared: readonly (readonly [name: string, template: string])[];
   /** Name of its idempotency header, in lower case. */
   readonly keyHeader: string | null;
+  /** The target of the last call. The next call usually has the same path. */
+  last?: { readonly path: string; readonly url: URL };
 }
 
 /** Built once for each version of a definition. */

@@ -3,7 +3,7 @@
  * settle. If the outcome of an earlier call is unknown and the upstream supports it, the attempt sends a reconcile call
  * instead. It uses no database and never throws: every error becomes an outcome.
  */
-import { randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { callbackSecretName, isCallback, signCallback } from '../../domain/callback.ts';
 import type { Upstream } from '../../domain/definitions/definitions.ts';
 import type { ClaimedJob } from '../../domain/job.ts';
@@ -161,11 +161,14 @@ function withQuota(
   return { ...row, quota, throttle: { delayMs: quota.resetMs, header: quota.header } };
 }
 
+/** Drawn for many calls at once, because each draw is slow. */
+let randomHex = '';
+
 /** W3C Trace Context, version 00: a new trace for each call, marked as not recorded. */
 function newTraceparent(): string {
-  // Unlike randomBytes, randomUUID draws its randomness in bulk.
-  const hex = randomUUID().replaceAll('-', '');
-  return `00-${hex}-${hex.slice(0, 16)}-00`;
+  const hex = randomHex || randomBytes(24 * 256).toString('hex');
+  randomHex = hex.slice(48);
+  return `00-${hex.slice(0, 32)}-${hex.slice(32, 48)}-00`;
 }
 
 interface EndedCall {

@@ -97,7 +97,7 @@ export async function settleJobs(
   const bodies: Buffer[] = [];
   const outcomes = rows.map((row) => recordLiteral(toOutcome(row, bodies)));
   const [settled] = await database.query<{ ids: string[] }>(
-    `select ${fn}.settle($1::uuid, $2::boolean, $3::${fn}.outcome[], $4::bytea[]) as ids`,
+    `select to_json(${fn}.settle($1::uuid, $2::boolean, $3::${fn}.outcome[], $4::bytea[])) as ids`,
     [workerId, onlyExpired, column(outcomes), byteaArray(bodies)],
     'settle',
     { ...points, ...(withinMs === undefined ? {} : { withinMs }) },

@@ -155,6 +155,6 @@ begin
          x.reconcile_failures, x.permit_ms, fn.wait_ms(x.eligible_at, p_now), j.batch_id, j.tenant::text, j.queue::text, j.upstream::text,
          nullif(j.partition_key, '')::text, j.idempotency_key::text, j.key_source, j.method, j.path, j.headers::json, j.body,
          j.body_is_text, j.payload_version, j.max_attempts, j.timeout_ms, j.cost, j.costs, j.fresh_keys, x.settle_from,
-         j.correlation_id::text, p_group, p_slots, x.nth > p_starts, null::json
+         j.correlation_id::text, p_group, p_slots, x.nth > p_starts, p_tracks, null::json
     from gone x join sluice.jobs j on j.id = any (array[x.job_id]) order by x.nth;
 end $$;

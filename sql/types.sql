@@ -79,7 +79,7 @@ create type fn.claimed as (
   "reconcileFailures" int, "permitMs" float8, "slotWaitMs" int, "batchId" uuid, tenant text, queue text, upstream text,
   "partitionKey" text, "idempotencyKey" text, "keySource" text, method text, path text, headers json, body text,
   "bodyIsText" boolean, "payloadVersion" text, "maxAttempts" int, "timeoutMs" int, cost int, costs jsonb, "freshKeys" int, "settleFrom" jsonb,
-  "correlationId" text, "groupId" int, "groupSlots" int, prefetched boolean, about json
+  "correlationId" text, "groupId" int, "groupSlots" int, prefetched boolean, counted boolean, about json
 );
 
 -- How a call ended, and where its job goes, as src/domain/outcome/settle.ts decides. Times start before the claim was sent.

@@ -75,4 +75,6 @@ export interface ClaimedJob extends Ledger {
   readonly groupSlots: number;
   /** The job was claimed ahead of a free slot, and needs a release before its call starts. */
   readonly prefetched: boolean;
+  /** Its call counts as in flight, so other jobs may have to wait until its outcome is written. */
+  readonly counted: boolean;
 }

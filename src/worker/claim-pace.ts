@@ -16,9 +16,6 @@ const mostPrefetched = 512;
 /** The speed of calls is measured over enough calls, so that two slow calls that end together do not look like fast ones. */
 const sample = { calls: 16, shortestMs: 10, longestMs: 500 };
 
-/** A job without a rate limit holds no quota, so it may wait this many times as long. Fewer claims then fetch more jobs. */
-export const patienceWithoutLimit = 2;
-
 /** The calls of a group of lanes. */
 interface Activity {
   calls: number;
@@ -28,8 +25,8 @@ interface Activity {
   changedAtMs: number;
   /** Calls that end per millisecond while there are calls. */
   speed: number;
-  /** Whether its last call needed a permit. */
-  limited?: boolean;
+  /** Whether its last job was cheap to prefetch. */
+  cheap?: boolean;
 }
 
 export class ClaimPace {
@@ -61,10 +58,10 @@ export class ClaimPace {
   }
 
   /** A call starts. */
-  started(groupId: number, limited: boolean): void {
+  started(groupId: number, cheapToPrefetch: boolean): void {
     const group = this.#activity(groupId);
     group.calls += 1;
-    group.limited = limited;
+    group.cheap = cheapToPrefetch;
   }
 
   /** A call ended. */
@@ -88,7 +85,10 @@ export class ClaimPace {
     return [...this.#groups.keys()];
   }
 
-  /** How many jobs of a group should wait for a slot: as many as start until the next claim returns. */
+  /**
+   * How many jobs of a group should wait for a slot: as many as start until the next claim returns. Twice as many if that is
+   * cheap, because a few large claims cost less than many small ones.
+   */
   prefetch(groupId: number): number {
     const group = this.#activity(groupId);
     if (group.activeMs >= (group.ended >= sample.calls ? sample.shortestMs : sample.longestMs)) {
@@ -96,7 +96,7 @@ export class ClaimPace {
       group.ended = 0;
       group.activeMs = 0;
     }
-    const waitMs = (this.#claimMs + marginMs) * (group.limited ? 1 : patienceWithoutLimit);
+    const waitMs = (this.#claimMs + marginMs) * (group.cheap ? 2 : 1);
     return Math.floor(Math.min(mostPrefetched / this.#groups.size, group.speed * waitMs));
   }
 

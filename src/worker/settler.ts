@@ -54,6 +54,8 @@ export interface SettlerOptions {
 export class Settler {
   readonly #options: SettlerOptions;
   readonly #wake: WakeSignal;
+  /** Ends the pause after a large write. */
+  readonly #hurry: WakeSignal;
   #waiting: SettleRow[] = [];
   /** Parts of a refused group. They are written first. */
   #parts: SettleRow[][] = [];
@@ -70,6 +72,7 @@ export class Settler {
   constructor(options: SettlerOptions) {
     this.#options = options;
     this.#wake = new WakeSignal(options.clock);
+    this.#hurry = new WakeSignal(options.clock);
   }
 
   /** How many outcomes are not written yet. */
@@ -91,7 +94,9 @@ export class Settler {
     this.#loop = this.#run();
   }
 
-  add(row: SettleRow): void {
+  /** @param urgent other calls depend on this outcome, so it is written without a pause */
+  add(row: SettleRow, urgent = false): void {
+    if (urgent || row.next.kind !== 'done') this.#hurry.set();
     this.#waiting.push(row);
     this.#options.memory.add(bodyBytes(row));
     this.#wake.set();
@@ -130,9 +135,7 @@ export class Settler {
         await this.#wake.wait(this.#untilRefusedMs());
         continue;
       }
-      // Write at once if other calls must stop, or if a job can run again.
-      const leftMs = nextAtMs - clock.monotonicMs();
-      if (leftMs > 0 && !this.#stopped && !this.#waiting.some(isUrgent)) await clock.sleep(leftMs);
+      await this.#hurry.wait(this.#stopped ? 0 : Math.max(0, nextAtMs - clock.monotonicMs()));
       const rows =
         again !== undefined ? [again.row] : (this.#parts.pop() ?? this.#waiting.splice(0, rowsOfWrite(this.#waiting)));
       this.#writing = rows;
@@ -222,10 +225,6 @@ function rowsOfWrite(rows: readonly SettleRow[]): number {
     return at === mostRows || (at > 0 && bytes > mostBodyBytes);
   });
   return tooMany === -1 ? rows.length : tooMany;
-}
-
-function isUrgent({ next, throttle }: SettleRow): boolean {
-  return throttle !== null || next.kind !== 'done';
 }
 
 /**

@@ -9,6 +9,7 @@ import type { WorkJournal } from '../application/operate/work-journal.ts';
 import type { Upstream } from '../domain/definitions/definitions.ts';
 import type { Fault } from '../domain/errors.ts';
 import type { ClaimedJob } from '../domain/job.ts';
+import { onUnknownOf } from '../domain/outcome/settle.ts';
 import type { ClaimRequest } from '../postgres/claim/claim-jobs.ts';
 import { deregisterWorker, heldJobs, releasePrefetched } from '../postgres/claim/leases.ts';
 import { returnUnstarted, type SettleRow } from '../postgres/claim/settle-jobs.ts';
@@ -20,7 +21,7 @@ import type { Logger } from '../system/logger.ts';
 import type { MemoryBudget } from '../system/memory-budget.ts';
 import { AnswerMemory } from './answer-memory.ts';
 import { ClaimLoop, type TimedClaim } from './claim-loop.ts';
-import { ClaimPace, patienceWithoutLimit } from './claim-pace.ts';
+import { ClaimPace } from './claim-pace.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
 import { maintain } from './maintenance.ts';
@@ -238,7 +239,8 @@ export class WorkerPool {
       cancel: { aborted: false },
       startedAtMs,
       startedWallMs,
-      goodForMs: job.permitMs ?? patienceWithoutLimit * (request.permitMs ?? 0),
+      // A job without a rate limit holds no quota, so it may wait twice as long.
+      goodForMs: job.permitMs ?? 2 * (request.permitMs ?? 0),
       prefetchId: job.prefetched ? prefetchId : null,
     }));
     for (const each of held) this.#hold(each);
@@ -290,9 +292,10 @@ export class WorkerPool {
 
   /** undefined: the worker does not have the job. */
   #drop(job: Pick<ClaimedJob, 'jobId' | 'epoch'>): Held | undefined {
-    const held = this.#held.get(leaseOf(job));
+    const lease = leaseOf(job);
+    const held = this.#held.get(lease);
     if (held === undefined) return undefined;
-    this.#held.delete(leaseOf(job));
+    this.#held.delete(lease);
     this.#options.memory.give(memoryOwner, bytesOf(held));
     return held;
   }
@@ -300,7 +303,7 @@ export class WorkerPool {
   /** Makes the call of a job that has a slot. */
   #call(held: Held): void {
     const { job, upstream, cancel, startedAtMs } = held;
-    this.#pace.started(job.groupId, job.permitMs !== null);
+    this.#pace.started(job.groupId, isCheapToPrefetch(held));
     const terms = {
       startedAtMs,
       mayStillSend: () => this.#mayStillSend(held),
@@ -331,7 +334,7 @@ export class WorkerPool {
     if (row.outcome === null && job.permitMs !== null && !cancel.aborted) this.#expired(job);
     this.#pace.ended(job.groupId);
     this.#options.journal.callEnded(job, row);
-    this.#settler.add(row);
+    this.#settler.add(row, stopsOthers(row) || job.counted);
     if (this.#options.logger.isLevelEnabled('debug')) this.#tell(held, row);
     if (!stopsOthers(row)) {
       this.#letGo(row);
@@ -450,6 +453,11 @@ async function endsWithin(work: Promise<unknown>, ms: number, clock: Clock): Pro
   work.then(done, done);
   await clock.sleep(ms, ended.signal);
   return ended.signal.aborted;
+}
+
+/** Whether the job holds no quota while it waits for a slot, and is sent again without a person if this process crashes. */
+function isCheapToPrefetch({ job, upstream }: Held): boolean {
+  return job.permitMs === null && upstream !== undefined && onUnknownOf(upstream, job.method) === 'resend';
 }
 
 function bytesOf({ job: { body } }: Held): number {

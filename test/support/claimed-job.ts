@@ -30,6 +30,7 @@ export function claimedJob(overrides: Partial<ClaimedJob> = {}): ClaimedJob {
     groupId: 1,
     groupSlots: 32,
     prefetched: false,
+    counted: false,
     ...firstLedger,
     ...overrides,
   };

@@ -11,7 +11,7 @@ t.test('the time in which no call runs does not make the next claim smaller', as
   for (let burst = 0; burst < 3; burst += 1) {
     nowMs += 100;
     pace.claimed(100);
-    for (let call = 0; call < 32; call += 1) pace.started(groupId, true);
+    for (let call = 0; call < 32; call += 1) pace.started(groupId, false);
     nowMs += 10;
     for (let call = 0; call < 32; call += 1) pace.ended(groupId);
     pace.prefetch(groupId);
@@ -31,11 +31,11 @@ t.test('permits that expire together lengthen the next ones only once', async (t
   t.equal(pace.permitMs, 75);
 });
 
-function setup({ limited = true } = {}) {
+function setup({ cheap = false } = {}) {
   const time = { nowMs: 0 };
   const pace = new ClaimPace({ ...systemClock, monotonicMs: () => time.nowMs });
   pace.claimed(10);
-  for (let call = 0; call < 32; call += 1) pace.started(groupId, limited);
+  for (let call = 0; call < 32; call += 1) pace.started(groupId, cheap);
   return { time, pace };
 }
 
@@ -67,8 +67,8 @@ t.test('expired permits do not make prefetches larger', async (t) => {
   t.equal(pace.prefetch(groupId), 40);
 });
 
-t.test('a group without a rate limit prefetches twice as many jobs', async (t) => {
-  const { time, pace } = setup({ limited: false });
+t.test('twice as many jobs are prefetched where that is cheap', async (t) => {
+  const { time, pace } = setup({ cheap: true });
   time.nowMs += 10;
   for (let call = 0; call < 32; call += 1) pace.ended(groupId);
   t.equal(pace.prefetch(groupId), 80);

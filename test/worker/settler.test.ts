@@ -147,3 +147,30 @@ t.test('a drain gives a refused row one more try, and ends', async (t) => {
   await settler.drain(new AbortController().signal);
   t.equal(lines.length, before + 1);
 });
+
+t.test('an urgent outcome ends the pause after a large write', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.addJobs({ count: 12 });
+  const [usual, urgent, ...first] = (await store.claim(12)).jobs;
+  const writes: number[] = [];
+  const settler = new Settler({
+    database: store.database,
+    // No pause ends by itself.
+    clock: { ...systemClock, monotonicMs: () => 0, sleep: (ms, signal) => systemClock.sleep(ms && Infinity, signal) },
+    logger: createLogger('silent'),
+    workerId: store.workerId,
+    memory,
+    onRefused: () => {},
+    onSettled: (rows) => writes.push(rows.length),
+  });
+  for (const job of first) settler.add(settleRow(job));
+  settler.start();
+  await eventually('the large write', () => writes.length === 1);
+  settler.add(settleRow(usual!));
+  await systemClock.sleep(50);
+  settler.add(settleRow(urgent!), true);
+  await eventually('the next write', () => writes.length > 1);
+  await settler.drain(new AbortController().signal);
+  t.same(writes, [10, 2]);
+});

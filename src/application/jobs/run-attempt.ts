@@ -81,17 +81,12 @@ async function makeAttempt(
     const request = 'kind' in built || !isCallback(job) || asks ? built : signed(built, job, deps);
     const result = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
     const settlement = decide(job, upstream, result, context());
-    const ended = { result, response: null, endedAfterMs: endedAfterMs() };
-    if (result.kind !== 'answered') return toRow(job, upstream, settlement, ended);
+    const afterMs = endedAfterMs();
+    const answer = result.kind === 'answered' ? result.answer : null;
     const isLast = settlement.next.kind === 'done';
-    const response = asks ? null : await responseToStore(result.answer, upstream, isLast);
-    return withQuota(
-      toRow(job, upstream, settlement, { ...ended, response }),
-      job,
-      upstream,
-      result.answer,
-      clock.wallMs(),
-    );
+    const response = answer === null || asks ? null : await responseToStore(answer, upstream, isLast);
+    const row = toRow(job, upstream, settlement, { result, response, endedAfterMs: afterMs });
+    return answer === null ? row : withQuota(row, job, upstream, answer, clock.wallMs());
   } catch (err) {
     deps.logger.error({ err, job_id: job.jobId, epoch: job.epoch }, 'a call ended with an internal error');
     const result = { kind: 'no_answer', reason: 'aborted', error: brokenText, sentAfterMs: 0 } as const;
@@ -206,7 +201,18 @@ function toRow(
     outage: failed ? upstream.outage : null,
     // Without an attempt and without a reconcile call, no request left.
     permitUnused: settlement.outcome === null && settlement.reconciliation === null,
-    // Last, because members after a spread make an object many times slower to create.
-    ...settlement,
+    // Written out, because a spread takes longer than all the rest here.
+    next: settlement.next,
+    outcome: settlement.outcome,
+    charge: settlement.charge,
+    throttle: settlement.throttle,
+    rule: settlement.rule,
+    retryAfterMs: settlement.retryAfterMs,
+    retryAfterCapped: settlement.retryAfterCapped,
+    answeredWithoutThrottle: settlement.answeredWithoutThrottle,
+    mayHaveHadEffect: settlement.mayHaveHadEffect,
+    outcomeUnknown: settlement.outcomeUnknown,
+    reconciliation: settlement.reconciliation,
+    error: settlement.error,
   };
 }

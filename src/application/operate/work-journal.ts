@@ -107,11 +107,14 @@ export class WorkJournal {
 
   /** Counts written outcomes. */
   settled(rows: readonly SettleRow[]): void {
+    let succeeded = 0;
     for (const { next, jobId, upstream } of rows) {
       if (next.kind !== 'done') continue;
       if (next.evidence === 'reconciled') this.#options.metrics.count('sluice_jobs_reconciled_total');
-      this.jobsEnded({ state: next.state, reason: next.reason, jobs: 1, job_ids: [jobId] }, upstream);
+      if (next.state === 'succeeded') succeeded += 1;
+      else this.jobsEnded({ state: next.state, reason: next.reason, jobs: 1, job_ids: [jobId] }, upstream);
     }
+    this.jobsEnded({ state: 'succeeded', reason: null, jobs: succeeded, job_ids: [] });
   }
 
   /** @param upstream empty: the jobs may belong to several upstreams */
@@ -142,6 +145,7 @@ export class WorkJournal {
 
   #watch(job: ClaimedJob, row: SettleRow, sign: HealthSign): void {
     const { clock, logger } = this.#options;
+    if (sign === 'answer' && this.#health.size === 0) return;
     const key = `${job.upstream}/${job.partitionKey ?? ''}`;
     let health = this.#health.get(key);
     if (health === undefined) {

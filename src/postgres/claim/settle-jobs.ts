@@ -8,8 +8,7 @@ import type { QuotaLeft } from '../../domain/outcome/rate-headers.ts';
 import { type Settlement, spendNothing } from '../../domain/outcome/settle.ts';
 import { upstreamMessage } from '../../domain/outcome/upstream-message.ts';
 import type { Costs } from '../../domain/submission/estimate-cost.ts';
-import { byteaArray } from '../connection/binary-array.ts';
-import { column } from '../connection/column.ts';
+import { byteaArray, textArray } from '../connection/binary-array.ts';
 import type { Database } from '../connection/database.ts';
 import { fn } from '../connection/functions.ts';
 import { recordLiteral } from '../connection/record-literal.ts';
@@ -97,8 +96,8 @@ export async function settleJobs(
   const bodies: Buffer[] = [];
   const outcomes = rows.map((row) => recordLiteral(toOutcome(row, bodies)));
   const [settled] = await database.query<{ ids: string[] }>(
-    `select to_json(${fn}.settle($1::uuid, $2::boolean, $3::${fn}.outcome[], $4::bytea[])) as ids`,
-    [workerId, onlyExpired, column(outcomes), byteaArray(bodies)],
+    `select to_json(${fn}.settle($1::uuid, $2::boolean, $3::text[]::${fn}.outcome[], $4::bytea[])) as ids`,
+    [workerId, onlyExpired, textArray(outcomes), byteaArray(bodies)],
     'settle',
     { ...points, ...(withinMs === undefined ? {} : { withinMs }) },
   );

@@ -1,13 +1,15 @@
-/** Composite values of PostgreSQL as text, for arrays of them. The driver writes only arrays of simple values. */
+/** Composite values of PostgreSQL as text. The driver writes only simple values and their arrays. */
 import { withoutNul } from '../../domain/storable-text.ts';
 import type { ColumnValue } from './column.ts';
 
 export function recordLiteral(values: readonly ColumnValue[]): string {
-  // `join` writes nothing for null, which PostgreSQL reads as NULL.
-  return `(${values.map((value) => (typeof value === 'string' ? field(value) : value)).join()})`;
+  let fields = '';
+  // PostgreSQL reads an empty field as NULL.
+  for (const value of values) fields += value === null ? ',' : `,${typeof value === 'string' ? quoted(value) : value}`;
+  return `(${fields.slice(1)})`;
 }
 
-/** Ids and names need no quotes. NUL is replaced, because PostgreSQL would refuse the whole statement. */
-function field(text: string): string {
-  return /^[\w-]+$/.test(text) ? text : `"${withoutNul(text).replace(/["\\]/g, '\\$&')}"`;
+/** NUL is replaced, because PostgreSQL would refuse the whole statement. */
+function quoted(text: string): string {
+  return `"${/["\\\0]/.test(text) ? withoutNul(text).replaceAll('\\', '\\\\').replaceAll('"', '""') : text}"`;
 }

@@ -8,8 +8,11 @@ import { movableMemory } from './movable-memory.ts';
 import { type LineContext, readLine } from './ndjson/read-line.ts';
 import { namesIn, readSubmission, textOf } from './read-submission.ts';
 
-/** Items, headers, costs and errors per message. The main event loop needs a few milliseconds to receive this many. */
-const mostParts = 500;
+/**
+ * Items, headers, costs and errors per message. The main event loop needs about 20 ms to receive this many. With smaller
+ * messages, a batch would wait for many turns of a busy loop.
+ */
+const mostParts = 2_000;
 
 let left: SubmittedItem[] = [];
 

@@ -1,7 +1,7 @@
 /** Reads submissions and lines of streams: small ones at once, large ones in a thread. */
 import type { StreamLine } from '../application/submit/line-chunks.ts';
 import type { SubmittedItem } from '../domain/submission/submission.ts';
-import { LongWork, systemClock } from '../system/clock.ts';
+import { systemClock } from '../system/clock.ts';
 import { FairTurns } from '../system/fair-turns.ts';
 import { LoopShare } from '../system/loop-share.ts';
 import { movableMemory } from './movable-memory.ts';
@@ -54,10 +54,8 @@ export class SubmissionReader {
     return this.#threads.lend(tenant, async (ask) => {
       const { submission, fingerprint } = await ask('submission', [bytes, hasKey], movableMemory([bytes]));
       const items: SubmittedItem[] = [];
-      const work = new LongWork();
       for (let more = await ask('nextItems', []); more.length > 0; more = await ask('nextItems', [])) {
         items.push(...more.map((item) => this.#withThread(tenant, item)));
-        await work.rest();
       }
       return { submission: { ...submission, items }, fingerprint: () => fingerprint };
     });

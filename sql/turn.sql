@@ -277,7 +277,7 @@ begin
                    order by g.id for no key update skip locked);
 end $$;
 
--- Milliseconds until another claim may find jobs, because a group opens or a job becomes due.
+-- Milliseconds until another claim may find jobs, because a group or a lane opens, or a job becomes due.
 -- p_groups: the groups that this claim has read. They count only if they were closed after p_since, even if they are open
 -- again.
 create function fn.next_in_ms(p_groups int[], p_since timestamptz) returns float8 language plpgsql as $$
@@ -288,6 +288,10 @@ declare
 begin
   select g.next_at into opens from sluice.lane_groups g
    where g.next_at < 'infinity' and (g.id <> all (p_groups) or g.next_at > p_since and g.closed_by is not null) order by g.next_at limit 1;
+  -- A group with an open lane does not rest, so its own time says nothing about its closed lanes.
+  select least(opens, min((select l.next_at from sluice.lanes l where l.group_id = g.id and l.next_at > p_since and l.next_at < 'infinity'
+                            order by l.next_at limit 1)))
+    into opens from sluice.lane_groups g where g.id = any (p_groups) and g.next_at <= p_since;
   select p.due_at into due from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1;
   return case when coalesce(opens, due) is not null then greatest(0, fn.us_of(least(opens, due)) - now_us) / 1000.0 end;
 end $$;

@@ -69,3 +69,15 @@ t.test('a claim that reads only empty lanes asks for another one', async (t) => 
   t.match(claim, { jobs: { length: 0 }, more: true });
   t.equal((await store.claim(1)).jobs.length, 1);
 });
+
+t.test('a claim that empties the only open lane says when a closed lane opens', async (t) => {
+  const store = await useClaims(t, { max: 1 });
+  await store.putUpstream('api');
+  await store.putLimit('each', { limit: 1, per: 600, by_partition: true, upstreams: ['api'] });
+  await store.addJobs({ count: 2, partitionKey: 'closed' });
+  await store.claimAll(4);
+  await store.addJobs({ count: 1, partitionKey: 'open' });
+  const { jobs, nextInMs } = await store.claim(4);
+  t.equal(jobs.length, 1);
+  t.ok(nextInMs !== null && nextInMs < 610_000, `in ${nextInMs} ms`);
+});

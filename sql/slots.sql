@@ -6,11 +6,17 @@
 -- leave slots that become free to the others. p_size: all slots of the worker.
 create function fn.slot_shares(p fn.claim_request, p_size int, p_open int[]) returns int[] language plpgsql as $$
 declare
-  others boolean := (select count(*) > 1 from (select 1 from sluice.upstreams u order by u.name limit 2) x);
-  most int := case when others and p_size > 1 then p_size - greatest(1, p_size / 8) else p_size end;
-  reserved boolean := exists (select 1 from sluice.queues q where (q.definition->>'reserved_slots')::int > 0);
+  most int;  -- for one upstream
+  reserved boolean;
 begin
-  if cardinality(p_open) = 1 and not others and not reserved then return array[p.slots]; end if;
+  select case when p_size > 1 and (select u.name from sluice.upstreams u order by u.name offset 1 limit 1) is not null
+              then p_size - greatest(1, p_size / 8) else p_size end,
+         exists (select 1 from sluice.queues q where (q.definition->>'reserved_slots')::int > 0)
+    into most, reserved;
+  if cardinality(p_open) = 1 and not reserved then
+    if most = p_size then return array[p.slots]; end if;  -- there is no other upstream
+    if p.slots = p_size then return array[most]; end if;  -- no slot is in use
+  end if;
   return array(
     with used as materialized (  -- the slots that groups have now
       select g.id, g.queue, g.upstream, u.slots from unnest(p.groups, p.used) u (id, slots) join sluice.lane_groups g on g.id = any (array[u.id])),

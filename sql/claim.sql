@@ -267,7 +267,7 @@ begin
 end $$;
 
 -- The group, with locks that keep its definitions and cooldowns unchanged until the commit. null: another transaction
--- changes them.
+-- changes them, or the group is closed although it may have jobs.
 create function fn.hold_group(p_group int) returns sluice.lane_groups language plpgsql as $$
 declare
   g sluice.lane_groups;
@@ -280,7 +280,7 @@ begin
     if not fn.try_share_limit(name) then return null; end if;
   end loop;
   -- Read again under the locks, because a change may have been committed before they were taken.
-  select * into g from sluice.lane_groups x where x.id = p_group and x.next_at <= fn.at_us(fn.clock_us())
+  select * into g from sluice.lane_groups x where x.id = p_group and (x.next_at <= fn.at_us(fn.clock_us()) or x.closed_by = 'rest')
      and x.shared_limits = before.shared_limits and x.partition_limits = before.partition_limits;
   return g;
 end $$;

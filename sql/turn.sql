@@ -300,7 +300,11 @@ end $$;
 create function fn.upstreams_of(p_groups int[]) returns json language plpgsql as $$
 begin
   if p_groups = '{}' then return '[]'; end if;
-  return (select json_agg(json_build_object('name', u.name, 'updatedAt', fn.us_of(u.updated_at), 'definition', u.definition))
-            from sluice.upstreams u
+  return (select json_agg(fn.stored_upstream(u)) from sluice.upstreams u
            where u.name in (select g.upstream from sluice.lane_groups g where g.id = any (p_groups)));
 end $$;
+
+-- StoredUpstream (src/postgres/claim/claim-jobs.ts).
+create function fn.stored_upstream(u sluice.upstreams) returns json language sql stable as $$
+  select json_build_object('name', u.name, 'updatedAt', date_part('epoch', u.updated_at), 'definition', u.definition)
+$$;

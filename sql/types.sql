@@ -72,6 +72,17 @@ create type fn.claim_request as (
   tokens jsonb            -- the tokens in the buckets of the worker, by rate limit (buckets.sql)
 );
 
+-- A batch of one item (single-job.sql). definition_version: of the definitions against which the item was checked.
+create type fn.single_job as (
+  batch_id uuid, tenant text, correlation_id text, request_key text, request_fingerprint text, traceparent text,
+  group_id int, definition_version bigint, id uuid, key text, key_source text, fingerprint text, queue text, upstream text,
+  partition_key text, rank int, method text, path text, headers text, body text, body_is_text boolean, cost int, costs jsonb,
+  max_attempts int, payload_version text, expires_at timestamptz, timeout_ms int
+);
+
+-- The permission for the job of such a batch to start. slots: how many more calls its group may start in the worker.
+create type fn.admission as (at timestamptz, permit_ms float8, charges text, counted boolean, slots int);
+
 -- A claimed job, with the names of ClaimedJob (src/domain/job.ts). The last row has only `about`, which describes the claim
 -- itself.
 create type fn.claimed as (

@@ -5,7 +5,7 @@
  * If the result of a claim is lost, the database may have leased jobs that this worker does not know. For a while, the
  * worker compares its jobs with its leases before each claim, and returns the unknown ones.
  */
-import { type Claim, type ClaimRequest, claimJobs } from '../postgres/claim/claim-jobs.ts';
+import { type Claim, type ClaimRequest, type ClaimStatement, claimJobs } from '../postgres/claim/claim-jobs.ts';
 import { type Database, DatabaseUnavailableError, patientMs, ranOutOfTime } from '../postgres/connection/database.ts';
 import type { Clock } from '../system/clock.ts';
 import type { Logger } from '../system/logger.ts';
@@ -61,6 +61,9 @@ export class ClaimLoop {
   #outOfTime = 0;
   /** When to compare leases next, and until when a lost claim may still lease jobs; null: no claim was lost. */
   #recheck: { atMs: number; untilMs: number } | null = null;
+  #pausing = false;
+  /** The statement of `claimAside` that is in progress. */
+  #aside: Promise<void> | null = null;
   #loop: Promise<void> | undefined;
 
   constructor(options: ClaimLoopOptions) {
@@ -89,6 +92,30 @@ export class ClaimLoop {
     if (this.#wantsMore && this.#options.demand(this.#kept) !== null) this.#wake.set();
   }
 
+  /**
+   * Runs another statement that leases jobs to this worker. The next claim waits for its end.
+   * null: it was not run, because the worker has other jobs to claim, or no free slot.
+   */
+  async claimAside<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null> {
+    const isIdle = this.#pausing && this.#aside === null && !this.#wantsMore && !this.#stopped;
+    const request = isIdle && this.#recheck === null ? this.#options.demand(0) : null;
+    if (request === null || request.slots === 0) return null;
+    const started = this.#now();
+    const claiming = statement(this.#options.database, request).then((claim) => {
+      if (claim.jobs.length > 0) this.#options.onClaim({ request, ...started, ...claim });
+      return claim;
+    });
+    this.#aside = claiming
+      .catch(() => {
+        this.#expectUnknownLeases();
+        this.wake();
+      })
+      .then(() => {
+        this.#aside = null;
+      });
+    return claiming;
+  }
+
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#wake.set();
@@ -101,7 +128,10 @@ export class ClaimLoop {
       if (request === null) this.#wantsMore = true;
       const pauseMs = request === null ? pollMs : await this.#tryToClaim(request);
       if (pauseMs === 0 || this.#stopped) continue;
+      this.#pausing = true;
       await this.#wake.wait(pauseMs);
+      this.#pausing = false;
+      await this.#aside;
       // Other groups may have jobs by now.
       this.#kept = 0;
     }
@@ -119,9 +149,8 @@ export class ClaimLoop {
     } catch (err) {
       this.#failures += 1;
       if (ranOutOfTime(err)) this.#outOfTime += 1;
-      const now = clock.monotonicMs();
-      this.#failingSinceMs ??= now;
-      this.#recheck = { atMs: now, untilMs: now + lostClaimMs };
+      this.#failingSinceMs ??= clock.monotonicMs();
+      this.#expectUnknownLeases();
       const level = err instanceof DatabaseUnavailableError ? 'warn' : 'error';
       logger[level]({ err, failures: this.#failures }, 'a claim failed');
       return Math.min(longestPauseMs, 20 * 2 ** Math.min(this.#failures, 8)) * (0.5 + Math.random() / 2);
@@ -131,7 +160,7 @@ export class ClaimLoop {
   async #claim(request: ClaimRequest): Promise<number> {
     const { clock, database, onClaim, onLeaseLost } = this.#options;
     await this.#recheckLeases();
-    const started = { startedAtMs: clock.monotonicMs(), startedWallMs: clock.wallMs() };
+    const started = this.#now();
     this.#wantsMore = false;
     this.#freed = false;
     const claim = await claimJobs(database, request, patientMs(this.#outOfTime));
@@ -156,6 +185,17 @@ export class ClaimLoop {
     // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.
     const onTheWayMs = clock.monotonicMs() - started.startedAtMs - claim.tookMs;
     return Math.min(Math.max(0.5, inMs - onTheWayMs), pollsMs);
+  }
+
+  #now(): Pick<TimedClaim, 'startedAtMs' | 'startedWallMs'> {
+    const { clock } = this.#options;
+    return { startedAtMs: clock.monotonicMs(), startedWallMs: clock.wallMs() };
+  }
+
+  /** The result of a claim is lost. */
+  #expectUnknownLeases(): void {
+    const now = this.#options.clock.monotonicMs();
+    this.#recheck = { atMs: now, untilMs: now + lostClaimMs };
   }
 
   /** The last comparison follows after the time in which a lost claim can lease jobs. */

@@ -10,7 +10,7 @@ import type { Upstream } from '../domain/definitions/definitions.ts';
 import type { Fault } from '../domain/errors.ts';
 import type { ClaimedJob } from '../domain/job.ts';
 import { onUnknownOf } from '../domain/outcome/settle.ts';
-import type { ClaimRequest } from '../postgres/claim/claim-jobs.ts';
+import type { Claim, ClaimRequest, ClaimStatement } from '../postgres/claim/claim-jobs.ts';
 import { deregisterWorker, heldJobs, releasePrefetched } from '../postgres/claim/leases.ts';
 import { returnUnstarted, type SettleRow } from '../postgres/claim/settle-jobs.ts';
 import type { Database } from '../postgres/connection/database.ts';
@@ -56,6 +56,8 @@ export interface WorkerPoolOptions extends RunAttemptDependencies {
 /** A job that this worker has claimed: its call is in progress, or it waits for a slot. */
 interface Held {
   readonly job: ClaimedJob;
+  /** Its key in `#held`. */
+  readonly lease: string;
   /** undefined: its upstream is no longer defined, so the job goes back. */
   readonly upstream: Upstream | undefined;
   /** Ends the call. An object, because an AbortSignal for each call is slow. */
@@ -116,7 +118,7 @@ export class WorkerPool {
       workerId,
       memory: this.#answers,
       onSettled: (rows, stale) => this.#onSettled(rows, stale),
-      onRefused: (row) => this.#letGo(row),
+      onRefused: (row) => this.#letGo(leaseOf(row)),
     });
     this.#claims = new ClaimLoop({
       database,
@@ -153,6 +155,11 @@ export class WorkerPool {
   /** New jobs may be ready. */
   wake(): void {
     this.#claims.wake();
+  }
+
+  /** Runs the statement and starts its jobs, if the worker is idle. Otherwise, it returns null. */
+  claimAside<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null> {
+    return this.#claims.claimAside(statement);
   }
 
   /** Calls in progress. */
@@ -235,6 +242,7 @@ export class WorkerPool {
     const upstreams = this.#upstreams.read(claim.upstreams);
     const held: Held[] = jobs.map((job) => ({
       job,
+      lease: leaseOf(job),
       upstream: upstreams.get(job.upstream),
       cancel: { aborted: false },
       startedAtMs,
@@ -286,13 +294,12 @@ export class WorkerPool {
   }
 
   #hold(held: Held): void {
-    this.#held.set(leaseOf(held.job), held);
+    this.#held.set(held.lease, held);
     this.#options.memory.add(memoryOwner, bytesOf(held));
   }
 
   /** undefined: the worker does not have the job. */
-  #drop(job: Pick<ClaimedJob, 'jobId' | 'epoch'>): Held | undefined {
-    const lease = leaseOf(job);
+  #drop(lease: string): Held | undefined {
     const held = this.#held.get(lease);
     if (held === undefined) return undefined;
     this.#held.delete(lease);
@@ -337,7 +344,7 @@ export class WorkerPool {
     this.#settler.add(row, stopsOthers(row) || job.counted);
     if (this.#options.logger.isLevelEnabled('debug')) this.#tell(held, row);
     if (!stopsOthers(row)) {
-      this.#letGo(row);
+      this.#letGo(held.lease);
       return;
     }
     // Return the waiting jobs of this upstream. This call keeps its slot until the outcome is written, because only then
@@ -367,8 +374,8 @@ export class WorkerPool {
   }
 
   /** A call has ended, and its slot is free. */
-  #letGo(row: Pick<SettleRow, 'jobId' | 'epoch'>): void {
-    const held = this.#drop(row);
+  #letGo(lease: string): void {
+    const held = this.#drop(lease);
     if (held === undefined) return;
     this.#slots.ended(held);
     this.#claims.slotFreed();
@@ -378,8 +385,8 @@ export class WorkerPool {
   /** Returns jobs that have not started. */
   #giveBack(jobs: readonly Held[], late: boolean): void {
     if (late) this.#options.journal.permitsExpired(jobs.length);
-    for (const { job } of jobs) {
-      this.#drop(job);
+    for (const { job, lease } of jobs) {
+      this.#drop(lease);
       this.#settler.add(returnUnstarted(job));
     }
     if (this.#held.size === 0) this.#onIdle?.();
@@ -396,7 +403,7 @@ export class WorkerPool {
     for (const row of [...rows, ...stale].filter(stopsOthers)) {
       // A claim that was in progress when the call ended may have brought more jobs.
       this.#slots.clear(({ job }) => job.upstream === row.upstream);
-      this.#letGo(row);
+      this.#letGo(leaseOf(row));
     }
     if (stale.length > 0) {
       const jobs = stale.map((row) => row.jobId);

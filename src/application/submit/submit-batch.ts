@@ -10,6 +10,7 @@ import type { WorkHints } from '../../postgres/connection/notices.ts';
 import { readStored } from '../../postgres/definitions/definitions.ts';
 import { insertBatch } from '../../postgres/intake/insert-batch.ts';
 import { readReplay } from '../../postgres/intake/read-replay.ts';
+import type { SingleJobIntake } from '../../postgres/intake/single-job-intake.ts';
 import type { WorkJournal } from '../operate/work-journal.ts';
 
 export interface SubmitDependencies extends WorkHints {
@@ -17,6 +18,8 @@ export interface SubmitDependencies extends WorkHints {
   /** Whether callbacks can be signed. */
   readonly signsCallbacks?: boolean;
   readonly journal: WorkJournal;
+  /** undefined: this process has no worker. */
+  readonly singleJobs?: SingleJobIntake | undefined;
 }
 
 /**
@@ -31,15 +34,17 @@ export async function submitBatch(
   requestKey: RequestKey | null,
   traceparent?: string,
 ): Promise<{ readonly batch: BatchVerdict; readonly replayed: boolean }> {
-  const { database, workCame, journal } = deps;
+  const { database, workCame, journal, singleJobs } = deps;
+  const request = { ...submission, tenant, requestKey, traceparent };
   while (true) {
     const first = requestKey === null ? null : await findReplay(database, tenant, requestKey);
     if (first !== null) return { batch: first, replayed: true };
     await checkCallback(deps, submission.callback);
-    const batch = await insertBatch(database, { ...submission, tenant, requestKey, traceparent });
+    const single = await singleJobs?.insert(database, request);
+    const batch = single?.batch ?? (await insertBatch(database, request));
     if (batch !== null) {
       journal.itemsDecided(batch.items);
-      workCame?.();
+      if (!single?.claimed) workCame?.();
       return { batch, replayed: false };
     }
   }

@@ -6,6 +6,7 @@ import { v7 as newId } from 'uuid';
 import type { ClaimedJob } from '../../domain/job.ts';
 import { type Database, queryAlone, withClient } from '../connection/database.ts';
 import { fn } from '../connection/functions.ts';
+import { recordLiteral } from '../connection/record-literal.ts';
 
 export interface ClaimRequest {
   readonly workerId: string;
@@ -53,6 +54,9 @@ export interface Claim {
   readonly leaseLost: boolean;
 }
 
+/** A statement that leases jobs to a worker. It uses the worker's connections. */
+export type ClaimStatement<C extends Claim> = (database: Database, request: ClaimRequest) => Promise<C>;
+
 /** The definition of a bucket, and the claim's use of its tokens. */
 export interface BucketUse {
   /** null: no limit. */
@@ -73,7 +77,9 @@ export interface StoredUpstream {
 }
 
 /** What a claim reports if it has read no lane. */
-const nothing = {
+export const emptyClaim: Claim = {
+  jobs: [],
+  prefetchId: null,
   buckets: {},
   upstreams: [],
   nextInMs: null,
@@ -82,54 +88,55 @@ const nothing = {
   more: false,
   short: false,
   leaseLost: false,
-} as const;
+};
 
 /** The most body bytes in one claim, so that it does not hold up the process or the connection for long. */
 const usualBytes = 16 * 1024 * 1024;
 
 /** Claims jobs for a worker that holds a live lease. @param withinMs the time limit of the statement */
 export async function claimJobs(database: Database, request: ClaimRequest, withinMs?: number): Promise<Claim> {
-  const { workerId, slots, groups = [], permitMs = 0, tokens = {} } = request;
-  const bytes = Math.max(1, Math.min(usualBytes, request.bytes ?? usualBytes));
   const claimId = newId();
   const rows = await withClient(database, async (client) => {
-    const claimed = await queryAlone<Row>(
-      database,
-      client,
-      `select * from ${fn}.claim(row($1::uuid, $2::int, $3::int[], $4::int[], $5::int[], $6::bigint, $7::float8,
-         $8::uuid, $9::jsonb)::${fn}.claim_request)`,
-      [
-        workerId,
-        slots,
-        groups.map((group) => group.groupId),
-        groups.map((group) => group.slots),
-        groups.map((group) => group.prefetch),
-        bytes,
-        permitMs,
-        claimId,
-        JSON.stringify(tokens),
-      ],
-      'claim',
-      { withinMs },
-    );
+    const text = `select * from ${fn}.claim($1::${fn}.claim_request)`;
+    const claimed = await queryAlone<Row>(database, client, text, [requestRecord(request, claimId)], 'claim', {
+      withinMs,
+    });
     if (claimed.length > 1) await database.faultPoints.pass('claim.after');
     return claimed;
   });
   const about = rows.pop()?.about;
   if (about === undefined) throw new Error('the claim returned no row about itself');
   const jobs = rows.map(toJob);
-  return { ...nothing, ...about, jobs, prefetchId: jobs.some(({ prefetched }) => prefetched) ? claimId : null };
+  return { ...emptyClaim, ...about, jobs, prefetchId: jobs.some(({ prefetched }) => prefetched) ? claimId : null };
+}
+
+/** A value of the SQL type `fn.claim_request`. */
+export function requestRecord(request: ClaimRequest, claimId: string | null): string {
+  const { workerId, slots, groups = [], permitMs = 0, tokens = {}, bytes = usualBytes } = request;
+  const ofGroups = (field: keyof GroupSlots) => `{${groups.map((group) => group[field])}}`;
+  return recordLiteral([
+    workerId,
+    slots,
+    ofGroups('groupId'),
+    ofGroups('slots'),
+    ofGroups('prefetch'),
+    Math.max(1, Math.min(usualBytes, bytes)),
+    permitMs,
+    claimId,
+    JSON.stringify(tokens),
+  ]);
 }
 
 interface Row extends ClaimedJob {
   readonly about: Partial<Claim>;
 }
 
-function toJob(job: ClaimedJob): ClaimedJob {
-  return { ...job, headers: job.headers ?? {}, body: bodyToSend(job.body, job.bodyIsText) };
+/** Changes the row, because a copy of its 35 members is slow. */
+function toJob(row: Row): ClaimedJob {
+  return Object.assign(row, { headers: row.headers ?? {}, body: bodyToSend(row.body, row.bodyIsText) });
 }
 
 /** The text to send. @param body JSON text, as it is stored */
-function bodyToSend(body: string | null, bodyIsText: boolean): string | null {
+export function bodyToSend(body: string | null, bodyIsText: boolean): string | null {
   return body !== null && bodyIsText ? (JSON.parse(body) as string) : body;
 }

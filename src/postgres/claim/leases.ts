@@ -106,7 +106,7 @@ export async function findOrphanedJobs(database: Database, limit: number, whole 
             (extract(epoch from clock_timestamp() - ${fn}.key_age_start(r.first_sent_at, j.key_age_from)) * 1000)::float8 as "firstSentAgeMs",
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
             exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) as "neverCalled",
-            json_build_object('name', u.name, 'updatedAt', ${fn}.us_of(u.updated_at), 'definition', u.definition) as "stored"
+            ${fn}.stored_upstream(u) as "stored"
        from sluice.running_jobs r join sluice.jobs j on j.id = r.job_id join sluice.upstreams u on u.name = j.upstream
        left join sluice.workers w on w.id = r.worker_id
       where (w.id is null or w.lease_expires_at < clock_timestamp())

@@ -45,20 +45,24 @@ export async function checkItems(
     groups.map((group) => [groupName(group), { ...group, check: createItemCheck(group, suggestions) }]),
   );
   const groupOf = names.map((name) => byName.get(name));
-  return {
-    items: items.map((item, at) => {
-      const terms = item.job ?? item.terms;
-      if (terms === undefined) return item;
-      const { limits, check } = groupOf[at]!;
-      const costs = item.job === null ? terms.costs : (item.estimatedCosts ?? costsOf(item.job, limits));
-      const faults = check(terms, costs);
-      const job = item.job === null || costs === item.job.costs ? item.job : { ...item.job, costs };
-      if (faults.length === 0) return job === item.job ? item : { ...item, job };
-      const placed = faults.map((fault) => ({ ...fault, pointer: `/items/${first + at}${fault.pointer}` }));
-      return { ...item, job, faults: [...item.faults, ...placed] };
-    }),
-    groups: groupOf,
-  };
+  return { items: items.map((item, at) => checkItem(item, first + at, groupOf[at])), groups: groupOf };
+}
+
+/** A group with the result of `createItemCheck` for it. */
+export interface CheckingGroup extends LaneGroup {
+  readonly check: ReturnType<typeof createItemCheck>;
+}
+
+/** The item with the errors and the estimated costs that follow from the definitions of its group. */
+export function checkItem(item: SubmittedItem, index: number, group: CheckingGroup | undefined): SubmittedItem {
+  const terms = item.job ?? item.terms;
+  if (terms === undefined || group === undefined) return item;
+  const costs = item.job === null ? terms.costs : (item.estimatedCosts ?? costsOf(item.job, group.limits));
+  const faults = group.check(terms, costs);
+  const job = item.job === null || costs === item.job.costs ? item.job : { ...item.job, costs };
+  if (faults.length === 0) return job === item.job ? item : { ...item, job };
+  const placed = faults.map((fault) => ({ ...fault, pointer: `/items/${index}${fault.pointer}` }));
+  return { ...item, job, faults: [...item.faults, ...placed] };
 }
 
 async function suggest(client: Queryable, unknown: readonly LaneGroup[]) {

@@ -187,10 +187,11 @@ $$;
 
 -- ---------------------------------------------------------------------------------------------- closing
 
+-- A pause may have been committed since the claim read the group. It stays.
 create function fn.close_group(p_group int, p_until timestamptz, p_by text, p_name text) returns void language plpgsql as $$
 begin
   update sluice.lane_groups set next_at = p_until, closed_by = p_by, closed_name = p_name
-   where id = (select g.id from sluice.lane_groups g where g.id = p_group for no key update skip locked);
+   where id = (select g.id from sluice.lane_groups g where g.id = p_group and g.next_at < 'infinity' for no key update skip locked);
 end $$;
 
 create function fn.close_lane(p_lane bigint, p_until timestamptz, p_by text, p_name text) returns void language plpgsql as $$

@@ -1,7 +1,10 @@
 /** The turn (sql/turn.sql): tenants share by cost, then the lanes of each tenant. */
 import t from 'tap';
 import { claimJobs } from '../../src/postgres/claim/claim-jobs.ts';
+import { fn } from '../../src/postgres/connection/functions.ts';
+import { inTransaction } from '../../src/postgres/connection/transaction.ts';
 import { type Claims, useClaims } from '../support/claims.ts';
+import { eventually } from '../support/eventually.ts';
 
 const second = 1_000_000;
 
@@ -80,4 +83,22 @@ t.test('a claim that empties the only open lane says when a closed lane opens', 
   const { jobs, nextInMs } = await store.claim(4);
   t.equal(jobs.length, 1);
   t.ok(nextInMs !== null && nextInMs < 610_000, `in ${nextInMs} ms`);
+});
+
+t.test('a claim in progress does not undo a pause when it closes the group', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.addJobs({ count: 1 });
+  const reason = async () =>
+    (await store.database.query<{ by: string }>('select closed_by as by from sluice.lane_groups'))[0]!.by;
+  let pausing: Promise<void> | undefined;
+  // The first and the last step of a claim that fills a window.
+  await inTransaction(store.database, async (claim) => {
+    await claim.query(`select ${fn}.hold_group(id) from sluice.lane_groups`);
+    pausing = store.putUpstream('api', { paused: true });
+    await eventually('the pause to be committed', async () => (await reason()) === 'upstream_paused');
+    await claim.query(`select ${fn}.close_group(id, now(), 'window', 'all') from sluice.lane_groups`);
+  });
+  await pausing;
+  t.same(await store.claimAll(1), []);
 });

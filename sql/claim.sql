@@ -267,7 +267,7 @@ begin
 end $$;
 
 -- The group, with locks that keep its definitions and cooldowns unchanged until the commit. null: another transaction
--- changes them, or the group is closed although it may have jobs.
+-- changes them, or the group is closed for another reason than `rest`.
 create function fn.hold_group(p_group int) returns sluice.lane_groups language plpgsql as $$
 declare
   g sluice.lane_groups;
@@ -275,7 +275,7 @@ declare
   name text;
 begin
   select * into before from sluice.lane_groups x where x.id = p_group;
-  if not fn.try_share_upstream(before.upstream) then return null; end if;
+  if not found or not fn.try_share_upstream(before.upstream) then return null; end if;
   foreach name in array before.shared_limits || before.partition_limits loop
     if not fn.try_share_limit(name) then return null; end if;
   end loop;

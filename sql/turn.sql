@@ -289,7 +289,7 @@ declare
 begin
   select g.next_at into opens from sluice.lane_groups g
    where g.next_at < 'infinity' and (g.id <> all (p_groups) or g.next_at > p_since and g.closed_by is not null) order by g.next_at limit 1;
-  -- A group with an open lane does not rest, so its own time says nothing about its closed lanes.
+  -- The row of an open group does not show when its closed lanes open.
   select least(opens, min((select l.next_at from sluice.lanes l where l.group_id = g.id and l.next_at > p_since and l.next_at < 'infinity'
                             order by l.next_at limit 1)))
     into opens from sluice.lane_groups g where g.id = any (p_groups) and g.next_at <= p_since;

@@ -81,7 +81,7 @@ create type fn.single_job as (
 );
 
 -- The permission for the job of such a batch to start. slots: how many more calls its group may start in the worker.
-create type fn.admission as (at timestamptz, permit_ms float8, charges text, counted boolean, slots int);
+create type fn.admission as (at timestamptz, permit_ms float8, charges text, slots int);
 
 -- A claimed job, with the names of ClaimedJob (src/domain/job.ts). The last row has only `about`, which describes the claim
 -- itself.

@@ -62,8 +62,8 @@ export class ClaimLoop {
   /** When to compare leases next, and until when a lost claim may still lease jobs; null: no claim was lost. */
   #recheck: { atMs: number; untilMs: number } | null = null;
   #pausing = false;
-  /** The statement of `claimAside` that is in progress. */
-  #aside: Promise<void> | null = null;
+  /** The statement of `claimIfIdle` that is in progress. */
+  #otherClaim: Promise<void> | null = null;
   #loop: Promise<void> | undefined;
 
   constructor(options: ClaimLoopOptions) {
@@ -94,10 +94,10 @@ export class ClaimLoop {
 
   /**
    * Runs another statement that leases jobs to this worker. The next claim waits for its end.
-   * null: it was not run, because the worker has other jobs to claim, or no free slot.
+   * null: it was not run, because a claim is in progress or due, leases are in doubt, or no slot is free.
    */
-  async claimAside<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null> {
-    const isIdle = this.#pausing && this.#aside === null && !this.#wantsMore && !this.#stopped;
+  async claimIfIdle<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null> {
+    const isIdle = this.#pausing && this.#otherClaim === null && !this.#wantsMore && !this.#stopped;
     const request = isIdle && this.#recheck === null ? this.#options.demand(0) : null;
     if (request === null || request.slots === 0) return null;
     const started = this.#now();
@@ -105,13 +105,13 @@ export class ClaimLoop {
       if (claim.jobs.length > 0) this.#options.onClaim({ request, ...started, ...claim });
       return claim;
     });
-    this.#aside = claiming
+    this.#otherClaim = claiming
       .catch(() => {
         this.#expectUnknownLeases();
         this.wake();
       })
       .then(() => {
-        this.#aside = null;
+        this.#otherClaim = null;
       });
     return claiming;
   }
@@ -131,7 +131,7 @@ export class ClaimLoop {
       this.#pausing = true;
       await this.#wake.wait(pauseMs);
       this.#pausing = false;
-      await this.#aside;
+      await this.#otherClaim;
       // Other groups may have jobs by now.
       this.#kept = 0;
     }

@@ -158,8 +158,8 @@ export class WorkerPool {
   }
 
   /** Runs the statement and starts its jobs, if the worker is idle. Otherwise, it returns null. */
-  claimAside<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null> {
-    return this.#claims.claimAside(statement);
+  claimIfIdle<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null> {
+    return this.#claims.claimIfIdle(statement);
   }
 
   /** Calls in progress. */

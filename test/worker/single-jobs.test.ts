@@ -1,5 +1,6 @@
 /** Batches of one item that an idle worker stores and claims at once (sql/single-job.sql). */
 import t, { type Test } from 'tap';
+import type { ClaimedJob } from '../../src/domain/job.ts';
 import { inTransaction } from '../../src/postgres/connection/transaction.ts';
 import { noticeRestore } from '../../src/postgres/definitions/restored.ts';
 import { insertBatch } from '../../src/postgres/intake/insert-batch.ts';
@@ -23,9 +24,9 @@ async function setup(t: Test) {
   await store.putUpstream('api');
   await insertBatch(database, batchOf('first'));
   await store.settle(await store.claimAll(1));
-  const leased: object[] = [];
+  const leased: ClaimedJob[] = [];
   const worker: ClaimingWorker = {
-    async claimAside(statement) {
+    async claimIfIdle(statement) {
       const claim = await statement(database, { workerId, slots: 32 });
       leased.push(...claim.jobs);
       return claim;
@@ -42,7 +43,7 @@ async function setup(t: Test) {
 
 t.test('the rows and the claimed job equal those of a usual intake and claim', async (t) => {
   const { store, database, leased, submit } = await setup(t);
-  await store.putLimit('all', { limit: 100, per: 60, max_in_flight: 5, upstreams: ['api'] });
+  await store.putLimit('all', { limit: 100, per: 60, upstreams: ['api'] });
   const item = {
     method: 'PUT',
     path: '/a,b?c="d"',
@@ -97,16 +98,24 @@ const obstacles: Readonly<Record<string, (store: Claims) => Promise<unknown>>> =
   'a scheduled job that is due': (store) => store.addJobs({ count: 1, tenant: 'acme', runAt: 'now()' }),
   'a restored database': ({ database }) => noticeRestore(database, true),
   'an expired lease': ({ database }) => database.query('update sluice.workers set lease_expires_at = now()'),
-  'the last call in flight': async (store) => {
-    await store.putLimit('all', { limit: null, max_in_flight: 1, upstreams: ['api'] });
-    await store.addJobs({ count: 1 });
-    await store.claimAll(1);
-  },
+  'a limit on calls in flight': (store) => store.putLimit('all', { limit: null, max_in_flight: 9, upstreams: ['api'] }),
+  "another tenant's expensive job that waits for room": (store) => waitForRoom(store, false),
+  'such a job in the same partition': (store) => waitForRoom(store, true),
   'a cooldown': async (store) => {
     await store.addJobs({ count: 1 });
     await store.settle(await store.claimAll(1), { throttle: { delayMs: 600_000, header: '600' } });
   },
 };
+
+/** The window has room for the single job, but not for the waiting one. The group of the single job is at rest. */
+async function waitForRoom(store: Claims, by_partition: boolean): Promise<void> {
+  await store.putQueue('other', {});
+  await store.putLimit('all', { limit: 5, per: 20, by_partition, upstreams: ['api'] });
+  await store.claimAll(1);
+  await store.addJobs({ count: 2, cost: 3, queue: 'other' });
+  await store.claimAll(2);
+  await store.claimAll(2);
+}
 
 t.test('the job is stored, and waits for a claim', async (t) => {
   for (const [name, build] of Object.entries(obstacles)) {
@@ -128,7 +137,7 @@ t.test('a group at rest starts the job too, unless the job has expired', async (
 });
 
 t.test('unusual batches are left to the usual intake, without a trace', async (t) => {
-  const { store, database, submit } = await setup(t);
+  const { store, database, leased, submit } = await setup(t);
   const requestKey = { key: 'request', fingerprint: '00' };
   t.equal(await submit('a', {}, { requestKey }), 'claimed');
   t.equal(await submit('b', {}, { requestKey }), 'not stored', 'a known request key');
@@ -140,6 +149,11 @@ t.test('unusual batches are left to the usual intake, without a trace', async (t
   t.equal(await submit('b', { headers: { 'Idempotency-Key': 'x' } }), 'not stored');
   await store.putLimit('all', { limit: 4, per: 1, upstreams: ['api'] });
   t.equal(await submit('b', { cost: 5 }), 'not stored', 'the remembered definitions are out of date');
+  t.equal(await submit('c'), 'claimed');
+  await store.settle(leased);
+  await database.query('delete from sluice.lanes; delete from sluice.lane_groups');
+  t.equal(await submit('b'), 'not stored', 'a failover has lost the remembered group');
+  await insertBatch(database, batchOf('d', { partition_key: 'p' }));
   await inTransaction(database, async (client) => {
     await client.query(`insert into sluice.idempotency_keys values ('acme', 'b', '', gen_random_uuid())`);
     t.equal(await submit('b'), 'not stored', 'another transaction has the key');

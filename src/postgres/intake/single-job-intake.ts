@@ -9,14 +9,14 @@ import { endOfTurn } from '../../system/clock.ts';
 import type { Claim, ClaimStatement } from '../claim/claim-jobs.ts';
 import type { Database } from '../connection/database.ts';
 import { findLaneGroups } from '../definitions/lane-groups.ts';
-import { newId } from './ascending-ids.ts';
+import { ascendingIds } from './ascending-ids.ts';
 import { type CheckingGroup, checkItem, groupName } from './check-items.ts';
 import type { BatchToInsert } from './insert-batch-rows.ts';
 import { storeSingleJob } from './store-single-job.ts';
 
 export interface ClaimingWorker {
   /** null: the worker is not idle, and has not run the statement. */
-  claimAside<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null>;
+  claimIfIdle<C extends Claim>(statement: ClaimStatement<C>): Promise<C | null>;
 }
 
 export interface StoredSingleJob {
@@ -25,7 +25,7 @@ export interface StoredSingleJob {
   readonly claimed: boolean;
 }
 
-/** If there are more, all groups are read again. */
+/** The remembered groups are cleared at this number. */
 const mostGroups = 1_000;
 /** A longer body would hold up the claims of the worker, and the event loop. */
 const longestBody = 16 * 1024;
@@ -48,17 +48,17 @@ export class SingleJobIntake {
     const { job, key, keySource, faults } = checkItem(item, 0, group);
     if (faults.length > 0) return null;
 
-    const single = { batch, job: job!, group, batchId: newId(), jobId: newId() };
-    const stored = await this.#worker.claimAside((own, request) => storeSingleJob(own, request, single));
+    const [batchId, jobId] = ascendingIds(2) as [string, string];
+    const single = { batch, batchId, job: job!, jobId, group };
+    const stored = await this.#worker.claimIfIdle((own, request) => storeSingleJob(own, request, single));
     if (stored === null) return null;
     const { createdAt } = stored;
     if (createdAt === null) {
       this.#groups.delete(name);
       return null;
     }
-    // undici writes the call at the end of this turn of the event loop. The response to the client must not delay it.
+    // The response must not delay the call. undici writes it at the end of this turn of the event loop, after our first wait.
     await endOfTurn().then(endOfTurn);
-    const { batchId, jobId } = single;
     const items = [{ index: 0, key, keySource, verdict: 'accepted', jobId, jobState: 'ready', faults }] as const;
     return {
       batch: { batchId, createdAt, correlationId: batch.correlationId, items },

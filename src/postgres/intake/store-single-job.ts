@@ -35,7 +35,6 @@ export interface SingleJobClaim extends Claim {
 /** The SQL type `fn.admission`. */
 interface Admission {
   readonly permit_ms: number | null;
-  readonly counted: boolean;
   readonly slots: number;
 }
 
@@ -115,6 +114,6 @@ function toJob({ batch, batchId, job, jobId, group }: SingleJob, lease: Admissio
     groupId: group.id!,
     groupSlots: usedSlots + lease.slots,
     prefetched: false,
-    counted: lease.counted,
+    counted: false,
   };
 }

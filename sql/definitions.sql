@@ -1,6 +1,6 @@
 -- A lane group (a queue at an upstream) has the definitions that a claim needs: order, limits and pauses.
 -- Invariant: it always agrees with the tables upstreams, queues and rate_limits. So a transaction that creates a group
--- shares the advisory lock 7305001, and a transaction that changes a definition takes it alone before it reads the groups.
+-- calls fn.share_definitions, and a transaction that changes a definition calls fn.lock_definitions before it reads the groups.
 -- The SET clauses allow only look-ups by index, because a plan must stay good while thousands of definitions are created.
 
 -- What the definitions say about a queue at an upstream, as one row. Returns a set, so that PostgreSQL can plan it as a
@@ -30,7 +30,7 @@ $$;
 -- Creates the missing ones of these groups, if their queue and upstream are defined.
 create function fn.make_lane_groups(p_queues text[], p_upstreams text[]) returns void language sql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
-  select pg_advisory_xact_lock_shared(7305001);
+  select fn.share_definitions();
   -- Sorted, to prevent a deadlock between two callers that create the same groups.
   insert into sluice.lane_groups (queue, upstream, fifo, shared_limits, partition_limits, process_limits, counted, closed_by, closed_name, next_at)
   select k.queue, k.upstream, c.*, case when c.paused_by is null then clock_timestamp() else 'infinity' end
@@ -58,7 +58,7 @@ set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_me
 declare
   v_groups int[];
 begin
-  perform pg_advisory_xact_lock(7305001);
+  perform fn.lock_definitions();
   v_groups := array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams) or g.queue = any (p_queues)
                      order by g.id for no key update);
   if v_groups = '{}' then return '{}'; end if;
@@ -94,9 +94,8 @@ begin
 end $$;
 
 -- Waits until the current claims at these upstreams have ended. Returns how long their permits can last, in milliseconds.
--- A claim holds this lock shared while it reads an upstream. This takes one lock at a time, so it cannot cause a deadlock.
 create function fn.outlast_claims(p_upstreams text[]) returns int language sql as $$
-  select pg_advisory_lock(7305002, hashtext(u)), pg_advisory_unlock(7305002, hashtext(u)) from unnest(p_upstreams) u;
+  select fn.pass_upstreams(p_upstreams);
   select case when p_upstreams = '{}' then 0 else greatest(40, max(w.permit_ms)) end
     from sluice.lane_groups g join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits)
    where g.upstream = any (p_upstreams);

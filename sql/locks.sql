@@ -1,22 +1,50 @@
--- Advisory locks. Claims only try to take them, shared, so a claim never waits. A transaction that changes the basis of claims
--- takes the same lock alone: it waits for the current claims, and later claims see the change.
+-- Advisory locks, in the order in which transactions take them. docs/architecture.md has that order with the row locks.
+--
+-- Claims only try to take them, shared, so a claim never waits. A transaction that changes the basis of claims takes the same
+-- lock alone: it waits for the current claims, and later claims see the change.
 -- Functions that the claim calls are in PL/pgSQL if PostgreSQL cannot inline them. It would plan SQL functions again in each
--- transaction.
--- Replicas of the previous version use the same numbers. docs/architecture.md has the order of all locks.
+-- transaction. Replicas of the previous version use the same numbers.
+
+-- Changes of definitions take place one at a time. Only changes wait for this lock.
+create function fn.lock_changes() returns void language sql as $$
+  select pg_advisory_xact_lock(7305008)
+$$;
+
+-- Held by each settle.
+create function fn.share_settles() returns void language plpgsql as $$
+begin
+  perform pg_advisory_xact_lock_shared(7305005);
+end $$;
+
+-- Waits until the current settles have ended.
+create function fn.lock_settles() returns void language sql as $$
+  select pg_advisory_xact_lock(7305005)
+$$;
 
 create function fn.try_share_upstream(p_upstream text) returns boolean language sql as $$
   select pg_try_advisory_xact_lock_shared(7305002, hashtext(p_upstream))
 $$;
 
-create function fn.try_share_limit(p_limit text) returns boolean language sql as $$
-  select pg_try_advisory_xact_lock_shared(7305003, hashtext(p_limit))
-$$;
+create function fn.share_upstream(p_upstream text) returns void language plpgsql as $$
+begin
+  perform pg_advisory_xact_lock_shared(7305002, hashtext(p_upstream));
+end $$;
 
 -- Waits until no claim is at work at this upstream.
 create function fn.lock_upstream(p_upstream text) returns void language plpgsql as $$
 begin
   perform pg_advisory_xact_lock(7305002, hashtext(p_upstream));
 end $$;
+
+-- Waits for the current claims at these upstreams. It holds one lock at a time, so it cannot cause a deadlock.
+create function fn.pass_upstreams(p_upstreams text[]) returns void language plpgsql as $$
+begin
+  perform pg_advisory_lock(7305002, hashtext(u)), pg_advisory_unlock(7305002, hashtext(u)) from unnest(p_upstreams) u;
+end $$;
+
+create function fn.try_share_limit(p_limit text) returns boolean language sql as $$
+  select pg_try_advisory_xact_lock_shared(7305003, hashtext(p_limit))
+$$;
 
 -- p_limits: in the order of their names, so that two callers never wait for each other.
 create function fn.lock_limits(p_limits text[]) returns void language plpgsql as $$
@@ -26,6 +54,21 @@ begin
   end loop;
 end $$;
 
+-- Held while lane groups are created, and while a person moves jobs.
+create function fn.share_definitions() returns void language sql as $$
+  select pg_advisory_xact_lock_shared(7305001)
+$$;
+
+-- Held while a change of definitions updates lane groups or moves jobs. Migrations take it too (migrate.ts).
+create function fn.lock_definitions() returns void language sql as $$
+  select pg_advisory_xact_lock(7305001)
+$$;
+
+-- Held while the row of a window is created.
+create function fn.try_lock_new_window(p_limit text, p_partition text) returns boolean language sql as $$
+  select pg_try_advisory_xact_lock(7305006, hashtext(p_limit || chr(10) || p_partition))
+$$;
+
 -- Held while lanes of a group are opened, so that no claim closes the group at the same moment.
 create function fn.share_group(p_group int) returns void language plpgsql as $$
 begin
@@ -34,11 +77,6 @@ end $$;
 
 create function fn.try_lock_group(p_group int) returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305007, p_group)
-$$;
-
--- Held while the row of a window is created.
-create function fn.try_lock_new_window(p_limit text, p_partition text) returns boolean language sql as $$
-  select pg_try_advisory_xact_lock(7305006, hashtext(p_limit || chr(10) || p_partition))
 $$;
 
 -- Held by the process that takes a snapshot.

@@ -30,7 +30,7 @@ returns table (key text, "jobId" uuid, state text, "replacedBy" uuid) language p
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 begin
   -- A change of definitions moves jobs too: it is over, or has not begun.
-  perform pg_advisory_xact_lock_shared(7305001);
+  perform fn.share_definitions();
   return query
     select k.key, k.job_id, l.state, l.replaced_by
       from (select x.key, x.job_id from sluice.idempotency_keys x

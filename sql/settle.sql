@@ -35,7 +35,7 @@ declare
   u record;
 begin
   -- Cancelling a batch waits for the current settles (cancel-jobs.sql).
-  perform pg_advisory_xact_lock_shared(7305005);
+  perform fn.share_settles();
   for u in
     select o.upstream, bool_or(o.throttle_ms is not null or o.next = 'stopped' or o.quota_left = 0 or o.upstream = any (p_closing)) as alone
       from unnest(p_outcomes) o
@@ -47,7 +47,7 @@ begin
       perform fn.lock_upstream(u.upstream);
       perform fn.lock_limits(fn.limits_sharing_cooldown(u.upstream));
     else
-      perform pg_advisory_xact_lock_shared(7305002, hashtext(u.upstream));
+      perform fn.share_upstream(u.upstream);
     end if;
   end loop;
 end $$;

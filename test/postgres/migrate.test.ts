@@ -4,7 +4,6 @@ import { pathToFileURL } from 'node:url';
 import pg from 'pg';
 import t, { type Test } from 'tap';
 import { DatabaseUnavailableError, openDatabase } from '../../src/postgres/connection/database.ts';
-import { definitionsLock } from '../../src/postgres/connection/definitions-lock.ts';
 import { fn, keepFunctions } from '../../src/postgres/connection/functions.ts';
 import { grantsFor } from '../../src/postgres/schema/grants.ts';
 import { dropUnusedFunctions, migrate } from '../../src/postgres/schema/migrate.ts';
@@ -17,6 +16,7 @@ import { startProgram } from '../support/program.ts';
 
 const logger = createLogger('silent');
 const migrationLock = 7305000;
+const definitionsLock = 7305001;
 
 async function setup(t: Test) {
   const { connectionString } = await createEmptyDatabase(t);

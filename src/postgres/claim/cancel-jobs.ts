@@ -6,7 +6,7 @@
  * - If a cancelled job blocked its lane, by its order or by its cost, the lane continues.
  * - After a batch is cancelled, none of its jobs starts again. Waiting jobs are cancelled here. Jobs that a worker returns
  *   are cancelled by the settle (`cancel_returned`), which always sees the mark, because marking waits for current settles
- *   (7305005).
+ *   (`lock_settles`).
  */
 
 import type { Database } from '../connection/database.ts';
@@ -14,12 +14,6 @@ import { fn } from '../connection/functions.ts';
 import type { TransactionClient } from '../connection/transaction.ts';
 import { jobsOfBatch } from './batch-jobs.ts';
 import { inDecision } from './person-decision.ts';
-
-/**
- * An advisory lock that settles share. To mark a batch, Sluice takes it alone for a moment, and so waits for the current
- * settles.
- */
-const settlesLock = 7_305_005;
 
 /** Cancels the waiting ones of these jobs and returns their ids. The caller checks the tenant. */
 export function cancelJobs(database: Database, jobIds: readonly string[]): Promise<string[]> {
@@ -40,7 +34,7 @@ export async function markBatchCancelled(database: Database, tenant: string, bat
     [batchId, tenant],
   );
   if (marked.length === 0) return false;
-  await database.query('select pg_advisory_xact_lock($1)', [settlesLock]);
+  await database.query(`select ${fn}.lock_settles()`);
   return true;
 }
 

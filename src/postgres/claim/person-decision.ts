@@ -3,14 +3,14 @@
  * jobs too, so the lock makes the two wait for each other.
  */
 import type { Database } from '../connection/database.ts';
-import { definitionsLock } from '../connection/definitions-lock.ts';
+import { fn } from '../connection/functions.ts';
 import { inTransaction, type TransactionClient } from '../connection/transaction.ts';
 
 export function inDecision<T>(database: Database, work: (client: TransactionClient) => Promise<T>): Promise<T> {
   return inTransaction(
     database,
     async (client) => {
-      await client.query('select pg_advisory_xact_lock_shared($1)', [definitionsLock]);
+      await client.query(`select ${fn}.share_definitions()`);
       return work(client);
     },
     { before: 'decision.before_commit', after: 'decision.after_commit' },

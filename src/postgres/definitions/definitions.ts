@@ -59,7 +59,7 @@ const sources: Readonly<Record<DefinitionKind, string>> = {
 
 /** Changes of definitions take place one at a time. Only changes wait for this lock. */
 export async function lockChanges(client: TransactionClient): Promise<void> {
-  await client.query('select pg_advisory_xact_lock(7305008)');
+  await client.query(`select ${fn}.lock_changes()`);
 }
 
 /** The definitions that matter to a job. */

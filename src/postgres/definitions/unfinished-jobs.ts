@@ -1,6 +1,5 @@
 /** Unfinished jobs in a change of definitions: whether a job depends on a name, and which jobs must be held. */
 
-import { definitionsLock } from '../connection/definitions-lock.ts';
 import { fn } from '../connection/functions.ts';
 import type { TransactionClient } from '../connection/transaction.ts';
 
@@ -33,7 +32,7 @@ export async function isInUse(client: TransactionClient, kind: 'upstreams' | 'qu
  */
 export async function moveTarget(client: TransactionClient, upstream: string): Promise<void> {
   await client.query(`select ${fn}.lock_upstream($1)`, [upstream]);
-  await client.query('select pg_advisory_xact_lock($1)', [definitionsLock]);
+  await client.query(`select ${fn}.lock_definitions()`);
   await client.query('update sluice.upstreams set target_changed_at = clock_timestamp() where name = $1', [upstream]);
   await client.query(
     `select ${fn}.park(${fn}.take_waiting(array(

@@ -14,7 +14,6 @@ import { systemClock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { Client } from '../connection/client.ts';
 import { asUnavailable, beginOf, clientConfig, queryRows } from '../connection/database.ts';
-import { definitionsLock } from '../connection/definitions-lock.ts';
 import { createFunctions, fn, markFunctionsUsed } from '../connection/functions.ts';
 import { grantsFor } from './grants.ts';
 import { OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
@@ -26,6 +25,8 @@ const migrationsTable = 'sluice_migrations.__drizzle_migrations';
 const unusedDays = 7;
 /** An arbitrary number. It must never change. */
 const migrationLock = 7305000;
+/** The lock of `fn.lock_definitions`. A migration may run before that function exists. */
+const definitionsLock = 7305001;
 /**
  * Statements of running replicas queue behind a migration that waits for a lock. So it first gives up quickly, before PostgreSQL
  * looks for deadlocks, and waits twice as long with each try. Replicas repeat a transaction that a deadlock cancels.

@@ -141,7 +141,8 @@ begin
   special := fn.has_special_lanes(g);
   perform fn.place_opened_lanes(g.id, h.admitted_at);
   places := fn.open_places(g.id, h.admitted_at, least(gate.calls, gate.room, k_most_lanes));
-  gate.only_other := gate.only_other or cardinality(places) > 1;
+  -- Another lane can supply the probe of the whole upstream, but not the probe of a partition.
+  gate.only_other := gate.other_than is not null and cardinality(places) > 1;
 
   for l in
     select * from sluice.lanes x where x.group_id = g.id and x.next_at <= h.admitted_at

@@ -3,7 +3,7 @@ import t from 'tap';
 import { claimJobs } from '../../src/postgres/claim/claim-jobs.ts';
 import { fn } from '../../src/postgres/connection/functions.ts';
 import { inTransaction } from '../../src/postgres/connection/transaction.ts';
-import { type Claims, useClaims } from '../support/claims.ts';
+import { type Claims, throttledFor, useClaims, waitsForALock } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 
 const second = 1_000_000;
@@ -101,4 +101,15 @@ t.test('a claim in progress does not undo a pause when it closes the group', asy
   });
   await pausing;
   t.same(await store.claimAll(1), []);
+});
+
+t.test('after their cooldowns, two partitions with one job each both send a probe', async (t) => {
+  const store = await useClaims(t, { max: 1 });
+  await store.putUpstream('api');
+  await store.putLimit('each', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
+  for (const partitionKey of ['a', 'b']) await store.addJobs({ count: 1, partitionKey });
+  await store.settle(await store.claimAll(4), throttledFor(1_000));
+  await store.setClock((await store.clockUs()) + 2 * second);
+  const { jobs } = await claimJobs(store.database, { workerId: store.workerId, slots: 4 });
+  t.equal(jobs.length, 2);
 });

@@ -188,7 +188,7 @@ begin
   if cost > 0 then held := fn.charge_windows(held, now_us, gate.permit_ms, cost); end if;
   perform fn.close_spent_windows(g, held, now_us, t.blocked_cost, t.blocked_costs, cost > 0);
   h.more := h.more or (served <> '{}' or visited = k_most_lanes and not h.busy) and t.blocked_cost is null;
-  if h.more and cardinality(places) > 1 then perform fn.end_turns(g.id, served, costs); end if;
+  if (h.more or h.wanted is not null) and cardinality(places) > 1 then perform fn.end_turns(g.id, served, costs); end if;
   -- Another claim has locked all lanes.
   h.busy := h.busy or visited = 0 and places <> '{}' and gate.calls > 0;
   h.exhausted := served = '{}' and not h.busy;

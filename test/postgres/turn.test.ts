@@ -9,11 +9,11 @@ import { eventually } from '../support/eventually.ts';
 const second = 1_000_000;
 
 /** Claims window after window until the tenant `small` has its job; gives how many windows that took. */
-async function windowsUntilSmall(store: Claims, most: number): Promise<number> {
+async function windowsUntilSmall(store: Claims, most: number, slots = 4): Promise<number> {
   let now = (await store.clockUs()) + second;
   for (let window = 1; window <= most; window += 1) {
     await store.setClock(now);
-    const jobs = await store.claimAll(4);
+    const jobs = await store.claimAll(slots);
     if (jobs.some((job) => job.tenant === 'small')) return window;
     now += 1.1 * second;
   }
@@ -112,4 +112,15 @@ t.test('after their cooldowns, two partitions with one job each both send a prob
   await store.setClock((await store.clockUs()) + 2 * second);
   const { jobs } = await claimJobs(store.database, { workerId: store.workerId, slots: 4 });
   t.equal(jobs.length, 2);
+});
+
+t.test("a tenant's cheap jobs do not keep taking the room that another tenant's expensive job needs", async (t) => {
+  const store = await useClaims(t, { max: 1 });
+  await store.putUpstream('api');
+  await store.putLimit('all', { limit: 20, per: 1, upstreams: ['api'] });
+  await store.addJobs({ count: 500, tenant: 'large' });
+  await store.setClock((await store.clockUs()) + 60 * second);
+  await store.claimAll(32);
+  await store.addJobs({ count: 1, tenant: 'small', cost: 15 });
+  t.ok((await windowsUntilSmall(store, 10, 32)) <= 3);
 });

@@ -297,14 +297,20 @@ end $$;
 create function fn.close_spent_windows(g sluice.lane_groups, p_held fn.held_window[], p_now_us bigint, p_blocked_cost bigint,
   p_blocked_costs bigint[], p_served boolean) returns void language plpgsql as $$
 declare
-  until timestamptz := fn.windows_open_at(p_held, p_now_us, coalesce(p_blocked_cost, 1), p_blocked_costs);
+  until timestamptz;
 begin
-  if until is null or until <= fn.at_us(p_now_us) then return; end if;
   if p_blocked_cost is null then
-    perform fn.close_group(g.id, until + p_served::int * interval '5 microseconds', 'window', (p_held[1].rule).name);
-  else
-    perform fn.save_up(g.id, g.shared_limits, until);
+    until := fn.windows_open_at(p_held, p_now_us, 1, null);
+    if until > fn.at_us(p_now_us) then
+      perform fn.close_group(g.id, until + p_served::int * interval '5 microseconds', 'window', (p_held[1].rule).name);
+    end if;
+    return;
   end if;
+  -- Each window by itself, because one that has room must stay open for its other groups.
+  for i in 1 .. cardinality(p_held) loop
+    until := fn.opens_at(p_held[i].state, p_held[i].rule, p_now_us, coalesce(p_blocked_costs[i], p_blocked_cost));
+    if until > fn.at_us(p_now_us) then perform fn.save_up(g.id, (p_held[i].rule).name, until); end if;
+  end loop;
 end $$;
 
 -- When all of these windows have room for this cost. null: there are no windows. p_costs: the cost in each window, if they

@@ -221,14 +221,14 @@ begin
   perform fn.close_group(p_group, least(opens, p_now + (30 + 30 * random()) * interval '1 second'), 'rest', null);
 end $$;
 
--- Closes all groups under these limits until the windows have room for an expensive job. Otherwise, cheaper jobs would
+-- Closes all groups under this limit until its window has room for an expensive job. Otherwise, cheaper jobs would
 -- always use the room first. The group of the expensive job opens a little earlier.
-create function fn.save_up(p_group int, p_limits text[], p_until timestamptz) returns void language plpgsql as $$
+create function fn.save_up(p_group int, p_limit text, p_until timestamptz) returns void language plpgsql as $$
 begin
   update sluice.lane_groups x
      set next_at = case when x.id = p_group then p_until else p_until + interval '1 millisecond' end,
-         closed_by = 'window', closed_name = p_limits[1]
-   where x.id in (select g.id from sluice.lane_groups g where g.shared_limits && p_limits and g.next_at < p_until
+         closed_by = 'window', closed_name = p_limit
+   where x.id in (select g.id from sluice.lane_groups g where p_limit = any (g.shared_limits) and g.next_at < p_until
                    order by g.id for no key update skip locked);
 end $$;
 

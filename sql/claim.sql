@@ -254,7 +254,7 @@ end $$;
 -- Cooldowns of the lane's partition, its order, and whether a response has stopped it.
 create function fn.judge_lane(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
-  gate fn.gate := fn.judge_stop(g, l.id);
+  gate fn.gate := fn.judge_stop(g, l.id, p_now);
 begin
   if l.partition_key <> '' then gate := fn.both(gate, fn.judge_cooldowns(g, l.partition_key, p_now)); end if;
   if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, p_now)); end if;

@@ -253,7 +253,7 @@ begin
 end $$;
 
 -- In a stopped lane, one other job may try. If it is refused too, the lane stays closed (stop.sql).
-create function fn.judge_stop(g sluice.lane_groups, p_lane bigint) returns fn.gate language plpgsql as $$
+create function fn.judge_stop(g sluice.lane_groups, p_lane bigint, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
   s sluice.stops;
@@ -267,7 +267,8 @@ begin
   gate.only_other := true;
   if exists (select 1 from sluice.running_jobs r
               where r.counted and r.group_id = g.id and r.lane_id = p_lane and r.admitted_at >= s.at) then
-    gate := fn.both(gate, fn.closed_gate('infinity', 'stopped', g.upstream));
+    -- Not for ever, because the settle of that call may be ending the stop right now.
+    gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'stopped', g.upstream));
   end if;
   return gate;
 end $$;

@@ -1,6 +1,7 @@
 /** Stopped lanes (sql/stop.sql): which job asks after a 401, and what its answer means for the lane. */
 import t from 'tap';
-import { type Claims, stoppedLane, useClaims } from '../support/claims.ts';
+import { type Claims, duringClaim, stoppedLane, useClaims } from '../support/claims.ts';
+import { eventually } from '../support/eventually.ts';
 
 const second = 1_000_000;
 
@@ -45,6 +46,14 @@ t.test('another answer for the other job: only the first one fails, and the lane
   );
   t.same(await stops(store), []);
   t.same(await keys(store.claim(10)), ['k3', 'k4']);
+});
+
+t.test('the lane goes on if a claim closes it while the other job ends the stop', async (t) => {
+  const store = await setup(t, 4);
+  await store.settle((await store.claim(1)).jobs, stoppedLane);
+  const { jobs } = await store.claim(10);
+  await duringClaim(store, () => store.settle(jobs));
+  await t.resolves(eventually('the other jobs', async () => (await store.claimAll(10)).length === 2, 10_000));
 });
 
 t.test('without another job the lane waits for one that comes', async (t) => {

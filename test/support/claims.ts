@@ -282,3 +282,11 @@ export const neverLeft = {
   permitUnused: true,
   mayHaveHadEffect: false,
 } as const satisfies Partial<SettleRow>;
+
+/** Runs a claim at the only group, and commits it after `meanwhile`. The claim leases no job. */
+export function duringClaim({ database }: Claims, meanwhile: () => Promise<unknown>): Promise<void> {
+  return inTransaction(database, async (client) => {
+    await client.query(`select ${fn}.serve_group(id, 4, 4, 1000000, 40, '{}', '{}') from sluice.lane_groups`);
+    await meanwhile();
+  });
+}

@@ -93,6 +93,13 @@ begin
   return v_reached;
 end $$;
 
+-- Opens the groups and lanes of these upstreams that wait for a window, so that the next claim checks them again.
+create function fn.reopen_upstreams(p_upstreams text[]) returns void language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
+begin
+  perform fn.reopen_windows(array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams)));
+end $$;
+
 -- Waits until the current claims at these upstreams have ended. Returns how long their permits can last, in milliseconds.
 create function fn.outlast_claims(p_upstreams text[]) returns int language sql as $$
   select fn.pass_upstreams(p_upstreams);

@@ -162,13 +162,11 @@ begin
                             order by o.id for no key update));
 end $$;
 
--- Opens everything that a limit has closed, so that the next claim checks it again.
-create function fn.reopen_limit(p_limit text) returns void language plpgsql as $$
-declare
-  groups int[] := fn.groups_under(array[p_limit]);
+-- Opens everything that rate limits have closed in these groups, so that the next claim checks it again.
+create function fn.reopen_windows(p_groups int[]) returns void language plpgsql as $$
 begin
-  perform fn.open_groups(groups, array['window', 'cooldown']);
-  perform fn.open_lanes(array(select l.id from sluice.lanes l where l.group_id = any (groups) and l.closed_by = 'window'), array['window']);
+  perform fn.open_groups(p_groups, array['window', 'cooldown']);
+  perform fn.open_lanes(array(select l.id from sluice.lanes l where l.group_id = any (p_groups) and l.closed_by = 'window'), array['window']);
 end $$;
 
 -- Opens a group that is at rest, before groups that were served lately. Groups that wake together come in random order.

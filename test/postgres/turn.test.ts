@@ -3,7 +3,7 @@ import t from 'tap';
 import { claimJobs } from '../../src/postgres/claim/claim-jobs.ts';
 import { fn } from '../../src/postgres/connection/functions.ts';
 import { inTransaction } from '../../src/postgres/connection/transaction.ts';
-import { type Claims, throttledFor, useClaims, waitsForALock } from '../support/claims.ts';
+import { type Claims, duringClaim, throttledFor, useClaims, waitsForALock } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 
 const second = 1_000_000;
@@ -137,4 +137,19 @@ t.test('a job that waits for room in the limit of its upstream closes no upstrea
   await store.claimAll(8);
   await store.addJobs({ count: 1, upstream: 'other' });
   t.match(await store.claimAll(8), { length: 1, 0: { upstream: 'other' } });
+});
+
+t.test('a claim in progress does not undo a raised limit when it closes a lane', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  const each = { per: 3_600, by_partition: true, upstreams: ['api'] };
+  await store.putLimit('each', { limit: 1, ...each });
+  await store.addJobs({ count: 3, partitionKey: 'a' });
+  let raising: Promise<void> | undefined;
+  await duringClaim(store, async () => {
+    raising = store.putLimit('each', { limit: 100, ...each });
+    await waitsForALock(store);
+  });
+  await raising;
+  t.equal((await store.claimAll(4)).length, 3);
 });

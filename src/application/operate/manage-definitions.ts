@@ -222,8 +222,9 @@ async function change<T>(
     claimedFrom = reach.upstreams.length + reach.queues.length > 0 ? await publishChange(client, reach) : undefined;
     return done;
   });
+  const permitMs = claimedFrom === undefined ? 0 : await outlastClaims(database, claimedFrom);
   workCame?.();
-  if (claimedFrom !== undefined) await clock.sleep(await outlastClaims(database, claimedFrom));
+  await clock.sleep(permitMs);
   return result;
 }
 

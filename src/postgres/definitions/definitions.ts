@@ -239,12 +239,16 @@ export async function publishChange(client: TransactionClient, { upstreams, queu
   return row!.upstreams;
 }
 
-/** Waits for the claims that began before a change. Returns for how many milliseconds their calls may still start. */
+/**
+ * Waits for the claims that began before a change, and opens what they have closed under the old definitions. Returns for how
+ * many milliseconds their calls may still start.
+ */
 export async function outlastClaims(database: Database, upstreams: readonly string[]): Promise<number> {
   const [row] = await database.query<{ permit_ms: number }>(
     `select pg_notify('sluice_definitions', ''), ${fn}.outlast_claims($1) as permit_ms`,
     [upstreams],
   );
+  if (upstreams.length > 0) await database.query(`select ${fn}.reopen_upstreams($1)`, [upstreams]);
   return row!.permit_ms;
 }
 

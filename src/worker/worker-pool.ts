@@ -78,6 +78,8 @@ export class WorkerPool {
   readonly #options: WorkerPoolOptions;
   /** By lease, not by job: the worker may claim a job again while a call under its lost lease still ends. */
   readonly #held = new Map<string, Held>();
+  /** Outcomes of calls that counted as in flight. Their write frees a place for another job. */
+  readonly #freeing = new WeakSet<SettleRow>();
   readonly #upstreams = new KnownUpstreams();
   readonly #slots: Slots<Held>;
   readonly #pace: ClaimPace;
@@ -341,6 +343,7 @@ export class WorkerPool {
     if (row.outcome === null && job.permitMs !== null && !cancel.aborted) this.#expired(job);
     this.#pace.ended(job.groupId);
     this.#options.journal.callEnded(job, row);
+    if (job.counted) this.#freeing.add(row);
     this.#settler.add(row, stopsOthers(row) || job.counted);
     if (this.#options.logger.isLevelEnabled('debug')) this.#tell(held, row);
     if (!stopsOthers(row)) {
@@ -411,6 +414,7 @@ export class WorkerPool {
     }
     // Claims may have waited for the memory of these responses.
     if (rows.some(({ response }) => response?.packed)) this.#claims.slotFreed();
+    if (rows.some((row) => this.#freeing.has(row))) this.#claims.wake();
     // A returned job may be ready at once, or earlier than the next planned claim.
     if (rows.some((row) => row.next.kind !== 'done')) {
       this.#claims.wake();

@@ -6,6 +6,7 @@ import { fullestInterval } from '../../src/simulator/fullest-interval.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import type { FaultPoint, FaultPoints } from '../../src/system/fault-points.ts';
 import { MemoryBudget } from '../../src/system/memory-budget.ts';
+import { ClaimLoop } from '../../src/worker/claim-loop.ts';
 import { type Claims, useClaims } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 import { useUpstream } from '../support/upstream.ts';
@@ -326,4 +327,21 @@ t.test('long answers are read on only while there is memory for them, and all of
   // The worker frees the memory only after the database shows the answer.
   await worker.drain(10_000);
   t.equal(used, 0);
+});
+
+t.test('the end of a job in a fifo lane wakes the worker for the next one; other ends do not', async (t) => {
+  const upstream = await useUpstream(t);
+  const store = await storeWithUpstream(t, upstream.url);
+  await store.putQueue('ordered', { ordering: 'fifo' });
+  const wakes = t.capture(ClaimLoop.prototype, 'wake', ClaimLoop.prototype.wake);
+  for (const [queue, total, expected] of [
+    ['default', 3, 0],
+    ['ordered', 6, 3],
+  ] as const) {
+    await store.addJobs({ count: 3, queue });
+    const worker = await startWorker(t, { connectionString: store.connectionString });
+    await eventually('its jobs to be done', async () => (await done(store)).length === total);
+    await worker.drain(1_000);
+    t.equal(wakes().length, expected, queue);
+  }
 });

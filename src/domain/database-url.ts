@@ -89,6 +89,8 @@ export function readDatabaseUrl(url: string): DatabaseTarget {
 /** Adds missing parameters to the URL from the `PG…` variables. */
 export function completeDatabaseUrl(url: string, environment: Readonly<Record<string, string | undefined>>): string {
   const { parameters } = readDatabaseUrl(url);
+  const unsupported = ['PGSERVICE', 'PGHOSTADDR'].find((variable) => environment[variable]);
+  if (unsupported !== undefined) throw new Error(`would ignore ${unsupported}; unset it, and write its values into the URL`);
   const added = Object.entries(variables).flatMap(([name, variable]) => {
     const value = variable === undefined ? undefined : environment[variable];
     if (value === undefined || value === '' || parameters[name as Parameter] !== undefined) return [];
@@ -119,6 +121,11 @@ function toTarget(found: ReadonlyMap<string, string>): DatabaseTarget {
       throw new Error('must have ports from 1 to 65535, and / in the password as %2F');
     return { name: names[n] || undefined, port };
   });
+  // TLS is chosen once for all hosts, and sockets have none.
+  const kinds = new Set(hosts.map(({ name }) => name?.startsWith('/') ?? true));
+  if (kinds.size > 1 && found.get('sslmode') !== 'disable') {
+    throw new Error('must not mix sockets with other hosts, unless it has sslmode=disable');
+  }
   return { hosts, parameters: Object.fromEntries(found) };
 }
 

@@ -60,3 +60,10 @@ t.test('variables stand in for what the URL leaves out, and for nothing else', a
   t.equal(completeDatabaseUrl('postgresql://db/jobs', {}), 'postgresql://db/jobs');
   t.throws(() => completeDatabaseUrl('postgresql://db', { PGSSLMODE: 'yes' }), { message: /sslmode/ });
 });
+
+t.test('settings that would switch off TLS unnoticed are refused', async (t) => {
+  const mixed = 'postgresql:///jobs?host=/tmp,db.example.com';
+  t.throws(() => readDatabaseUrl(`${mixed}&sslmode=verify-full`), { message: /must not mix sockets/ });
+  t.equal(readDatabaseUrl(`${mixed}&sslmode=disable`).hosts.length, 2);
+  t.throws(() => completeDatabaseUrl('postgresql://db', { PGSERVICE: 'production' }), { message: /PGSERVICE/ });
+});

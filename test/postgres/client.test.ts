@@ -120,6 +120,19 @@ for (const pooled of [false, true]) {
   });
 }
 
+t.test("the server's transaction_timeout, where it has one, ends no transaction", async (t) => {
+  const { connectionString, database: admin } = await createTestDatabase(t);
+  const timeout = `select setting from pg_settings where name = 'transaction_timeout'`;
+  const none = await admin.query(timeout);
+  const name = new URL(connectionString).pathname.slice(1);
+  if (none.length > 0) await admin.query(`alter database ${name} set transaction_timeout = '1min'`);
+  for (const pooled of [false, true]) {
+    const database = openDatabase({ connectionString, max: 1, logger, pooled });
+    t.same(await database.query(timeout), none, `pooled: ${pooled}`);
+    await database.close();
+  }
+});
+
 t.test('behind a pooler, nothing depends on the session', async (t) => {
   const { connectionString } = await createTestDatabase(t);
   const database = openDatabase({ connectionString, max: 1, logger, pooled: true });

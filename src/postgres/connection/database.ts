@@ -13,7 +13,7 @@ import { Semaphore } from '../../system/semaphore.ts';
 import { Client, type ClientConfig } from './client.ts';
 import { type EndedJobs, readEndedJobs } from './ended-jobs.ts';
 import { firstFree } from './first-free.ts';
-import { beginWithSettings, sessionSettings } from './settings.ts';
+import { beginWithSettings, liftTransactionTimeout, sessionSettings } from './settings.ts';
 
 /** How long things may take, in milliseconds. */
 export interface DatabaseLimits {
@@ -137,6 +137,8 @@ export function openDatabase({
   pool.on('connect', (client) => {
     provenAt.set(client, lossesOf(pool));
     client.on('error', (err) => logger.debug({ err }, 'a PostgreSQL connection was lost'));
+    // If this fails, the connection is lost, and the first caller notices that.
+    if (!pooled) client.query(liftTransactionTimeout('session')).catch(() => undefined);
     client.on('notice', (notice) => {
       if (notice.routine === 'SyncRepWaitForLSN') unreplicated.add(client);
       const ended = readEndedJobs(notice);
@@ -217,8 +219,9 @@ export function clientConfig(
 }
 
 /** Begins a transaction in which all settings are those that Sluice relies on. */
-export function beginOf({ pooled }: Pick<Database, 'pooled'>): string {
-  return pooled ? beginWithSettings({ ...usualLimits, idleInTransactionMs }) : 'BEGIN';
+export function beginOf({ pooled }: Pick<Database, 'pooled'>, isolation?: string): string {
+  if (pooled) return beginWithSettings({ ...usualLimits, idleInTransactionMs }, isolation);
+  return isolation === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${isolation}`;
 }
 
 /**

@@ -49,12 +49,19 @@ export function sessionSettings(limits: TimeLimits): Readonly<Record<string, str
 }
 
 /** Begins a transaction with the same settings, for a connection through a pooler. */
-export function beginWithSettings(limits: TimeLimits): string {
+export function beginWithSettings(limits: TimeLimits, isolation = 'READ COMMITTED'): string {
   const settings = Object.entries({ ...otherSettings, ...timeSettings(limits) });
   return [
-    'BEGIN ISOLATION LEVEL READ COMMITTED',
+    `BEGIN ISOLATION LEVEL ${isolation}`,
     ...settings.map(([name, value]) => `SET LOCAL ${name} = '${value}'`),
+    liftTransactionTimeout('transaction'),
   ].join('; ');
+}
+
+/** A statement, because servers before version 17 refuse a session or a SET that names this setting. */
+export function liftTransactionTimeout(scope: 'session' | 'transaction'): string {
+  return `SELECT set_config('transaction_timeout', '0', ${scope === 'transaction'})
+           WHERE current_setting('transaction_timeout', true) <> '0'`;
 }
 
 function timeSettings({ statementMs, idleInTransactionMs }: TimeLimits) {

@@ -33,21 +33,26 @@ export interface TransactionClient {
   query<R>(text: string, values?: readonly unknown[], name?: string): Promise<R[]>;
 }
 
+/** The fault points are before and after the COMMIT. */
+export interface TransactionOptions extends FaultPointsAround {
+  /** Default: READ COMMITTED. */
+  readonly isolation?: 'REPEATABLE READ, READ ONLY';
+}
+
 /**
- * Runs `work` in a transaction (READ COMMITTED) and returns its result after the commit. An error of `work` causes a
+ * Runs `work` in a transaction and returns its result after the commit. An error of `work` causes a
  * rollback and is thrown again. After SQLSTATE 40001 or 40P01, `work` runs again, up to 3 times, so it must have no effect
  * outside the database. After that, or if the connection is lost, it throws a DatabaseUnavailableError. If the connection
  * is lost during COMMIT, the transaction may have been committed.
- * @param points before and after the COMMIT
  */
 export async function inTransaction<T>(
   database: Database,
   work: (client: TransactionClient) => Promise<T>,
-  points: FaultPointsAround = {},
+  options: TransactionOptions = {},
 ): Promise<T> {
   for (let repeats = 0; ; repeats++) {
     try {
-      return await runOnce(database, work, points);
+      return await runOnce(database, work, options);
     } catch (error) {
       if (!isRepeatable(error)) throw error;
       if (repeats === maxRepeats) throw new DatabaseUnavailableError(error);
@@ -59,7 +64,7 @@ export async function inTransaction<T>(
 function runOnce<T>(
   database: Database,
   work: (client: TransactionClient) => Promise<T>,
-  { before, after }: FaultPointsAround,
+  { before, after, isolation }: TransactionOptions,
 ): Promise<T> {
   return withClient(database, async (client) => {
     let over = false;
@@ -78,7 +83,7 @@ function runOnce<T>(
       );
     };
     // Waits for nothing at the server, so silence means that the connection is dead.
-    await queryRows(client, beginOf(database), undefined, undefined, { withinMs: promptMs });
+    await queryRows(client, beginOf(database, isolation), undefined, undefined, { withinMs: promptMs });
     let result: T;
     try {
       result = await work({ query });

@@ -19,8 +19,7 @@ export async function readWait(
   { tenant, jobId }: { readonly tenant: string; readonly jobId: string },
   { upstream, queue, rateLimits }: JobDefinitions,
 ): Promise<WaitFacts | null> {
-  return inTransaction(database, async (client) => {
-    await client.query('set transaction isolation level repeatable read, read only');
+  const read = async (client: TransactionClient): Promise<WaitFacts | null> => {
     const place = await readPlace(client, tenant, jobId);
     if (place === null) return null;
     const { laneId: _, groupId: __, rank: ___, seq: ____, workerId, leaseExpiresAtUs, ...job } = place;
@@ -36,7 +35,8 @@ export async function readWait(
       cooldowns: await readCooldowns(client, place, [...rateLimits.keys()]),
       workers: await readWorkers(client),
     };
-  });
+  };
+  return inTransaction(database, read, { isolation: 'REPEATABLE READ, READ ONLY' });
 }
 
 /** The job, and where it waits. */

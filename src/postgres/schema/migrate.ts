@@ -80,9 +80,7 @@ export async function migrate(connectionString: string, logger: Logger, signal?:
 async function inTransaction<T>(client: pg.Client, work: () => Promise<T>): Promise<T> {
   await client.query(beginOf({ pooled: true }));
   try {
-    await client.query(
-      `SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')`,
-    );
+    await client.query('SET LOCAL statement_timeout = 0');
     const result = await work();
     await client.query('COMMIT');
     return result;

@@ -54,14 +54,14 @@ async function rehearse(scene: Scene, { name, from, to, waiting, restarts }: Way
   const held = await submitOthers(client);
   const load = new Load({ clients: places.map((place) => place.client), upstream: 'free', prefix: 'load' });
 
-  // In any order, but in the end each has the other version.
+  // The first two restarts start each version beside the other. Then in any order, but in the end each has the other version.
   const last = shuffled(places);
   let slowestMs = 0;
   for (let n = 0; n < restarts; n += 1) {
     await clock.sleep(betweenRestartsMs);
     const final = last[n - (restarts - replicas)];
-    const place = final ?? places[Math.floor(Math.random() * replicas)]!;
-    const version = final !== undefined || Math.random() < 0.5 ? to : from;
+    const place = final ?? places[n < 2 ? n : Math.floor(Math.random() * replicas)]!;
+    const version = final !== undefined || (n < 2 ? n === 0 : Math.random() < 0.5) ? to : from;
     scene.note(`replica ${places.indexOf(place) + 1} restarts, ${version === to ? 'after' : 'before'} the change`);
     const startMs = clock.monotonicMs();
     await place.restart(version);

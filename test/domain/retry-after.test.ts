@@ -34,9 +34,9 @@ t.test('0 is a header that was honoured, garbage is one that was not (nodejs/und
   t.same(parse('soon'), { kind: 'invalid', raw: 'soon' });
 });
 
-t.test('a million blanks in the middle take no more time than other text', async (t) => {
-  const raw = `x${' '.repeat(1_000_000)}x`;
-  // By a regular expression that backtracks, this would take some twenty minutes.
+t.test('ten million blanks in the middle take no more time than other text', async (t) => {
+  const raw = `x${' '.repeat(10_000_000)}x`;
+  // By a regular expression that backtracks, this would take more than a day.
   t.same(parse(raw), { kind: 'invalid', raw });
 });
 

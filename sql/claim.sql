@@ -226,6 +226,8 @@ begin
     end if;
   end if;
 
+  -- The first job of a FIFO lane can return to a place before the mark (take.sql).
+  if g.fifo then l.from_until := null; end if;
   t := fn.take(l, gate, least(p_jobs, gate.calls)::int, p_bytes,
                nullif(concat_ws(',', p_charges, fn.window_charges(held, own_us, gate.permit_ms)), ''),
                v_now, p_shared, p_taken, held);

@@ -204,10 +204,10 @@ begin
     gate.calls := least(gate.calls, calls);
     gate.tracks_in_flight := true;
     -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one. After a
-    -- failed probe, fn.probe_place chooses the job, because the first jobs of the lane may all fail.
-    if d.ramp = 1 then
+    -- failed probe, fn.probe_place chooses the job, because the first jobs of the lane may all fail. FIFO keeps its order.
+    if d.ramp = 1 and not g.fifo then
       gate.other_than := d.job_id;
-      gate.anywhere := d.in_row > 1 and not g.fifo;
+      gate.anywhere := d.in_row > 1;
     end if;
     if calls < 1 then gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'probing', d.name)); end if;
   end loop;

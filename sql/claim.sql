@@ -152,7 +152,7 @@ begin
     exit when gate.calls < 1 or gate.room < 1 or h.bytes >= p_bytes;
     visited := visited + 1;
     -- Lanes of several tenants can share a partition. The jobs of the first lane are counted only when they are leased.
-    if (special or partition_rules <> '{}') and l.partition_key <> '' and l.partition_key = any (partitions) then
+    if (partition_rules <> '{}' or special and l.partition_key <> '') and l.partition_key = any (partitions) then
       h.more := true;
       continue;
     end if;

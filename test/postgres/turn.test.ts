@@ -164,3 +164,11 @@ t.test('a throttled job stays the first of its fifo lane, also before the mark o
   await store.setClock((await store.clockUs()) + 2 * second);
   t.match(await store.claimAll(4), { length: 1, 0: { idempotencyKey: 'k1' } });
 });
+
+t.test('tenants without a partition key share one max_in_flight of a limit by partition', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.putLimit('each', { limit: null, max_in_flight: 1, by_partition: true, upstreams: ['api'] });
+  for (const tenant of ['a', 'b']) await store.addJobs({ count: 2, tenant });
+  t.equal((await store.claimAll(4)).length, 1);
+});

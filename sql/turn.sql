@@ -290,7 +290,7 @@ begin
   -- The row of an open group does not show when its closed lanes open.
   select least(opens, min((select l.next_at from sluice.lanes l where l.group_id = g.id and l.next_at > p_since and l.next_at < 'infinity'
                             order by l.next_at limit 1)))
-    into opens from sluice.lane_groups g where g.id = any (p_groups) and g.next_at <= p_since;
+    into opens from sluice.lane_groups g where g.id = any (p_groups) and (g.next_at <= p_since or g.closed_by is null);
   select p.due_at into due from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1;
   return case when coalesce(opens, due) is not null then greatest(0, fn.us_of(least(opens, due)) - now_us) / 1000.0 end;
 end $$;

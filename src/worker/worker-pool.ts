@@ -78,7 +78,7 @@ export class WorkerPool {
   readonly #options: WorkerPoolOptions;
   /** By lease, not by job: the worker may claim a job again while a call under its lost lease still ends. */
   readonly #held = new Map<string, Held>();
-  /** Outcomes of calls that counted as in flight. Their write frees a place for another job. */
+  /** Outcomes whose write can make room for another job: the call counted as in flight, or its cost is corrected. */
   readonly #freeing = new WeakSet<SettleRow>();
   readonly #upstreams = new KnownUpstreams();
   readonly #slots: Slots<Held>;
@@ -343,7 +343,7 @@ export class WorkerPool {
     if (row.outcome === null && job.permitMs !== null && !cancel.aborted) this.#expired(job);
     this.#pace.ended(job.groupId);
     this.#options.journal.callEnded(job, row);
-    if (job.counted) this.#freeing.add(row);
+    if (job.counted || row.costs !== null) this.#freeing.add(row);
     this.#settler.add(row, stopsOthers(row) || job.counted);
     if (this.#options.logger.isLevelEnabled('debug')) this.#tell(held, row);
     if (!stopsOthers(row)) {

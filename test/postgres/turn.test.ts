@@ -79,10 +79,14 @@ t.test('a claim that empties the only open lane says when a closed lane opens', 
   await store.putLimit('each', { limit: 1, per: 600, by_partition: true, upstreams: ['api'] });
   await store.addJobs({ count: 2, partitionKey: 'closed' });
   await store.claimAll(4);
-  await store.addJobs({ count: 1, partitionKey: 'open' });
-  const { jobs, nextInMs } = await store.claim(4);
-  t.equal(jobs.length, 1);
-  t.ok(nextInMs !== null && nextInMs < 610_000, `in ${nextInMs} ms`);
+  await store.putQueue('other', {});
+  for (const queues of [['default'], ['default', 'other']]) {
+    await store.claimAll(4);
+    for (const queue of queues) await store.addJobs({ count: 1, queue, partitionKey: `${queue}-${queues.length}` });
+    const { jobs, nextInMs } = await store.claim(4);
+    t.equal(jobs.length, queues.length);
+    t.ok(nextInMs !== null && nextInMs < 610_000, `in ${nextInMs} ms`);
+  }
 });
 
 t.test('a claim in progress does not undo a pause when it closes the group', async (t) => {

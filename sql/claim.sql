@@ -244,11 +244,7 @@ begin
     end if;
   end if;
   if t.picks = '{}' and not t.drained and gate.only_other and gate.other_than is not null and t.blocked_cost is null and not t.closed then
-    -- Only the job that stopped the lane is left, so the lane waits for another job.
-    if exists (select 1 from sluice.stops s where s.lane_id = l.id) then
-      perform fn.close_lane(l.id, 'infinity', 'stopped', g.upstream);
-      t.closed := true;
-    end if;
+    t.closed := fn.wait_for_other_job(l.id, g.upstream);
   end if;
   return t;
 end $$;

@@ -17,6 +17,19 @@ begin
   end if;
 end $$;
 
+-- Closes a stopped lane in which only the job that stopped it is left, until another job comes. Returns whether it did.
+create function fn.wait_for_other_job(p_lane bigint, p_upstream text) returns boolean language plpgsql as $$
+declare
+  v_job uuid := (select s.job_id from sluice.stops s where s.lane_id = p_lane);
+begin
+  if v_job is null then return false; end if;
+  -- As in fn.close_empty_lanes: no transaction may be adding a job, and the search must follow the lock.
+  perform from sluice.lanes l where l.id = p_lane for update skip locked;
+  if not found or exists (select from sluice.ready_jobs r where r.lane_id = p_lane and r.job_id <> v_job) then return false; end if;
+  perform fn.close_lane(p_lane, 'infinity', 'stopped', p_upstream);
+  return true;
+end $$;
+
 -- Another job of a stopped lane got a different response, so only the first job fails.
 create function fn.end_stop(e fn.ended) returns void language plpgsql as $$
 declare

@@ -1,5 +1,8 @@
 /** Stopped lanes (sql/stop.sql): which job asks after a 401, and what its answer means for the lane. */
 import t from 'tap';
+import { claimJobs } from '../../src/postgres/claim/claim-jobs.ts';
+import { fn } from '../../src/postgres/connection/functions.ts';
+import { inTransaction } from '../../src/postgres/connection/transaction.ts';
 import { type Claims, duringClaim, stoppedLane, useClaims } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 
@@ -62,6 +65,20 @@ t.test('without another job the lane waits for one that comes', async (t) => {
   t.same(await keys(store.claim(10)), []);
   await store.addJobs({ count: 1, partitionKey: 'a' });
   t.same(await keys(store.claim(10)), ['k2']);
+});
+
+t.test('a claim leaves such a lane open while an intake is adding a job', async (t) => {
+  const store = await setup(t, 1);
+  await store.settle((await store.claim(1)).jobs, stoppedLane);
+  const reasonAfterClaim = async () => {
+    await claimJobs(store.database, { workerId: store.workerId, slots: 10 });
+    return store.database.query('select closed_by from sluice.lanes');
+  };
+  await inTransaction(store.database, async (intake) => {
+    await intake.query(`select ${fn}.open_lanes(array(select id from sluice.lanes))`);
+    t.same(await reasonAfterClaim(), [{ closed_by: null }]);
+  });
+  t.same(await reasonAfterClaim(), [{ closed_by: 'stopped' }]);
 });
 
 t.test('calls that were in flight when the lane stopped count as the question', async (t) => {

@@ -130,7 +130,6 @@ begin
 
   if g.process_limits <> '{}' then
     h.process_limits := g.process_limits;
-    h.busy := false;
     gate := fn.both(gate, fn.judge_buckets(g.process_limits, p_tokens, p_reported));
     if gate.room < 1 then return h; end if;
   end if;

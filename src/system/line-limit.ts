@@ -1,6 +1,9 @@
 /** Keeps a log readable: lets the first lines of a kind through in each period, and counts the others. */
 import type { Clock } from './clock.ts';
 
+/** For each kind. */
+const mostLines = 10;
+const periodMs = 60_000;
 /** More kinds than this share one count. */
 const mostKinds = 1_000;
 
@@ -11,14 +14,10 @@ export interface LeftOut {
 
 export class LineLimit {
   readonly #clock: Clock;
-  readonly #most: number;
-  readonly #periodMs: number;
   readonly #kinds = new Map<string, { readonly endsAtMs: number; lines: number }>();
 
-  constructor(clock: Clock, { most = 10, periodMs = 60_000 } = {}) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#most = most;
-    this.#periodMs = periodMs;
   }
 
   /** Whether a line of this kind may be written now. */
@@ -26,11 +25,11 @@ export class LineLimit {
     const key = this.#kinds.size < mostKinds || this.#kinds.has(kind) ? kind : '';
     let period = this.#kinds.get(key);
     if (period === undefined) {
-      period = { endsAtMs: this.#clock.monotonicMs() + this.#periodMs, lines: 0 };
+      period = { endsAtMs: this.#clock.monotonicMs() + periodMs, lines: 0 };
       this.#kinds.set(key, period);
     }
     period.lines += 1;
-    return period.lines <= this.#most;
+    return period.lines <= mostLines;
   }
 
   /** Ends the periods that are over, and returns the number of omitted lines. @param all ends every period */
@@ -40,7 +39,7 @@ export class LineLimit {
     for (const [kind, { endsAtMs, lines }] of this.#kinds) {
       if (!all && endsAtMs > now) continue;
       this.#kinds.delete(kind);
-      if (lines > this.#most) left.push({ kind, lines: lines - this.#most });
+      if (lines > mostLines) left.push({ kind, lines: lines - mostLines });
     }
     return left;
   }

@@ -5,6 +5,7 @@
  * job, the database ignores the outcome, and this file reports it.
  */
 
+import { codeOf } from '../system/error-code.ts';
 import { type SettleRow, settleJobs } from '../postgres/claim/settle-jobs.ts';
 import { type Database, DatabaseUnavailableError, patientMs, ranOutOfTime } from '../postgres/connection/database.ts';
 import type { Clock } from '../system/clock.ts';
@@ -234,7 +235,5 @@ const passingStates = /^(40|42|55|XX)/;
 
 /** Whether the database refuses the rows themselves. */
 function isRefusal(error: unknown): boolean {
-  if (error instanceof DatabaseUnavailableError) return false;
-  const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  return !passingStates.test(code);
+  return !(error instanceof DatabaseUnavailableError) && !passingStates.test(codeOf(error));
 }

@@ -17,7 +17,6 @@ import type { Database } from '../postgres/connection/database.ts';
 import type { RetentionPolicy } from '../postgres/retention/retention.ts';
 import type { Clock } from '../system/clock.ts';
 import { noFaultPoints } from '../system/fault-points.ts';
-import type { Logger } from '../system/logger.ts';
 import type { MemoryBudget } from '../system/memory-budget.ts';
 import { AnswerMemory } from './answer-memory.ts';
 import { ClaimLoop, type TimedClaim } from './claim-loop.ts';
@@ -42,7 +41,6 @@ const memoryOwner = '/worker';
 
 export interface WorkerPoolOptions extends RunAttemptDependencies {
   readonly database: Database;
-  readonly logger: Logger;
   readonly concurrency: number;
   readonly leaseSeconds: number;
   readonly retention: RetentionPolicy;

@@ -5,6 +5,7 @@
  * If PostgreSQL cannot be used at the moment, the error is a DatabaseUnavailableError, so that callers can try again later.
  * All other errors come from the driver.
  */
+import { hasCode } from '../../system/error-code.ts';
 import pg from 'pg';
 import { systemClock } from '../../system/clock.ts';
 import { type FaultPoints, type FaultPointsAround, noFaultPoints } from '../../system/fault-points.ts';
@@ -253,7 +254,7 @@ async function lend<T>(pool: pg.Pool, client: pg.PoolClient, work: (client: pg.P
   } catch (error) {
     const unavailable = asUnavailable(error);
     if (unavailable !== undefined && isLoss(unavailable)) losses.set(pool, lossesOf(pool) + 1);
-    if (unavailable !== undefined && hasState(unavailable, /^53100$/)) fullAt.set(pool, systemClock.monotonicMs());
+    if (unavailable !== undefined && hasCode(unavailable, /^53100$/)) fullAt.set(pool, systemClock.monotonicMs());
     client.release(unavailable !== undefined);
     throw unavailable ?? error;
   }
@@ -320,14 +321,7 @@ const fullServerPauseMs = 200;
 
 /** Whether the connection was lost. A slow statement or a lack of resources does not count. */
 function isLoss(unavailable: DatabaseUnavailableError): boolean {
-  return !hasState(unavailable, /^(53...|57014)$/);
-}
-
-function hasState(error: unknown, state: RegExp): boolean {
-  for (let each = error; each instanceof Error; each = each.cause) {
-    if ('code' in each && state.test(String(each.code))) return true;
-  }
-  return false;
+  return !hasCode(unavailable, /^(53...|57014)$/);
 }
 
 /** When PostgreSQL last said that its disk is full. */
@@ -343,8 +337,6 @@ export function isDiskFull({ pool }: Pick<Database, 'pool'>): boolean {
 export interface RowsOptions {
   /** Replaces the usual time limit. */
   readonly withinMs?: number | undefined;
-  /** Rows as arrays, values in the order of the columns. */
-  readonly rowMode?: 'array';
 }
 
 /** Runs one statement on this connection and returns its rows. */
@@ -353,13 +345,12 @@ export async function queryRows<R>(
   text: string,
   values: readonly unknown[] | undefined,
   name: string | undefined,
-  { withinMs, rowMode }: RowsOptions = {},
+  { withinMs }: RowsOptions = {},
 ): Promise<R[]> {
   const result = await client.query({
     text,
     ...(values === undefined ? {} : { values: [...values] }),
     ...(name === undefined ? {} : { name }),
-    ...(rowMode === undefined ? {} : { rowMode }),
     // The types do not have it.
     ...(withinMs === undefined ? {} : { query_timeout: withinMs }),
   });

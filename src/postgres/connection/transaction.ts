@@ -3,6 +3,7 @@
  * discards a client whose ROLLBACK failed. After the end of the transaction, the client refuses statements, so a forgotten
  * promise cannot run outside the transaction. Never make an outbound call within a transaction.
  */
+import { codeOf, hasCode } from '../../system/error-code.ts';
 import type { Writable } from 'node:stream';
 import { systemClock } from '../../system/clock.ts';
 import type { FaultPointsAround } from '../../system/fault-points.ts';
@@ -17,7 +18,7 @@ import {
 } from './database.ts';
 
 /** Serialization failure, deadlock: the same transaction can succeed when it is run again. */
-const repeatableStates = new Set(['40001', '40P01']);
+const repeatableStates = /^(40001|40P01)$/;
 const maxRepeats = 3;
 /** The transaction has failed before this statement. */
 const abortedState = '25P02';
@@ -31,6 +32,12 @@ export interface TransactionClient {
    * each other's rows can be sent together. They run in the order in which they were sent.
    */
   query<R>(text: string, values?: readonly unknown[], name?: string): Promise<R[]>;
+}
+
+/** Thrown by the work of a transaction, so that `inTransaction` runs it again. */
+export class RepeatTransactionError extends Error {
+  override readonly name = 'RepeatTransactionError';
+  readonly code = '40001';
 }
 
 /** The fault points are before and after the COMMIT. */
@@ -54,7 +61,7 @@ export async function inTransaction<T>(
     try {
       return await runOnce(database, work, options);
     } catch (error) {
-      if (!isRepeatable(error)) throw error;
+      if (!hasCode(error, repeatableStates)) throw error;
       if (repeats === maxRepeats) throw new DatabaseUnavailableError(error);
       await systemClock.sleep(Math.random() * firstPauseMs * 2 ** repeats);
     }
@@ -78,7 +85,7 @@ function runOnce<T>(
           // Statements that were sent after a failed one fail too, and the caller may see their errors first. Keep the
           // original error.
           failed ??= error;
-          throw stateOf(error) === abortedState ? failed : error;
+          throw codeOf(error) === abortedState ? failed : error;
         },
       );
     };
@@ -114,16 +121,4 @@ function runOnce<T>(
 function writeTogether(socket: Writable): void {
   socket.cork();
   queueMicrotask(() => socket.uncork());
-}
-
-function isRepeatable(error: unknown): boolean {
-  for (let each = error; each instanceof Error; each = each.cause) {
-    if (repeatableStates.has(stateOf(each))) return true;
-  }
-  return false;
-}
-
-/** SQLSTATE, or another code; empty: none. */
-function stateOf(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : '';
 }

@@ -2,6 +2,7 @@
  * Reads and writes definitions by name, because there may be tens of thousands. Rate limits are stored in columns, for the
  * claim.
  */
+import { codeOf } from '../../system/error-code.ts';
 import { schemas } from '../../domain/definitions/check-definitions.ts';
 import {
   algorithmOfLimit,
@@ -206,7 +207,7 @@ async function writeRateLimit(
     );
   } catch (error) {
     // invalid_parameter_value: the time zone is newer than the server's list.
-    if (!(error instanceof Error && 'code' in error && error.code === '22023')) throw error;
+    if (!(error instanceof Error) || codeOf(error) !== '22023') throw error;
     throw new ProblemError('invalid_definition', `PostgreSQL refuses the rate limit ${name}: ${error.message}`);
   }
 }

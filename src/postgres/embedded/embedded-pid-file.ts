@@ -4,7 +4,7 @@
  */
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { codeOf } from './embedded-error.ts';
+import { codeOf } from '../../system/error-code.ts';
 
 /** The server that runs on this folder by its pid file; undefined: none, or the file is stale. */
 export async function readPostmaster(folder: string): Promise<{ pid: number; port: number } | undefined> {

@@ -7,7 +7,7 @@
  */
 import type { RequestKey } from '../../domain/submission/submission.ts';
 import type { Database } from '../connection/database.ts';
-import { inTransaction } from '../connection/transaction.ts';
+import { inTransaction, RepeatTransactionError } from '../connection/transaction.ts';
 import { newId } from './ascending-ids.ts';
 
 export interface StreamToBegin {
@@ -64,7 +64,7 @@ export function beginStream(database: Database, stream: StreamToBegin): Promise<
       [tenant, requestKey!.key],
       'find-stream',
     );
-    if (known === undefined) throw new BatchGoneError();
+    if (known === undefined) throw new RepeatTransactionError('retention has deleted the batch');
     const batchId = known.id;
     if (known.fingerprint !== requestKey!.fingerprint) return { kind: 'reused', batchId };
     const taken = await client.query(
@@ -81,7 +81,7 @@ export function beginStream(database: Database, stream: StreamToBegin): Promise<
       [batchId],
       'count-stored-lines',
     );
-    if (batch === undefined) throw new BatchGoneError();
+    if (batch === undefined) throw new RepeatTransactionError('retention has deleted the batch');
     if (taken.length === 1) return { kind: 'held', batchId, stored: batch.total };
     if (batch.left === null) return { kind: 'ended', batchId, stored: batch.total };
     return { kind: 'busy', batchId, leftSeconds: batch.left };
@@ -140,13 +140,4 @@ export async function closeSilentStreams(
     [silentSeconds, most],
   );
   return closed.length;
-}
-
-class BatchGoneError extends Error {
-  /** SQLSTATE serialization_failure: `inTransaction` runs the work again. */
-  readonly code = '40001';
-  constructor() {
-    super('retention deleted a batch while its stream was begun');
-    this.name = 'BatchGoneError';
-  }
 }

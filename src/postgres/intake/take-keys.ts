@@ -8,7 +8,7 @@ import type { SubmittedItem } from '../../domain/submission/submission.ts';
 import { jobRows, type StoredState, stateOfRows } from '../claim/job-state.ts';
 import { textArray } from '../connection/binary-array.ts';
 import { column } from '../connection/column.ts';
-import type { TransactionClient } from '../connection/transaction.ts';
+import { RepeatTransactionError, type TransactionClient } from '../connection/transaction.ts';
 import { ascendingIds } from './ascending-ids.ts';
 
 /** A verdict per item, and the ids of the jobs to create. null: the item creates no job. */
@@ -49,7 +49,7 @@ export async function takeKeys(
     ...[...new Set(onlyAsked)].map((key) => [key, null] as const),
   ]);
   const knownFirsts = keys.filter((key) => known.has(key)).length;
-  if (taken + knownFirsts < keys.length) throw new KeyForgottenError();
+  if (taken + knownFirsts < keys.length) throw new RepeatTransactionError('a key has expired meanwhile');
   return { verdicts: keyVerdicts(keyed, known, firstOf), jobIds };
 }
 
@@ -93,13 +93,4 @@ export async function readKnownKeys(
   return new Map(
     rows.map(({ key, fingerprint, job_id: jobId, state: jobState }) => [key, { fingerprint, jobId, jobState }]),
   );
-}
-
-class KeyForgottenError extends Error {
-  /** SQLSTATE serialization_failure: `inTransaction` runs the work again. */
-  readonly code = '40001';
-  constructor() {
-    super('a key expired between two statements of an intake');
-    this.name = 'KeyForgottenError';
-  }
 }

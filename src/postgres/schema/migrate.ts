@@ -5,6 +5,7 @@
  * All changes are made in one transaction, under an advisory lock that ends with it. So any number of processes can start at
  * once, a killed process leaves nothing behind, and it works through a connection pooler.
  */
+import { codeOf } from '../../system/error-code.ts';
 import { fileURLToPath } from 'node:url';
 import { type MigrationMeta, readMigrationFiles } from 'drizzle-orm/migrator';
 import pg from 'pg';
@@ -69,7 +70,7 @@ export async function migrate(connectionString: string, logger: Logger, signal?:
     logger.debug({ changed }, 'the database is migrated');
   } catch (error) {
     if (signal?.aborted) return;
-    if (stateOf(error) === insufficientPrivilege) throw new MigrationRefusedError(error as Error, client.user ?? '');
+    if (codeOf(error) === insufficientPrivilege) throw new MigrationRefusedError(error as Error, client.user ?? '');
     throw asUnavailable(error) ?? error;
   } finally {
     await client.end().catch(() => undefined);
@@ -116,7 +117,7 @@ async function changeAlone(client: pg.Client, logger: Logger, signal?: AbortSign
       });
       return true;
     } catch (error) {
-      if (!lockFailures.has(stateOf(error))) throw error;
+      if (!lockFailures.has(codeOf(error))) throw error;
     }
     if (systemClock.monotonicMs() >= nextLineMs) {
       logger.info('the migration waits for a lock of another process');
@@ -130,10 +131,6 @@ async function changeAlone(client: pg.Client, logger: Logger, signal?: AbortSign
 /** SQLSTATE lock_not_available and deadlock_detected. */
 const lockFailures = new Set(['55P03', '40P01']);
 const insufficientPrivilege = '42501';
-
-function stateOf(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : '';
-}
 
 /** Another process may have made some or all of the changes while this one waited. */
 async function bringUpToDate(client: pg.Client): Promise<void> {

@@ -7,15 +7,14 @@ begin
   return fn.end_jobs(waiting, 'cancelled', 'cancelled', p_now);
 end $$;
 
--- Of jobs that have just come back from a worker, those whose batch was cancelled meanwhile: they do not start again. One
--- that a person has sent on its way since is that person's wish. p_oldest: when the first of them was admitted, be it days
--- ago, for workers may all have been away.
+-- Cancels returned jobs whose batch was cancelled while they ran, unless a person retried them later.
+-- p_oldest: the earliest admission of these jobs.
 create function fn.cancel_returned(p_jobs uuid[], p_oldest timestamptz, p_now timestamptz) returns void language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   v_jobs uuid[];
 begin
-  -- Of a batch that was cancelled before then nothing was admitted any more, once its cancel had got through.
+  -- A batch that was cancelled over a day before p_oldest has none of these jobs.
   if not exists (select 1 from sluice.batches b where b.cancelled_at > p_oldest - interval '1 day') then return; end if;
   select array_agg(j.id) into v_jobs from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id])
    where j.id = any (p_jobs) and b.cancelled_at is not null and (j.retried_at is null or j.retried_at < b.cancelled_at);

@@ -1,4 +1,5 @@
 -- Counts the jobs of a batch by state. Ready jobs are the rest of the accepted ones, after all others are counted.
+-- `kept`: how many responses are stored. `cut`: how many of these are incomplete.
 
 -- The first and the last job that a batch created, by id and by seq.
 create function fn.ends_of_batch(p_batch uuid, out first_id uuid, out last_id uuid, out first_seq bigint, out last_seq bigint)
@@ -13,8 +14,6 @@ begin
     (select j.id, j.seq from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index limit 1) union all
     (select j.id, j.seq from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index desc limit 1)) x;
 end $$;
-
--- `kept`: how many responses are stored. `cut`: how many of these are incomplete.
 
 -- For small batches. Looks up each job.
 create function fn.count_by_look_up(p_batch uuid)

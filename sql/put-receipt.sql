@@ -40,7 +40,7 @@ begin
   end if;
   v_now := fn.at_us(fn.clock_us());
 
-  -- The worker may ask about an earlier call instead of making one: that is no attempt.
+  -- A reconcile call is not recorded as an attempt.
   if r.job_id is not null and not exists (
        select 1 from sluice.upstreams u
         where u.name = b.upstream and jsonb_typeof(u.definition -> 'reconcile') = 'object'
@@ -51,7 +51,7 @@ begin
     values (v_job, j.calls, j.epoch, r.worker_id, 'unknown', 'none', r.admitted_at, v_now,
             fn.wait_ms(r.eligible_at, r.admitted_at),
             'the receiver''s receipt ended the job before this call was answered');
-    -- When it was sent, if at all, only its worker knows; not before it was admitted.
+    -- Only the worker knows the time of the send, so use the admission.
     j.first_sent_at := coalesce(j.first_sent_at, r.admitted_at);
   end if;
   insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,

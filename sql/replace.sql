@@ -29,7 +29,7 @@ create function fn.lock_replaced(p_tenant text, p_keys text[])
 returns table (key text, "jobId" uuid, state text, "replacedBy" uuid) language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 begin
-  -- A change of definitions moves jobs too: it is over, or has not begun.
+  -- Waits for a change of definitions, which also moves jobs.
   perform fn.share_definitions();
   return query
     select k.key, k.job_id, l.state, l.replaced_by
@@ -38,8 +38,8 @@ begin
      cross join lateral fn.lock_job(k.job_id) l;
 end $$;
 
--- Puts each job of p_new in the place of the job of p_old at the same position: jobs that wait are cancelled, and none of
--- p_old is sent again. Gives the new jobs that are held, because the earlier call may have had its effect.
+-- Replaces each job of p_old by the job of p_new at the same position. Cancels old jobs that wait. No old job is sent again.
+-- Returns the new jobs that are held, because the earlier call may have had its effect.
 -- This can take seconds, and claims can wait for a lane that is being opened. So lanes open last, including p_lanes, the
 -- lanes of the new jobs.
 create function fn.replace_jobs(p_old uuid[], p_new uuid[], p_lanes bigint[]) returns uuid[] language plpgsql as $$

@@ -30,8 +30,8 @@ end $$;
 
 create function fn.bucket_add(w sluice.rate_windows, r sluice.rate_limits, charged_us bigint, cost bigint)
 returns sluice.rate_windows language sql immutable as $$
-  -- Without the charge, the bucket could have overflowed since: the inflow since then is not given back.
-  -- No charge makes a debt: what a window of another algorithm has counted can be more than the bucket holds.
+  -- A refund is reduced by the inflow since the charge, because the bucket might have overflowed without the charge.
+  -- A charge never takes the level below 0, because a count from another algorithm can exceed the bucket.
   select fn.bucket_fill(w, r, w.level - case when cost > 0 then least(cost, greatest(0, w.level))
                                              else least(0, cost + fn.bucket_inflow(r, charged_us, fn.us_of(w.anchor_at))) end)
 $$;

@@ -69,8 +69,8 @@ export type FaultPlan = ReadonlyMap<FaultPoint, readonly FaultAction[]>;
 
 export interface FaultPoints {
   /**
-   * To be awaited; rejects with a FaultPointError where the plan says so. Whatever it does, it does after the caller's turn
-   * of the event loop is over, so a point that is passed right before a write (and not awaited) acts right after it.
+   * Await the result. It rejects with a FaultPointError if the plan says so. The action starts after the caller's synchronous
+   * code. So a point that is not awaited, right before a write, acts right after that write.
    */
   pass(point: FaultPoint): Promise<void> | undefined;
 }

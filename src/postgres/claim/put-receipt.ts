@@ -12,7 +12,7 @@ import type { Database } from '../connection/database.ts';
 import { fn } from '../connection/functions.ts';
 import { inDecision } from './person-decision.ts';
 
-/** The receiver's report. All fields are optional. */
+/** The receiver's report. */
 export interface ReceiptEvidence {
   readonly status: number | null;
   readonly excerpt: string | null;

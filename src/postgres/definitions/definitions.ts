@@ -245,6 +245,7 @@ export async function publishChange(client: TransactionClient, { upstreams, queu
  * many milliseconds their calls may still start.
  */
 export async function outlastClaims(database: Database, upstreams: readonly string[]): Promise<number> {
+  // Replicas of the previous version listen on `sluice_definitions`.
   const [row] = await database.query<{ permit_ms: number }>(
     `select pg_notify('sluice_definitions', ''), ${fn}.outlast_claims($1) as permit_ms`,
     [upstreams],

@@ -36,8 +36,8 @@ export interface StoredWindow extends WindowName {
   readonly inFlight: number;
   readonly waitingJobs: number;
   /**
-   * The cooldown that ends last, of two: the limit's own, and the one that ends first if all upstreams of the limit have a
-   * cooldown.
+   * The later of two cooldowns: the limit's own, and the first to end among its upstreams. The second counts only if all
+   * these upstreams cool down.
    */
   readonly cooldown: WindowCooldown | null;
 }

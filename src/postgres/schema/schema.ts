@@ -171,7 +171,7 @@ export const laneGroups = sluice.table(
     partitionLimits: text('partition_limits').array().notNull().default(sql`'{}'`),
     /** Limits for which each worker keeps a bucket of its own. */
     processLimits: text('process_limits').array().notNull().default(sql`'{}'`),
-    /** A covering limit has `max_in_flight`, so leases must be countable. */
+    /** Calls in flight are counted, for `max_in_flight` or `rate_headers`. */
     counted: boolean('counted').notNull().default(false),
     nextAt: instant('next_at').notNull().default(clock),
     /** Why it is closed until then: a kind of `explain`, and the name of what closes it. */
@@ -257,7 +257,7 @@ export const rateWindows = sluice.table(
   (t) => [index('rate_windows_name').on(t.limitName, t.partitionKey)],
 );
 
-/** An upstream (or a limit that shares cooldowns), or one partition, that returned 429 or 503, with the evidence. */
+/** A closed upstream, limit or partition, with the reason: a throttle, an outage, a quota, a failover or an operator. */
 export const cooldowns = sluice.table(
   'cooldowns',
   {
@@ -267,7 +267,7 @@ export const cooldowns = sluice.table(
     until: instant('until').notNull(),
     /** How many calls admitted since `until` may be in flight; null: full rate. */
     ramp: integer('ramp'),
-    /** Throttles in a row that named no time. */
+    /** Consecutive throttles or failed probes. */
     inRow: integer('in_row').notNull().default(0),
     reason: text('reason').notNull(),
     status: integer('status'),

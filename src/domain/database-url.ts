@@ -90,7 +90,8 @@ export function readDatabaseUrl(url: string): DatabaseTarget {
 export function completeDatabaseUrl(url: string, environment: Readonly<Record<string, string | undefined>>): string {
   const { parameters } = readDatabaseUrl(url);
   const unsupported = ['PGSERVICE', 'PGHOSTADDR'].find((variable) => environment[variable]);
-  if (unsupported !== undefined) throw new Error(`would ignore ${unsupported}; unset it, and write its values into the URL`);
+  if (unsupported !== undefined)
+    throw new Error(`would ignore ${unsupported}; unset it, and write its values into the URL`);
   const added = Object.entries(variables).flatMap(([name, variable]) => {
     const value = variable === undefined ? undefined : environment[variable];
     if (value === undefined || value === '' || parameters[name as Parameter] !== undefined) return [];

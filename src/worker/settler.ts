@@ -5,10 +5,10 @@
  * job, the database ignores the outcome, and this file reports it.
  */
 
-import { codeOf } from '../system/error-code.ts';
 import { type SettleRow, settleJobs } from '../postgres/claim/settle-jobs.ts';
 import { type Database, DatabaseUnavailableError, patientMs, ranOutOfTime } from '../postgres/connection/database.ts';
 import type { Clock } from '../system/clock.ts';
+import { codeOf } from '../system/error-code.ts';
 import type { Logger } from '../system/logger.ts';
 import { WakeSignal } from '../system/wake-signal.ts';
 import type { AnswerMemory } from './answer-memory.ts';

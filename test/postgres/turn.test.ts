@@ -129,19 +129,22 @@ t.test("a tenant's cheap jobs do not keep taking the room that another tenant's 
   t.ok((await windowsUntilSmall(store, 10, 32)) <= 3);
 });
 
-t.test('a job that waits for room in the limit of its upstream closes no upstream that shares another limit', async (t) => {
-  const store = await useClaims(t);
-  for (const name of ['api', 'other']) await store.putUpstream(name);
-  await store.putLimit('own', { limit: 10, per: 3_600, upstreams: ['api'] });
-  await store.putLimit('both', { limit: 1_000, per: 1, upstreams: ['api', 'other'] });
-  await store.addJobs({ count: 1, upstream: 'other' });
-  await store.claimAll(8);
-  await store.addJobs({ count: 5, cost: 3 });
-  t.equal((await store.claimAll(8)).length, 3);
-  await store.claimAll(8);
-  await store.addJobs({ count: 1, upstream: 'other' });
-  t.match(await store.claimAll(8), { length: 1, 0: { upstream: 'other' } });
-});
+t.test(
+  'a job that waits for room in the limit of its upstream closes no upstream that shares another limit',
+  async (t) => {
+    const store = await useClaims(t);
+    for (const name of ['api', 'other']) await store.putUpstream(name);
+    await store.putLimit('own', { limit: 10, per: 3_600, upstreams: ['api'] });
+    await store.putLimit('both', { limit: 1_000, per: 1, upstreams: ['api', 'other'] });
+    await store.addJobs({ count: 1, upstream: 'other' });
+    await store.claimAll(8);
+    await store.addJobs({ count: 5, cost: 3 });
+    t.equal((await store.claimAll(8)).length, 3);
+    await store.claimAll(8);
+    await store.addJobs({ count: 1, upstream: 'other' });
+    t.match(await store.claimAll(8), { length: 1, 0: { upstream: 'other' } });
+  },
+);
 
 t.test('a claim in progress does not undo a raised limit when it closes a lane', async (t) => {
   const store = await useClaims(t);

@@ -5,9 +5,10 @@
  * If PostgreSQL cannot be used at the moment, the error is a DatabaseUnavailableError, so that callers can try again later.
  * All other errors come from the driver.
  */
-import { hasCode } from '../../system/error-code.ts';
+
 import pg from 'pg';
 import { systemClock } from '../../system/clock.ts';
+import { hasCode } from '../../system/error-code.ts';
 import { type FaultPoints, type FaultPointsAround, noFaultPoints } from '../../system/fault-points.ts';
 import type { Logger } from '../../system/logger.ts';
 import { Semaphore } from '../../system/semaphore.ts';

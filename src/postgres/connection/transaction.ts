@@ -3,9 +3,10 @@
  * discards a client whose ROLLBACK failed. After the end of the transaction, the client refuses statements, so a forgotten
  * promise cannot run outside the transaction. Never make an outbound call within a transaction.
  */
-import { codeOf, hasCode } from '../../system/error-code.ts';
+
 import type { Writable } from 'node:stream';
 import { systemClock } from '../../system/clock.ts';
+import { codeOf, hasCode } from '../../system/error-code.ts';
 import type { FaultPointsAround } from '../../system/fault-points.ts';
 import {
   asUnavailable,

@@ -2,7 +2,7 @@
  * Reads and writes definitions by name, because there may be tens of thousands. Rate limits are stored in columns, for the
  * claim.
  */
-import { codeOf } from '../../system/error-code.ts';
+
 import { schemas } from '../../domain/definitions/check-definitions.ts';
 import {
   algorithmOfLimit,
@@ -15,6 +15,7 @@ import {
 } from '../../domain/definitions/definitions.ts';
 import { ProblemError } from '../../domain/errors.ts';
 import { completeRule } from '../../domain/windows/rate-window.ts';
+import { codeOf } from '../../system/error-code.ts';
 import type { Database } from '../connection/database.ts';
 import { fn } from '../connection/functions.ts';
 import type { TransactionClient } from '../connection/transaction.ts';

@@ -3,11 +3,12 @@
  * install script did not run. Copies the programs if their user cannot enter the folder. The package's own JavaScript
  * is not used: its exit hook would stop the server before our work is drained.
  */
-import { codeOf } from '../../system/error-code.ts';
+
 import { chmod, cp, lstat, mkdir, mkdtemp, readdir, readFile, rename, rm, stat, symlink } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
+import { codeOf } from '../../system/error-code.ts';
 import type { Logger } from '../../system/logger.ts';
 import { type Account, canRead, exitsWithZero } from './embedded-account.ts';
 import { EmbeddedError } from './embedded-error.ts';

@@ -2,11 +2,12 @@
  * Makes the folder of an embedded server: `data` (PostgreSQL's own), `password` (ours, mode 600), later `server.log`.
  * It appears whole or not at all, and only once, however many processes make it at the same moment.
  */
-import { codeOf } from '../../system/error-code.ts';
+
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chmod, chown, mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { codeOf } from '../../system/error-code.ts';
 import { type Account, exitOf, spawnOptions } from './embedded-account.ts';
 import type { Binaries } from './embedded-binaries.ts';
 import { EmbeddedError } from './embedded-error.ts';

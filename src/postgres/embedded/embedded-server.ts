@@ -4,7 +4,7 @@
  * The server is a process group of its own, so that a Ctrl-C reaches only us and we can stop it last; it therefore outlives
  * a kill -9 of ours, and the next start finds it by `postmaster.pid`. It listens on loopback only, with a random password.
  */
-import { codeOf } from '../../system/error-code.ts';
+
 import { spawn } from 'node:child_process';
 import { open, readFile, rm, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -12,6 +12,7 @@ import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
 import type { Clock } from '../../system/clock.ts';
+import { codeOf } from '../../system/error-code.ts';
 import { type Account, exitOf, spawnOptions } from './embedded-account.ts';
 import type { Binaries } from './embedded-binaries.ts';
 import { EmbeddedError } from './embedded-error.ts';

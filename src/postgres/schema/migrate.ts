@@ -5,13 +5,14 @@
  * All changes are made in one transaction, under an advisory lock that ends with it. So any number of processes can start at
  * once, a killed process leaves nothing behind, and it works through a connection pooler.
  */
-import { codeOf } from '../../system/error-code.ts';
+
 import { fileURLToPath } from 'node:url';
 import { type MigrationMeta, readMigrationFiles } from 'drizzle-orm/migrator';
 import pg from 'pg';
 import { queueSchema } from '../../domain/definitions/definitions.ts';
 import { defaultQueue } from '../../domain/submission/submission.ts';
 import { systemClock } from '../../system/clock.ts';
+import { codeOf } from '../../system/error-code.ts';
 import type { Logger } from '../../system/logger.ts';
 import { Client } from '../connection/client.ts';
 import { asUnavailable, beginOf, clientConfig, queryRows } from '../connection/database.ts';

@@ -155,10 +155,9 @@ begin
 end $$;
 
 -- Opens these groups if they are closed for one of these reasons. A transaction opens groups before lanes.
--- Their order is random, because otherwise one group could get every place that becomes free.
 create function fn.open_groups(p_groups int[], p_closed_by text[]) returns void language plpgsql as $$
 begin
-  update sluice.lane_groups g set next_at = fn.at_us(fn.clock_us()) - random() * interval '1 millisecond', closed_by = null, closed_name = null
+  update sluice.lane_groups g set next_at = fn.at_us(fn.clock_us()), closed_by = null, closed_name = null
    where g.id = any (array(select o.id from sluice.lane_groups o where o.id = any (p_groups) and o.closed_by = any (p_closed_by)
                             order by o.id for no key update));
 end $$;

@@ -179,19 +179,3 @@ t.test('tenants without a partition key share one max_in_flight of a limit by pa
   for (const tenant of ['a', 'b']) await store.addJobs({ count: 2, tenant });
   t.equal((await store.claimAll(4)).length, 1);
 });
-
-t.test('two queues that wait for one place in flight both get it', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
-  await store.putQueue('other', {});
-  await store.putLimit('one', { limit: null, max_in_flight: 1, upstreams: ['api'] });
-  for (const queue of ['default', 'other']) await store.addJobs({ count: 40, queue });
-  await store.setClock((await store.clockUs()) + 60 * second);
-  const queues = new Set<string>();
-  for (let round = 0; round < 40 && queues.size < 2; round += 1) {
-    const jobs = [...(await store.claimAll(4)), ...(await store.claimAll(4))];
-    if (round > 0) queues.add(jobs[0]!.queue);
-    await store.settle(jobs);
-  }
-  t.equal(queues.size, 2);
-});

@@ -25,7 +25,8 @@ begin
   a.calls := least(a.calls, b.calls);
   a.permit_ms := least(a.permit_ms, b.permit_ms);
   a.tracks_in_flight := a.tracks_in_flight or b.tracks_in_flight;
-  a.probe_excludes_job := coalesce(a.probe_excludes_job, b.probe_excludes_job);
+  -- A stop has checked that its lane has another job. That need not hold for the job that a cooldown excludes.
+  if b.probe_needs_other_job or a.probe_excludes_job is null then a.probe_excludes_job := b.probe_excludes_job; end if;
   a.probe_needs_other_job := a.probe_needs_other_job or b.probe_needs_other_job;
   a.probe_any_position := a.probe_any_position or b.probe_any_position;
   a.busy := a.busy or b.busy;
@@ -92,7 +93,7 @@ begin
   if has_cooldown then gate := fn.both(gate, fn.judge_cooldowns(g, fn.partition_scope(l.partition_key), p_now)); end if;
   if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, p_now)); end if;
   if m.pace_mode is not null and g.partition_limits <> '{}' then
-    gate := fn.both(gate, fn.judge_pace(m, fn.partition_scope(l.partition_key), p_now, p_wanted_ms));
+    gate := fn.both(gate, fn.judge_pace(m, fn.cooldown_scope(g, l.partition_key), p_now, p_wanted_ms));
   end if;
   return gate;
 end $$;

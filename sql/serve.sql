@@ -98,6 +98,7 @@ begin
 
   if r.picks = '{}' and (blocked > 0 or r.busy or r.retry_at is not null) then r.has_more := false; end if;
   if r.has_more or r.busy or is_kept or r.retry_at <= v_now then r.gate := fn.open_gate();
+  elsif blocked = 0 and r.retry_at is not null then r.gate := fn.closed_gate(r.retry_at, 'probing', g.upstream);
   elsif blocked = 0 then r.gate := fn.closed_gate('infinity', 'rest', null); end if;
   return r;
 end $$;

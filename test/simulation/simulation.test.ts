@@ -4,7 +4,7 @@ import { shrink } from './shrink.ts';
 import { describe, Simulation } from './simulation.ts';
 
 /** Seeds beyond the first 80 that have found a fault. */
-const revealing = [655, 1380, 1406, 2474, 3295];
+const revealing = [655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
 
 t.test('in the scenarios of 80 seeds, the scheduler keeps every invariant', async (t) => {
   const simulation = await Simulation.open(t);

@@ -13,7 +13,7 @@ import { type Claims, heldUnknown, neverLeft, stoppedLane, throttledFor } from '
 import { definitionDependencies } from '../support/definitions.ts';
 import { type Call, Invariants, type Job, nameOf, Violation } from './invariants.ts';
 import type { Action, Limit, Outcome, Scenario, Submission } from './scenario.ts';
-import { countStalls, resetHints } from './scheduler.ts';
+import { countStalls, resetHints, waitsBehindSavedRoom } from './scheduler.ts';
 import { Worker } from './worker.ts';
 
 const never = Number.POSITIVE_INFINITY;
@@ -147,7 +147,8 @@ export class World {
   async #probe(): Promise<void> {
     this.#probedUs = this.#nowUs;
     const job = await this.#claimWithoutHints();
-    if (job !== undefined) this.#overlooked = { job, atUs: this.#nowUs };
+    if (job === undefined || (await waitsBehindSavedRoom(this.#store.database, job.id))) return;
+    this.#overlooked = { job, atUs: this.#nowUs };
   }
 
   /** Nothing happens before `nextUs`. So no job may be able to start more than a second earlier. */

@@ -29,7 +29,7 @@ begin
       join sluice.running_jobs r on r.job_id = any (array[o.job_id]) and r.epoch = o.epoch
       join sluice.lane_groups g on g.id = r.group_id
       join sluice.lanes l on l.id = any (array[r.lane_id])
-     cross join lateral (select '' union select fn.partition_scope(l.partition_key) where g.partition_limits <> '{}') k (partition_key)
+     cross join lateral (select '' union select fn.cooldown_scope(g, l.partition_key)) k (partition_key)
      where o.outage is not null or o.outcome = 'success' or o.verdict in ('applied', 'absent')), v_now);
   insert into sluice.recent_failures as f (upstream, partition_key, job_id, first_call, is_first, at)
   select p.upstream, p.partition_key, p.job_id, p.call, p.is_first, v_now from unnest(reports) p

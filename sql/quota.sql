@@ -22,8 +22,7 @@ begin
     return;
   end if;
   slots := (select sum(w.concurrency) from sluice.workers w);
-  partition := case when g.partition_limits = '{}' then ''
-                    else (select fn.partition_scope(l.partition_key) from sluice.lanes l where l.id = e.lane_id) end;
+  partition := fn.cooldown_scope(g, (select l.partition_key from sluice.lanes l where l.id = e.lane_id));
   select * into old from sluice.cooldowns x
    where x.kind = 'upstream' and x.name = g.upstream and x.partition_key = partition for update;
   if old.quota_until is null and o.quota_left >= slots then return; end if;

@@ -42,7 +42,7 @@ const bySource = new Map(src.map((source) => [source.path, source]));
 const allowed: Readonly<Record<string, readonly string[]>> = {
   main: ['compose', 'cli', 'config', 'db'],
   compose: ['config', 'cli', 'features', 'http', 'engine', 'db'],
-  cli: ['config', 'client', 'simulator', 'features', 'engine', 'db'],
+  cli: ['config', 'client', 'files', 'simulator', 'features', 'engine', 'db'],
   features: ['http', 'engine', 'db'],
   http: ['engine', 'db'],
   engine: ['db'],
@@ -51,6 +51,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   client: [],
   // Runs in a browser, and is a client like any other.
   dashboard: ['client'],
+  // Runs in a browser too.
+  files: ['client'],
   simulator: [],
   config: ['engine', 'db'],
   system: [],

@@ -1,0 +1,9 @@
+/** A file that cannot be used as it is. The message names the cause, the place, and the option that settles it. */
+export class FileError extends Error {
+  override readonly name = 'FileError';
+}
+
+/** A part of the user's text, short enough for a message. */
+export function excerpt(text: string): string {
+  return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
+}

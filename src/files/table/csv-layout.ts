@@ -1,0 +1,86 @@
+/** Finds the separator and the header of a CSV file: it reads the beginning with each separator and compares the results. */
+import { saveAsTable } from '../binary-forms.ts';
+import { excerpt, FileError } from '../file-error.ts';
+import { mebi } from '../size-limits.ts';
+import type { Text } from '../text.ts';
+import { type CsvRecord, csvRecords } from './csv-records.ts';
+import { certainRow, findHeader, type Header, sampleOf } from './find-header.ts';
+import type { Row, TableOptions } from './table.ts';
+
+export interface CsvLayout {
+  readonly delimiter: string;
+  /** 0 if the file starts with `sep=`, else 1. */
+  readonly firstNumber: number;
+  readonly header: Row;
+}
+
+interface Reading {
+  readonly delimiter: string;
+  readonly header: Header | undefined;
+  /** The first number that differs decides between two readings. */
+  readonly scores: readonly number[];
+}
+
+const delimiters = [',', ';', '\t', '|'];
+const delimiterNames: Readonly<Record<string, string>> = { tab: '\t', '\\t': '\t', comma: ',', semicolon: ';' };
+/** With a wrong separator, a quote may seem to stay open until the end of the file. */
+const maxSampleCharacters = mebi;
+
+export async function csvLayout(text: Text, options: TableOptions): Promise<CsvLayout> {
+  const head = await headOf(text);
+  if (/^\s*<(\?xml|!doctype|html|table)\b/i.test(head)) {
+    throw new FileError(`the file is HTML or XML. Open it in a spreadsheet. ${saveAsTable}`);
+  }
+  const declared = /^"?sep=([^"\r\n])"?[,;\t]*[\r\n]/i.exec(head)?.[1];
+  const firstNumber = declared === undefined ? 1 : 0;
+  const given = options.delimiter === undefined ? declared : delimiterNamed(options.delimiter);
+  const delimiter = given ?? (await bestDelimiter(head, options));
+  const sample = await sampleOf(csvRecords(text.chunks(), delimiter, firstNumber), options);
+  return { delimiter, firstNumber, header: certainRow(findHeader(sample, options), options, 'the file') };
+}
+
+async function headOf(text: Text): Promise<string> {
+  let head = '';
+  for await (const chunk of text.chunks()) {
+    head += chunk;
+    if (head.length >= maxSampleCharacters) break;
+  }
+  return head;
+}
+
+function delimiterNamed(name: string): string {
+  const delimiter = Object.hasOwn(delimiterNames, name) ? delimiterNames[name]! : name;
+  if (/^[^"\r\n\ufeff]$/.test(delimiter)) return delimiter;
+  throw new FileError(`--delimiter must be one character or "tab", and no quote or line end; it is ${excerpt(name)}`);
+}
+
+async function bestDelimiter(head: string, options: TableOptions): Promise<string> {
+  const present = delimiters.filter((delimiter) => delimiter === ',' || head.includes(delimiter));
+  const readings = await Promise.all(present.map((delimiter) => readWith(head, delimiter, options)));
+  const compare = (a: Reading, b: Reading) => b.scores.map((score, at) => score - a.scores[at]!).find(Boolean) ?? 0;
+  const [best, second] = readings.sort(compare) as [Reading, Reading?];
+  if (second !== undefined && compare(best, second) === 0 && (best.header?.row.cells.length ?? 0) > 1) {
+    const [one, other] = [best, second].map(({ delimiter }) => (delimiter === '\t' ? 'tab' : `'${delimiter}'`));
+    throw new FileError(`the separator may be ${one} or ${other}. Say which, for example with --delimiter ${other}.`);
+  }
+  return best.delimiter;
+}
+
+async function readWith(head: string, delimiter: string, options: TableOptions): Promise<Reading> {
+  const sample = (await sampleOf(csvRecords([head], delimiter), options)) as CsvRecord[];
+  const header = findHeader(sample, options);
+  if (header === undefined) return { delimiter, header, scores: [0, 0, 0, 0, 0, 0] };
+  const { number, cells, fault } = header.row as CsvRecord;
+  const isSplit = cells.length > 1 && fault === undefined;
+  const rows = sample.filter((row) => row.number >= number);
+  const fitting = rows.filter((row) => row.fault === undefined && row.cells.length === cells.length).length;
+  // With a wrong separator, the quotes around a cell end up inside cells.
+  const hasLooseQuotes = cells.some((cell) => cell.includes('"'));
+  const scores = isSplit ? [fitting / rows.length, Number(!hasLooseQuotes), fitting] : [0, 0, 0];
+  // A tab is rarely part of a name, and a comma often is.
+  return {
+    delimiter,
+    header,
+    scores: [header.matches, Number(isSplit), ...scores, Number(isSplit && delimiter === '\t')],
+  };
+}

@@ -1,0 +1,54 @@
+/** A table in a CSV file. Its copy repeats the text of each record, so the user's cells, quotes and line ends stay as they are. */
+import { csvCell } from '../../system/csv-cell.ts';
+import { type Bytes, pieceBytes } from '../bytes.ts';
+import { encoderFor } from '../encodings.ts';
+import { openText } from '../text.ts';
+import { csvLayout } from './csv-layout.ts';
+import { type CsvRecord, csvRecords, wellFormed } from './csv-records.ts';
+import { isDataRow, namedColumns } from './named-columns.ts';
+import type { Table, TableOptions } from './table.ts';
+
+/** A spreadsheet reads it as a number, in spite of its sign. */
+const plainNumber = /^-?\d+(\.\d+)?(e[-+]?\d+)?$/i;
+const [utf8Encoder, utf8Decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+
+export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Table> {
+  const text = await openText(bytes, options);
+  const { delimiter, firstNumber, header } = await csvLayout(text, options);
+  const records = () => wellFormed(csvRecords(text.chunks(), delimiter, firstNumber));
+  const advice =
+    ' If a cell contains the separator, put the cell in quotes, or name the real separator with --delimiter.';
+  return {
+    ...namedColumns(header, records, advice),
+    get dialect() {
+      return { kind: 'csv', delimiter, encoding: text.encoding, bom: text.bom, gzip: text.gzip } as const;
+    },
+    async *copyWith(names, nextCells) {
+      // The encoding is certain only at the end of the text.
+      for await (const _ of text.chunks());
+      const encode = encoderFor(text.encoding);
+      let held = text.bom ? '\ufeff' : '';
+      for await (const record of records()) {
+        const added = record.number === header.number ? names : isDataRow(record, header) ? await nextCells() : [];
+        held += extended(record, header.cells.length, added, delimiter) + record.lineEnd;
+        if (held.length < pieceBytes) continue;
+        yield encode(held);
+        held = '';
+      }
+      yield encode(held);
+    },
+  };
+}
+
+/** The added cells start after `width` cells, also in a short row and in a row with blank cells beyond the header. */
+function extended({ text, cells }: CsvRecord, width: number, added: readonly string[], delimiter: string): string {
+  if (added.length === 0) return text;
+  let own = text + delimiter.repeat(Math.max(0, width - cells.length));
+  for (let count = cells.length; count > width; count--) own = own.slice(0, own.lastIndexOf(delimiter));
+  return [own, ...added.map((cell) => addedCell(cell, delimiter))].join(delimiter);
+}
+
+function addedCell(text: string, delimiter: string): string {
+  const cell = text === '' || plainNumber.test(text) ? text : utf8Decoder.decode(csvCell(utf8Encoder.encode(text)));
+  return cell.includes(delimiter) && !cell.startsWith('"') ? `"${cell}"` : cell;
+}

@@ -1,0 +1,101 @@
+/**
+ * Finds the header among the first rows of a file. The columns that the templates name are the best evidence. Otherwise, a row
+ * is skipped as a title only if the rows below it plainly form a wider table, because a skipped row of data would be lost.
+ */
+import { FileError } from '../file-error.ts';
+import { columnKey, isBlank, isEmptyRow, type Row, type TableOptions } from './table.ts';
+
+export interface Header {
+  readonly row: Row;
+  /** How many of the wanted columns it has. */
+  readonly matches: number;
+  /** Another row that may as well be the header. */
+  readonly rival?: Row;
+}
+
+const sampleRows = 100;
+const sampleCharacters = 1_000_000;
+/** Without wanted columns, the header is among so many rows that are not empty. */
+const maxTitleRows = 20;
+/** A number, a date or a time. */
+const value = /^\s*[-+]?\d[\d\s.,:/TZ-]*$/;
+
+/** The first rows that are not empty, from `--header-row` on. */
+export async function sampleOf(rows: AsyncIterable<Row>, { headerRow = 1 }: TableOptions): Promise<Row[]> {
+  const sample: Row[] = [];
+  let characters = 0;
+  for await (const row of rows) {
+    if (row.number < headerRow || isEmptyRow(row)) continue;
+    characters += row.cells.reduce((sum, cell) => sum + cell.length + 1, 0);
+    if (sample.push(row) === sampleRows || characters > sampleCharacters) break;
+  }
+  return sample;
+}
+
+/** undefined: the sample is empty, or the row of `--header-row` is. */
+export function findHeader(sample: readonly Row[], { headerRow, wanted = [] }: TableOptions): Header | undefined {
+  const keys = new Set(wanted.map(columnKey));
+  const headers = sample.map((row) => ({
+    row,
+    matches: new Set(row.cells.map(columnKey).filter((key) => keys.has(key))).size,
+  }));
+  if (headerRow !== undefined) return headers.find(({ row }) => row.number === headerRow);
+  if (sample.length === 0) return undefined;
+  const byShape =
+    headers[
+      Math.max(
+        0,
+        sample.slice(0, maxTitleRows).findLastIndex((_, at) => followsTitle(sample, at)),
+      )
+    ]!;
+  const most = Math.max(...headers.map(({ matches }) => matches));
+  if (most > 0) {
+    const first = headers.find(({ matches }) => matches === most)!;
+    // A title may name a column too, as in "Region,North".
+    return byShape.matches === most && filled(byShape.row) > filled(first.row) ? byShape : first;
+  }
+  const rival = keys.size === 0 ? rivalOf(sample.slice(sample.indexOf(byShape.row))) : undefined;
+  return rival === undefined ? byShape : { ...byShape, rival };
+}
+
+/** The row of a header that is beyond doubt. */
+export function certainRow(header: Header | undefined, { headerRow }: TableOptions, what: string): Row {
+  if (header === undefined) {
+    throw new FileError(headerRow === undefined ? `${what} is empty` : `--header-row ${headerRow} names an empty row`);
+  }
+  if (header.rival === undefined) return header.row;
+  const [one, other] = [header.row.number, header.rival.number];
+  throw new FileError(
+    `the header may be row ${one} or row ${other}. Say which, for example with --header-row ${other}.`,
+  );
+}
+
+function followsTitle(sample: readonly Row[], at: number): boolean {
+  const [above, row, below] = [sample.slice(0, at), sample[at]!, sample.slice(at + 1)];
+  if (at === 0) return false;
+  const titleWidth = Math.max(...above.map(filled));
+  if (filled(row) <= titleWidth) return false;
+  const isSetOff = row.number > above.at(-1)!.number + 1;
+  const isPadded = above.every(({ cells }) => cells.length >= filled(row));
+  if (titleWidth === 1 && (isSetOff || isPadded)) return true;
+  const wider = below.filter(({ cells }) => cells.length > titleWidth).length;
+  return hasOnlyNames(row) && wider > below.length / 2 && (titleWidth === 1 || isSetOff);
+}
+
+/** A second row of names below a row with values, or below a row that an empty row sets off, may be the real header. */
+function rivalOf([first, second, third]: readonly Row[]): Row | undefined {
+  if (second === undefined || third === undefined || !hasOnlyNames(second) || filled(second) < filled(first!)) {
+    return undefined;
+  }
+  const isSetOff = second.number > first!.number + 1 && third.number === second.number + 1;
+  const looksLikeTitle = !hasOnlyNames(first!) || (isSetOff && (filled(first!) === 1 || !hasOnlyNames(third)));
+  return looksLikeTitle ? second : undefined;
+}
+
+function filled({ cells }: Row): number {
+  return cells.filter((cell) => !isBlank(cell)).length;
+}
+
+function hasOnlyNames({ cells }: Row): boolean {
+  return !cells.some((cell) => value.test(cell));
+}

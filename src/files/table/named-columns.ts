@@ -1,0 +1,65 @@
+/** Turns the rows of a file into the rows of a table. A cell that has no column is an error, so that none is dropped silently. */
+import { excerpt, FileError } from '../file-error.ts';
+import { maxCellCharacters, tooLong } from '../size-limits.ts';
+import { columnKey, columnLetters, isBlank, isEmptyRow, type Row, type Table } from './table.ts';
+
+/** @param advice what else helps if a row has too many cells */
+export function namedColumns(
+  header: Row,
+  fileRows: () => AsyncIterable<Row>,
+  advice = '',
+): Pick<Table, 'columns' | 'headerRow' | 'rows'> {
+  const names = header.cells.map((name) => name.trim());
+  const indexes = [...names.keys()].filter((index) => names[index] !== '');
+  const keys = names.map(columnKey);
+  checkDistinct(header, keys);
+
+  function check({ number, cells }: Row): void {
+    for (const [index, cell] of cells.entries()) {
+      if (cell.length > maxCellCharacters) {
+        throw tooLong(`row ${number}, column ${columnLetters(index)}: the cell`, maxCellCharacters);
+      }
+      // pandas and R write their row labels into a first column without a name.
+      if (names[index] || index === 0 || isBlank(cell)) continue;
+      throw new FileError(
+        `row ${number} has a cell in column ${columnLetters(index)}, ${excerpt(cell)}, but the header in row ${header.number} ` +
+          `has no name there. Name the column, or choose another header with --header-row.${advice}`,
+      );
+    }
+    if (indexes.length > 1 && indexes.every((index) => cells[index] === header.cells[index])) {
+      throw new FileError(`row ${number} repeats the header. Delete that row.`);
+    }
+  }
+
+  return {
+    columns: indexes.map((index) => names[index]!),
+    headerRow: header.number,
+    async *rows() {
+      for await (const row of fileRows()) {
+        if (!isDataRow(row, header)) continue;
+        check(row);
+        const { number, cells, numeric } = row;
+        const named = { number, cells: indexes.map((index) => cells[index] ?? '') };
+        yield numeric === undefined ? named : { ...named, numeric: indexes.map((index) => numeric[index] ?? false) };
+      }
+    },
+  };
+}
+
+export function isDataRow(row: Row, header: Row): boolean {
+  return row.number > header.number && !isEmptyRow(row);
+}
+
+function checkDistinct(header: Row, keys: readonly string[]): void {
+  const seen = new Map<string, number>();
+  for (const [index, key] of keys.entries()) {
+    const earlier = seen.get(key);
+    if (key !== '' && earlier !== undefined) {
+      throw new FileError(
+        `row ${header.number}: the columns ${columnLetters(earlier)} and ${columnLetters(index)} are both named ` +
+          `${excerpt(header.cells[index]!.trim())}. Rename one, or choose another header with --header-row.`,
+      );
+    }
+    seen.set(key, index);
+  }
+}

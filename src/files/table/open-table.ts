@@ -1,0 +1,15 @@
+/** Opens a table by its content: a workbook, or else CSV. */
+import { zipSignature } from '../binary-forms.ts';
+import { type Bytes, firstBytes, startsWith } from '../bytes.ts';
+import { openCsv } from './csv-table.ts';
+import type { Table, TableOptions } from './table.ts';
+
+/** Reads only the beginning. Throws a FileError, and so does `rows()` at a row that is at fault. */
+export async function openTable(bytes: Bytes, options: TableOptions = {}): Promise<Table> {
+  return openCsv(bytes, options);
+}
+
+/** True for every zip archive; `openTable` explains those that are no workbook. */
+export async function isWorkbook(bytes: Bytes): Promise<boolean> {
+  return startsWith(await firstBytes(bytes.read(0, 4), 4), zipSignature);
+}

@@ -1,0 +1,60 @@
+/** What a table is to the code that uses it, whether it comes from CSV or from a workbook. */
+
+export interface TableOptions {
+  /** The name of a sheet, or its number from 1. */
+  readonly sheet?: string | undefined;
+  /** One character, or `tab`. */
+  readonly delimiter?: string | undefined;
+  readonly encoding?: string | undefined;
+  /** From 1. */
+  readonly headerRow?: number | undefined;
+  /** The columns that the templates name. They help to find the header. */
+  readonly wanted?: readonly string[] | undefined;
+}
+
+export interface Row {
+  /** As a spreadsheet shows it: from 1, with title rows and empty rows counted. */
+  readonly number: number;
+  readonly cells: readonly string[];
+  /** In a workbook: which cells are numbers. Their text has a decimal point and no grouping. */
+  readonly numeric?: readonly boolean[];
+}
+
+export type Dialect =
+  | {
+      readonly kind: 'csv';
+      readonly delimiter: string;
+      readonly encoding: string;
+      readonly bom: boolean;
+      readonly gzip: boolean;
+    }
+  | { readonly kind: 'xlsx'; readonly sheet: string };
+
+export interface Table {
+  /** The names in the header, without surrounding spaces. None is empty, and no two have the same `columnKey`. */
+  readonly columns: readonly string[];
+  readonly headerRow: number;
+  readonly dialect: Dialect;
+  /** The rows below the header that are not empty, with one cell for each column. Each call starts again. */
+  rows(): AsyncIterable<Row>;
+  /** For `writeTable`: the file with more cells in the header and in each of `rows()`. */
+  copyWith(names: readonly string[], nextCells: () => Promise<readonly string[]>): AsyncIterable<Uint8Array>;
+}
+
+/** Two names mean the same column if their keys are equal. */
+export function columnKey(name: string): string {
+  return name.trim().normalize().toLowerCase();
+}
+
+export function isBlank(cell: string): boolean {
+  return cell.trim() === '';
+}
+
+export function isEmptyRow({ cells }: Row): boolean {
+  return cells.every(isBlank);
+}
+
+/** `A` for 0, and `AA` for 26. */
+export function columnLetters(index: number): string {
+  return (index < 26 ? '' : columnLetters(Math.floor(index / 26) - 1)) + String.fromCharCode(65 + (index % 26));
+}

@@ -1,0 +1,54 @@
+/**
+ * Writes text as one cell of a CSV file (RFC 4180) that no spreadsheet runs as a formula. It works on bytes, because each copy
+ * of a long answer as a string takes up to 32 MB. It also runs in a browser.
+ */
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const quote = 0x22;
+const apostrophe = 0x27;
+const semicolon = 0x3b;
+/** A spreadsheet treats text that starts with one of these as a formula, and may run it. Some also take the wide forms. */
+const formulaStarts = new Set('=+-@＝＋－＠');
+/** A spreadsheet that splits at semicolons sees no quotes around a cell. So a cell of its own begins after each of these. */
+const cellEnds = [...encoder.encode(';\r\n')];
+const specialBytes = [...encoder.encode('",\t'), ...cellEnds];
+/** Some spreadsheets drop these at the start of a cell. */
+const tabAndReturn = [...encoder.encode('\t\r')];
+
+/** @param bytes valid UTF-8 */
+export function csvCell(bytes: Uint8Array): Uint8Array {
+  const needsMark = tabAndReturn.includes(bytes[0]!) || startsFormula(bytes, 0);
+  if (specialBytes.some((byte) => bytes.includes(byte))) return inQuotes(bytes, needsMark);
+  if (!needsMark) return bytes;
+  const marked = new Uint8Array(bytes.length + 1);
+  marked[0] = apostrophe;
+  marked.set(bytes, 1);
+  return marked;
+}
+
+/** Whether the first character from `from` on is the sign of a formula, apart from white space and quotes. */
+function startsFormula(bytes: Uint8Array, from: number): boolean {
+  for (let at = from; at < bytes.length && !cellEnds.includes(bytes[at]!); ) {
+    const byte = bytes[at]!;
+    const character = byte < 0x80 ? String.fromCharCode(byte) : decoder.decode(bytes.subarray(at, at + 3))[0]!;
+    if (!/[\s\p{Cc}\p{Cf}"]/u.test(character)) return formulaStarts.has(character);
+    at += byte < 0x80 ? 1 : encoder.encode(character).length;
+  }
+  return false;
+}
+
+function inQuotes(bytes: Uint8Array, needsMark: boolean): Uint8Array {
+  const cell = new Uint8Array(2 * bytes.length + 3);
+  let length = 0;
+  cell[length++] = quote;
+  if (needsMark) cell[length++] = apostrophe;
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at]!;
+    if (byte === quote) cell[length++] = quote;
+    cell[length++] = byte;
+    if (byte <= semicolon && cellEnds.includes(byte) && startsFormula(bytes, at + 1)) cell[length++] = apostrophe;
+  }
+  cell[length++] = quote;
+  return cell.subarray(0, length);
+}

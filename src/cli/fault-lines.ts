@@ -24,12 +24,15 @@ const missing: ReadonlySet<string> = new Set(['required', 'missing_idempotency_k
 
 export class FaultLines {
   readonly #view: ProgressView;
+  readonly #unit: string;
   /** By verdict and errors: the first line, and the number of further lines. */
   readonly #kinds = new Map<string, { readonly line: number; more: number }>();
   #unreported = 0;
   #replayedRejected = 0;
 
-  constructor(view: ProgressView) {
+  /** @param unit what the numbers count */
+  constructor(view: ProgressView, unit: 'row' | 'line' = 'line') {
+    this.#unit = unit;
     this.#view = view;
   }
 
@@ -48,7 +51,7 @@ export class FaultLines {
       return;
     }
     this.#kinds.set(why, { line, more: 0 });
-    this.#view.say(`line ${line}${idempotency_key === null ? '' : ` (${idempotency_key})`} ${why}`);
+    this.#view.say(`${this.#unit} ${line}${idempotency_key === null ? '' : ` (${idempotency_key})`} ${why}`);
   }
 
   /** `where`: how to get the whole list. */
@@ -57,9 +60,11 @@ export class FaultLines {
     for (const { line, more } of this.#kinds.values()) {
       if (more === 0) continue;
       folded += more;
-      this.#view.say(`… and ${linesOf(more)} ${this.#kinds.size === 1 ? 'alike' : `like line ${line}`}`);
+      this.#view.say(
+        `… and ${moreOf(more, this.#unit)} ${this.#kinds.size === 1 ? 'alike' : `like ${this.#unit} ${line}`}`,
+      );
     }
-    if (this.#unreported > 0) this.#view.say(`… and ${linesOf(this.#unreported)} refused for other reasons`);
+    if (this.#unreported > 0) this.#view.say(`… and ${moreOf(this.#unreported, this.#unit)} refused for other reasons`);
     if (folded + this.#unreported > 0) this.#view.say(`all of them: ${where}`);
     const count = this.#replayedRejected;
     if (count === 0) return;
@@ -70,8 +75,8 @@ export class FaultLines {
   }
 }
 
-function linesOf(count: number): string {
-  return count === 1 ? '1 more line' : `${count} more lines`;
+function moreOf(count: number, unit: string): string {
+  return `${count} more ${unit}${count === 1 ? '' : 's'}`;
 }
 
 /** The field and the message, without the index of the item, because the line number is printed. */

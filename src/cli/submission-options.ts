@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto';
 import { type Command, Option } from 'commander';
 import type { LineDefaults } from '../client/index.ts';
-import type { LineInput } from './line-source.ts';
 
 export interface LineOptions {
   readonly key?: string;
@@ -22,7 +21,7 @@ export function lineOptions(command: Command): Command {
     .option('--upstream <name>', 'upstream for lines without one')
     .option('--queue <name>', 'queue for lines without one')
     .addOption(new Option('--method <method>', 'method for lines without one').choices(methods))
-    .option('--path <path>', 'path for lines without one')
+    .option('--path <path>', "path for lines without one; for rows, a template such as '/customers/{id}'")
     .option('--partition-key <key>', 'partition key for lines without one')
     .option('--correlation-id <id>', 'kept with the batch and its jobs')
     .option('--derive-keys', 'make the keys of lines without one from their content')
@@ -44,7 +43,10 @@ export function defaultsOf(options: LineOptions): LineDefaults {
 }
 
 /** The same file with the same options has the same key. A pipe has none. */
-export function submissionKey({ sha256 }: LineInput, defaults: LineDefaults): string | undefined {
+export function submissionKey(
+  { sha256 }: { readonly sha256: string | null },
+  defaults: LineDefaults,
+): string | undefined {
   if (sha256 === null) return undefined;
   const form = JSON.stringify([sha256, Object.entries(defaults).sort(([a], [b]) => (a < b ? -1 : 1))]);
   return `submit-${createHash('sha256').update(form).digest('hex')}`;

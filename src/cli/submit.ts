@@ -1,14 +1,17 @@
 /**
- * `sluice submit FILE`: sends a file of items to the service as one stream, and counts the verdicts. The key of the submission
+ * `sluice submit FILE`: sends a table or a file of items to the service as one stream, and counts the verdicts. The key of the submission
  * comes from the file, so the same command continues the same batch after an interruption.
  */
 
 import { Command } from 'commander';
-import type { BatchProgress, LineSubmission, LineVerdict } from '../client/index.ts';
+import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict } from '../client/index.ts';
+import type { Calls } from '../files/calls/calls.ts';
 import { print, printData } from '../system/terminal.ts';
+import { dryRunLines } from './dry-run.ts';
 import { FaultLines } from './fault-lines.ts';
 import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
-import { type LineInput, openLines } from './line-source.ts';
+import type { ItemPipe } from './item-pipe.ts';
+import { type FileOptions, fileOptions, openCalls, openCallsOrPipe } from './open-calls.ts';
 import { openProgressView, type ProgressView } from './progress-view.ts';
 import {
   clientCommand,
@@ -18,15 +21,23 @@ import {
   openClient,
   runClientCommand,
   tell,
+  UsageError,
 } from './run-client-command.ts';
 import { defaultsOf, type LineOptions, lineOptions, submissionKey } from './submission-options.ts';
+
+type Input = Calls | ItemPipe;
 
 /** The number of refused lines in the JSON result. Further ones are counted. */
 const mostListed = 100;
 
 const help = `
 Each line is one item: {"idempotency_key": "ord-1", "upstream": "stripe", "path": "/v1/charges", "body": {"amount": 5}}
-Options fill in fields that a line does not have. The number of lines is unlimited.
+Options fill in fields that a line does not have. The number of lines is unlimited. A JSON array, a batch with "items" and the
+batch lines of OpenAI and Anthropic work too.
+
+A table (CSV or xlsx), or a file of other JSON objects, makes one call for each row. {column} stands for a cell:
+  sluice submit customers.csv --upstream crm --method PATCH --path '/customers/{id}' --body '{"credit": "{credit:number}"}'
+All rows are checked before any is sent.
 
 If the connection breaks, the command reconnects a few times. After that, or after Ctrl-C, run the same command again. It continues
 the same batch and submits nothing twice. For a pipe, set --key and pipe the same lines again.
@@ -39,7 +50,7 @@ Progress and refused lines go to stderr, the result to stdout.
 Exit codes:
   ${exitCodes.ok}    every line was accepted or is a duplicate; with --wait: and every job succeeded
   ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, was cancelled or expired
-  ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or does not have one item per line
+  ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or has a row that cannot be sent
   ${exitCodes.unreachable}    the service could not be reached, or the connection broke too often
   ${exitCodes.refused}    refused: the API key has no access, or the lines differ from the ones stored under this --key; with --wait: or the lines are
        all stored, and only following them is refused
@@ -47,7 +58,7 @@ Exit codes:
   ${exitCodes.interrupted}  interrupted; the batch is incomplete until you run the same command again
 ${clientHelp}`;
 
-interface SubmitOptions extends LineOptions {
+interface SubmitOptions extends LineOptions, FileOptions {
   readonly url?: string;
   readonly wait?: true;
   readonly json?: true;
@@ -55,10 +66,12 @@ interface SubmitOptions extends LineOptions {
 
 export function submitCommand(): Command {
   return clientCommand(
-    lineOptions(
-      new Command('submit')
-        .description('submit a file of items as a batch, show progress, and count the verdicts')
-        .argument('<file>', 'the file; - for stdin'),
+    fileOptions(
+      lineOptions(
+        new Command('submit')
+          .description('submit a table or a file of items as a batch, show progress, and count the verdicts')
+          .argument('<file>', 'the file; - for stdin'),
+      ),
     )
       .option('--wait', 'follow the batch to its end')
       .option('--json', 'write the result as JSON to stdout'),
@@ -73,8 +86,13 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
   await runClientCommand(
     async (signal) => {
       const client = openClient(options.url);
-      const input = await openLines(file, process.stdin, signal);
-      const defaults = defaultsOf(options);
+      const open = { ...options, scope: options.upstream ?? '' };
+      if (options.dryRun) {
+        print(await dryRunLines(await openCalls(file, open, signal), { ...options, target: open.scope }));
+        return exitCodes.ok;
+      }
+      const input = await openCallsOrPipe(file, open, signal);
+      const defaults = defaultsFor(input, options);
       const idempotencyKey = options.key ?? submissionKey(input, defaults);
       const submission = client.submitLines(input.lines, {
         defaults,
@@ -97,6 +115,15 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
   );
 }
 
+/** Throws a UsageError if every item would be rejected for the lack of an upstream. */
+function defaultsFor(input: Input, options: SubmitOptions): LineDefaults {
+  if (!('kind' in input) || input.kind === 'items') return { ...input.defaults, ...defaultsOf(options) };
+  if (options.upstream === undefined) throw new UsageError('the file names no upstream: give one with --upstream');
+  // Each item has its own method and path.
+  const { method: _method, path: _path, ...rest } = options;
+  return defaultsOf(rest);
+}
+
 interface NotTaken {
   readonly line: number;
   readonly index: number;
@@ -115,7 +142,7 @@ interface FollowedBatch {
 class Run {
   readonly #file: string;
   readonly #options: SubmitOptions;
-  readonly #input: LineInput;
+  readonly #input: Input;
   readonly #submission: LineSubmission;
   readonly #view: ProgressView;
   readonly #faults: FaultLines;
@@ -124,13 +151,13 @@ class Run {
   #needRetry = 0;
   #replayed = 0;
 
-  constructor(file: string, options: SubmitOptions, input: LineInput, submission: LineSubmission, view: ProgressView) {
+  constructor(file: string, options: SubmitOptions, input: Input, submission: LineSubmission, view: ProgressView) {
     this.#file = file;
     this.#options = options;
     this.#input = input;
     this.#submission = submission;
     this.#view = view;
-    this.#faults = new FaultLines(view);
+    this.#faults = new FaultLines(view, input.unit);
   }
 
   async readVerdicts(): Promise<void> {
@@ -152,7 +179,7 @@ class Run {
     if (verdict.needs_retry) this.#needRetry += 1;
     if (verdict.verdict === 'accepted' || verdict.verdict === 'duplicate') return;
     const { index, idempotency_key, errors = [] } = verdict;
-    const line = this.#input.lineNumber(index);
+    const line = this.#input.numberOf(index);
     this.#faults.tell(line, verdict);
     if (this.#notTaken.length === mostListed) return;
     this.#notTaken.push({ line, index, idempotency_key, verdict: verdict.verdict, errors });
@@ -174,7 +201,7 @@ class Run {
   }
 
   #writeWords(batchId: string, end: readonly string[] | undefined): void {
-    const lines = [`${this.#counts.total} lines: ${this.#countWords()}`];
+    const lines = [`${this.#counts.total} ${this.#input.unit}s: ${this.#countWords()}`];
     if (this.#replayed > 0)
       lines.push(`${this.#replayed} of them had been stored before: the same lines were sent under the same key`);
     if (this.#needRetry > 0) {
@@ -204,7 +231,7 @@ class Run {
     const stored =
       batchId === undefined
         ? ''
-        : `${this.#counts.total} lines have their verdicts, and batch ${batchId} is incomplete. `;
+        : `${this.#counts.total} ${this.#input.unit}s have their verdicts, and batch ${batchId} is incomplete. `;
     const resume =
       this.#input.sha256 === null
         ? `pipe the same lines again with --key '${idempotencyKey}'`

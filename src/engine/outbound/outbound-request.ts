@@ -10,16 +10,19 @@ import { createHash } from 'node:crypto';
 import { defaultTenant } from '../../system/access.ts';
 import { type Fault, quoted } from '../../system/errors.ts';
 import { jsonPointer } from '../../system/json/schema-faults.ts';
+import { hasParentSegment } from '../../system/request/path-segments.ts';
+import { headerFault, pathProblem, secretPattern, splitQuery } from '../../system/request/request-rules.ts';
 import { isCallback } from '../callback.ts';
 import type { Reconcile, Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob, KeySource, Method } from '../job.ts';
 import { excerptBytes } from '../outcome/excerpt.ts';
 import { type CallResult, missingSecretCode } from '../outcome/outcome.ts';
 import { readsBody } from '../outcome/rules.ts';
-import { hasParentSegment } from './path-segments.ts';
 import { BodyError } from './request-body/body-error.ts';
 import { encodeBody, isForm } from './request-body/encode-body.ts';
 import { userAgent } from './user-agent.ts';
+
+export { headerFault, isConnectionHeader, secretPattern } from '../../system/request/request-rules.ts';
 
 export interface OutboundRequest {
   readonly url: URL;
@@ -202,9 +205,6 @@ function declareHeaders(
   return secrets;
 }
 
-/** A secret in the template of a header: `${NAME}`. */
-export const secretPattern = /\$\{([A-Za-z_][A-Za-z0-9_]*)\}/g;
-
 function expandSecrets(
   template: string,
   readSecret: (name: string) => string | undefined,
@@ -279,11 +279,6 @@ function preparedOf(upstream: Upstream): Prepared {
   return prepared;
 }
 
-function splitQuery(path: string): [pathname: string, query: string] {
-  const at = path.indexOf('?');
-  return at === -1 ? [path, ''] : [path.slice(0, at), path.slice(at + 1)];
-}
-
 /** The error in the path of an item; null: there is none. The pointer starts at the item. */
 export function checkPath(path: string): Fault | null {
   const problem = pathProblem(path);
@@ -300,47 +295,6 @@ function withoutCredentials(path: string): string {
   return path.replace(/([?#]).+$/s, '$1…').replace(/\/\/[^/]*@/, '//…@');
 }
 
-function pathProblem(path: string): string | null {
-  if (!path.startsWith('/')) return 'must start with / (it is appended to the base_url of its upstream)';
-  if (path.startsWith('//')) return 'must not start with //, which would name a host';
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: the check looks for them
-  if (/[\x00-\x1f\x7f-\x9f]/.test(path)) return 'must not have control characters';
-  if (path.includes('\\')) return 'must not have a backslash';
-  if (path.includes('#')) return 'must not have a fragment; write # as %23';
-  if (/\p{Surrogate}/u.test(path)) return 'must not have lone surrogates';
-  if (hasParentSegment(splitQuery(path)[0])) return 'must not have .. as a segment, in any spelling';
-  return null;
-}
-
-const tokenPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
-/** Visible ASCII, space and tab (RFC 9110, 5.5, without obs-text). */
-const headerValuePattern = /^[\t\x20-\x7e]*$/;
-
-/**
- * Headers that only the sender may set, because they control the connection (RFC 9110, 7.6.1; RFC 9113, 8.2.2) or the
- * message.
- */
-const connectionHeaders: ReadonlySet<string> = new Set([
-  'connection',
-  'content-length',
-  'expect',
-  'host',
-  'http2-settings',
-  'keep-alive',
-  'proxy-authenticate',
-  'proxy-authorization',
-  'proxy-connection',
-  'te',
-  'trailer',
-  'transfer-encoding',
-  'upgrade',
-]);
-
-/** @param name in any case */
-export function isConnectionHeader(name: string): boolean {
-  return connectionHeaders.has(name.toLowerCase());
-}
-
 /**
  * Finds errors in the headers of an item when it is submitted. Pointers start at the item. Messages never repeat a value,
  * because it may be a credential.
@@ -355,28 +309,4 @@ export function checkItemHeaders(headers: Readonly<Record<string, string>>, idem
     const [code, problem] = fault;
     return [{ pointer: jsonPointer(['headers', name]), code, message: `header ${quoted(name)} ${problem}` }];
   });
-}
-
-/**
- * Why this header cannot be set by an item or an upstream; null: it can.
- * @param seen names of the headers before it. This one is added
- */
-export function headerFault(
-  name: string,
-  value: string,
-  idempotencyHeader: string | null,
-  seen: Set<string>,
-): [code: 'invalid_header' | 'forbidden_header', problem: string] | null {
-  const lowerName = name.toLowerCase();
-  const isRepeated = seen.has(lowerName);
-  seen.add(lowerName);
-  if (!tokenPattern.test(name)) return ['invalid_header', 'is not a header name (RFC 9110 token)'];
-  if (isRepeated) return ['invalid_header', 'is given twice (case does not count)'];
-  if (isConnectionHeader(name)) return ['forbidden_header', 'belongs to the connection and cannot be set'];
-  if (lowerName.startsWith('sluice-')) return ['forbidden_header', 'cannot be set: Sluice-* is set by the service'];
-  if (lowerName === idempotencyHeader?.toLowerCase()) {
-    return ['forbidden_header', 'cannot be set: it carries the idempotency key'];
-  }
-  if (headerValuePattern.test(value)) return null;
-  return ['invalid_header', 'has a value with characters other than visible ASCII, space and tab'];
 }

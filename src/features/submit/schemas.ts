@@ -8,6 +8,7 @@ import { keyFault, maxKeyLength } from '../../engine/items/idempotency.ts';
 import { maxItems } from '../../engine/items/submission.ts';
 import { faultSchema, problemSchema } from '../../http/problem-details.ts';
 import { instant, jobState, keySource, sample } from '../../http/schemas.ts';
+import { maxFieldLength } from '../../system/request/request-rules.ts';
 import { batchProgressSchema, countsSchema, etaSchema, verdict } from '../batches/schemas.ts';
 
 const int32Max = 2_147_483_647;
@@ -43,13 +44,13 @@ export const itemSchema = z.strictObject({
   method: z.enum(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']).optional().describe('Default: POST'),
   path: z
     .string()
-    .max(8192)
+    .max(maxFieldLength)
     .optional()
     .describe(
       'Starts with `/`, may carry a query; appended to the base URL of the upstream. Required here or in `defaults`',
     ),
   headers: z
-    .record(z.string(), z.string().max(8192))
+    .record(z.string(), z.string().max(maxFieldLength))
     .optional()
     .describe(
       "Headers of the call. They replace all headers of `defaults`. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header",
@@ -138,7 +139,7 @@ export const envelopeSchema = z.strictObject({
   callback: z
     .strictObject({
       upstream: definitionName.describe('The upstream to call'),
-      path: z.string().max(8192).describe('Starts with `/`, appended to the base URL of the upstream'),
+      path: z.string().max(maxFieldLength).describe('Starts with `/`, appended to the base URL of the upstream'),
     })
     .nullable()
     .optional()

@@ -20,7 +20,8 @@ export function hasParentSegment(pathname: string): boolean {
 
 function decoded(pathname: string): string {
   // One character for each byte.
-  const bytesOf = (text: string) => Buffer.from(text).toString('latin1');
+  const bytesOf = (text: string) =>
+    Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join('');
   const charOf = (hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
   let bytes = bytesOf(pathname);
   for (let round = 0; round < decodings; round++) {
@@ -31,5 +32,5 @@ function decoded(pathname: string): string {
   const shortest = bytes.replace(overlong, (long) =>
     String.fromCharCode(((long.charCodeAt(long.length - 2) & 1) << 6) | (long.charCodeAt(long.length - 1) & 0x3f)),
   );
-  return Buffer.from(shortest, 'latin1').toString().normalize('NFKC');
+  return new TextDecoder().decode(Uint8Array.from(shortest, (char) => char.charCodeAt(0))).normalize('NFKC');
 }

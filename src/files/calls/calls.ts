@@ -1,0 +1,47 @@
+/** The calls of a file: exactly one item for each row or line, in the order of the file. So the index of a verdict finds its row. */
+import type { Table } from '../table/table.ts';
+
+export interface CallOptions {
+  /** The origin or the name of the upstream. It is part of each key that is made from a row or a batch line. */
+  readonly scope: string;
+  readonly method?: string | undefined;
+  /** For rows, a template. For batch lines, it replaces their `url`. */
+  readonly path?: string | undefined;
+  /** Each is `Name: value`. For rows, the value is a template. */
+  readonly headers?: readonly string[] | undefined;
+  /** A JSON template. */
+  readonly body?: string | undefined;
+  readonly keyColumn?: string | undefined;
+  readonly mergeEqual?: boolean | undefined;
+  /** The decimal mark of all `:number` cells. Default: each column shows its own. */
+  readonly decimal?: '.' | ',' | undefined;
+  /** `openai`: every line must be a batch line. Otherwise the content decides. */
+  readonly format?: 'openai' | 'sluice' | undefined;
+}
+
+export interface Calls {
+  /** `rows`: JSON objects that are no items. `openai`: the batch lines of any provider. */
+  readonly kind: 'table' | 'rows' | 'items' | 'openai';
+  readonly table?: Table;
+  readonly total: number;
+  /** Equal rows are one call. */
+  readonly distinct: number;
+  /** The options of the submission that a batch file contains. */
+  readonly defaults: { readonly derive_keys?: boolean; readonly correlation_id?: string };
+  /** Identifies the lines, in hex. */
+  readonly sha256: string;
+  /** What `numberOf` counts. */
+  readonly unit: 'row' | 'line';
+  /** For the client: the items, or the bytes of a file of items. */
+  readonly lines: () => AsyncIterable<string | Uint8Array>;
+  /** One text for each index. In a file of items, the text can be invalid. */
+  readonly items: () => AsyncIterable<string>;
+  /** The place in the file, from 1. */
+  readonly numberOf: (index: number) => number;
+  /** As JSON text, so that a number stays a number. undefined: the file has no batch lines. */
+  readonly customIdOf: (index: number) => string | undefined;
+  /** For each batch line, its key without a scope, as earlier releases stored it. null: they refused such a line. */
+  readonly formerKeys?: () => AsyncIterable<string | null>;
+  /** The `sha256` under which earlier releases submitted the lines with their former keys. */
+  readonly formerSha256?: string;
+}

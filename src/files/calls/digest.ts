@@ -1,0 +1,29 @@
+/** SHA-256 in hex, for keys. */
+import { sha256 } from '@noble/hashes/sha2';
+import { bytesToHex } from '@noble/hashes/utils';
+
+export function digestOf(text: string): string {
+  return bytesToHex(sha256(text));
+}
+
+/** The digest of a stream. */
+export class Digest {
+  readonly #hash = sha256.create();
+
+  add(piece: string | Uint8Array): void {
+    this.#hash.update(piece);
+  }
+
+  hex(): string {
+    return bytesToHex(this.#hash.digest());
+  }
+}
+
+export async function digestOfAll(pieces: AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<string> {
+  const digest = new Digest();
+  for await (const piece of pieces) {
+    signal?.throwIfAborted();
+    digest.add(piece);
+  }
+  return digest.hex();
+}

@@ -1,0 +1,162 @@
+/**
+ * The templates of a request: its path, headers and body.
+ *
+ * Invariant: a cell cannot leave its place. Templates are parsed before any cell is read, and each cell is encoded for its place.
+ * A cell that its place cannot carry is a problem of its row.
+ */
+import { quoted } from '../../system/errors.ts';
+import { JsonReader } from '../../system/json/json-reader.ts';
+import { hasParentSegment } from '../../system/request/path-segments.ts';
+import { headerFault, maxFieldLength, pathProblem, secretPattern } from '../../system/request/request-rules.ts';
+import { FileError } from '../file-error.ts';
+import { jsonProblem, type Members } from '../json/json-object.ts';
+import { RowProblem } from './problems.ts';
+import { type Placeholder, parseTemplate, placeholdersOf, type Template } from './template.ts';
+
+/** The cells of one row. */
+export interface Values {
+  text(placeholder: Placeholder): string;
+  json(placeholder: Placeholder): string;
+}
+
+export function parsePath(path: string): Template {
+  const template = parseTemplate(path, 'the path');
+  const problem = pathProblem(withSamples(template));
+  if (problem !== null) throw new FileError(`the path ${problem}`);
+  return template;
+}
+
+function withSamples(template: Template): string {
+  return template.map((part) => (typeof part === 'string' ? part : 'x')).join('');
+}
+
+export function fillPath(template: Template, values: Values): string {
+  let path = '';
+  /** The cells before the query, and where each starts. */
+  const cells: Array<{ readonly at: number; readonly column: string; readonly text: string }> = [];
+  for (const part of template) {
+    if (typeof part === 'string') {
+      path += part;
+      continue;
+    }
+    const text = values.text(part);
+    if (/\p{Cs}/u.test(text)) throw new RowProblem('has a lone surrogate, which a URL cannot carry', part.column);
+    if (!path.includes('?')) cells.push({ at: path.length, column: part.column, text });
+    path += encodeURIComponent(text);
+    if (path.length > maxFieldLength) break;
+  }
+  if (path.length > maxFieldLength) {
+    const columns = placeholdersOf(template).sort((a, b) => values.text(b).length - values.text(a).length);
+    throw new RowProblem(`makes the path longer than ${maxFieldLength} characters`, columns[0]?.column);
+  }
+  for (const { at, column, text } of cells) {
+    if (text.trim() === '') throw new RowProblem('is empty, so the call would go to another path', column);
+    const segment = path.slice(path.lastIndexOf('/', at) + 1).split(/[/?]/, 1)[0]!;
+    if (/^(?:\.|%2e)$/i.test(segment) || hasParentSegment(segment)) {
+      throw new RowProblem(`${quoted(text)} cannot be part of a path, because it would lead to another path`, column);
+    }
+  }
+  return path;
+}
+
+export interface HeaderTemplate {
+  /** In lower case. */
+  readonly name: string;
+  readonly value: Template;
+}
+
+/** Sorted by name. A message never repeats a value, because it may be a credential. */
+export function parseHeaders(headers: readonly string[]): HeaderTemplate[] {
+  const seen = new Set<string>();
+  return headers
+    .map((header) => {
+      const [, name, text] = /^\s*([^:\s]+)\s*:(.*)$/s.exec(header) ?? [];
+      if (name === undefined || text === undefined) throw new FileError("--header must have the form 'Name: value'");
+      const where = `the header ${quoted(name)}`;
+      const [secret] = text.match(secretPattern) ?? [];
+      if (secret !== undefined) {
+        throw new FileError(
+          `${where} has the secret ${secret}, but this header would be stored with each call. ` +
+            "With --to, give the secret a header without cells. With a service, put it into the upstream's headers",
+        );
+      }
+      const value = parseTemplate(text.trim(), where);
+      const fault = headerFault(name, withSamples(value), null, seen);
+      if (fault !== null) throw new FileError(`${where} ${fault[1]}`);
+      return { name: name.toLowerCase(), value };
+    })
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** For files without rows. The values are JSON texts. */
+export function constantHeaders(headers: readonly string[] = []): Members {
+  return new Map(
+    parseHeaders(headers).map(({ name, value }) => {
+      if (placeholdersOf(value).length === 0) return [name, JSON.stringify(value.join(''))];
+      throw new FileError(
+        `the header ${quoted(name)} has a placeholder, but the file has no rows. For a brace, write {{ or }}`,
+      );
+    }),
+  );
+}
+
+export function fillHeader({ name, value }: HeaderTemplate, values: Values): string {
+  const text = value
+    .map((part) => {
+      if (typeof part === 'string') return part;
+      const cell = values.text(part);
+      const fault = headerFault(name, cell, null, new Set());
+      if (fault !== null) throw new RowProblem(`the header ${quoted(name)} ${fault[1]}`, part.column);
+      return cell;
+    })
+    .join('');
+  if (text.length <= maxFieldLength) return text;
+  throw new RowProblem(
+    `makes the header ${quoted(name)} longer than ${maxFieldLength} characters`,
+    placeholdersOf(value)[0]?.column,
+  );
+}
+
+/** JSON text, and in the place of each string with placeholders, the template of its content. The content stays escaped. */
+export type BodyTemplate = ReadonlyArray<string | Template>;
+
+export function parseBody(body: string): BodyTemplate {
+  const problem = jsonProblem(body);
+  if (problem !== null) {
+    throw new FileError(
+      `--body ${problem}. A placeholder needs quotes, also with a type: {"amount": "{amount:number}"}`,
+    );
+  }
+  // The odd pieces are the contents of strings.
+  const pieces = new JsonReader(body).written().text.split(/"((?:[^"\\]+|\\.)*)"/);
+  return pieces.map((piece, at) => {
+    if (at % 2 === 0) return piece;
+    const template = parseTemplate(piece, '--body').map((part) =>
+      typeof part === 'string' ? part : { ...part, column: unescaped(part.column) },
+    );
+    const [first] = placeholdersOf(template);
+    if (first !== undefined && pieces[at + 1]!.startsWith(':')) {
+      throw new FileError(`--body has {${first.column}} in the name of a member. A cell can only be a value`);
+    }
+    // With the content type of a form, a string is sent as it is, and a cell could add a field.
+    if (first !== undefined && pieces[0] === '' && template.length > 1) {
+      throw new FileError('--body is a single text with placeholders. Write an object, also for a form');
+    }
+    return template;
+  });
+}
+
+function unescaped(content: string): string {
+  return jsonProblem(`"${content}"`) === null ? (JSON.parse(`"${content}"`) as string) : content;
+}
+
+export function fillBody(template: BodyTemplate, values: Values): string {
+  let body = '';
+  for (const piece of template) {
+    if (typeof piece === 'string') body += piece;
+    else if (piece.length === 1 && typeof piece[0] === 'object') body += values.json(piece[0]);
+    else
+      body += `"${piece.map((part) => (typeof part === 'string' ? part : JSON.stringify(values.text(part)).slice(1, -1))).join('')}"`;
+  }
+  return body;
+}

@@ -1,0 +1,58 @@
+/** Reads the members of a JSON object as they were written, and tells items from other objects. */
+import { JsonReader } from '../../system/json/json-reader.ts';
+import { exceededLimit } from '../../system/json/json-source.ts';
+
+/** The values are JSON texts without white space. They keep their digits, and their members keep their order. */
+export type Members = ReadonlyMap<string, string>;
+
+/** The service's limits for one item. */
+export const jsonLimits = { levels: 512, values: 1_000_000 } as const;
+
+/** Why a text is not one JSON value within the limits; null: it is. */
+export function jsonProblem(text: string): string | null {
+  const exceeded = exceededLimit(text, jsonLimits);
+  if (exceeded === 'levels') return `nests deeper than ${jsonLimits.levels} levels`;
+  if (exceeded !== null) return `has more than ${jsonLimits.values} arrays, objects and members`;
+  try {
+    JSON.parse(text);
+    return null;
+  } catch {
+    return 'is not valid JSON';
+  }
+}
+
+/** undefined: the text is not a JSON object. */
+export function membersOf(text: string): Members | undefined {
+  if (!text.startsWith('{') || jsonProblem(text) !== null) return undefined;
+  const members = new Map<string, string>();
+  const reader = new JsonReader(text);
+  reader.eachMember((name) => members.set(name, reader.written().text));
+  return members;
+}
+
+/** Why `membersOf` has no result. */
+export function objectProblem(text: string): string {
+  return jsonProblem(text) ?? 'is not a JSON object';
+}
+
+export function objectText(members: Iterable<readonly [name: string, json: string]>): string {
+  return `{${Array.from(members, ([name, json]) => `${JSON.stringify(name)}:${json}`).join(',')}}`;
+}
+
+/** Other objects hardly have these members. An item with one of them is an item even if another member is misspelt. */
+const ownFields = ['idempotency_key', 'upstream', 'body_text', 'body_base64'];
+
+export const itemFields: ReadonlySet<string> = new Set([
+  ...ownFields,
+  ...['method', 'path', 'headers', 'body', 'queue', 'partition_key', 'priority', 'run_at', 'expires_at'],
+  ...['cost', 'costs', 'max_attempts', 'timeout_ms', 'payload_version', 'replaces'],
+]);
+
+export function isItem(members: Members): boolean {
+  return ownFields.some((name) => members.has(name)) || [...members.keys()].every((name) => itemFields.has(name));
+}
+
+/** A line in the batch format of OpenAI, Anthropic or a similar provider. */
+export function isBatchLine(members: Members): boolean {
+  return members.has('custom_id') && ['body', 'params', 'url'].some((name) => members.has(name));
+}

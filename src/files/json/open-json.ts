@@ -1,0 +1,114 @@
+/**
+ * Recognises the JSON forms of a file: lines, an array, objects over several lines, and a batch with `items`. All of them
+ * become a list of records that can be read again.
+ */
+import { FileError } from '../file-error.ts';
+import type { Text } from '../text.ts';
+import { isBatchLine, isItem, type Members, membersOf } from './json-object.ts';
+import { type JsonRecord, JsonSplitter, type Layout, splitJson } from './split-json.ts';
+
+type JsonText = Pick<Text, 'chunks' | 'encoding' | 'gzip' | 'bom'>;
+
+export interface JsonFile {
+  /** What the first records look like. `objects`: none of them is an item or a batch line. */
+  readonly content: 'items' | 'batch-lines' | 'objects';
+  /** The members of a batch, with empty `items`. */
+  readonly envelope: Members | undefined;
+  /** The service can read the bytes as they are: UTF-8, with one record on each line. */
+  readonly isPlain: boolean;
+  readonly total: number;
+  records(): AsyncIterable<readonly JsonRecord[]>;
+}
+
+/** In characters. The start of a file decides its form. */
+const headLength = 65_536;
+/** The number of records that decide the content. The first ones may be broken. */
+const sampleSize = 100;
+export const envelopeFields = ['items', 'defaults', 'queue', 'correlation_id', 'derive_keys', 'callback'];
+const batchStart = new RegExp(`^\\{\\s*"(${envelopeFields.join('|')})"\\s*:`);
+
+/** Reads the whole text once. undefined: it is not JSON. */
+export async function openJson(text: JsonText, signal?: AbortSignal): Promise<JsonFile | undefined> {
+  const chunks = () => text.chunks();
+  const head = await headOf(chunks);
+  const layout = layoutOf(head);
+  if (layout === undefined) return undefined;
+  const endsAtReturn = !head.includes('\n') && /\r./.test(head);
+  const survey = async (layout: Layout): Promise<JsonFile> => {
+    const splitter = new JsonSplitter(layout, endsAtReturn);
+    const found = new Set<JsonFile['content']>();
+    let total = 0;
+    let firstLine: number | undefined;
+    for await (const records of splitJson(chunks(), splitter)) {
+      signal?.throwIfAborted();
+      for (const record of records.slice(0, Math.max(0, sampleSize - total))) found.add(contentOf(record.text));
+      total += records.length;
+      firstLine ??= records[0]?.line;
+    }
+    return {
+      content: (['items', 'batch-lines'] as const).find((content) => found.has(content)) ?? 'objects',
+      envelope: membersOf(splitter.envelope),
+      // To the service, a byte order mark alone on its line would be an item.
+      isPlain:
+        layout === 'lines' &&
+        splitter.isOnePerLine &&
+        text.encoding === 'utf-8' &&
+        !text.gzip &&
+        (!text.bom || firstLine === 1),
+      total,
+      records: () => splitJson(chunks(), new JsonSplitter(layout, endsAtReturn)),
+    };
+  };
+  const batch = batchStart.test(head) ? await survey('batch').catch(notABatch) : undefined;
+  return batch !== undefined && isBatch(batch) ? batch : survey(layout);
+}
+
+async function headOf(chunks: Text['chunks']): Promise<string> {
+  let head = '';
+  for await (const chunk of chunks()) {
+    head = (head + chunk).trimStart();
+    if (head.length >= headLength) break;
+  }
+  return head.slice(0, headLength);
+}
+
+/** @param head the start of a text, without leading white space */
+export function layoutOf(head: string): 'lines' | 'values' | undefined {
+  // A table can start with a bracket too: `[Export]`, or `{id}`.
+  if (/^\[\s*(?:[{["\]]|$)/.test(head)) return 'values';
+  const lines = head.split(/[\r\n]+/, sampleSize);
+  if (/^\{\s*(?:["}]|$)/.test(head)) return goesOn(lines[0]!) && lines.length > 1 ? 'values' : 'lines';
+  // The first line of a file of items can be broken like any other.
+  const isCall = (line: string) => line.startsWith('{"') && contentOf(line) !== 'objects';
+  return lines.some((line) => isCall(line.trim())) || /^\{[^}]*$/.test(lines[0]!) ? 'lines' : undefined;
+}
+
+/** Whether a line is the start of an object over several lines. */
+function goesOn(line: string): boolean {
+  return (
+    /[{[,:]$/.test(line.trimEnd()) &&
+    !line
+      .replace(/\\./g, '')
+      .replace(/"[^"]*"/g, '')
+      .includes('"') &&
+    membersOf(line.trimEnd().slice(0, -1)) === undefined
+  );
+}
+
+export function contentOf(text: string): JsonFile['content'] {
+  const members = membersOf(text);
+  if (members === undefined) return 'objects';
+  return isItem(members) ? 'items' : isBatchLine(members) ? 'batch-lines' : 'objects';
+}
+
+function notABatch(error: unknown): undefined {
+  if (error instanceof FileError) return undefined;
+  throw error;
+}
+
+/** An order can have `items` too. It has other members, or its items are no items of Sluice. */
+function isBatch({ envelope, content, total }: JsonFile): boolean {
+  if (envelope?.get('items') !== '[]') return false;
+  if (envelope.has('defaults')) return true;
+  return (content !== 'objects' || total === 0) && [...envelope.keys()].every((name) => envelopeFields.includes(name));
+}

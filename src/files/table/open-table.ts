@@ -6,6 +6,11 @@ import type { Table, TableOptions } from './table.ts';
 
 /** Reads only the beginning. Throws a FileError, and so does `rows()` at a row that is at fault. */
 export async function openTable(bytes: Bytes, options: TableOptions = {}): Promise<Table> {
+  if (await isWorkbook(bytes)) {
+    // Most files are CSV, and need not load the libraries for zip, XML and number formats.
+    const { openXlsx } = await import('./xlsx/xlsx-table.ts');
+    return openXlsx(bytes, options);
+  }
   return openCsv(bytes, options);
 }
 

@@ -1,0 +1,147 @@
+/** Reads the rows of a sheet as a stream. Each row keeps its XML, so that it can be written again. */
+import { excerpt, FileError } from '../../file-error.ts';
+import { maxColumns, maxRowCharacters, tooLong } from '../../size-limits.ts';
+import { columnLetters, type Row } from '../table.ts';
+import { damaged } from './archive.ts';
+import { decimalText, styledText } from './number-text.ts';
+import type { Sheet } from './workbook.ts';
+import { type Attributes, isStringText, scanXml, unescaped } from './xml.ts';
+
+/** Also the XML between the rows, as a row with the number 0 and no cells. */
+export interface SheetRow extends Row {
+  /** From the end of the entry before it to the end of the row. */
+  readonly xml: string;
+  /** Each `c` element with its column and the offset of its end in `xml`. Empty cells with a style are among them. */
+  readonly elements: ReadonlyArray<{ readonly column: number; readonly end: number }>;
+  /** The first column with a formula whose result the workbook does not store. */
+  readonly uncalculated: number | undefined;
+}
+
+interface StoredCell {
+  readonly column: number;
+  readonly attributes: Attributes;
+  text: string;
+  hasFormula: boolean;
+  hasValue: boolean;
+}
+
+export async function* sheetRows(sheet: Sheet): AsyncGenerator<SheetRow> {
+  const ended: Array<{ readonly row: ReturnType<typeof newRow>; readonly length: number }> = [];
+  let row: ReturnType<typeof newRow> | undefined;
+  let cell: StoredCell | undefined;
+  let [lastNumber, start, characters] = [0, 0, 0];
+  let held = '';
+  const endAt = (end: number) => {
+    ended.push({ row: row ?? newRow(0), length: end - start });
+    [row, start, characters] = [undefined, end, 0];
+  };
+  const pieces = scanXml(sheet.part, {
+    open(name, attributes, parents) {
+      if (name === 'row' && parents.at(-1) === 'sheetData') {
+        const number = Number(attributes.r ?? lastNumber + 1);
+        if (!(number > lastNumber)) throw damaged(`the row after row ${lastNumber} is out of order`);
+        row = newRow(number);
+        lastNumber = number;
+      } else if (name === 'c' && row !== undefined) {
+        const column = columnOf(attributes.r, row.elements.at(-1)?.column ?? -1, row.number);
+        cell = { column, attributes, text: '', hasFormula: false, hasValue: false };
+      } else if (cell !== undefined) {
+        cell.hasFormula ||= name === 'f';
+        cell.hasValue ||= name === 'v' || name === 'is';
+      }
+    },
+    text(text, parents) {
+      if (cell === undefined) return;
+      if (isStringText(parents) || (parents.at(-1) === 'v' && cell.attributes.t !== 'inlineStr')) cell.text += text;
+    },
+    close(name, end) {
+      if (row === undefined || name === 'row') {
+        if (row !== undefined || end - start > maxRowCharacters / 2) endAt(end);
+      } else if (name === 'c' && cell !== undefined) {
+        row.elements.push({ column: cell.column, end: end - start });
+        if (lacksResult(cell, sheet)) row.uncalculated ??= cell.column;
+        if (cell.text !== '' || cell.hasFormula) {
+          const [text, isNumber] = cellValue(cell, sheet, row.number);
+          while (row.cells.length < cell.column) row.cells.push('');
+          row.cells.push(text);
+          row.numeric[cell.column] = isNumber;
+          characters += text.length;
+          if (characters > maxRowCharacters) throw tooLong(`row ${row.number}`, maxRowCharacters);
+        }
+        cell = undefined;
+      }
+    },
+  });
+  for await (const piece of pieces) {
+    held += piece;
+    for (const { row, length } of ended.splice(0)) {
+      row.xml = held.slice(0, length);
+      held = held.slice(length);
+      yield row;
+    }
+    if (held.length > maxRowCharacters) throw tooLong(`row ${lastNumber}`, maxRowCharacters);
+  }
+  yield { ...newRow(0), xml: held };
+}
+
+export function checkCalculated({ number, uncalculated }: SheetRow): void {
+  if (uncalculated === undefined) return;
+  throw new FileError(
+    `row ${number}, column ${columnLetters(uncalculated)}: the workbook does not store the result of this formula. ` +
+      'Open it in a spreadsheet, recalculate it and save it.',
+  );
+}
+
+function newRow(number: number) {
+  const elements: Array<SheetRow['elements'][number]> = [];
+  return {
+    number,
+    cells: [] as string[],
+    numeric: [] as boolean[],
+    xml: '',
+    elements,
+    uncalculated: undefined as number | undefined,
+  };
+}
+
+/** A cell without a reference follows the cell before it. */
+function columnOf(reference: string | undefined, before: number, rowNumber: number): number {
+  let count = reference === undefined ? before + 2 : 0;
+  for (const letter of reference ?? '') {
+    if (letter < 'A') break;
+    count = count * 26 + (letter.charCodeAt(0) & 0x1f);
+  }
+  if (count <= before + 1 || count > maxColumns) throw damaged(`a cell of row ${rowNumber} is out of order`);
+  return count - 1;
+}
+
+/** openpyxl stores no result, and XlsxWriter stores 0. */
+function lacksResult({ hasFormula, hasValue, text, attributes: { t: type = 'n' } }: StoredCell, sheet: Sheet): boolean {
+  return hasFormula && (!hasValue || (type === 'n' && (text === '' || (text === '0' && sheet.isUncalculated))));
+}
+
+/** The text of a cell, and whether it is a number. */
+function cellValue(
+  { text, column, attributes: { t: type = 'n', s: style = '0' } }: StoredCell,
+  sheet: Sheet,
+  rowNumber: number,
+): [string, boolean] {
+  const invalid = () => damaged(`the cell ${columnLetters(column)}${rowNumber} has the value ${excerpt(text)}`);
+  if (text === '') return ['', false];
+  if (type === 'b') return [/1|true/i.test(text) ? 'TRUE' : 'FALSE', false];
+  if (type === 's') {
+    const shared = sheet.strings(Number(text));
+    if (shared === undefined) throw invalid();
+    return [shared, false];
+  }
+  const numberStyle = sheet.styleOf(Number(style));
+  if (type === 'd') {
+    const iso = text.replace(/(\.0+)?Z?$/, '');
+    return [numberStyle.kind === 'date' ? iso.replace(/T00:00:00$/, '') : iso, false];
+  }
+  if (type !== 'n') return [unescaped(text), false];
+  const value = Number(text);
+  if (!Number.isFinite(value) || text.trim() === '') throw invalid();
+  const styled = styledText(value, numberStyle, sheet.isFrom1904);
+  return styled === undefined ? [decimalText(text, value), true] : [styled, false];
+}

@@ -1,0 +1,109 @@
+/** Finds a sheet in a workbook, and what its cells refer to. Parts are found through their relationships, not by usual names. */
+import { saveAsTable } from '../../binary-forms.ts';
+import { excerpt, FileError } from '../../file-error.ts';
+import { maxHeldBytes, mebi } from '../../size-limits.ts';
+import { columnKey } from '../table.ts';
+import { damaged, type Part } from './archive.ts';
+import { type NumberStyle, readNumberStyles } from './number-text.ts';
+import { readSharedStrings, type SharedStrings } from './shared-strings.ts';
+import { isTrue, localName, readXml, unescaped } from './xml.ts';
+
+export interface Sheet {
+  readonly name: string;
+  readonly part: Part;
+  /** The names of the other visible sheets. */
+  readonly others: readonly string[];
+  readonly strings: SharedStrings;
+  readonly styleOf: (style: number) => NumberStyle;
+  readonly isFrom1904: boolean;
+  /** A program wrote the workbook and left its formulas to the spreadsheet. */
+  readonly isUncalculated: boolean;
+}
+
+interface Relationship {
+  readonly id: string | undefined;
+  /** The last segment of its type, such as `worksheet`. */
+  readonly type: string | undefined;
+  readonly part: Part | undefined;
+}
+
+/** For the lists of sheets, relationships and styles, whose entries become objects. */
+const maxListBytes = 64 * mebi;
+
+/** @param wanted a name, or a number from 1; undefined: the first visible sheet */
+export async function openSheet(parts: readonly Part[], wanted: string | undefined): Promise<Sheet> {
+  const book = (await relationshipsOf('', parts)).find(({ type }) => type === 'officeDocument')?.part;
+  if (book === undefined || !/workbook[^/]*\.xml$/i.test(book.name)) throw notAWorkbook(parts);
+  const related = await relationshipsOf(book.name, parts);
+  const byId = new Map(related.map((relationship) => [relationship.id, relationship]));
+  const sheets: Array<{ name: string; isVisible: boolean; part: Part | undefined }> = [];
+  let [isFrom1904, isUncalculated] = [false, false];
+  await readXml(held(book, maxListBytes), {
+    open(name, attributes) {
+      if (name === 'workbookPr') isFrom1904 ||= isTrue(attributes.date1904);
+      if (name === 'calcPr') isUncalculated = isTrue(attributes.fullCalcOnLoad);
+      if (name !== 'sheet') return;
+      const target = byId.get(Object.entries(attributes).find(([key]) => localName(key) === 'id')?.[1]);
+      if (target?.type === 'chartsheet') return;
+      const isVisible = (attributes.state ?? 'visible') === 'visible';
+      sheets.push({ name: unescaped(attributes.name ?? ''), isVisible, part: target?.part });
+    },
+  });
+  const sheet =
+    wanted === undefined
+      ? sheets.find(({ isVisible }) => isVisible)
+      : (sheets.find(({ name }) => columnKey(name) === columnKey(wanted)) ?? sheets[Number(wanted) - 1]);
+  if (sheet === undefined) {
+    const missing = wanted === undefined ? 'no visible sheet' : `no sheet ${excerpt(wanted)}`;
+    throw new FileError(`the workbook has ${missing}.${sheetAdvice(sheets.map(({ name }) => name))}`);
+  }
+  if (sheet.part === undefined) throw damaged(`the sheet ${excerpt(sheet.name)} is missing`);
+  const partOf = (wantedType: string, maxBytes: number) => {
+    const part = related.find(({ type }) => type === wantedType)?.part;
+    return part && held(part, maxBytes);
+  };
+  return {
+    name: sheet.name,
+    part: sheet.part,
+    others: sheets.filter((each) => each !== sheet && each.isVisible).map(({ name }) => name),
+    strings: await readSharedStrings(partOf('sharedStrings', maxHeldBytes)),
+    styleOf: await readNumberStyles(partOf('styles', maxListBytes)),
+    isFrom1904,
+    isUncalculated,
+  };
+}
+
+export function sheetAdvice(names: readonly string[]): string {
+  return names.length === 0 ? '' : ` Choose a sheet with --sheet: ${names.slice(0, 20).map(excerpt).join(', ')}.`;
+}
+
+/** @param source the name of a part, or empty for the archive itself */
+async function relationshipsOf(source: string, parts: readonly Part[]): Promise<Relationship[]> {
+  const pathOf = (name: string, from = '') => new URL(name, `file:///${from}`).pathname.toLowerCase();
+  const byPath = new Map(parts.map((part) => [pathOf(`./${part.name}`), part]));
+  const list = byPath.get(pathOf(source.replace(/[^/]*$/, '_rels/$&.rels')));
+  const relationships: Relationship[] = [];
+  if (list === undefined) return relationships;
+  await readXml(held(list, maxListBytes), {
+    open(name, { Id: id, Type: type, Target: target = '', TargetMode: mode }) {
+      if (name !== 'Relationship' || mode === 'External') return;
+      relationships.push({ id, type: type?.split('/').at(-1), part: byPath.get(pathOf(target, source)) });
+    },
+  });
+  return relationships;
+}
+
+function held(part: Part, maxBytes: number): Part {
+  if (part.size <= maxBytes) return part;
+  throw new FileError(
+    `${part.name} of the workbook is larger than the limit of ${maxBytes / mebi} MiB. Save the sheet as CSV.`,
+  );
+}
+
+function notAWorkbook(parts: readonly Part[]): FileError {
+  const has = (pattern: RegExp) => parts.some(({ name }) => pattern.test(name));
+  if (has(/^content\.xml$/)) return new FileError(`the file is an OpenDocument file (.ods). ${saveAsTable}`);
+  if (has(/^xl\/workbook\.bin$/)) return new FileError(`the file is a binary workbook (.xlsb). ${saveAsTable}`);
+  if (has(/\.iwa$/)) return new FileError(`the file is an Apple Numbers document. ${saveAsTable}`);
+  return new FileError('the file is a zip archive, but no .xlsx workbook. If it contains the table, unpack it first.');
+}

@@ -11,6 +11,7 @@ import type { RunningService } from './cli/serve.ts';
 import { StartError } from './cli/start-error.ts';
 import type { Config } from './config.ts';
 import { type Database, DatabaseUnavailableError, openDatabase, shareOf } from './db/database.ts';
+import { isDatabaseOfRuns } from './db/database-of-runs.ts';
 import { type EmbeddedPostgres, startEmbedded } from './db/embedded/embedded.ts';
 import { keepFunctions } from './db/functions.ts';
 import { isPooled } from './db/is-pooled.ts';
@@ -22,7 +23,7 @@ import { wakeGroupsOfOldReplicas } from './engine/definitions/lanes.ts';
 import { noticeRestore } from './engine/definitions/restored.ts';
 import { WorkJournal } from './engine/journal/work-journal.ts';
 import { createSender } from './engine/outbound/send-request.ts';
-import { WorkerPool } from './engine/worker/worker-pool.ts';
+import { WorkerPool, type WorkerPoolOptions } from './engine/worker/worker-pool.ts';
 import { createChores } from './features/chores.ts';
 import { applyConfigFile, type DefinitionDependencies } from './features/definitions/manage-definitions.ts';
 import { Snapshots } from './features/overview/snapshots.ts';
@@ -49,15 +50,28 @@ const poolCloseMs = 5_000;
 /** Parts that have been opened, to be closed in reverse order when the start fails. */
 type Opened = Array<() => Promise<unknown>>;
 
+/** What a command changes when it runs the service for itself. */
+export interface Embedding {
+  /** Runs on the migrated database, before the first request and the first claim. */
+  prepare(deps: DefinitionDependencies): Promise<void>;
+  readonly worker: Pick<WorkerPoolOptions, 'chores' | 'mayIgnoreKeys' | 'valve'>;
+}
+
+export interface ComposedService extends RunningService {
+  /** Starts no more calls, and waits for those in flight. The API still answers. */
+  drainWorker(): Promise<void>;
+}
+
 /** Starts the service; undefined: `signal` aborted before it was ready, and all is closed again. */
 export async function startService(
   config: Config,
   logger: Logger,
   signal: AbortSignal,
-): Promise<RunningService | undefined> {
+  embedding?: Embedding,
+): Promise<ComposedService | undefined> {
   const opened: Opened = [];
   try {
-    const service = await start(config, logger, signal, opened);
+    const service = await start(config, logger, signal, opened, embedding);
     if (service !== undefined) return service;
   } catch (error) {
     await closeAll(opened, logger);
@@ -82,7 +96,8 @@ async function start(
   logger: Logger,
   signal: AbortSignal,
   opened: Opened,
-): Promise<RunningService | undefined> {
+  embedding: Embedding | undefined,
+): Promise<ComposedService | undefined> {
   const clock = systemClock;
   drawIdsOfCell(config.cell);
   const { connectionString, pooled, directUrl, embedded } = await prepareDatabase(config, logger, signal, opened);
@@ -112,6 +127,11 @@ async function start(
   const reachable: WaitOptions = { connectionString, logger, clock, withinMs: databaseWaitMs, signal };
   const { secrets } = config;
   const { notifyWorkers } = notices;
+  if (embedding === undefined && (await waitUntilReachable(reachable, () => isDatabaseOfRuns(database)))) {
+    throw new StartError([
+      'DATABASE_URL: `sluice run --database` keeps its calls there; give the service another database',
+    ]);
+  }
   if (await waitUntilReachable(reachable, () => noticeRestore(database, config.restored))) {
     logger.warn('the database was restored from a backup: no calls are made until you send POST /admin/resume');
   }
@@ -121,6 +141,7 @@ async function start(
   await waitUntilReachable(reachable, () =>
     applyFile(config, { database, clock, secrets, notifyWorkers, logger }, logger),
   );
+  await embedding?.prepare({ database, clock, secrets, notifyWorkers, logger });
 
   const memory = new MemoryBudget(getHeapStatistics().heap_size_limit * bodiesShare, clock);
   const { proxies } = config;
@@ -154,6 +175,7 @@ async function start(
         tracer,
         memory,
         notifyWorkers,
+        ...embedding?.worker,
       })
     : undefined;
   notices.onWork(() => worker?.wake());
@@ -197,15 +219,18 @@ async function start(
   void snapshots.keepFresh(running.signal);
   void journal.run(running.signal);
 
+  const graceMs = config.shutdownSeconds * 1000;
+  let drained: Promise<void> | undefined;
+  const drainWorker = async () => {
+    drained ??= worker?.drain(graceMs).then(() => logger.info('the worker is drained'));
+    await drained;
+  };
   return {
+    drainWorker,
     address,
     workerId: worker?.workerId ?? null,
     async stop() {
-      const graceMs = config.shutdownSeconds * 1000;
-      await Promise.all([
-        closeHttp(app, graceMs, clock).then(() => logger.info('HTTP is drained')),
-        worker?.drain(graceMs).then(() => logger.info('the worker is drained')),
-      ]);
+      await Promise.all([closeHttp(app, graceMs, clock).then(() => logger.info('HTTP is drained')), drainWorker()]);
       running.abort();
       await notices.stop();
       await sender.close();

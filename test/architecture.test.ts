@@ -62,6 +62,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
 const upwards: Readonly<Record<string, string>> = {
   // Registers the routes.
   'src/http/app.ts': 'features',
+  // Runs the service inside a command.
+  'src/cli/local/start-local.ts': 'compose',
   // Creates the default queue.
   'src/db/migrate.ts': 'engine',
   // The types of columns, and of what the database reports in notices.

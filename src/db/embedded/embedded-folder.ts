@@ -44,7 +44,8 @@ async function removeAbandonedDrafts(path: string): Promise<void> {
   const start = `${basename(path)}.new-`;
   for (const name of await readdir(dirname(path))) {
     if (name.startsWith(start) && !isAlive(Number(name.slice(start.length)))) {
-      await rm(join(dirname(path), name), { recursive: true, force: true });
+      // Its initdb may still write there. It ends as soon as one of its files is missing.
+      await rm(join(dirname(path), name), { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined);
     }
   }
 }

@@ -174,9 +174,13 @@ export function attemptsSpent(job: SettledJob, upstream: Upstream, more = 0): bo
 }
 
 /** The upstream's `on_unknown`. By default, an effect is not risked twice if the upstream does not recognise keys. */
-export function onUnknownOf(upstream: Upstream, method: Method): 'resend' | 'hold' {
+export function onUnknownOf(
+  upstream: Upstream & { readonly mayIgnoreKeys?: boolean },
+  method: Method,
+): 'resend' | 'hold' {
   if (upstream.on_unknown !== null) return upstream.on_unknown;
-  return upstream.idempotency_header === null && (method === 'POST' || method === 'PATCH') ? 'hold' : 'resend';
+  const ignoresKeys = upstream.idempotency_header === null || upstream.mayIgnoreKeys;
+  return ignoresKeys && (method === 'POST' || method === 'PATCH') ? 'hold' : 'resend';
 }
 
 /**

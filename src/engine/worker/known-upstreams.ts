@@ -10,6 +10,12 @@ const mostKept = 1_000;
 
 export class KnownUpstreams {
   readonly #kept = new Map<string, { readonly updatedAt: number; readonly upstream: Upstream }>();
+  readonly #mayIgnoreKeys: boolean;
+
+  /** @param mayIgnoreKeys the APIs get idempotency keys, but nobody has said that they honour them */
+  constructor(mayIgnoreKeys = false) {
+    this.#mayIgnoreKeys = mayIgnoreKeys;
+  }
 
   /** By name. */
   read(stored: readonly StoredUpstream[]): ReadonlyMap<string, Upstream> {
@@ -20,7 +26,8 @@ export class KnownUpstreams {
     const kept = this.#kept.get(name);
     if (kept?.updatedAt === updatedAt) return kept.upstream;
     // Fields of another version of the service are left out, and those that are missing get their defaults.
-    const upstream = withFuseRules(schemas.upstreams.strip().parse(definition) as Upstream);
+    const parsed = withFuseRules(schemas.upstreams.strip().parse(definition) as Upstream);
+    const upstream = this.#mayIgnoreKeys ? { ...parsed, mayIgnoreKeys: true } : parsed;
     if (this.#kept.size >= mostKept) this.#kept.clear();
     this.#kept.set(name, { updatedAt, upstream });
     return upstream;

@@ -55,6 +55,8 @@ export interface MaintenanceOptions {
   /** Called after jobs were stored or taken back. */
   readonly notifyWorkers?: (() => void) | undefined;
   readonly journal?: WorkJournal;
+  /** See `KnownUpstreams`. */
+  readonly mayIgnoreKeys?: boolean | undefined;
 }
 
 /** Runs rounds until `signal` aborts. */
@@ -114,9 +116,12 @@ async function sweep(database: Database, cursor: SweepCursor, chores: Chores) {
  * Returns or ends jobs whose worker has lost its lease. Returns how many.
  * @param whole also jobs whose worker has no row any more
  */
-async function reap({ database, clock, journal }: MaintenanceOptions, whole: boolean): Promise<number> {
+export async function reap(
+  { database, clock, journal, mayIgnoreKeys }: Omit<MaintenanceOptions, 'chores' | 'logger'>,
+  whole: boolean,
+): Promise<number> {
   const orphans = await findOrphanedJobs(database, mostOrphans, whole);
-  const upstreams = new KnownUpstreams().read(orphans.map(({ stored }) => stored));
+  const upstreams = new KnownUpstreams(mayIgnoreKeys).read(orphans.map(({ stored }) => stored));
   const byWorker = new Map<string, SettleRow[]>();
   for (const job of orphans) {
     const upstream = upstreams.get(job.upstream)!;

@@ -48,6 +48,17 @@ export interface WorkerPoolOptions extends RunAttemptDependencies {
   readonly memory: MemoryBudget;
   /** Called when other replicas may claim jobs that this one has returned. */
   readonly notifyWorkers?: () => void;
+  /** See `KnownUpstreams`. */
+  readonly mayIgnoreKeys?: boolean | undefined;
+  readonly valve?: Valve | undefined;
+}
+
+/** Holds calls back until the outcomes of earlier ones are known. */
+export interface Valve {
+  /** The most jobs that the worker may have claimed and not settled. Infinity: the valve is open. */
+  readonly mostJobs: number;
+  /** Called with outcomes after they were written. */
+  settled(rows: readonly SettleRow[]): void;
 }
 
 /** A job that this worker has claimed: its call is in progress, or it waits for a slot. */
@@ -77,7 +88,7 @@ export class WorkerPool {
   readonly #held = new Map<string, Held>();
   /** Outcomes whose write can make room for another job: the call counted as in flight, or its cost is corrected. */
   readonly #freeing = new WeakSet<SettleRow>();
-  readonly #upstreams = new KnownUpstreams();
+  readonly #upstreams: KnownUpstreams;
   readonly #databaseTime = new DatabaseTime();
   /** When each upstream last accepted a call. */
   readonly #acceptedAtMs = new Map<string, number>();
@@ -100,6 +111,7 @@ export class WorkerPool {
     const { database, clock, logger, leaseSeconds, concurrency } = options;
     const { workerId } = this;
     const identity = { workerId, host: hostname(), pid: process.pid, concurrency };
+    this.#upstreams = new KnownUpstreams(options.mayIgnoreKeys);
     this.#pace = new ClaimPace(clock);
     this.#answers = new AnswerMemory(options.memory);
     this.#heartbeat = new Heartbeat({
@@ -270,11 +282,14 @@ export class WorkerPool {
   #demand(kept: number): ClaimRequest | null {
     // The responses cannot be written fast enough, or the database is unreachable.
     if (this.#answers.isFull) return null;
-    const { free: slots } = this.#slots;
+    const mostJobs = this.#options.valve?.mostJobs ?? Infinity;
+    const isOpen = mostJobs === Infinity;
+    const { free } = this.#slots;
+    const slots = isOpen ? free : Math.min(free, mostJobs - this.#held.size - this.#settler.rows.length);
     const held = new Map(this.#slots.groups.map((group) => [group.groupId, group]));
     const groups = [...new Set([...held.keys(), ...this.#pace.groups])].map((groupId) => {
       const { slots: used = 0, waiting = 0 } = held.get(groupId) ?? {};
-      const target = this.#pace.prefetch(groupId);
+      const target = isOpen ? this.#pace.prefetch(groupId) : 0;
       return { groupId, slots: used, prefetch: waiting <= target / 2 ? target - waiting : 0 };
     });
     const bytes = this.#options.memory.roomFor(memoryOwner);
@@ -407,7 +422,12 @@ export class WorkerPool {
   }
 
   #onSettled(rows: readonly SettleRow[], stale: readonly SettleRow[]): void {
-    this.#options.journal.settled(rows);
+    const { journal, valve } = this.#options;
+    journal.settled(rows);
+    if (valve !== undefined && valve.mostJobs !== Infinity) {
+      valve.settled(rows);
+      this.#claims.wake();
+    }
     for (const row of [...rows, ...stale].filter(stopsOthers)) {
       // A claim that was in progress when the call ended may have brought more jobs.
       this.#slots.clear(({ job }) => job.upstream === row.upstream);

@@ -1,0 +1,37 @@
+-- A run without a service sends only its own calls. The waiting jobs of other runs are postponed by a hundred years, so a job keeps
+-- its place, its ledger and its Retry-After until a run has it as an item again. No worker claims while jobs are postponed.
+
+create function fn.postponement() returns interval language sql immutable as $$
+  select interval '876000 hours'
+$$;
+
+-- Postpones at most p_most ready jobs and p_most scheduled jobs that this batch has not created. Returns how many.
+create function fn.postpone_other_jobs(p_batch uuid, p_most int) returns int language plpgsql as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  scheduled int;
+  ready fn.waiting_job[];
+begin
+  update sluice.parked_jobs x set due_at = x.due_at + fn.postponement()
+   where x.job_id = any (array(select p.job_id from sluice.parked_jobs p
+                                where p.due_at < v_now + fn.postponement() / 2
+                                  and (select j.batch_id from sluice.jobs j where j.id = p.job_id) <> p_batch limit p_most));
+  get diagnostics scheduled = row_count;
+  ready := fn.take_ready(array(select r.job_id from sluice.ready_jobs r
+                                where (select j.batch_id from sluice.jobs j where j.id = r.job_id) <> p_batch limit p_most));
+  perform fn.park(ready, 'scheduled', null, v_now + fn.postponement());
+  return scheduled + cardinality(ready);
+end $$;
+
+-- Brings back the postponed jobs of the items from p_from to below p_below.
+create function fn.bring_back_jobs(p_batch uuid, p_from int, p_below int) returns void language plpgsql
+set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
+begin
+  update sluice.parked_jobs p set due_at = p.due_at - fn.postponement()
+   where p.job_id = any (array(select i.job_id from sluice.batch_items i
+                                where i.batch_id = p_batch and i.index >= p_from and i.index < p_below
+                                  and i.verdict in ('accepted', 'duplicate')))
+     and (p.due_at > clock_timestamp() + fn.postponement() / 2) is true
+     -- The job may wait that long because of its own `run_at`.
+     and (select j.run_at is null or j.run_at <= p.due_at - fn.postponement() from sluice.jobs j where j.id = p.job_id);
+end $$;

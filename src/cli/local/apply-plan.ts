@@ -1,0 +1,37 @@
+/** Stores the definitions of a run over those of earlier runs to the same origin. Windows, paces and waits for a quota continue. */
+import { isDeepStrictEqual } from 'node:util';
+import { listStored, readStored } from '../../engine/definitions/stored-definitions.ts';
+import { resumeUpstreamNow } from '../../engine/stopped-lanes.ts';
+import {
+  type DefinitionDependencies,
+  deleteDefinition,
+  listCooldowns,
+  putDefinition,
+} from '../../features/definitions/manage-definitions.ts';
+import type { LocalPlan } from './plan.ts';
+
+const mostLimits = 1_000_000;
+
+export async function applyPlan(
+  deps: DefinitionDependencies,
+  { upstream, definition, rateLimits }: LocalPlan,
+): Promise<void> {
+  const { database } = deps;
+  const before = await readStored(database, 'upstreams', upstream);
+  // This also ends stops, so each run tries its credentials.
+  await putDefinition(deps, 'upstreams', upstream, definition);
+  const stored = await listStored(database, 'rate_limits', '', mostLimits);
+  for (const { name, definition: limit } of stored) {
+    if (limit.upstreams.includes(upstream) && !rateLimits.has(name)) await deleteDefinition(deps, 'rate_limits', name);
+  }
+  for (const [name, limit] of rateLimits) {
+    const isStored = stored.some((each) => each.name === name && isDeepStrictEqual(each.definition, limit));
+    if (!isStored) await putDefinition(deps, 'rate_limits', name, limit);
+  }
+  if (before === undefined) return;
+  // A wait that other credentials were told says nothing about these, and an outage may be over.
+  const hasOtherHeaders = !isDeepStrictEqual(before.definition.headers, definition.headers);
+  const cooldowns = await listCooldowns(deps, [upstream]);
+  if (hasOtherHeaders || cooldowns.some(({ reason }) => reason === 'outage'))
+    await resumeUpstreamNow(database, upstream, null);
+}

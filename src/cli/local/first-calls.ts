@@ -1,0 +1,53 @@
+/**
+ * Lets the first calls of a run through with care, because a wrong address or body fails for every row. The first call goes alone.
+ * Until one succeeds, at most ten may have failed or be in flight. Throttled calls do not count.
+ */
+import { messageOfRow, type SettleRow } from '../../engine/settle-jobs.ts';
+import type { Valve } from '../../engine/worker/worker-pool.ts';
+
+/** The number of failed calls, and the last of them. */
+export interface FirstFailures {
+  readonly calls: number;
+  readonly status: number | null;
+  readonly message: string | null;
+}
+
+const mostFailures = 10;
+
+export class FirstCalls implements Valve {
+  /** No call leaves before `begin`. */
+  mostJobs = 0;
+  readonly #keepGoing: boolean;
+  readonly #gaveUp = new AbortController();
+  #hasBegun = false;
+  #failures = 0;
+
+  constructor(keepGoing: boolean) {
+    this.#keepGoing = keepGoing;
+  }
+
+  /** Aborts with FirstFailures. */
+  get gaveUp(): AbortSignal {
+    return this.#gaveUp.signal;
+  }
+
+  begin(): void {
+    if (!this.#hasBegun) this.mostJobs = 1;
+    this.#hasBegun = true;
+  }
+
+  settled(rows: readonly SettleRow[]): void {
+    const calls = rows.filter(({ outcome }) => outcome !== null && outcome !== 'throttled');
+    const last = calls.at(-1);
+    if (last === undefined) return;
+    if (this.#keepGoing || calls.some(({ outcome }) => outcome === 'success')) {
+      this.mostJobs = Infinity;
+      return;
+    }
+    this.#failures += calls.length;
+    this.mostJobs = Math.max(0, mostFailures - this.#failures);
+    if (this.mostJobs > 0) return;
+    const message = messageOfRow(last) ?? last.error;
+    this.#gaveUp.abort({ calls: this.#failures, status: last.status, message } satisfies FirstFailures);
+  }
+}

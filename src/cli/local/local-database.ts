@@ -1,0 +1,56 @@
+/** Opens the database of a run without a service, for this process alone. It is never the database of a service. */
+import { join } from 'node:path';
+import type { Config } from '../../config.ts';
+import { reserveForRun } from '../../db/database-of-runs.ts';
+import { EmbeddedInUseError, startEmbedded } from '../../db/embedded/embedded.ts';
+import { EmbeddedError } from '../../db/embedded/embedded-error.ts';
+import { codeOf } from '../../system/error-code.ts';
+import type { Logger } from '../../system/logger.ts';
+import { UsageError } from '../run-client-command.ts';
+
+export interface LocalDatabase {
+  readonly connectionString: string;
+  stop(): Promise<void>;
+}
+
+const obstacles = {
+  other_run: 'another `sluice run` uses this database; wait until it has ended',
+  service:
+    'a Sluice service uses this database; choose another one, or send the file through the service with --upstream',
+  pooler: 'this is a connection pooler; give the address of PostgreSQL itself',
+};
+
+/** Throws a UsageError. */
+export function openLocalDatabase({ databaseUrl, dataDir }: Config, logger: Logger): Promise<LocalDatabase> {
+  return databaseUrl === undefined ? openEmbedded(join(dataDir, 'run'), logger) : openGiven(databaseUrl);
+}
+
+async function openEmbedded(dataDir: string, logger: Logger): Promise<LocalDatabase> {
+  try {
+    return await startEmbedded({ dataDir, logger });
+  } catch (cause) {
+    if (cause instanceof EmbeddedInUseError) {
+      throw new UsageError(
+        `another \`sluice run\` is working with ${dataDir}; wait until it has ended. ` +
+          'With another SLUICE_DATA_DIR both can run at once, but neither knows the calls or the rate of the other',
+        { cause },
+      );
+    }
+    if (cause instanceof EmbeddedError) {
+      throw new UsageError(cause.message.replaceAll('DATABASE_URL', '--database').split('\n'), { cause });
+    }
+    if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
+    throw new UsageError(
+      `${dataDir} cannot be used (${codeOf(cause)}); set SLUICE_DATA_DIR to a folder that you can write to`,
+      { cause },
+    );
+  }
+}
+
+async function openGiven(connectionString: string): Promise<LocalDatabase> {
+  const reservation = await reserveForRun(connectionString).catch((cause: Error) => {
+    throw new UsageError(`--database: ${cause.message || codeOf(cause)}`, { cause });
+  });
+  if (typeof reservation === 'string') throw new UsageError(`--database: ${obstacles[reservation]}`);
+  return { connectionString, stop: reservation.release };
+}

@@ -1,0 +1,73 @@
+/** The options of `run` that apply without a service. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { maxPeriodSeconds } from '../../engine/definitions/definitions.ts';
+
+export interface Rate {
+  readonly limit: number;
+  /** Seconds. */
+  readonly per: number;
+}
+
+export interface LocalFlags {
+  readonly rate?: readonly Rate[] | undefined;
+  readonly concurrency?: number | undefined;
+  readonly onUnknown?: 'resend' | 'hold' | undefined;
+  readonly preset?: string | undefined;
+  readonly database?: string | undefined;
+}
+
+const mostInFlight = 5_000;
+const mostCalls = 1_000_000_000;
+const units: ReadonlyArray<readonly [RegExp, number]> = [
+  [/^(s|secs?|seconds?)$/, 1],
+  [/^(m|mins?|minutes?)$/, 60],
+  [/^(h|hrs?|hours?)$/, 3_600],
+  [/^(d|days?)$/, 86_400],
+  [/^(w|weeks?)$/, 604_800],
+  // The longest month, so that no month has more calls.
+  [/^months?$/, maxPeriodSeconds],
+];
+
+export function localOptions(command: Command): Command {
+  return command
+    .option(
+      '--rate <n/period>',
+      'at most so many calls, such as 20/s, 600/min, 190/10s or 10000/day; can be repeated',
+      (text: string, before: readonly Rate[] = []) => [...before, parseRate(text)],
+    )
+    .option('--concurrency <n>', 'at most so many calls at a time (default: 32)', parseConcurrency)
+    .addOption(
+      new Option(
+        '--on-unknown <what>',
+        'if the answer to a call is lost (default: hold POST and PATCH, resend the others)',
+      ).choices(['resend', 'hold']),
+    )
+    .option('--preset <name>', 'use the rules, limits and secrets of a well-known API (see "sluice presets")')
+    .option('--database <url>', 'keep the calls in this PostgreSQL database instead of the embedded one');
+}
+
+export function parseRate(text: string): Rate {
+  const [, calls, count = '1', unit = ''] =
+    /^(\d+(?:\.\d+)?) *(?:\/|per) *(\d+)? *([a-z]+)$/.exec(text.trim().toLowerCase()) ?? [];
+  const seconds = units.find(([spelling]) => spelling.test(unit))?.[1];
+  if (seconds === undefined) {
+    throw new InvalidArgumentError('Write the calls and their period, such as 20/s, 600/min, 190/10s or 10000/day.');
+  }
+  // 10.000 is ten thousand in many countries.
+  if (/^[1-9]\d*\.\d{3}$/.test(calls!)) throw new InvalidArgumentError('Write the calls without a separator.');
+  const rate = inWholeCalls(Number(calls), Number(count) * seconds);
+  if (!(rate.limit >= 1 && rate.limit <= mostCalls && rate.per >= 1 && rate.per <= maxPeriodSeconds)) {
+    throw new InvalidArgumentError(`It must be 1 to ${mostCalls} calls in a period of 1 second to 31 days.`);
+  }
+  return rate;
+}
+
+/** Never faster than given: 0.5/s is 1/2s, and 2.5/s is 2/s. */
+function inWholeCalls(calls: number, per: number): Rate {
+  return calls < 1 ? { limit: 1, per: Math.ceil(per / calls) } : { limit: Math.floor(calls), per };
+}
+
+function parseConcurrency(text: string): number {
+  if (/^\d{1,9}$/.test(text) && Number(text) >= 1 && Number(text) <= mostInFlight) return Number(text);
+  throw new InvalidArgumentError(`It must be an integer from 1 to ${mostInFlight}.`);
+}

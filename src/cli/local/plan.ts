@@ -1,0 +1,133 @@
+/** Turns the options of a run without a service into the definitions of its upstream and rate limits. Needs no database. */
+import { type Environment, inheritedEnvironment } from '../../config.ts';
+import {
+  type RateLimit,
+  rateLimitSchema,
+  type Upstream,
+  upstreamSchema,
+} from '../../engine/definitions/definitions.ts';
+import { findPreset, type Preset, presetNames } from '../../features/definitions/presets.ts';
+import { quoted } from '../../system/errors.ts';
+import { didYouMean } from '../../system/near-name.ts';
+import { sha256 } from '../../system/sha256.ts';
+import { UsageError } from '../run-client-command.ts';
+import type { LocalFlags, Rate } from './options.ts';
+import { type Header, hideSecrets, keyHeader } from './secret-headers.ts';
+import { variableReader } from './variables.ts';
+
+export interface LocalRequest extends LocalFlags {
+  /** Default: that of the preset. */
+  readonly origin?: string | undefined;
+  /** The headers that all calls have, as the user wrote them. */
+  readonly headers: readonly Header[];
+}
+
+export interface LocalPlan {
+  readonly origin: string;
+  /** The name of the upstream. It is part of a call's fingerprint, so it depends only on the origin. */
+  readonly upstream: string;
+  readonly maskedHeaders: Readonly<Record<string, string>>;
+  /** The limits on the number of calls, including those of the preset. */
+  readonly rates: readonly Rate[];
+  readonly definition: Upstream;
+  readonly rateLimits: ReadonlyMap<string, RateLimit>;
+  readonly secrets: ReadonlyMap<string, string>;
+  readonly concurrency: number;
+  readonly database: string | undefined;
+  readonly environment: Environment;
+}
+
+const usualConcurrency = 32;
+const calendarSeconds = { hour: 3_600, day: 86_400, month: 2_678_400 };
+
+/** Throws a UsageError. */
+export function planLocal(request: LocalRequest, environment: Environment = inheritedEnvironment()): LocalPlan {
+  const { rate = [], onUnknown, concurrency = usualConcurrency, database } = request;
+  const preset = request.preset === undefined ? undefined : readPreset(request.preset, request.origin);
+  const origin = new URL(request.origin ?? ownAddress(preset)).origin;
+  const upstream = `run-${sha256(origin).slice(0, 16)}`;
+  const given = new Set(request.headers.map(([name]) => name.toLowerCase()));
+  const ofPreset = Object.entries(preset?.upstream.headers ?? {}).filter(([name]) => !given.has(name.toLowerCase()));
+  const { templates, secrets, masked } = hideSecrets([...ofPreset, ...request.headers], variableReader(environment));
+  const definition = upstreamSchema.parse({
+    rate_headers: rate.length === 0 ? 'auto' : 'off',
+    ...preset?.upstream,
+    ...(onUnknown === undefined ? {} : { on_unknown: onUnknown }),
+    // Neither changes for an origin, because that would hold its unfinished jobs.
+    base_url: origin,
+    idempotency_header: keyHeader,
+    headers: templates,
+    allow_private_addresses: true,
+  });
+  const limits = limitsOf(upstream, rate, concurrency, preset?.limits ?? []);
+  const rates = [...limits.values()].flatMap((limit) => rateOf(limit) ?? []);
+  return {
+    origin,
+    upstream,
+    maskedHeaders: masked,
+    rates,
+    definition,
+    rateLimits: limits,
+    secrets,
+    concurrency,
+    database,
+    environment,
+  };
+}
+
+/** One upstream of a preset, and the limits that cover it. */
+interface PresetPart {
+  readonly name: string;
+  readonly upstream: Preset['definitions']['upstreams'][string];
+  readonly limits: ReadonlyArray<readonly [string, RateLimit]>;
+}
+
+/** Takes the upstream with this origin, or else the first one. */
+function readPreset(name: string, origin: string | undefined): PresetPart {
+  const preset = findPreset(name);
+  if (preset === undefined) {
+    const hint = `${didYouMean(name, presetNames())}; \`sluice presets\` lists them`;
+    throw new UsageError(`--preset: there is no preset ${quoted(name)}${hint}`);
+  }
+  const upstreams = Object.entries(preset.definitions.upstreams);
+  const [chosen, upstream] = upstreams.find(([, { base_url }]) => base_url === origin) ?? upstreams[0]!;
+  const limits = Object.entries(preset.definitions.rate_limits)
+    .filter(([, limit]) => limit.upstreams?.includes(chosen))
+    .map(([limitName, limit]) => [limitName, rateLimitSchema.parse(limit)] as const);
+  return { name, upstream, limits };
+}
+
+function ownAddress(preset: PresetPart | undefined): string {
+  if (preset === undefined) throw new UsageError('give the address of the API with --to');
+  const { base_url } = preset.upstream;
+  // Whoever owns the example's host would get the secret.
+  if (!base_url.includes('//your-')) return base_url;
+  throw new UsageError(
+    `--preset ${preset.name}: each account has its own address, like ${base_url}; give yours with --to`,
+  );
+}
+
+/** A window belongs to the name of its limit. The names depend only on origin and period, so windows count across runs. */
+function limitsOf(
+  upstream: string,
+  rates: readonly Rate[],
+  concurrency: number,
+  ofPreset: PresetPart['limits'],
+): Map<string, RateLimit> {
+  const limits = new Map<string, RateLimit>();
+  const add = (name: string, limit: object) =>
+    limits.set(name, rateLimitSchema.parse({ ...limit, upstreams: [upstream] }));
+  for (const [name, limit] of ofPreset) {
+    const isReplaced = rates.some(({ per }) => per === rateOf(limit)?.per);
+    add(name, isReplaced ? { limit: null, max_in_flight: limit.max_in_flight } : limit);
+  }
+  for (const { limit, per } of [...rates].sort((a, b) => b.limit - a.limit)) add(`${upstream}-${per}s`, { limit, per });
+  add(`${upstream}-in-flight`, { limit: null, max_in_flight: concurrency });
+  return limits;
+}
+
+/** undefined: the limit counts something else, such as tokens. */
+function rateOf({ limit, per, calendar, cost_from, settle_from }: RateLimit): Rate | undefined {
+  if (limit === null || cost_from !== null || settle_from !== null) return undefined;
+  return { limit, per: calendar ? calendarSeconds[calendar] : per };
+}

@@ -1,0 +1,74 @@
+/**
+ * Turns the constant headers of a run into templates that may be stored. A shell may have expanded "$TOKEN" already, so every value
+ * is a secret, except in headers that are known to have none. Secrets stay in memory, and the engine redacts them from answers.
+ */
+import { scryptSync } from 'node:crypto';
+import { headerFault, secretPattern } from '../../engine/outbound/outbound-request.ts';
+import { quoted } from '../../system/errors.ts';
+import { UsageError } from '../run-client-command.ts';
+
+export type Header = readonly [name: string, value: string];
+
+export interface SecretHeaders {
+  /** By name in lower case. They differ whenever a value does. */
+  readonly templates: Readonly<Record<string, string>>;
+  /** The values of the `${NAME}` in the templates. */
+  readonly secrets: ReadonlyMap<string, string>;
+  /** For people. */
+  readonly masked: Readonly<Record<string, string>>;
+}
+
+export const keyHeader = 'Idempotency-Key';
+
+const harmless =
+  /^(accept(-.+)?|content-(type|language|encoding)|cache-control|prefer|user-agent|x-requested-with|(.+-)?(version|revision))$/;
+const scheme = /^(?:bearer|basic|token|[a-z]+-api-key) +/i;
+/** An API may repeat one part of such a header, for example the value of one cookie. */
+const ofParts = /^(authorization|cookie)$/;
+const part = /[^\s;,"=]+(?:=+(?=$|[\s;,"]))?/g;
+const mask = '********';
+
+/** Throws a UsageError, which never repeats a value. */
+export function hideSecrets(headers: readonly Header[], readVariable: (name: string) => string): SecretHeaders {
+  const seen = new Set<string>();
+  const expanded = headers.map(([name, value]): Header => {
+    if (value.replace(secretPattern, '').includes('${')) {
+      throw new UsageError(
+        `the header ${quoted(name)} has \${ that does not begin a \${NAME} (letters, digits, underscore)`,
+      );
+    }
+    const text = value.replace(secretPattern, (_whole, variable: string) => readVariable(variable));
+    const fault = headerFault(name, text, keyHeader, seen);
+    if (fault !== null) throw new UsageError(`the header ${quoted(name)} ${fault[1]}`);
+    return [name.toLowerCase(), text];
+  });
+  const prefix = `HEADER_${versionOf(expanded)}_`;
+  const secrets = new Map<string, string>();
+  const hide = (text: string) => {
+    const name = `${prefix}${secrets.size}`;
+    secrets.set(name, text);
+    return `\${${name}}`;
+  };
+  const templates = headers.map(([given, value]): Header => {
+    const name = given.toLowerCase();
+    // The names of variables are at the odd places.
+    const pieces = value.split(secretPattern).map((piece, at) => {
+      if (at % 2 === 1) return hideText(name, readVariable(piece), hide);
+      return harmless.test(name) ? piece : hideText(name, piece, hide);
+    });
+    return [name, pieces.join('')];
+  });
+  const masked = templates.map(([name, template]) => [name, template.replace(secretPattern, mask)]);
+  return { templates: Object.fromEntries(templates), secrets, masked: Object.fromEntries(masked) };
+}
+
+function hideText(header: string, text: string, hide: (text: string) => string): string {
+  const [start = ''] = scheme.exec(text) ?? [];
+  const rest = text.slice(start.length);
+  return start + rest.replace(ofParts.test(header) ? part : /.+/, (secret) => hide(secret));
+}
+
+/** Shows the next run that a value has changed. It is slow to compute and too short to identify a value. */
+function versionOf(headers: readonly Header[]): string {
+  return scryptSync(JSON.stringify(headers), 'sluice run', 3, { N: 4_096 }).toString('hex');
+}

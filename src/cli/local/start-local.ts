@@ -1,0 +1,138 @@
+/**
+ * Runs the service inside the process of `sluice run`, for one plan. It listens on loopback, and its key exists only in memory.
+ * It deletes nothing, so a run after any time sends nothing twice.
+ */
+import { randomBytes } from 'node:crypto';
+import { SluiceClient } from '../../client/index.ts';
+import { type Embedding, startService } from '../../compose.ts';
+import { type Config, ConfigError, loadConfig } from '../../config.ts';
+import { noticeRestore, resumeRestored } from '../../engine/definitions/restored.ts';
+import type { Chores } from '../../engine/worker/maintenance.ts';
+import type { DefinitionDependencies } from '../../features/definitions/manage-definitions.ts';
+import { createLogger, type Logger } from '../../system/logger.ts';
+import { UsageError } from '../run-client-command.ts';
+import { applyPlan } from './apply-plan.ts';
+import { bringBackJobs, postponeOtherJobs, takeOver } from './earlier-runs.ts';
+import { FirstCalls } from './first-calls.ts';
+import { openLocalDatabase } from './local-database.ts';
+import type { LocalPlan } from './plan.ts';
+
+export interface LocalOptions {
+  /** Continue even if the first calls all fail. */
+  readonly keepGoing?: boolean | undefined;
+  /** Receives warnings for people. */
+  readonly say: (line: string) => void;
+}
+
+export interface Local {
+  readonly client: SluiceClient;
+  readonly upstream: string;
+  /** Starts the calls of this batch, and no others. Resolves when the batch has all its lines. Call it once. */
+  send(batchId: string): Promise<void>;
+  /** Aborts when the first calls have all failed, and no more leave. The reason is a FirstFailures. */
+  readonly gaveUp: AbortSignal;
+  /** Starts no more calls, and waits until those in flight are stored. The client still works. */
+  halt(): Promise<void>;
+  /** Waits for the calls in flight, and stops the database. */
+  stop(): Promise<void>;
+}
+
+/** The variables that apply without a service. The others may be meant for a service or another application. */
+const applies = /^(SLUICE_DATA_DIR|PG[A-Z_]+|(https?|no)_proxy)$/i;
+
+const noChores: Chores = {
+  storeCallbacks: async () => 0,
+  closeSilentStreams: async () => 0,
+  retain: async () => undefined,
+};
+
+/** Throws a UsageError or a ConfigError, or the reason of `signal`. */
+export async function startLocal(
+  plan: LocalPlan,
+  { keepGoing = false, say }: LocalOptions,
+  signal: AbortSignal,
+): Promise<Local> {
+  const config = configOf(plan);
+  const database = await openLocalDatabase(config, plainLogger('warn', say));
+  try {
+    const valve = new FirstCalls(keepGoing);
+    let deps!: DefinitionDependencies;
+    const embedding: Embedding = {
+      worker: { chores: noChores, mayIgnoreKeys: true, valve },
+      async prepare(given) {
+        deps = given;
+        if (await noticeRestore(deps.database, false)) {
+          say('the database was restored from a backup; calls that were made after the backup are sent again');
+          await resumeRestored(deps.database);
+        }
+        await takeOver(deps);
+        await applyPlan(deps, plan);
+      },
+    };
+    const databaseUrl = database.connectionString;
+    const service = await startService({ ...config, databaseUrl }, plainLogger('error', say), signal, embedding);
+    if (service === undefined) throw signal.reason;
+    const stopping = new AbortController();
+    let stopped: Promise<void> | undefined;
+    return {
+      client: new SluiceClient({ baseUrl: service.address, apiKey: config.adminKey }),
+      upstream: plan.upstream,
+      gaveUp: valve.gaveUp,
+      async send(batchId) {
+        try {
+          await postponeOtherJobs(deps.database, batchId);
+          valve.begin();
+          deps.notifyWorkers?.();
+          await bringBackJobs(deps, batchId, stopping.signal);
+        } catch (error) {
+          if (!stopping.signal.aborted) throw error;
+        }
+      },
+      halt: service.drainWorker,
+      stop() {
+        stopping.abort();
+        stopped ??= service.stop().finally(() => database.stop());
+        return stopped;
+      },
+    };
+  } catch (error) {
+    await database.stop();
+    throw error;
+  }
+}
+
+function configOf({ environment, database, secrets, concurrency }: LocalPlan): Config {
+  const variables = Object.fromEntries(Object.entries(environment).filter(([name]) => applies.test(name)));
+  try {
+    return {
+      ...loadConfig({ ...variables, DATABASE_URL: database }),
+      configFile: undefined,
+      port: 0,
+      adminKey: randomBytes(32).toString('hex'),
+      secrets: new Set(secrets.keys()),
+      readSecret: (name) => secrets.get(name),
+      // A worker keeps an eighth of its slots for other upstreams. A rate limit of the plan has the exact number.
+      concurrency: Math.ceil((concurrency * 8) / 7) + 1,
+      shedDelayMs: undefined,
+    };
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new UsageError(
+      error.faults.map((fault) => fault.replace(/^DATABASE_URL/, '--database')),
+      { cause: error },
+    );
+  }
+}
+
+/** Says each message once, as text. Errors without a cause are about calls, which the command reports itself. */
+function plainLogger(level: string, say: LocalOptions['say']): Logger {
+  const said = new Set<string>();
+  return createLogger(level, {
+    write(line) {
+      const { msg, err } = JSON.parse(line) as { msg: string; err?: { message: string } };
+      if (said.has(msg) || (level === 'error' && err === undefined)) return;
+      say(err === undefined ? msg : `${msg}: ${err.message}`);
+      said.add(msg);
+    },
+  });
+}

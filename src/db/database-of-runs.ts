@@ -1,0 +1,48 @@
+/**
+ * A database that `sluice run --database` uses. Its workers would claim the jobs of a service, and the other way round, so the two
+ * never share one. An empty schema marks it, which can exist before the first migration.
+ */
+import { Client } from './client.ts';
+import { clientConfig, type Database } from './database.ts';
+
+/** Any fixed number. */
+const runLock = 7305003;
+const isMarked = `select to_regnamespace('sluice_run') is not null as yes`;
+const isUsed = `select exists (select from sluice.upstreams) or exists (select from sluice.batches)
+                    or exists (select from sluice.workers) as yes`;
+
+export async function isDatabaseOfRuns(database: Database): Promise<boolean> {
+  const [row] = await database.query<{ yes: boolean }>(isMarked);
+  return row!.yes;
+}
+
+export type Reservation = { release(): Promise<void> } | 'other_run' | 'service' | 'pooler';
+
+/** Reserves the database for this process until `release` or its death, or says what prevents that. */
+export async function reserveForRun(connectionString: string): Promise<Reservation> {
+  const client = new Client(clientConfig(connectionString, 'sluice run', { pooled: true }));
+  client.on('error', () => undefined);
+  const release = () => client.end().catch(() => undefined);
+  try {
+    await client.connect();
+    const obstacle = await lockAndMark(client);
+    if (obstacle === undefined) return { release };
+    await release();
+    return obstacle;
+  } catch (error) {
+    await release();
+    throw error;
+  }
+}
+
+async function lockAndMark(client: Client): Promise<Extract<Reservation, string> | undefined> {
+  const holds = async (text: string) => (await client.query<{ yes: boolean }>(text)).rows[0]!.yes;
+  // Behind a pooler, the lock would outlive this process.
+  if (await holds(`select pg_backend_pid() <> ${Number(client.processID)} as yes`)) return 'pooler';
+  if (!(await holds(`select pg_try_advisory_lock(${runLock}) as yes`))) return 'other_run';
+  if (await holds(isMarked)) return undefined;
+  if ((await holds(`select to_regclass('sluice.workers') is not null as yes`)) && (await holds(isUsed)))
+    return 'service';
+  await client.query('create schema sluice_run');
+  return undefined;
+}

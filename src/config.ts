@@ -77,7 +77,8 @@ export class ConfigError extends Error {
 
 const roles = ['api', 'worker'] as const;
 const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
-const defaultConfigFile = 'sluice.json';
+/** Without SLUICE_CONFIG, the first of these that exists is the config file. */
+const defaultConfigFiles = ['sluice.json', 'sluice.jsonc', 'sluice.yaml', 'sluice.yml'];
 
 /** Accepts only digits, because `Number` would also accept "", " ", "0x10" and "1e3". */
 const integer = (min: number, max: number) =>
@@ -199,7 +200,7 @@ export function loadConfig(given: Environment = process.env): Config {
     dataDir: resolve(found.SLUICE_DATA_DIR),
     host: found.HOST,
     port: found.PORT,
-    configFile: found.SLUICE_CONFIG ?? (existsSync(defaultConfigFile) ? defaultConfigFile : undefined),
+    configFile: found.SLUICE_CONFIG ?? findConfigFile(warnings),
     secrets,
     readSecret,
     proxies,
@@ -245,6 +246,14 @@ export function loadClientConfig(env: Environment = process.env): {
 /** The whole environment, for child processes. */
 export function inheritedEnvironment(): Environment {
   return process.env;
+}
+
+function findConfigFile(warnings: string[]): string | undefined {
+  const [first, ...others] = defaultConfigFiles.filter((name) => existsSync(name));
+  for (const name of others) {
+    warnings.push(`${name}: is ignored, because ${first} exists too; remove one of them, or set SLUICE_CONFIG`);
+  }
+  return first;
 }
 
 /** Returns the environment with each of `fromFiles` read from its `NAME_FILE`, if that is set. */

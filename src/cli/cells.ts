@@ -5,20 +5,20 @@ import { checkConfigFile } from '../engine/definitions/check-definitions.ts';
 import { rateLimitSchema } from '../engine/definitions/definitions.ts';
 import { groupUpstreams, type UpstreamGroup } from '../features/definitions/group-upstreams.ts';
 import { print } from '../system/terminal.ts';
-import { faultLines, readDefinitionsFile } from './definitions-file.ts';
+import { openDefinitionsFile } from './definitions-file.ts';
 import { StartError } from './start-error.ts';
 
 export function cellsCommand(): Command {
   return new Command('cells')
     .description('print which upstreams must share a database because they share rate limits, one group per line')
-    .argument('<file>', 'JSON file, in the shape of SLUICE_CONFIG')
+    .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .action(async (file: string) => {
-      const definitions = await readDefinitionsFile(file);
+      const { definitions, faultLines } = await openDefinitionsFile(file);
       // This check does not need the secrets.
       const faults = checkConfigFile(definitions, { secrets: new Set() }).filter(
         ({ code }) => code !== 'secret_not_allowed',
       );
-      if (faults.length > 0) throw new StartError(faultLines(file, faults));
+      if (faults.length > 0) throw new StartError(faultLines(faults));
       const { upstreams = {}, rate_limits = {} } = definitions as Record<string, Record<string, unknown>>;
       const limits = Object.entries(rate_limits).map(([name, limit]) => [name, rateLimitSchema.parse(limit)]);
       for (const group of groupUpstreams(Object.keys(upstreams), Object.fromEntries(limits))) {

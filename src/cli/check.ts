@@ -4,23 +4,24 @@ import { Command } from 'commander';
 import { loadSecrets } from '../config.ts';
 import { checkConfigFile, omitsPer, omittedPerWarning } from '../engine/definitions/check-definitions.ts';
 import { print } from '../system/terminal.ts';
-import { faultLines, readDefinitionsFile } from './definitions-file.ts';
+import { openDefinitionsFile } from './definitions-file.ts';
 import { StartError } from './start-error.ts';
 
 export function checkCommand(): Command {
   return new Command('check')
     .description('check a configuration file; prints one line per error and exits with 1 if there are any')
-    .argument('<file>', 'JSON file, in the shape of SLUICE_CONFIG')
+    .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .addHelpText(
       'after',
       '\nEnvironment:\n  SLUICE_SECRETS  names of environment variables that headers may use; each one used must be set',
     )
     .action(async (file: string) => {
-      const definitions = await readDefinitionsFile(file);
+      const { definitions, warnings, faultLines, lineAbout } = await openDefinitionsFile(file);
       const faults = checkConfigFile(definitions, loadSecrets());
-      if (faults.length > 0) throw new StartError(faultLines(file, faults));
+      if (faults.length > 0) throw new StartError(faultLines(faults));
+      print(warnings, 'stderr');
       for (const [name, limit] of Object.entries((definitions as { rate_limits?: object }).rate_limits ?? {})) {
-        if (omitsPer(limit)) print(`${file}: /rate_limits/${name}/per warning: ${omittedPerWarning}`, 'stderr');
+        if (omitsPer(limit)) print(lineAbout(`/rate_limits/${name}/per`, `warning: ${omittedPerWarning}`), 'stderr');
       }
       print(`${file}: no faults`);
     });

@@ -1,29 +1,94 @@
-/** Reads a configuration file and formats its errors. */
+/** Reads a config file, which is JSON, JSON with comments or YAML, and words its errors. Every error names its line. */
 import { readFile } from 'node:fs/promises';
+import { blobBytes } from '../files/bytes.ts';
+import { FileError } from '../files/file-error.ts';
+import { openText } from '../files/text.ts';
+import { codeOf } from '../system/error-code.ts';
 import type { Fault } from '../system/errors.ts';
+import type { Parsed } from './definitions-file/parsed.ts';
 import { StartError } from './start-error.ts';
 
-/** The JSON in the file. Throws a StartError that names the file. */
-export async function readDefinitionsFile(path: string): Promise<unknown> {
-  let text: string;
-  try {
-    text = await readFile(path, 'utf8');
-  } catch (cause) {
-    throw new StartError([`${path}: cannot be read (${codeOf(cause)})`], { cause });
+export interface DefinitionsFile {
+  /** Not checked yet. */
+  readonly definitions: unknown;
+  readonly warnings: readonly string[];
+  /** One line per error: file, JSON pointer, code, message and line. */
+  faultLines(faults: readonly Fault[]): string[];
+  lineAbout(pointer: string, message: string): string;
+}
+
+/** Throws a StartError that names the file. */
+export async function openDefinitionsFile(path: string): Promise<DefinitionsFile> {
+  const text = (await readText(path)).replace(/\r\n?/g, '\n');
+  const { value, error, warnings, offsetOf } = await parse(path, text);
+  const linesBefore = (offset: number) => text.slice(0, Math.min(offset, text.trimEnd().length)).split('\n');
+  if (error !== undefined) {
+    const lines = linesBefore(error.offset);
+    const place = `line ${lines.length}, column ${lines.at(-1)!.length + 1}`;
+    throw new StartError([`${path}: is not ${formatOf(path, text)}: ${error.message} (${place})`]);
   }
+  const lineAbout = (pointer: string, message: string) =>
+    `${path}: ${pointer || '/'} ${message} (line ${linesBefore(offsetOf(stepsOf(pointer))).length})`;
+  return {
+    definitions: value,
+    warnings: warnings.map(
+      ({ offset, message }) => `${path}: warning: ${message} (line ${linesBefore(offset).length})`,
+    ),
+    faultLines: (faults) => faults.map(({ pointer = '', code, message }) => lineAbout(pointer, `${code}: ${message}`)),
+    lineAbout,
+  };
+}
+
+async function readText(path: string): Promise<string> {
+  const bytes = await readFile(path).catch((cause: unknown) => {
+    throw new StartError([`${path}: cannot be read (${codeOf(cause)})`], { cause });
+  });
   try {
-    // Some editors add a byte order mark.
-    return JSON.parse(text.replace(/^\uFEFF/, ''));
+    let text = '';
+    for await (const chunk of (await openText(blobBytes(new Blob([bytes])))).chunks()) text += chunk;
+    return text;
   } catch (cause) {
-    throw new StartError([`${path}: is not JSON: ${cause instanceof Error ? cause.message : cause}`], { cause });
+    if (!(cause instanceof FileError)) throw cause;
+    // Its message quotes the text, which may be secret, and names options of other commands.
+    const before = bytes.toString().split(/[\0\uFFFD]/, 1)[0]!;
+    const line = before.split('\n').length;
+    throw new StartError([`${path}: is not readable text; save it as UTF-8 (line ${line})`], { cause });
   }
 }
 
-/** One line per error: file, JSON pointer, code and message. */
+/** By the extension, or else by the first character. */
+function formatOf(path: string, text: string): 'JSON' | 'YAML' {
+  if (/\.ya?ml$/i.test(path)) return 'YAML';
+  return /\.jsonc?$/i.test(path) || /^\s*[{/]/.test(text) ? 'JSON' : 'YAML';
+}
+
+/** Loads a parser only when it is needed, because every command loads this file. */
+async function parse(path: string, text: string): Promise<Parsed> {
+  const format = formatOf(path, text);
+  const parser =
+    format === 'JSON'
+      ? (await import('./definitions-file/json.ts')).parseJson
+      : (await import('./definitions-file/yaml.ts')).parseYaml;
+  try {
+    return parser(text);
+  } catch (cause) {
+    // For example, the text is nested too deeply.
+    throw new StartError([`${path}: is not ${format}: ${(cause as Error).message}`], { cause });
+  }
+}
+
+/** RFC 6901 section 4. */
+function stepsOf(pointer: string): string[] {
+  return pointer
+    .split('/')
+    .slice(1)
+    .map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
+}
+
+export async function readDefinitionsFile(path: string): Promise<unknown> {
+  return (await openDefinitionsFile(path)).definitions;
+}
+
 export function faultLines(path: string, faults: readonly Fault[]): string[] {
   return faults.map(({ pointer, code, message }) => `${path}: ${pointer || '/'} ${code}: ${message}`);
-}
-
-function codeOf(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : 'unknown error';
 }

@@ -1231,7 +1231,7 @@ export interface Overview {
    * @format date-time
    */
   at: string;
-  /** `action`: a person has to do something. `notice`: something is closed, slowed or paused, and no more than that */
+  /** `action`: a person has to do something. `notice`: something is closed, slowed or paused, or differs from the config file */
   status: "ok" | "notice" | "action";
   /** The state of the service in one to three sentences */
   summary: string;
@@ -1367,7 +1367,7 @@ export interface Overview {
 
 /** Something that is wrong, and what to do about it */
 export interface OverviewProblem {
-  /** `database`: PostgreSQL cannot be used. `no_workers`: no worker is running. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, for example with a 401. `cannot_connect`: connections to an upstream fail for a reason that waiting cannot cure, such as an untrusted certificate. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `cooling`: an upstream asked for a pause. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them */
+  /** `database`: PostgreSQL cannot be used. `no_workers`: no worker is running. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, for example with a 401. `cannot_connect`: connections to an upstream fail for a reason that waiting cannot cure, such as an untrusted certificate. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `cooling`: an upstream asked for a pause. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
   kind:
     | "database"
     | "no_workers"
@@ -1378,7 +1378,8 @@ export interface OverviewProblem {
     | "failed"
     | "cooling"
     | "paused"
-    | "slowed";
+    | "slowed"
+    | "config_differs";
   /** A person has to do something. false: the service copes by itself */
   needs_action: boolean;
   /** What is wrong, in one sentence */
@@ -1487,7 +1488,7 @@ export interface Queue {
    * @default 1
    */
   weight: number;
-  /** A config file overwrites it only with a higher one */
+  /** A config file that has a `revision` overwrites it only with a higher one */
   revision: number;
   /**
    * When it was last changed
@@ -1632,7 +1633,7 @@ export interface RateLimit {
    * @default []
    */
   queues: string[];
-  /** A config file overwrites it only with a higher one */
+  /** A config file that has a `revision` overwrites it only with a higher one */
   revision: number;
   /**
    * When it was last changed
@@ -2485,7 +2486,7 @@ export interface Upstream {
    * @default false
    */
   allow_private_addresses: boolean;
-  /** A config file overwrites it only with a higher one */
+  /** A config file that has a `revision` overwrites it only with a higher one */
   revision: number;
   /**
    * When it was last changed

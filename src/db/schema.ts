@@ -130,6 +130,28 @@ export const rateLimits = sluice.table(
   ],
 );
 
+/** What the config file has said about a definition. With it, a start tells an edit of the file from a change through the API. */
+export const filedDefinitions = sluice.table(
+  'filed_definitions',
+  {
+    /** As the file names it: `rate_limits`. */
+    kind: text('kind').notNull(),
+    name: exactText('name').notNull(),
+    /** The definition when the file and the database last agreed; null: they never did. */
+    agreed: jsonb('agreed'),
+    /** The definition in the file at the last start; null: the file no longer has it. */
+    wanted: jsonb('wanted'),
+    /** Only a file with a higher revision creates the definition again after a DELETE. */
+    revision: integer('revision').notNull(),
+    /** How `wanted` differs from the stored definition, without secret values; null: no difference is known. */
+    difference: jsonb('difference'),
+  },
+  (t) => [
+    primaryKey({ name: 'filed_definitions_pkey', columns: [t.kind, t.name] }),
+    index('filed_definitions_differing').on(t.kind, t.name).where(sql`${t.difference} is not null`),
+  ],
+);
+
 /** One row, bumped by every change of a definition; caches compare it. */
 export const definitionVersion = sluice.table('definition_version', {
   onlyRow: boolean('only_row').primaryKey().default(true),

@@ -1,7 +1,7 @@
 /** What programs that were written against earlier releases send and expect. */
 import t, { type Test } from 'tap';
 import type { BatchProgress } from '../../src/client/index.ts';
-import { applyConfigFile } from '../../src/features/definitions/manage-definitions.ts';
+import { applyConfigFile } from '../../src/features/definitions/apply-config-file.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { numberedItems, waitFor } from '../support/client.ts';
 import { createTestDatabase } from '../support/database.ts';

@@ -120,6 +120,7 @@ const problemStates = {
   cooling: 'cooling',
   paused: 'paused',
   slowed: 'slowed',
+  config_differs: 'held',
 } as const;
 
 function Found({ problem }: { readonly problem: OverviewProblem }) {
@@ -127,7 +128,7 @@ function Found({ problem }: { readonly problem: OverviewProblem }) {
   return (
     <Problem state={problemStates[kind]} title={title} action={<Fix problem={problem} />}>
       <p>
-        {advice} {kind !== 'database' && <a href={details(problem)}>Details</a>}
+        {advice} {kind !== 'database' && kind !== 'config_differs' && <a href={details(problem)}>Details</a>}
         {since !== null && (
           <span class="began">
             <Ago time={since} />

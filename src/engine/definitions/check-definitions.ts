@@ -33,11 +33,11 @@ export interface KnownNames {
   readonly queues: Names;
 }
 
-const maxRevision = 2_147_483_647;
-const members = ['revision', ...definitionKinds];
+export const maxRevision = 2_147_483_647;
+const members = ['$schema', 'revision', ...definitionKinds];
 
 /**
- * Checks definitions in the shape of the config file: `{ revision?, upstreams?, rate_limits?, queues? }`, each a map by
+ * Checks definitions in the shape of the config file: `{ $schema?, revision?, upstreams?, rate_limits?, queues? }`, each a map by
  * name.
  * @param known what the input may refer to besides itself
  * @returns every fault, in the order of the input, with pointers into it; empty: all is well
@@ -49,7 +49,9 @@ export function checkDefinitions(input: unknown, known: KnownNames, options: Che
   for (const [member, value] of Object.entries(input)) {
     const pointer = jsonPointer([member]);
     if (member === 'revision') faults.push(...revisionFaults(value));
-    else if (!isKind(member)) {
+    else if (member === '$schema') {
+      if (typeof value !== 'string') faults.push({ pointer, code: 'invalid', message: 'must be a string' });
+    } else if (!isKind(member)) {
       const message = `there is no member ${quoted(member)}${didYouMean(member, members)}`;
       faults.push({ pointer, code: 'unknown_field', message });
     } else if (!isObject(value)) faults.push({ pointer, code: 'invalid', message: 'must be an object, by name' });

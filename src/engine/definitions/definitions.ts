@@ -310,3 +310,10 @@ export type Queue = z.output<typeof queueSchema>;
 
 /** The three kinds, as paths of the admin API and members of the config file name them. */
 export type DefinitionKind = 'upstreams' | 'rate_limits' | 'queues';
+
+/** The names of the kinds in messages. */
+export const kindWords: Readonly<Record<DefinitionKind, string>> = {
+  upstreams: 'upstream',
+  rate_limits: 'rate limit',
+  queues: 'queue',
+};

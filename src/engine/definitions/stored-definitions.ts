@@ -33,7 +33,7 @@ export interface DefinitionOf {
 export interface Stored<K extends DefinitionKind = DefinitionKind> {
   readonly name: string;
   readonly definition: DefinitionOf[K];
-  /** A config file overwrites the definition only if its revision is higher. */
+  /** A config file with a revision overwrites the definition only if that revision is higher. */
   readonly revision: number;
   readonly updatedAt: Date;
 }
@@ -158,6 +158,12 @@ export async function writeStored<K extends DefinitionKind>(
           .onConflictDoUpdate({ target: table.name, set })
           .returning({ updated_at: table.updatedAt });
   return { name, definition, revision, updatedAt: row!.updated_at };
+}
+
+/** A definition as a read would return it after it was stored, so that the two can be compared. */
+export function asRead<K extends DefinitionKind>(kind: K, definition: unknown): DefinitionOf[K] {
+  const parsed = parse(kind, definition);
+  return kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
 }
 
 function asStored(limit: RateLimit): RateLimit {

@@ -105,7 +105,7 @@ export const pauseRequestSchema = z
   .meta({ examples: [{ reason: 'the provider is down for maintenance' }] });
 
 const added = {
-  revision: z.number().int().describe('A config file overwrites it only with a higher one'),
+  revision: z.number().int().describe('A config file that has a `revision` overwrites it only with a higher one'),
   updated_at: z.iso.datetime().describe('When it was last changed'),
 };
 

@@ -3,6 +3,7 @@
  * Pure: decides by the figures of a snapshot.
  */
 
+import { type Difference, describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
 import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
 import { describePace } from '../../engine/windows/pace-in-force.ts';
 import { countJobs, countWorkers, instant, slowedPaces } from './glance.ts';
@@ -52,6 +53,7 @@ export const problemKinds = [
   'cooling',
   'paused',
   'slowed',
+  'config_differs',
 ] as const;
 export type ProblemKind = (typeof problemKinds)[number];
 
@@ -118,6 +120,20 @@ export function databaseProblem(diskFull: boolean, message: string): Problem {
     advice: diskFull
       ? 'Free up space on the database server. This notice ends 15 minutes after the last failed write.'
       : 'Check the database server and DATABASE_URL.',
+  });
+}
+
+/** The config file says something else than a stored definition that Sluice keeps. */
+export function differenceProblem(difference: Difference): Problem {
+  const { kind, name } = difference;
+  return problem({
+    kind: 'config_differs',
+    needs_action: false,
+    title: describeDifference(difference),
+    advice: remedyOf(difference),
+    upstream: kind === 'upstreams' ? name : null,
+    queue: kind === 'queues' ? name : null,
+    limit: kind === 'rate_limits' ? name : null,
   });
 }
 

@@ -8,6 +8,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { orm } from '../../db/orm.ts';
 import { snapshots } from '../../db/schema.ts';
+import type { Difference } from '../../engine/definitions/difference.ts';
 import type { ServiceState } from './service-state.ts';
 
 export interface Snapshot extends ServiceState {
@@ -15,14 +16,18 @@ export interface Snapshot extends ServiceState {
   readonly tookMs: number;
   /** By the database's clock, at the time of the read. */
   readonly ageMs: number;
+  /** The first 100 definitions that differ from the config file, at the time of the read. */
+  readonly differences: readonly Difference[];
 }
 
 /** The latest snapshot of this version; undefined: there is none yet. */
 export async function readSnapshot(database: Database): Promise<Snapshot | undefined> {
   const { takenAt, tookMs } = snapshots;
   const ageMs = sql<number>`(extract(epoch from clock_timestamp() - ${takenAt}) * 1000)::float8`;
+  const differences = sql<Difference[]>`to_jsonb(array(
+    select f.difference from sluice.filed_definitions f where f.difference is not null order by f.kind, f.name limit 100))`;
   const [row] = await orm(database, 'read-snapshot')
-    .select({ takenAt, tookMs, ageMs, body: snapshots.body })
+    .select({ takenAt, tookMs, ageMs, differences, body: snapshots.body })
     .from(snapshots)
     .where(eq(snapshots.version, fn));
   if (row === undefined) return undefined;

@@ -7,7 +7,7 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import type { Database } from '../../db/database.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
 import { countJobs, countWorkers, glanceAtQueues, glanceAtUpstreams, glanceAtWindows, mostShown } from './glance.ts';
-import { databaseProblem, findProblems, statusOf, summarize } from './problems.ts';
+import { databaseProblem, differenceProblem, findProblems, statusOf, summarize } from './problems.ts';
 import { overviewSchema } from './schemas.ts';
 import type { Snapshots } from './snapshots.ts';
 
@@ -34,6 +34,7 @@ export function adminOverviewRoutes(
       const { snapshot, error, diskFull } = await deps.snapshots.latest();
       if (snapshot === undefined) throw error;
       const problems = findProblems(snapshot, new Date(snapshot.takenAt.getTime() + snapshot.ageMs));
+      problems.push(...snapshot.differences.map(differenceProblem));
       if (error !== null || diskFull) {
         problems.unshift(
           databaseProblem(diskFull, error instanceof Error ? error.message : 'PostgreSQL cannot be used'),

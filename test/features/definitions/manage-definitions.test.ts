@@ -3,8 +3,8 @@ import type { Database } from '../../../src/db/database.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { findLaneGroups } from '../../../src/engine/definitions/lane-groups.ts';
 import { permitMs } from '../../../src/engine/windows/rate-window.ts';
+import { applyConfigFile } from '../../../src/features/definitions/apply-config-file.ts';
 import {
-  applyConfigFile,
   deleteDefinition,
   getDefinition,
   listDefinitions,
@@ -269,20 +269,10 @@ t.test('a config file creates what is missing; only a higher revision overwrites
   t.equal((await getDefinition(deps, 'queues', 'default')).definition.ordering, 'fifo');
   t.equal((await applyConfigFile(deps, file(1, 2000))).kept.length, 3);
   t.equal(await timeoutOf(deps), 1000);
-  await applyConfigFile(deps, file(undefined, 2000));
-  t.equal(await timeoutOf(deps), 1000, 'no revision is 0');
   await applyConfigFile(deps, file(2, 2000));
   t.equal(await timeoutOf(deps), 2000);
   await applyConfigFile(deps, file(1, 3000));
   t.equal(await timeoutOf(deps), 2000, 'never back');
-});
-
-t.test('a file without a revision may set the queue default of a new database, once', async (t) => {
-  const { deps } = await setup(t);
-  await applyConfigFile(deps, { queues: { default: { ordering: 'fifo' } } });
-  t.equal((await getDefinition(deps, 'queues', 'default')).definition.ordering, 'fifo');
-  await applyConfigFile(deps, { queues: { default: {} } });
-  t.equal((await getDefinition(deps, 'queues', 'default')).definition.ordering, 'fifo');
 });
 
 t.test('a restart with the same file undoes nothing that an operator did', async (t) => {

@@ -1,0 +1,134 @@
+/**
+ * The steps that the admin API and the config file share. Each change is one transaction, which writes the new definitions
+ * and updates the lane groups. Once a change has returned, no call starts under the old definition.
+ */
+
+import type { Database } from '../../db/database.ts';
+import type { WorkHints } from '../../db/notices.ts';
+import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
+import { omitsPer, omittedPerWarning, schemas } from '../../engine/definitions/check-definitions.ts';
+import type { DefinitionKind, Queue, RateLimit, Upstream } from '../../engine/definitions/definitions.ts';
+import { type Actor, recordPause } from '../../engine/definitions/pauses.ts';
+import {
+  type DefinitionOf,
+  lockChanges,
+  outlastClaims,
+  publishChange,
+  type Reach,
+  readNamesNear,
+  type Stored,
+  writeStored,
+} from '../../engine/definitions/stored-definitions.ts';
+import type { Clock } from '../../system/clock.ts';
+import type { Logger } from '../../system/logger.ts';
+import { moveTarget } from './unfinished-jobs.ts';
+
+export interface DefinitionDependencies extends WorkHints {
+  readonly database: Database;
+  readonly clock: Clock;
+  /** Environment variables that headers may use. */
+  readonly secrets: ReadonlySet<string>;
+  /** Receives warnings about definitions. */
+  readonly logger?: Logger;
+}
+
+export type Pausable = Upstream | Queue;
+export const wordOfPause = { upstreams: 'upstream', queues: 'queue' } as const;
+
+/** The names that a change affects, collected while it runs. */
+type GrowingReach = Record<keyof Reach, string[]>;
+
+/**
+ * Runs a change, and then waits until no call can start that was claimed under the old definitions. A change that affects
+ * no lane does not wait.
+ * @param work adds the names that it affects to `reach`
+ */
+export async function change<T>(
+  { database, clock, notifyWorkers }: DefinitionDependencies,
+  work: (client: TransactionClient, reach: GrowingReach) => Promise<T>,
+): Promise<T> {
+  let claimedFrom: string[] | undefined;
+  const result = await inTransaction(database, async (client) => {
+    await lockChanges(client);
+    const reach: GrowingReach = { upstreams: [], queues: [] };
+    const done = await work(client, reach);
+    claimedFrom = reach.upstreams.length + reach.queues.length > 0 ? await publishChange(client, reach) : undefined;
+    return done;
+  });
+  const permitMs = claimedFrom === undefined ? 0 : await outlastClaims(database, claimedFrom);
+  notifyWorkers?.();
+  await clock.sleep(permitMs);
+  return result;
+}
+
+/** Applies the defaults to a checked definition. A rate limit without `per` keeps the stored one. */
+export function parse<K extends DefinitionKind>(
+  { logger }: Pick<DefinitionDependencies, 'logger'>,
+  kind: K,
+  name: string,
+  definition: unknown,
+  before: Stored<K> | undefined,
+): DefinitionOf[K] {
+  if (kind !== 'rate_limits') return schemas[kind].parse(definition) as DefinitionOf[K];
+  const { per } = (before?.definition ?? {}) as Partial<RateLimit>;
+  const limit = schemas.rate_limits.parse({ per, ...(definition as object) });
+  if (omitsPer(definition)) logger?.warn({ rate_limit: name, per: limit.per }, omittedPerWarning);
+  return limit as DefinitionOf[K];
+}
+
+export async function write<K extends DefinitionKind>(
+  client: TransactionClient,
+  reach: GrowingReach,
+  kind: K,
+  name: string,
+  definition: DefinitionOf[K],
+  before: Stored<K> | undefined,
+  revision: number,
+  actor: Actor,
+): Promise<Stored<K>> {
+  if (kind === 'upstreams' && before !== undefined) {
+    const [from, to] = [before.definition, definition] as [Upstream, Upstream];
+    if (targetOf(from) !== targetOf(to)) await moveTarget(client, name);
+  }
+  if (before !== undefined) extend(reach, kind, name, before.definition);
+  extend(reach, kind, name, definition);
+  if (kind !== 'rate_limits') {
+    const [was, is] = [before?.definition, definition] as [Pausable | undefined, Pausable];
+    const pause = { kind: wordOfPause[kind as keyof Reach], name, partitionKey: '' };
+    if ((was?.paused ?? false) !== is.paused) await recordPause(client, pause, is.paused ? actor : null);
+  }
+  return writeStored(client, kind, name, definition, revision);
+}
+
+/** A rate limit affects everything that it covers. */
+export function extend<K extends DefinitionKind>(
+  reach: GrowingReach,
+  kind: K,
+  name: string,
+  definition: DefinitionOf[K],
+): void {
+  if (kind !== 'rate_limits') reach[kind as keyof Reach].push(name);
+  else {
+    reach.upstreams.push(...(definition as RateLimit).upstreams);
+    reach.queues.push(...(definition as RateLimit).queues);
+  }
+}
+
+/**
+ * The existing names among those that these rate limits list, and some more for suggestions. Accepts unchecked definitions.
+ */
+export async function readCoveredNames(client: TransactionClient, limits: readonly unknown[]) {
+  const listed = (kind: 'upstreams' | 'queues') =>
+    limits.flatMap((limit) => (limit as Record<string, unknown> | null)?.[kind] ?? []).filter(isText);
+  return {
+    upstreams: await readNamesNear(client, 'upstreams', listed('upstreams')),
+    queues: await readNamesNear(client, 'queues', listed('queues')),
+  };
+}
+
+const isText = (value: unknown): value is string => typeof value === 'string';
+
+/** The fields that decide whether the upstream would recognise a key. */
+function targetOf({ base_url, idempotency_header }: Upstream): string {
+  return JSON.stringify([new URL(base_url).href.replace(/\/+$/, ''), idempotency_header?.toLowerCase() ?? null]);
+}

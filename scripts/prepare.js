@@ -1,10 +1,28 @@
 /**
- * Runs after `npm ci`. Builds the program, and has tap build its plugins without the TypeScript plugin, which does not work with
- * TypeScript 7. tsx loads the tests instead. tap would do this by itself at the first test, but that test would fail.
+ * npm runs this after `npm ci`, before `npm pack`, and when it installs from a git URL. It builds the program or fails, so no
+ * package is without one. Only a server that installs with `--omit=dev` keeps the build that it has.
  */
 import { execSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import './build.js';
 
-// Without the development packages there is no tap.
-if (existsSync('node_modules/tap')) execSync('tap build');
+const { npm_command: command, npm_config_omit: omitted = '', NODE_ENV } = process.env;
+const isPacking = command === 'pack' || command === 'publish';
+const isServer = !isPacking && (omitted.includes('dev') || NODE_ENV === 'production');
+const hasCompiler = existsSync('node_modules/typescript');
+
+if (!hasCompiler && isServer) {
+  if (!existsSync('dist/main.js'))
+    process.stderr.write('dist is missing. Run `npm ci` without --omit=dev to build it.\n');
+} else {
+  if (!hasCompiler) {
+    // npm passes its options on to this command, so the options that would install elsewhere or nothing are turned off.
+    const options =
+      '--ignore-scripts --include=dev --include=optional --global=false --location=project --dry-run=false';
+    // The output of `npm pack` is the name of the file and nothing else.
+    execSync(`npm ci ${options} --prefix . --no-audit --no-fund`, { stdio: ['ignore', process.stderr, 'inherit'] });
+  }
+  await import('./build.js');
+  // tap builds its plugins without the TypeScript plugin, which does not work with TypeScript 7; tsx loads the tests instead. tap
+  // would do this by itself at the first test, but that test would fail. npm sets the variable in the clone of a git URL.
+  if (!isPacking && process.env._PACOTE_NO_PREPARE_ === undefined) execSync('tap build');
+}

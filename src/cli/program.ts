@@ -13,6 +13,7 @@ import { failureActionCommand } from './failure-action.ts';
 import { failuresCommand } from './failures.ts';
 import { type MigrateDatabase, migrateCommand } from './migrate.ts';
 import { presetsCommand } from './presets.ts';
+import { resumeCommand } from './resume.ts';
 import { runCommand } from './run.ts';
 import { type StartService, serveCommand } from './serve.ts';
 import { submitCommand } from './submit.ts';
@@ -33,6 +34,7 @@ export function createProgram({ version, startService, migrateDatabase }: Progra
     .addCommand(answersCommand())
     .addCommand(failureActionCommand('retry'))
     .addCommand(failureActionCommand('dismiss'))
+    .addCommand(resumeCommand())
     .addCommand(explainCommand())
     .addCommand(submitCommand())
     .addCommand(watchCommand())

@@ -6,6 +6,7 @@ import { Command } from 'commander';
 import { type Config, loadConfig } from '../config.ts';
 import { systemClock } from '../system/clock.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
+import { isTerminal, print } from '../system/terminal.ts';
 
 export interface RunningService {
   /** `http://…`, without a slash at the end. */
@@ -32,7 +33,7 @@ Environment:
   SLUICE_DIRECT_URL          the same database without the connection pooler, for migrations and notifications
   SLUICE_DATA_DIR            data directory of the embedded PostgreSQL (./.sluice)
   HOST, PORT                 where to listen (127.0.0.1, 3000); PORT=0 picks a free port
-  SLUICE_CONFIG              file of upstreams, rate limits and queues (./sluice.json if present)
+  SLUICE_CONFIG              file of upstreams, rate limits and queues (./sluice.json or ./sluice.yaml if present)
   SLUICE_SECRETS             environment variables that upstream headers may use, separated by commas
   SLUICE_ROLES               api, worker or both (api,worker)
   SLUICE_ADMIN_KEY           key with all scopes; required unless HOST is a loopback address
@@ -78,9 +79,16 @@ async function serve(config: Config, logger: Logger, start: StartService): Promi
     return;
   }
   logger.info({ address: service.address, worker_id: service.workerId }, 'ready');
+  if (isTerminal('stderr')) print(readyLine(service.address, config.roles.has('api')), 'stderr');
   await aborted(stop.signal);
   await service.stop();
   logger.info('stopped');
+}
+
+/** For a person at a terminal. A browser cannot open an address that stands for all addresses. */
+export function readyLine(address: string, hasDashboard: boolean): string {
+  const local = address.replace(/\/\/(0\.0\.0\.0|\[::\]):/, '//127.0.0.1:');
+  return `Sluice is ready. ${hasDashboard ? `The dashboard is at ${local}/` : 'This process runs only workers'} (Ctrl-C stops it)`;
 }
 
 /** Ignores a second signal within `echoMs`, because it is a copy of the first one. */

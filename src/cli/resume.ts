@@ -1,0 +1,37 @@
+/** `sluice resume BATCH`: continues a batch whose jobs wait in stopped lanes. */
+
+import { Command } from 'commander';
+import { print } from '../system/terminal.ts';
+import { clientCommand, clientHelp, exitCodes, openClient, runClientCommand } from './run-client-command.ts';
+
+const help = `
+When an API refuses all calls, for example with a 401, Sluice stops calling it. Correct the cause, then resume the batch.
+Other batches in the same lanes continue too. Failed and held jobs do not change: "sluice retry" sends them again.
+
+Exit codes:
+  ${exitCodes.ok}    resumed, or nothing was stopped
+  ${exitCodes.usage}    wrong arguments or environment
+  ${exitCodes.unreachable}    the service could not be reached or is not ready
+  ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access
+${clientHelp}`;
+
+export function resumeCommand(): Command {
+  return clientCommand(
+    new Command('resume')
+      .description('continue a batch that was stopped, for example by a 401')
+      .argument('<batch>', 'id of the batch'),
+  )
+    .addHelpText('after', help)
+    .action((batchId: string, { url }: { readonly url?: string }) =>
+      runClientCommand(async (signal) => {
+        const client = openClient(url);
+        const before = await client.getBatch(batchId, { signal });
+        const { status, jobs } = await client.resumeBatch(batchId, { signal });
+        const wasStopped = before.held_by !== null || jobs.held < before.jobs.held;
+        print(`batch ${batchId} ${wasStopped ? 'resumed' : `was not stopped; it is ${status}`}`);
+        if (jobs.held > 0) print(`Held jobs need a decision: sluice failures ${batchId}`);
+        if (status === 'processing') print(`To follow: sluice watch ${batchId}`);
+        return exitCodes.ok;
+      }),
+    );
+}

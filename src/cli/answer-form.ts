@@ -1,54 +1,50 @@
 /** The two formats of an answer file: Sluice's own, and the format of OpenAI's batches. */
-import type { Answer, AnswerText } from '../client/index.ts';
+import { type EntryText, messageOf } from '../files/result/entries.ts';
+import { JsonReader, writtenMember } from '../system/json/json-reader.ts';
 
 /** Writes and recognises the lines of one format. */
 export interface AnswerForm {
   /** Every line begins with this text. */
   readonly start: string;
-  /** Returns one line without a line feed. */
-  write(answer: AnswerText): string;
-  /** Returns the job of a line, and whether the line is a complete success. undefined: the line has another format. */
-  jobOf(line: Readonly<Record<string, unknown>>): { readonly id: string; readonly good: boolean } | undefined;
-}
-
-export function isGood({ state, complete }: Pick<Answer, 'state' | 'complete'>): boolean {
-  return state === 'succeeded' && complete;
+  /** Returns one line without a line feed. @param customId as JSON text. Default: from the key */
+  write(entry: EntryText, customId?: string): string;
+  /** The id under which a newer line replaces this one. null: it has none. undefined: the line has another format. */
+  idOf(line: Readonly<Record<string, unknown>>, text: string): string | null | undefined;
 }
 
 /** The cursor is the last member. A line without a cursor can have a member with this name in its body. */
-function withoutCursor({ answer, text }: AnswerText): string {
+function withoutCursor({ answer, text }: EntryText): string {
   return answer.cursor === undefined ? text : `${text.slice(0, text.lastIndexOf(',"cursor":'))}}`;
 }
 
 export const plainForm: AnswerForm = {
   start: '{"index":',
   write: withoutCursor,
-  jobOf({ job_id, state, complete }) {
-    if (typeof job_id !== 'string' || typeof complete !== 'boolean') return undefined;
-    return { id: job_id, good: isGood({ state: state as Answer['state'], complete }) };
+  idOf({ job_id, idempotency_key, complete }) {
+    if (job_id === undefined || typeof complete !== 'boolean') return undefined;
+    return typeof idempotency_key === 'string' ? idempotency_key : null;
   },
 };
 
 /** `response` and `error` as in the output of https://platform.openai.com/docs/guides/batch. */
 export const openaiForm: AnswerForm = {
-  start: '{"id":"',
-  write(line) {
+  start: '{"id":',
+  write(line, customId = JSON.stringify(customIdOf(line.answer.idempotency_key ?? ''))) {
     const text = withoutCursor(line);
-    const { job_id, idempotency_key, status, state, reason, message, complete } = line.answer;
+    const { job_id, status, state, reason, complete } = line.answer;
     const id = JSON.stringify(job_id);
-    const customId = JSON.stringify(customIdOf(idempotency_key ?? ''));
     const response = status === null ? 'null' : `{"status_code":${status},"request_id":${id},"body":${bodyOf(text)}}`;
     const cut = { code: 'incomplete', message: 'the response is too long, so only its start is stored' };
-    const failed = { code: reason ?? state, message: message ?? reason ?? state };
+    const failed = { code: reason ?? state, message: messageOf(line.answer) };
     // A rule can fail a 2xx. Only `error` then shows the failure.
     const needsError = status === null || (is2xx(status) && state !== 'succeeded');
     const error = needsError ? failed : complete ? null : cut;
     return `{"id":${id},"custom_id":${customId},"response":${response},"error":${JSON.stringify(error)}}`;
   },
-  jobOf({ id, custom_id, response, error }) {
-    if (typeof id !== 'string' || typeof custom_id !== 'string' || response === undefined) return undefined;
-    const status = (response as { status_code?: number } | null | undefined)?.status_code ?? 0;
-    return { id, good: error === null && is2xx(status) };
+  idOf({ id, custom_id, response }, text) {
+    if (id === undefined || response === undefined) return undefined;
+    if (typeof custom_id === 'number') return writtenMember(new JsonReader(text), 'custom_id')!.text;
+    return typeof custom_id === 'string' ? custom_id : undefined;
   },
 };
 

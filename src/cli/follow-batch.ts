@@ -5,7 +5,7 @@
 import type { BatchProgress, Outage, SluiceClient } from '../client/index.ts';
 import { SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { Patience } from '../client/patience.ts';
-import { systemClock } from '../system/clock.ts';
+import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
 import { failuresOf, shortMessage } from './failure-lines.ts';
 import type { ProgressView } from './progress-view.ts';
 import { exitCodes } from './run-client-command.ts';
@@ -14,7 +14,6 @@ import { exitCodes } from './run-client-command.ts';
 const pollSeconds = 10;
 /** The number of ready jobs to check for one that can continue. */
 const mostLookedAt = 1_000;
-const endedStates = ['succeeded', 'failed', 'cancelled', 'expired'] as const;
 
 export interface Following {
   readonly client: SluiceClient;
@@ -29,12 +28,13 @@ const eventPatienceMs = 15_000;
 /** Resolves when the batch has ended, or when the remaining jobs are held or stopped and need a person. */
 export async function followBatch(following: Following): Promise<BatchProgress> {
   const { client, batchId, view, signal } = following;
+  const show = progressIn(view);
   const onOutage = sayOnce(view);
   try {
     const first = await client.getBatch(batchId, { signal });
-    show(view, first);
+    show(first);
     if (await isOver(first, following)) return first;
-    return (await byEvents(following, onOutage)) ?? (await byAsking(following, onOutage));
+    return (await byEvents(following, show, onOutage)) ?? (await byAsking(following, show, onOutage));
   } finally {
     view.end();
   }
@@ -52,12 +52,12 @@ export function sayOnce(view: ProgressView): (error: Outage) => void {
 type OnOutage = (error: Outage) => void;
 
 /** Returns undefined if no events arrive. */
-async function byEvents(following: Following, onOutage: OnOutage): Promise<BatchProgress | undefined> {
-  const { client, batchId, view, signal } = following;
+async function byEvents(following: Following, show: ShowBatch, onOutage: OnOutage): Promise<BatchProgress | undefined> {
+  const { client, batchId, signal } = following;
   try {
     for await (const event of client.events(batchId, { signal, onOutage, patienceMs: eventPatienceMs })) {
       if (event.type !== 'progress' && event.type !== 'done') continue;
-      show(view, event.data);
+      show(event.data);
       // Events of the last jobs come before `done`.
       if (event.type === 'done' || (await isStuck(event.data, following))) return event.data;
     }
@@ -69,14 +69,14 @@ async function byEvents(following: Following, onOutage: OnOutage): Promise<Batch
   return undefined;
 }
 
-async function byAsking(following: Following, onOutage: OnOutage): Promise<BatchProgress> {
-  const { client, batchId, view, signal } = following;
+async function byAsking(following: Following, show: ShowBatch, onOutage: OnOutage): Promise<BatchProgress> {
+  const { client, batchId, signal } = following;
   const patience = new Patience({ signal, onOutage });
   for (;;) {
     try {
       const batch = await client.getBatch(batchId, { wait: pollSeconds, signal });
       patience.restored();
-      show(view, batch);
+      show(batch);
       if (await isOver(batch, following)) return batch;
     } catch (error) {
       await patience.wait(error);
@@ -97,8 +97,8 @@ export async function endOf(client: SluiceClient, batch: BatchProgress, signal: 
 }
 
 function resultOf(batch: BatchProgress): string[] {
-  const { batch_id, status, jobs, held_by } = batch;
-  const states = stateWords(batch, Object.keys(jobs) as JobState[]);
+  const { batch_id, status, held_by } = batch;
+  const states = stateWords(batch);
   const line = `batch ${batch_id} ${status}: ${states || 'no jobs'}`;
   if (exitCodeOf(batch) !== exitCodes.held) return [line];
   if (held_by !== null) {
@@ -106,7 +106,7 @@ function resultOf(batch: BatchProgress): string[] {
     const why = `${upstream} answered ${answered}${message === null ? '' : ` (${shortMessage(message)})`} to job ${job_id}`;
     return [
       line,
-      `The remaining jobs are stopped: ${why}. Correct the cause, then POST /v1/batches/${batch_id}/resume`,
+      `The remaining jobs are stopped: ${why}. Correct the cause, then run: sluice resume ${batch_id} (or POST /v1/batches/${batch_id}/resume)`,
     ];
   }
   return [
@@ -114,8 +114,6 @@ function resultOf(batch: BatchProgress): string[] {
     `The remaining jobs are held, because their calls may have taken effect. Look at each cause before you retry`,
   ];
 }
-
-type JobState = keyof BatchProgress['jobs'];
 
 async function isOver(batch: BatchProgress, following: Following): Promise<boolean> {
   return batch.status === 'completed' || batch.status === 'cancelled' || isStuck(batch, following);
@@ -139,30 +137,4 @@ async function isStuck(
   // Check again, because a job may have started in the meantime.
   const now = await client.getBatch(batchId, { signal });
   return JSON.stringify(now.jobs) === JSON.stringify(jobs);
-}
-
-function show(view: ProgressView, batch: BatchProgress): void {
-  const { jobs, status } = batch;
-  const total = Object.values(jobs).reduce((sum, count) => sum + count, 0);
-  const ended = endedStates.reduce((sum, state) => sum + jobs[state], 0);
-  const unfinished = stateWords(batch, ['running', 'ready', 'scheduled', 'held']);
-  const bad = stateWords(batch, ['failed', 'cancelled', 'expired']);
-  const more = status === 'incomplete' ? 'its stream is not complete' : '';
-  view.show(ended, total, [unfinished, bad, more, etaWords(batch)].filter((part) => part !== '').join(' · '));
-}
-
-function stateWords({ jobs }: BatchProgress, states: readonly JobState[]): string {
-  return states
-    .filter((state) => jobs[state] > 0)
-    .map((state) => `${jobs[state]} ${state}`)
-    .join(', ');
-}
-
-function etaWords({ eta }: BatchProgress): string {
-  if (eta === null) return '';
-  const seconds = Math.max(0, Math.ceil((Date.parse(eta.at) - systemClock.wallMs()) / 1000));
-  const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor((seconds % 3600) / 60)];
-  const parts =
-    hours > 0 ? `${hours} h ${minutes} min` : minutes > 0 ? `${minutes} min ${seconds % 60} s` : `${seconds} s`;
-  return `${parts} left${eta.limited_by === null ? '' : `, limited by ${eta.limited_by}`}`;
 }

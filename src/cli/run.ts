@@ -1,62 +1,62 @@
 /**
- * `sluice run FILE --out ANSWERS`: sends a file of calls and writes a file of answers. After an interruption, the same command
- * continues: the key of the submission comes from the file, and stored answers are not written again.
+ * `sluice run FILE --out ANSWERS`: makes one call for each row or line, and writes a file with the answers. The same code runs with a
+ * service and without one. After an interruption, the same command continues, because the keys come from the content of the file.
  */
 
-import { Command, Option } from 'commander';
-import type { BatchProgress } from '../client/index.ts';
+import { Command } from 'commander';
+import type { LineDefaults } from '../client/index.ts';
+import type { Calls } from '../files/calls/calls.ts';
 import { print } from '../system/terminal.ts';
-import { AnswerFile } from './answer-file.ts';
-import { isGood, openaiForm, plainForm } from './answer-form.ts';
-import { FaultLines } from './fault-lines.ts';
-import { endOf, exitCodeOf, followBatch, sayOnce } from './follow-batch.ts';
-import { openLines } from './line-source.ts';
-import { itemsOfOpenai } from './openai-lines.ts';
+import { dryRunLines } from './dry-run.ts';
+import { openCalls } from './open-calls.ts';
 import { openProgressView, type ProgressView } from './progress-view.ts';
-import { clientCommand, clientHelp, exitCodes, openClient, runClientCommand, tell } from './run-client-command.ts';
-import { defaultsOf, type LineOptions, lineOptions, submissionKey } from './submission-options.ts';
+import { againNote } from './run/again-note.ts';
+import { checkOptions, isLocal, type RunOptions, runOptions } from './run/options.ts';
+import { checkOutput, openOutput } from './run/output.ts';
+import { planSubmission } from './run/plan-submission.ts';
+import { type Report, reportOf } from './run/report.ts';
+import { sendCalls } from './run/send-calls.ts';
+import { type Connection, type Target, targetOf } from './run/target.ts';
+import { clientHelp, exitCodes, runClientCommand, tell, UsageError } from './run-client-command.ts';
+import { defaultsOf } from './submission-options.ts';
 
 const help = `
-Each line is one item: {"idempotency_key": "ord-1", "body": {"amount": 5}}. Options fill in fields that a line does not have.
-Each line of the output is one answer, in the order in which they arrive.
+Examples:
+  sluice run customers.csv --to 'PATCH https://api.example.com/customers/{id}' \\
+    --header 'Authorization: Bearer \${CRM_TOKEN}' --rate 20/s --add new_id=/id --out result.csv
+  sluice run calls.ndjson --upstream stripe --path /v1/charges --out answers.ndjson
 
-If the command or the service is interrupted, run the same command again. It continues where it stopped and sends nothing twice.
-To send failed calls again, run "sluice retry BATCH" and then the same command. New answers replace the lines of failed calls.
+With --to or --preset, run needs no service. Otherwise it uses the service at --url.
 
-With --format openai, the files have the lines of OpenAI's batches: custom_id, method, url, body; and response, error in the output.
+The file is a table (CSV or xlsx), lines of JSON, or the batch lines of OpenAI or Anthropic. The output of a table is the same table
+with the columns state, status and message. Any other output has one line of JSON for each line, in the order of arrival.
 
-Progress and failures go to stderr, the result to stdout.
+After any interruption, run the same command again. It continues where it stopped and sends nothing twice.
+
+Progress goes to stderr, the result to stdout.
 
 Exit codes:
-  ${exitCodes.ok}    every line has a complete answer in the output
-  ${exitCodes.notAll}    a line was refused, a job did not succeed, or an answer is incomplete
+  ${exitCodes.ok}    every row has a complete answer in the output
+  ${exitCodes.notAll}    a row was refused, a call did not succeed, or an answer is incomplete
   ${exitCodes.usage}    wrong arguments or environment; or a file cannot be read or written
-  ${exitCodes.unreachable}    the service did not respond for 5 minutes
+  ${exitCodes.unreachable}    there is no service, or it did not respond for 5 minutes
   ${exitCodes.refused}    refused: the API key has no access
-  ${exitCodes.held}    the remaining jobs are held or stopped, and a person has to decide
-  ${exitCodes.interrupted}  interrupted; the service continues the calls, and the same command fetches their answers
-${clientHelp}`;
-
-interface RunCommandOptions extends LineOptions {
-  readonly url?: string;
-  readonly out: string;
-  readonly format: 'sluice' | 'openai';
-}
+  ${exitCodes.held}    the remaining calls are held or stopped, and a person has to decide
+  ${exitCodes.interrupted}  interrupted; the same command continues
+${clientHelp}
+  SLUICE_DATA_DIR where a run without a service keeps its calls and answers (./.sluice)`;
 
 export function runCommand(): Command {
-  return clientCommand(
-    lineOptions(
-      new Command('run')
-        .description('send a file of calls, and write each answer to a file as it arrives')
-        .argument('<file>', 'the file of calls, one per line')
-        .requiredOption('--out <file>', 'the file of answers'),
-    ).addOption(new Option('--format <format>', 'form of both files').choices(['sluice', 'openai']).default('sluice')),
+  return runOptions(
+    new Command('run')
+      .description('make one call for each row of a file, and write a file with the answers')
+      .argument('<file>', 'a table or lines of JSON; - reads stdin'),
   )
     .addHelpText('after', help)
     .action(runAndPrint);
 }
 
-async function runAndPrint(file: string, options: RunCommandOptions): Promise<void> {
+async function runAndPrint(file: string, options: RunOptions): Promise<void> {
   const view = openProgressView();
   await runClientCommand(
     async (signal) => {
@@ -71,67 +71,74 @@ async function runAndPrint(file: string, options: RunCommandOptions): Promise<vo
   );
 }
 
-/** Returns the exit code and the lines for stdout. */
+/** Checks the options, the input and the output before it connects. */
 export async function runFile(
   file: string,
-  options: RunCommandOptions,
+  options: RunOptions,
   view: ProgressView,
   signal: AbortSignal,
-): Promise<{ readonly exitCode: number; readonly result: readonly string[] }> {
-  const client = openClient(options.url);
-  const input = await openLines(file, process.stdin, signal);
-  const isOpenai = options.format === 'openai';
-  const source = isOpenai ? await itemsOfOpenai(input, options.path, signal) : input.lines;
-  const answers = await AnswerFile.open(options.out, isOpenai ? openaiForm : plainForm);
-  const defaults = defaultsOf(options);
-  const faults = new FaultLines(view);
-  const stuck = new AbortController();
-  const failed = new AbortController();
-  const running = AbortSignal.any([signal, failed.signal]);
-  let good = 0;
-  let incomplete = 0;
-  let progress: Promise<BatchProgress> | undefined;
+): Promise<Report> {
+  checkOptions(options);
+  const target = targetOf(options);
+  const { scope, method, path } = target;
+  if (options.out) await checkOutput(file, options.out);
+  const calls = await openCalls(file, { ...options, scope, method, path, header: [...target.itemHeaders] }, signal);
+  checkKind(calls, options);
+  if (options.dryRun) return { exitCode: exitCodes.ok, result: await dryRun(calls, target) };
+  const out = options.out!;
+  const output = await openOutput(out, calls, options.add ?? []);
+  const defaults = defaultsFor(calls, target, options);
+  const note = await againNote(out, JSON.stringify([calls.sha256, scope, defaults]));
+  let connection: Connection | undefined;
   try {
-    const run = client.runLines(source, {
-      defaults,
-      idempotencyKey: options.key ?? submissionKey(input, defaults),
-      signal: running,
-      stopWaiting: stuck.signal,
-      onOutage: sayOnce(view),
-      onRefused: (verdict) => faults.tell(input.lineNumber(verdict.index), verdict),
-      onBatch: (batchId) => {
-        progress = followBatch({ client, batchId, view, signal: running });
-        // Stop waiting if the remaining jobs wait for a person.
-        progress.then(
-          (batch) => exitCodeOf(batch) === exitCodes.held && stuck.abort(),
-          (error: unknown) => failed.abort(error),
-        );
-      },
-    });
-    for await (const line of run) {
-      await answers.add(line);
-      if (isGood(line.answer)) good += 1;
-      else if (line.answer.state === 'succeeded') incomplete += 1;
-    }
-  } catch (error) {
-    // This also ends the progress, which would keep the process alive. The reason is the first error.
-    failed.abort(error);
-    throw failed.signal.reason;
+    connection = await target.connect(view, signal);
+    const submission = { client: connection.client, calls, defaults, signal };
+    const plan = await planSubmission(submission, { ...options, path }, note);
+    if (plan.continuesAgain) view.say('An earlier run with --again did not finish. This run continues it.');
+    const run = { ...submission, ...connection, plan, output, options, view: naming(view, target) };
+    const outcome = await sendCalls(run);
+    const report = await reportOf(run, outcome, scope);
+    await connection.local?.stop();
+    const { scheduled, ready, running } = outcome.batch.jobs;
+    if (!signal.aborted && scheduled + ready + running === 0) await note.remove();
+    return report;
   } finally {
-    await answers.close();
+    await connection?.local?.stop();
+    await output.close();
   }
-  const batch = await progress!;
-  faults.end(`GET /v1/batches/${batch.batch_id}/items?verdict=rejected, or verdict=conflict`);
-  if (incomplete > 0)
-    view.say(
-      `${incomplete} ${incomplete === 1 ? 'answer is' : 'answers are'} incomplete: raise answers.max_bytes of the upstream`,
-    );
-  const written = `${good} complete ${good === 1 ? 'answer' : 'answers'} in ${options.out}`;
-  const missing = batch.counts.total - good;
-  if (missing === 0) return { exitCode: exitCodes.ok, result: [written] };
-  const rest = `${missing} ${missing === 1 ? 'call has' : 'calls have'} no successful, complete answer`;
-  return {
-    exitCode: exitCodeOf(batch) === exitCodes.held ? exitCodes.held : exitCodes.notAll,
-    result: [...(await endOf(client, batch, signal)), `${written}; ${rest}`],
-  };
+}
+
+function checkKind({ kind }: Calls, options: RunOptions): void {
+  if (options.add !== undefined && kind !== 'table') {
+    throw new UsageError('--add adds columns to a table, but this file is JSON. Its output has the whole answers');
+  }
+  if (options.format !== undefined && kind === 'table') {
+    throw new UsageError('--format is for lines of JSON, but this file is a table');
+  }
+  if ((kind === 'table' || kind === 'rows') && !isLocal(options) && options.upstream === undefined) {
+    throw new UsageError("name the API: --to 'POST https://api.example.com/path', or with a service --upstream NAME");
+  }
+}
+
+function dryRun(calls: Calls, { scope, method, path, maskedHeaders, rates }: Target): Promise<string[]> {
+  const waits = rates.map(({ limit, per }) => (calls.distinct <= limit ? 0 : (calls.distinct / limit) * per));
+  const seconds = rates.length === 0 ? undefined : Math.max(...waits);
+  return dryRunLines(calls, { target: scope, method, path, headers: maskedHeaders, seconds });
+}
+
+function defaultsFor(calls: Calls, { upstream, method, path }: Target, options: RunOptions): LineDefaults {
+  // Each item of a row has its own path, and the option is only its template.
+  const hasTemplate = calls.kind === 'table' || calls.kind === 'rows';
+  const { path: _template, ...others } = options;
+  const fields = { ...(upstream && { upstream }), ...(method && { method }), ...(path && !hasTemplate && { path }) };
+  return { ...calls.defaults, ...defaultsOf({ ...others, ...fields }) };
+}
+
+/** Without a service, the limits have made-up names. The progress shows their options instead. */
+function naming(view: ProgressView, { upstream, scope }: Target): ProgressView {
+  if (upstream === undefined || upstream === scope) return view;
+  const names = new RegExp(`${upstream}(-in-flight|-\\d+s)?`);
+  const nameOf = (_name: string, limit?: string) =>
+    !limit ? scope : limit === '-in-flight' ? '--concurrency' : '--rate';
+  return { ...view, show: (done, total, rest) => view.show(done, total, rest.replace(names, nameOf)) };
 }

@@ -49,6 +49,18 @@ export class Patience {
   }
 }
 
+/** Repeats a call that is safe to repeat while the service does not respond. */
+export async function patiently<T>(call: () => Promise<T>, options: PatienceOptions): Promise<T> {
+  const patience = new Patience(options);
+  for (;;) {
+    try {
+      return await call();
+    } catch (error) {
+      await patience.wait(error);
+    }
+  }
+}
+
 function isOutage(error: unknown): error is Outage {
   if (error instanceof SluiceConnectionError) return true;
   return error instanceof SluiceError && (error.status === 429 || error.status >= 500);

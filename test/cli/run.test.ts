@@ -1,17 +1,13 @@
 /** `sluice run` in the process of the test: its input, its output file and its result. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
 import { AnswerFile } from '../../src/cli/answer-file.ts';
 import { openaiForm, plainForm } from '../../src/cli/answer-form.ts';
-import { openLines } from '../../src/cli/line-source.ts';
-import { itemsOfOpenai } from '../../src/cli/openai-lines.ts';
 import { runFile } from '../../src/cli/run.ts';
 import type { Answer, AnswerText } from '../../src/client/index.ts';
 import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../src/engine/settle-jobs.ts';
-import { sha256 } from '../../src/system/sha256.ts';
 import { heldUnknown, newWorker, settleRow } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 import { defaults, useIntake } from '../support/intake.ts';
@@ -57,7 +53,7 @@ async function setup(t: Test, count: number) {
 function lineOf(job_id: string, state: Answer['state']): AnswerText {
   const answer = {
     index: 0,
-    idempotency_key: 'k',
+    idempotency_key: job_id,
     job_id,
     state,
     reason: null,
@@ -70,7 +66,7 @@ function lineOf(job_id: string, state: Answer['state']): AnswerText {
   return { answer, text: JSON.stringify(answer) };
 }
 
-t.test('with a held job, run writes all other answers and names the cause', async (t) => {
+t.test('with a held job, run writes an entry for every line and names the cause', async (t) => {
   const { run, end, answers, out } = await setup(t, 5);
   await end(1, heldUnknown);
   await end(4);
@@ -78,8 +74,8 @@ t.test('with a held job, run writes all other answers and names the cause', asyn
     await writeFile(out, '');
     const { exitCode, result } = await run();
     t.equal(exitCode, 5);
-    t.match(result.join('\n'), /1 × api.*outcome_unknown.*4 complete answers .*; 1 call has no/s);
-    t.equal((await answers()).length, 4, round);
+    t.match(result.join('\n'), /1 × api.*outcome_unknown.*Held: line 1\..*4 complete answers .*; 1 call has no/s);
+    t.same((await answers()).map(({ state }) => state).sort(), ['held', ...Array(4).fill('succeeded')], round);
   }
 });
 
@@ -100,9 +96,9 @@ t.test('a retry during the run replaces the failure', async (t) => {
 
 t.test('a replayed rejection points to --key', async (t) => {
   const { run, said } = await setup(t, 1);
-  t.equal((await run({ upstream: 'unknown' })).exitCode, 1);
+  t.equal((await run({ queue: 'unknown' })).exitCode, 1);
   t.notMatch(said.join(), '--key NEW');
-  await run({ upstream: 'unknown' });
+  await run({ queue: 'unknown' });
   t.match(said.join(), '--key NEW');
 });
 
@@ -110,12 +106,12 @@ t.test('an output with other content is refused and stays as it is', async (t) =
   const out = join(t.testdir(), 'out');
   for (const content of ['{"precious":1}\n', '{"index":1}', '{broken', '{"index":\n', '{"index":\n1}', 'null']) {
     await writeFile(out, content);
-    await t.rejects(AnswerFile.open(out, plainForm), /is not a file of answers/);
+    await t.rejects(AnswerFile.open(out, plainForm, 1), /is not a file of answers/);
     t.equal(await readFile(out, 'utf8'), content);
   }
 });
 
-t.test('a new answer replaces only the failure of its own job, also a failure with status 200', async (t) => {
+t.test('a new answer replaces only the failure with its own id, also a failure with status 200', async (t) => {
   const out = join(t.testdir(), 'out');
   const success = lineOf('own', 'succeeded');
   for (const form of [plainForm, openaiForm]) {
@@ -123,41 +119,10 @@ t.test('a new answer replaces only the failure of its own job, also a failure wi
     t.match(own, '"body":{"a":1,"cursor":2}');
     for (const end of ['', '\n', `\n${own!.slice(0, 20)}`, `\n${form.write(success)}\n`]) {
       await writeFile(out, `${own}\n${other}${end}`);
-      const file = await AnswerFile.open(out, form);
-      await file.add(success);
+      const file = await AnswerFile.open(out, form, 1);
+      await file.put(0, form.write(success));
       await file.close();
       t.equal(await readFile(out, 'utf8'), `${other}\n${form.write(success)}\n`);
     }
   }
-});
-
-t.test("OpenAI's lines are refused if they are not JSON in UTF-8, and a pipe is sent only once", async (t) => {
-  const path = join(t.testdir(), 'in');
-  const line = (body: string) => `{"custom_id":"a","url":"/v","body":${body}}\n`;
-  const open = async (name: string) =>
-    itemsOfOpenai(await openLines(name, Readable.from([Buffer.from(line('1'))])), undefined);
-  for (const [bad, message] of [
-    ['null', /line 3 is not a JSON object/],
-    [line('"café"'), /not valid UTF-8/],
-  ] as const) {
-    await writeFile(path, `${line('9007199254740991')}\n${bad}`, 'latin1');
-    await t.rejects(open(path), message);
-  }
-  t.equal(typeof (await open('-')), 'object');
-});
-
-t.test("the body of OpenAI's line stays as it was written, and its key stays that of earlier releases", async (t) => {
-  const itemOf = async (body: string) => {
-    const line = `{"custom_id":"a","url":"/v","body":${body}}\n`;
-    const items = await itemsOfOpenai(await openLines('-', Readable.from([Buffer.from(line)])), undefined);
-    const [item] = (await Readable.from(items as AsyncIterable<string>).toArray()) as [string];
-    return { item, key: JSON.parse(item).idempotency_key as string };
-  };
-  const rounded = await itemOf('{"why": 10.10, "2": 1.123456789012345678}');
-  t.match(rounded.item, '"body":{"why":10.10,"2":1.123456789012345678}}');
-  const earlierRequest = '{"method":"POST","path":"/v","body":{"2":1.1234567890123457,"why":10.1}}';
-  t.match(rounded.key, sha256(earlierRequest).slice(0, 16));
-  const [one, other] = [await itemOf('[1290384756102938477]'), await itemOf('[1290384756102938478]')];
-  t.match(one.item, '"body":[1290384756102938477]}');
-  t.not(one.key, other.key);
 });

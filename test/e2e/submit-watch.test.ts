@@ -240,7 +240,7 @@ t.test('run writes each answer as it arrives; killed and started again, it sends
   t.equal(code, 1, stderr);
   t.match(
     stdout,
-    /^1 × api answered 422: VAT id BAD3 is not valid .*\n(.*\n)*4 complete answers in .*; 1 call has no successful, complete answer\n$/m,
+    /^1 × api answered 422: VAT id BAD3 is not valid .*\n(.*\n)*4 complete answers in .*; 1 call has no successful, complete answer\nThis run sent .*\n$/m,
   );
   const found = await answers();
   t.same(found.map(({ index }) => index).sort(), [0, 1, 2, 3, 4]);

@@ -1,0 +1,83 @@
+/** The file of `--out`: a table is written once at the end, and lines are written as they arrive. */
+import { createWriteStream } from 'node:fs';
+import { pipeline } from 'node:stream/promises';
+import type { Calls } from '../../files/calls/calls.ts';
+import { type AddedColumn, addedCells, columnNames } from '../../files/result/added-cells.ts';
+import type { EntryText } from '../../files/result/entries.ts';
+import type { Table } from '../../files/table/table.ts';
+import { writeTable } from '../../files/table/write-table.ts';
+import { AnswerFile } from '../answer-file.ts';
+import { openaiForm, plainForm } from '../answer-form.ts';
+import { UsageError } from '../run-client-command.ts';
+import { withoutSuffixes } from './item-keys.ts';
+import { asWriteError, checkWritable, isPlainFile, replaceFile, statOf } from './replace-file.ts';
+
+export interface Output {
+  /** Whether the file had content before this run. */
+  readonly existed: boolean;
+  /** Whether `write` takes any entries, at any time. Otherwise it needs those of all rows, in order. */
+  readonly isLive: boolean;
+  write(entries: AsyncIterable<EntryText>): Promise<void>;
+  close(): Promise<void>;
+}
+
+type Writer = Omit<Output, 'existed'>;
+
+/** Throws a UsageError if the output would overwrite the input, or cannot be a file. */
+export async function checkOutput(file: string, out: string): Promise<void> {
+  const [input, output] = [await statOf(file), await statOf(out)];
+  if (output?.isDirectory()) throw new UsageError(`cannot write ${out}: it is a directory`);
+  if (output?.isFile() && input?.dev === output.dev && input.ino === output.ino) {
+    throw new UsageError(`${out} is the input, so it is not a file of answers. Give another name for --out`);
+  }
+}
+
+/** Throws a UsageError if the file cannot be written. */
+export async function openOutput(out: string, calls: Calls, added: readonly AddedColumn[]): Promise<Output> {
+  if (await isPlainFile(out)) await checkWritable(out);
+  const existed = ((await statOf(out))?.size ?? 0) > 0;
+  return { existed, ...(calls.table ? tableOutput(out, calls.table, added) : await linesOutput(out, calls)) };
+}
+
+function tableOutput(out: string, table: Table, added: readonly AddedColumn[]): Writer {
+  return {
+    isLive: false,
+    async write(entries) {
+      async function* cells() {
+        for await (const entry of entries) yield addedCells(entry, added);
+      }
+      const pieces = writeTable(table, columnNames(added), cells(), { gzip: /\.gz$/i.test(out) });
+      if (await isPlainFile(out)) return replaceFile(out, pieces);
+      await pipeline(pieces, createWriteStream(out, { flags: 'a' })).catch((error: unknown) => {
+        throw asWriteError(out, error);
+      });
+    },
+    close: async () => undefined,
+  };
+}
+
+async function linesOutput(out: string, calls: Calls): Promise<Writer> {
+  const hasCustomIds = calls.kind === 'openai';
+  const file = await AnswerFile.open(out, hasCustomIds ? openaiForm : plainForm, calls.total);
+  const add = (entry: EntryText) => {
+    const { index } = entry.answer;
+    return file.put(index, hasCustomIds ? openaiForm.write(entry, calls.customIdOf(index)) : plainLine(entry));
+  };
+  let closed: Promise<void> | undefined;
+  return {
+    isLive: true,
+    async write(entries) {
+      for await (const entry of entries) await add(entry);
+    },
+    close: () => (closed ??= file.close()),
+  };
+}
+
+/** Shows the key of the input, so that a newer answer replaces the line, and users can join on it. */
+function plainLine(entry: EntryText): string {
+  const key = entry.answer.idempotency_key;
+  const line = plainForm.write(entry);
+  if (key === null) return line;
+  const member = (value: string) => `"idempotency_key":${JSON.stringify(value)}`;
+  return line.replace(member(key), () => member(withoutSuffixes(key)));
+}

@@ -1,0 +1,111 @@
+/**
+ * Compares the calls of a file with what the service already has, before anything is submitted. Each row gets the key of its
+ * newest call, or a new key if it must be sent anew. The result also records what was sent before this run.
+ */
+import type { Lines, Receipt } from '../../client/index.ts';
+import { submissionKey } from '../submission-options.ts';
+import type { AgainNote } from './again-note.ts';
+import { type EarlierCall, findEditedRows } from './edited-rows.ts';
+import { findNewest, inLookups, receiptsOf } from './generation.ts';
+import { keyIn, withKey } from './item-keys.ts';
+import { chooseOwnKeys, type Submission } from './own-keys.ts';
+
+export interface PlanOptions {
+  readonly again?: boolean | undefined;
+  readonly keyColumn?: string | undefined;
+  /** The template of the path. */
+  readonly path?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+export interface Plan {
+  readonly lines: Lines;
+  /** undefined: a new batch. */
+  readonly idempotencyKey: string | undefined;
+  /** By row: how many calls its job had made before this run. */
+  readonly attempts: Uint32Array;
+  /** By row: whether its job had succeeded. */
+  readonly succeeded: Uint8Array;
+  /** The states that jobs had. */
+  readonly states: ReadonlySet<Receipt['state']>;
+  /** Whether an interrupted run with `--again` continues. */
+  readonly continuesAgain: boolean;
+}
+
+const unfinished: ReadonlyArray<Receipt['state']> = ['scheduled', 'ready', 'running'];
+
+export async function planSubmission(submission: Submission, options: PlanOptions, note: AgainNote): Promise<Plan> {
+  const { client, calls, defaults, signal } = submission;
+  const own = await chooseOwnKeys(submission);
+  const noted = await note.read();
+  const isAgain = options.again === true || noted !== undefined;
+  const edited =
+    options.keyColumn === undefined
+      ? new Map<number, EarlierCall>()
+      : await findEditedRows(submission, own.items(), options.path ?? '');
+  const replaces = await replacedKeys(submission, edited, isAgain);
+  const generations = new Uint32Array(calls.total);
+  const before = { attempts: new Uint32Array(calls.total), succeeded: new Uint8Array(calls.total) };
+  const states = new Set<Receipt['state']>();
+  for await (const all of inLookups(own.items())) {
+    const group = all.filter(({ key }) => key !== null);
+    const newest = await findNewest(
+      client,
+      group.map(({ key }) => key!),
+      signal,
+    );
+    for (const [at, { index }] of group.entries()) {
+      const { generation, receipt } = newest[at]!;
+      generations[index] = generation;
+      if (receipt === undefined) continue;
+      // A call that still waits is sent by this run anyway.
+      const wantsNew = noted ? (noted[index] ?? 0) > generation : isAgain && !unfinished.includes(receipt.state);
+      // An edited row whose key is known was edited back. Its first call has been replaced, and cannot be used again.
+      if (wantsNew || edited.has(index)) generations[index] = generation + 1;
+      else {
+        before.attempts[index] = receipt.attempts;
+        before.succeeded[index] = receipt.state === 'succeeded' ? 1 : 0;
+        states.add(receipt.state);
+      }
+    }
+  }
+  if (isAgain && noted === undefined) await note.write(generations);
+
+  async function* changedLines() {
+    for await (const { index, text, key, hasOtherKey, replaces: given } of own.items()) {
+      const generation = generations[index]!;
+      // The first generation has done the replacing that the item itself asks for.
+      const earlier = replaces.get(index) ?? (generation === 0 ? given : undefined);
+      yield hasOtherKey || generation > 0 || replaces.has(index)
+        ? withKey(text, keyIn(generation, key!), earlier)
+        : text;
+    }
+  }
+  const isNew = isAgain || own.changed === 'some' || replaces.size > 0 || generations.some((each) => each > 0);
+  const sha256 = own.changed === 'former' ? calls.formerSha256! : calls.sha256;
+  return {
+    lines: isNew || own.changed === 'former' ? changedLines : calls.lines,
+    idempotencyKey: isNew ? undefined : (options.key ?? submissionKey({ sha256 }, defaults)),
+    ...before,
+    states,
+    continuesAgain: noted !== undefined,
+  };
+}
+
+/** By row: the key for its `replaces`. The service rejects the row if that call has succeeded, which is the wanted report. */
+async function replacedKeys({ client, signal }: Submission, edited: Map<number, EarlierCall>, isAgain: boolean) {
+  const replaces = new Map<number, string>();
+  for await (const group of inLookups(edited)) {
+    const receipts = await receiptsOf(
+      client,
+      group.map(([, call]) => call.idempotency_key),
+      signal,
+    );
+    for (const [at, [index, { idempotency_key, state }]] of group.entries()) {
+      const mayHaveEffect = state === 'succeeded' || state === 'held' || state === 'running';
+      // The service cannot replace a call whose key it has forgotten.
+      if (mayHaveEffect ? !isAgain : receipts[at] !== undefined) replaces.set(index, idempotency_key);
+    }
+  }
+  return replaces;
+}

@@ -1,0 +1,82 @@
+/** The result of a run for people: what went wrong, what to do next, and in the last line what was sent. Also its exit code. */
+import type { BatchProgress } from '../../client/index.ts';
+import { stateWords } from '../batch-progress.ts';
+import { failureLines, shortMessage } from '../failure-lines.ts';
+import { endOf, exitCodeOf } from '../follow-batch.ts';
+import type { FirstFailures } from '../local/first-calls.ts';
+import { exitCodes } from '../run-client-command.ts';
+import { type Outcome, type Run, uninterrupted } from './send-calls.ts';
+import { counted, tallyLine } from './tally.ts';
+
+export interface Report {
+  readonly exitCode: number;
+  /** The lines for stdout. */
+  readonly result: readonly string[];
+}
+
+const mostCauses = 10;
+const mostHeldRows = 20;
+
+/** @param api the name of the API for people */
+export async function reportOf(run: Run, outcome: Outcome, api: string): Promise<Report> {
+  const { client, calls, local, options, signal, view } = run;
+  const { batch } = outcome;
+  const { good, incomplete } = outcome;
+  if (incomplete > 0) {
+    const advice = local ? 'they are too long to be stored' : 'raise answers.max_bytes of the upstream';
+    view.say(`${incomplete} ${incomplete === 1 ? 'answer is' : 'answers are'} incomplete: ${advice}`);
+  }
+  const missing = calls.total - good;
+  const written = `${counted(good, 'complete answer')} in ${options.out}`;
+  if (missing === 0 && !signal.aborted) return { exitCode: exitCodes.ok, result: [written, tallyLine(outcome)] };
+  const result = [
+    ...(signal.aborted
+      ? [`Interrupted${local ? '' : '; the service continues the calls'}. Run the same command again to continue.`]
+      : local
+        ? await causesWithoutService(run, batch, api)
+        : await endOf(client, batch, signal)),
+    ...(await heldRows(run, batch)),
+    `${written}; ${missing} ${missing === 1 ? 'call has' : 'calls have'} no successful, complete answer`,
+    tallyLine(outcome),
+  ];
+  if (signal.aborted) return { exitCode: exitCodes.interrupted, result };
+  const needsPerson = local?.gaveUp.aborted || exitCodeOf(batch) === exitCodes.held;
+  return { exitCode: needsPerson ? exitCodes.held : exitCodes.notAll, result };
+}
+
+async function causesWithoutService({ client, local, signal }: Run, batch: BatchProgress, api: string) {
+  const { batch_id, jobs, held_by } = batch;
+  const cause = ({ status, message }: Pick<FirstFailures, 'status' | 'message'>) =>
+    `${api} ${status === null ? 'gave no answer' : `answered ${status}`}${message ? `: ${shortMessage(message)}` : ''}`;
+  const groups = await client.batchFailures(batch_id, { signal });
+  const lines = [
+    stateWords(batch) || 'no calls',
+    // Job ids are of no use without a service.
+    ...failureLines(
+      groups.map((group) => ({ ...group, upstream: api })),
+      mostCauses,
+    ).map((line) => line.replace(/ \(job [\da-f-]+\)$/, '')),
+  ];
+  if (local!.gaveUp.aborted) {
+    const first = local!.gaveUp.reason as FirstFailures;
+    lines.push(
+      `Stopped, because the first ${first.calls} calls all failed. ${cause(first)}`,
+      'Correct the cause and run the command again. To send the other rows anyway, add --keep-going.',
+    );
+  } else if (held_by !== null) {
+    lines.push(`Stopped, because ${cause(held_by)}`, 'Correct the cause and run the command again. It then continues.');
+  }
+  if (jobs.failed + jobs.expired + jobs.cancelled > 0) lines.push('To send the failed rows again, add --retry.');
+  return lines;
+}
+
+async function heldRows({ client, calls }: Run, { batch_id, jobs }: BatchProgress): Promise<string[]> {
+  if (jobs.held === 0) return [];
+  const numbers: number[] = [];
+  for await (const { index, verdict } of client.batchItems(batch_id, { state: 'held' }, { signal: uninterrupted })) {
+    if (verdict !== 'conflict' && numbers.push(calls.numberOf(index)) > mostHeldRows) break;
+  }
+  const more = numbers.length > mostHeldRows ? ' and more; the output has all of them' : '';
+  const list = `${calls.unit}${numbers.length === 1 ? '' : 's'} ${numbers.slice(0, mostHeldRows).join(', ')}${more}`;
+  return [`Held: ${list}. A held call may have taken effect. Check that at the API; --retry-held sends it again.`];
+}

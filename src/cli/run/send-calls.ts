@@ -1,0 +1,136 @@
+/**
+ * One run from its submission to its output. It ends when no job can continue, or after an interrupt. In each case, the output gets
+ * an entry for every row.
+ */
+import type { BatchProgress } from '../../client/index.ts';
+import { patiently, usualPatienceMs } from '../../client/patience.ts';
+import { type EntryText, entriesOf } from '../../files/result/entries.ts';
+import { FaultLines } from '../fault-lines.ts';
+import { followBatch, sayOnce } from '../follow-batch.ts';
+import type { ProgressView } from '../progress-view.ts';
+import type { RunOptions } from './options.ts';
+import type { Output } from './output.ts';
+import type { Submission } from './own-keys.ts';
+import type { Plan } from './plan-submission.ts';
+import { type Tally, tally } from './tally.ts';
+import type { Connection } from './target.ts';
+
+export interface Run extends Submission, Connection {
+  readonly plan: Plan;
+  readonly output: Output;
+  readonly options: RunOptions;
+  readonly view: ProgressView;
+}
+
+export interface Outcome extends Tally {
+  readonly batch: BatchProgress;
+  /** The rows of the output that have succeeded, with a complete answer and with an incomplete one. */
+  readonly good: number;
+  readonly incomplete: number;
+}
+
+/** Which rows of the output have succeeded. */
+class Successes {
+  /** 1: with a complete answer. 2: with an incomplete one. */
+  readonly #rows: Uint8Array;
+
+  constructor(total: number) {
+    this.#rows = new Uint8Array(total);
+  }
+
+  async *noting(entries: AsyncIterable<EntryText>): AsyncGenerator<EntryText> {
+    for await (const entry of entries) {
+      const { index, state, complete } = entry.answer;
+      if (state === 'succeeded') this.#rows[index] = complete ? 1 : 2;
+      yield entry;
+    }
+  }
+
+  get hasAll(): boolean {
+    return !this.#rows.includes(0);
+  }
+
+  get counts(): Pick<Outcome, 'good' | 'incomplete'> {
+    const count = (kind: number) => this.#rows.reduce((sum, each) => sum + Number(each === kind), 0);
+    return { good: count(1), incomplete: count(2) };
+  }
+}
+
+/** Work after an interrupt must go on. A second interrupt ends the process. */
+export const uninterrupted: AbortSignal = new AbortController().signal;
+
+export async function sendCalls(run: Run): Promise<Outcome> {
+  const { client, calls, local, plan, output, signal, view } = run;
+  let batchId: string | undefined;
+  let isSubmitted = false;
+  const successes = new Successes(calls.total);
+  try {
+    await submit(run, (id) => {
+      batchId = id;
+    });
+    isSubmitted = true;
+    await retry(run, batchId!);
+    await local?.send(batchId!);
+    await follow(run, batchId!, successes);
+  } catch (error) {
+    // The output of an earlier run knows more than a part of a submission.
+    if (!signal.aborted || batchId === undefined || (!isSubmitted && output.existed)) throw error;
+  } finally {
+    view.end();
+  }
+  await local?.halt();
+  const id = batchId!;
+  const patience = { onOutage: sayOnce(view), ...(signal.aborted ? { patienceMs: 0 } : { signal }) };
+  const counted = () => tally(client, id, plan, signal.aborted ? uninterrupted : signal);
+  const [batch, sums] = await patiently(async () => [await client.getBatch(id), await counted()] as const, patience);
+  if (!successes.hasAll) await output.write(successes.noting(entriesOf(client, id, calls.total, patience)));
+  await output.close();
+  return { batch, ...sums, ...successes.counts };
+}
+
+async function submit({ client, calls, defaults, local, plan, view, signal }: Run, onBatch: (id: string) => void) {
+  const { lines, idempotencyKey } = plan;
+  const patience = { onOutage: sayOnce(view), patienceMs: usualPatienceMs, signal };
+  const submission = client.submitLines(lines, { defaults, idempotencyKey, onBatch, ...patience });
+  const faults = new FaultLines(view, calls.unit);
+  for await (const verdict of submission) {
+    const stored = verdict.index + 1;
+    if (stored % 1000 === 0) view.show(stored, null, `of ${calls.total} ${calls.unit}s stored`);
+    if (verdict.verdict === 'rejected' || verdict.verdict === 'conflict') {
+      faults.tell(calls.numberOf(verdict.index), verdict);
+    }
+  }
+  faults.end(
+    local ? 'see the output' : `GET /v1/batches/${submission.batchId}/items?verdict=rejected, or verdict=conflict`,
+  );
+}
+
+/** Retries only what had failed before this run. */
+async function retry({ client, plan, options, signal }: Run, batchId: string): Promise<void> {
+  const failed = options.retry ? (['failed', 'expired', 'cancelled'] as const) : [];
+  const held = options.retryHeld ? (['held'] as const) : [];
+  for (const state of [...failed, ...held]) {
+    // An edited row is held by its submission if the call before the edit was held.
+    if (state === 'held' || plan.states.has(state)) await client.retryBatch(batchId, { filter: { state }, signal });
+  }
+}
+
+/** Shows the progress and passes answers to the output. */
+async function follow({ client, local, output, view, signal }: Run, batchId: string, successes: Successes) {
+  const over = new AbortController();
+  const running = AbortSignal.any([signal, over.signal, ...(local ? [local.gaveUp] : [])]);
+  const answers = output.isLive
+    ? output.write(successes.noting(client.answerLines(batchId, { follow: true, signal: running })))
+    : Promise.resolve();
+  const progress = followBatch({ client, batchId, view, signal: running });
+  try {
+    // The answers end by themselves only if the batch does.
+    const batch = await Promise.race([progress, answers.then(() => progress)]);
+    if (batch.status === 'completed') await answers;
+  } catch (error) {
+    if (!local?.gaveUp.aborted) throw error;
+  } finally {
+    over.abort();
+    await Promise.allSettled([answers, progress]);
+  }
+}

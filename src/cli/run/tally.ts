@@ -1,0 +1,43 @@
+/** Counts what a run has sent, by comparing the attempts of each job with those before the run, and says it in words. */
+import type { SluiceClient } from '../../client/index.ts';
+import { inLookups, receiptsOf } from './generation.ts';
+import { HashIndex, hashOf } from './hash-index.ts';
+import type { Plan } from './plan-submission.ts';
+
+export interface Tally {
+  /** The jobs for which this run made an attempt. */
+  readonly sent: number;
+  /** The rows whose answer was there before this run. */
+  readonly earlier: number;
+}
+
+export async function tally(client: SluiceClient, batchId: string, plan: Plan, signal: AbortSignal): Promise<Tally> {
+  const sent = new HashIndex();
+  let earlier = 0;
+  for await (const items of inLookups(client.batchItems(batchId, {}, { signal }))) {
+    const withJob = items.filter(({ verdict }) => verdict === 'accepted' || verdict === 'duplicate');
+    const open = withJob.filter(({ index }) => plan.succeeded[index] === 0);
+    earlier += withJob.length - open.length;
+    const receipts = await receiptsOf(
+      client,
+      open.map(({ idempotency_key }) => idempotency_key!),
+      signal,
+    );
+    for (const [at, { index, job_id, job_state }] of open.entries()) {
+      if ((receipts[at]?.attempts ?? 0) > plan.attempts[index]!) sent.set(hashOf(job_id!));
+      else if (job_state === 'succeeded' || job_state === 'failed') earlier += 1;
+    }
+  }
+  return { sent: sent.size, earlier };
+}
+
+export function tallyLine({ sent, earlier }: Tally): string {
+  const before = `${counted(earlier, 'answer')} came from earlier runs`;
+  if (sent > 0) return `This run sent ${counted(sent, 'call')}; ${before}.`;
+  return `This run sent nothing (0 calls); ${before}.${earlier > 0 ? ' To send everything anew, add --again.' : ''}`;
+}
+
+/** `1 call`, `2 calls`. */
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}

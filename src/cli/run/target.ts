@@ -1,0 +1,123 @@
+/** Where the calls of a run go: to a service, or to the engine in this process. Both are used through the same client. */
+import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../client/index.ts';
+import { loadClientConfig } from '../../config.ts';
+import { hasPlaceholder } from '../../files/calls/template.ts';
+import { systemClock } from '../../system/clock.ts';
+import type { Rate } from '../local/options.ts';
+import { planLocal } from '../local/plan.ts';
+import type { Local } from '../local/start-local.ts';
+import type { ProgressView } from '../progress-view.ts';
+import { openClient, UsageError } from '../run-client-command.ts';
+import { isLocal, type RunOptions } from './options.ts';
+import { parseTo } from './parse-to.ts';
+
+export interface Target {
+  /** The origin, or the name of the upstream. Empty: the items name their upstreams. */
+  readonly scope: string;
+  readonly upstream: string | undefined;
+  readonly method: LineDefaults['method'];
+  readonly path: string | undefined;
+  /** The headers that are stored with each item. */
+  readonly itemHeaders: readonly string[];
+  /** The headers that the engine adds, with their secrets masked. */
+  readonly maskedHeaders: readonly string[];
+  readonly rates: readonly Rate[];
+  connect(view: ProgressView, signal: AbortSignal): Promise<Connection>;
+}
+
+export interface Connection {
+  readonly client: SluiceClient;
+  /** undefined: a service makes the calls. */
+  readonly local?: Local;
+}
+
+/** How long a service may take to start, in milliseconds. */
+const startingMs = 5_000;
+const probeEveryMs = 250;
+
+/** Starts nothing. Throws a UsageError. */
+export function targetOf(options: RunOptions): Target {
+  return isLocal(options) ? localTarget(options) : serviceTarget(options);
+}
+
+function localTarget(options: RunOptions): Target {
+  const { header = [], keepGoing } = options;
+  const to = options.to === undefined ? undefined : parseTo(options.to);
+  for (const name of ['method', 'path'] as const) {
+    if (to?.[name] && options[name]) throw new UsageError(`--to has a ${name} already, so leave out --${name}`);
+  }
+  const headers = header.filter((each) => !hasPlaceholder(each)).map(nameAndValue);
+  const plan = planLocal({ ...options, origin: to?.origin, headers });
+  return {
+    scope: plan.origin,
+    upstream: plan.upstream,
+    method: to?.method ?? options.method,
+    path: to?.path ?? options.path,
+    itemHeaders: header.filter((each) => hasPlaceholder(each)),
+    maskedHeaders: Object.entries(plan.maskedHeaders).map(([name, value]) => `${name}: ${value}`),
+    rates: plan.rates,
+    async connect(view, signal) {
+      const { startLocal } = await import('../local/start-local.ts');
+      const local = await startLocal(plan, { keepGoing, say: view.say }, signal);
+      return { client: local.client, local };
+    },
+  };
+}
+
+function nameAndValue(header: string): [string, string] {
+  const colon = header.indexOf(':');
+  if (colon < 1) throw new UsageError("--header needs a name, a colon and a value, like 'Accept: application/json'");
+  return [header.slice(0, colon).trim(), header.slice(colon + 1).trim()];
+}
+
+function serviceTarget({ url, upstream, method, path, header = [] }: RunOptions): Target {
+  const { baseUrl } = openClient(url);
+  // A proxy in front of several cells needs the upstream to route requests for receipts and jobs.
+  const route = upstream === undefined ? {} : { 'sluice-upstream': encodeURIComponent(upstream) };
+  const client = new SluiceClient({
+    baseUrl,
+    apiKey: loadClientConfig().apiKey,
+    fetch: (address, init) =>
+      fetch(address, { ...init, headers: { ...route, ...init?.headers } as RequestInit['headers'] & object }),
+  });
+  return {
+    scope: upstream ?? '',
+    upstream,
+    method,
+    path,
+    itemHeaders: header,
+    maskedHeaders: [],
+    rates: [],
+    async connect(view, signal) {
+      await waitForService(baseUrl, view, signal);
+      return { client };
+    },
+  };
+}
+
+/** Any response shows that a service is there. Throws a SluiceConnectionError. */
+async function waitForService(baseUrl: string, view: ProgressView, signal: AbortSignal): Promise<void> {
+  const probe = new SluiceClient({ baseUrl, attempts: 1 });
+  const untilMs = systemClock.monotonicMs() + startingMs;
+  for (let isFirst = true; ; isFirst = false) {
+    const answered = new AbortController();
+    const silence = new AbortController();
+    void systemClock.sleep(startingMs, answered.signal).then(() => silence.abort());
+    try {
+      await probe.send('GET', '/livez', { signal: AbortSignal.any([signal, silence.signal]) });
+      return;
+    } catch (error) {
+      signal.throwIfAborted();
+      // A slow service gets the usual patience.
+      if (!(error instanceof SluiceConnectionError)) return;
+      if (isFirst) {
+        view.say(`No service answers at ${baseUrl}. Start one with "sluice serve", or give its address with --url.`);
+        view.say("To run without a service, add --to 'POST https://api.example.com/path'.");
+      }
+      if (systemClock.monotonicMs() > untilMs) throw error;
+    } finally {
+      answered.abort();
+    }
+    await systemClock.sleep(probeEveryMs, signal);
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * One entry for each item of a batch, in order: its answer, or why it was refused. The service lists answers only for items that
+ * have a job, so refused items fill the gaps. Nothing is collected in memory.
+ */
+import type { Answer, BatchItem, LineVerdict, SluiceClient } from '../../client/index.ts';
+
+/** An answer, or a refused item in the same shape. A refused item has no job, and its state is its verdict. */
+export interface Entry extends Omit<Answer, 'job_id' | 'state'> {
+  readonly job_id: string | null;
+  readonly state: Answer['state'] | 'rejected' | 'conflict';
+}
+
+/** An entry, and its line of JSON, in which numbers have all their digits. */
+export interface EntryText {
+  readonly answer: Entry;
+  readonly text: string;
+}
+
+type Refusal = Pick<LineVerdict | BatchItem, 'index' | 'idempotency_key' | 'verdict' | 'errors'>;
+
+/** @param total the number of items of the input. Items that the batch does not have get the state null. */
+export async function* entriesOf(
+  client: SluiceClient,
+  batchId: string,
+  total: number,
+  options: { readonly signal?: AbortSignal; readonly patienceMs?: number } = {},
+): AsyncGenerator<EntryText> {
+  const refusalAt = refusals(client, batchId, options.signal);
+  let next = 0;
+  for await (const line of client.answerLines(batchId, options)) {
+    for (; next < line.answer.index; next += 1) yield await refusalAt(next);
+    next += 1;
+    yield line;
+  }
+  for (; next < total; next += 1) yield await refusalAt(next);
+}
+
+/** The returned function must be called with rising indexes. A batch without gaps needs no request. */
+function refusals(client: SluiceClient, batchId: string, signal: AbortSignal | undefined) {
+  const lists = (['rejected', 'conflict'] as const).map((verdict) => ({
+    items: client.batchItems(batchId, { verdict }, { signal }),
+    head: undefined as IteratorResult<BatchItem> | undefined,
+  }));
+  return async (index: number): Promise<EntryText> => {
+    for (const list of lists) {
+      while (list.head === undefined || (!list.head.done && list.head.value.index < index)) {
+        list.head = await list.items.next();
+      }
+      if (!list.head.done && list.head.value.index === index) return refusedEntry(list.head.value);
+    }
+    return unsubmittedEntry(index);
+  };
+}
+
+export function refusedEntry({ index, idempotency_key, verdict, errors = [] }: Refusal): EntryText {
+  const message = errors
+    .map(({ pointer = '', code, message }) => {
+      const field = pointer.replace(/^\/items\/\d+\/?/, '');
+      const subject = code === 'cannot_replace' ? 'not sent, because the earlier call cannot be replaced' : field;
+      return subject === '' ? message : `${subject}: ${message}`;
+    })
+    .join('; ');
+  const state = verdict === 'conflict' ? verdict : 'rejected';
+  return withoutJob(index, idempotency_key, state, errors[0]?.code ?? state, message);
+}
+
+function unsubmittedEntry(index: number): EntryText {
+  return withoutJob(index, null, null, 'not_submitted', 'the run ended before this call was submitted');
+}
+
+function withoutJob(index: number, key: string | null, state: Entry['state'], reason: string, message: string) {
+  const rest = { status: null, message, complete: false, headers: {}, body: null };
+  const answer = { index, idempotency_key: key, job_id: null, state, reason, ...rest };
+  return { answer, text: JSON.stringify(answer) };
+}
+
+/** For entries without a message from the API: by reason, or else by state. */
+const ownWords: Readonly<Record<string, string>> = {
+  outcome_unknown: 'the call was sent, but no answer arrived, so it may have taken effect',
+  replaced_outcome_unknown: 'not sent, because the call before the edit may have taken effect',
+  ready: 'waits to be sent',
+  scheduled: 'waits to be sent',
+  running: 'the call was sent, and its answer has not arrived yet',
+};
+
+/** Why an entry is not a complete success, for people. Empty: it is one. */
+export function messageOf({ state, reason, message, complete }: Entry): string {
+  if (state === 'succeeded') return complete ? '' : 'the answer is not stored completely';
+  return message ?? ownWords[reason ?? state ?? ''] ?? reason ?? state ?? 'the job has been deleted';
+}

@@ -1,0 +1,237 @@
+/** `sluice run` in the process of the test, with a worker and an API on loopback: what it sends, and what it writes. */
+import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import t, { type Test } from 'tap';
+import type { RunOptions } from '../../src/cli/run/options.ts';
+import { parseTo } from '../../src/cli/run/parse-to.ts';
+import { runFile } from '../../src/cli/run.ts';
+import { addedColumn } from '../../src/files/result/added-cells.ts';
+import { sha256 } from '../../src/system/sha256.ts';
+import { eventually } from '../support/eventually.ts';
+import { useIntake } from '../support/intake.ts';
+import { listen } from '../support/listen.ts';
+import { Gate, startWorker } from '../support/worker.ts';
+
+const intake = await useIntake(t);
+const url = await intake.app.app.listen({ port: 0, host: '127.0.0.1' });
+t.teardown(() => intake.app.app.server.closeAllConnections());
+const worker = await startWorker(t, { ...intake, awake: true });
+let upstreams = 0;
+
+/** An API that answers by the body: `bad` gets a 422, `lost` no answer, and `slow` waits for the gate. */
+async function useApi(t: Test) {
+  const api = { name: `api${upstreams++}`, calls: [] as string[], gate: new Gate(), isMended: false };
+  const server = createServer(async (request, response) => {
+    const body = await text(request);
+    const number = api.calls.push(`${request.method} ${request.url} ${body}`);
+    if (body.includes('slow')) await api.gate.pass();
+    if (body.includes('lost') && !api.isMended) return void request.socket.destroy();
+    const isBad = body.includes('bad') && !api.isMended;
+    response.writeHead(isBad ? 422 : 200, { 'content-type': 'application/json', location: `/at${request.url}` });
+    response.end(isBad ? '{"message":"=no"}' : `{"id":12903847561029384771,"number":${number},"got":${body || 0}}`);
+  });
+  const base_url = `http://127.0.0.1:${await listen(t, server)}`;
+  await intake.putUpstream(api.name, { base_url, allow_private_addresses: true, on_unknown: 'hold' });
+  return api;
+}
+
+async function setup(t: Test, common: RunOptions = {}) {
+  const api = await useApi(t);
+  const folder = t.testdir();
+  const [file, out] = [join(folder, 'in'), join(folder, 'out')];
+  const said: string[] = [];
+  const shown: string[] = [];
+  const show = (_done: number, _total: number | null, rest: string) => {
+    shown.push(rest);
+    worker.wake();
+  };
+  const view = { show, end() {}, say: (line: string) => void said.push(line) };
+  async function run(content: string, more: RunOptions = {}, signal = new AbortController().signal) {
+    await writeFile(file, content);
+    const options = { url, upstream: api.name, path: '/c', out, ...common, ...more };
+    const { exitCode, result } = await runFile(file, options, view, signal);
+    const output = await readFile(out, 'utf8');
+    const lines = () => output.split(/(?<=\n)/).map((line) => JSON.parse(line));
+    return { exitCode, result: result.join('\n'), last: result.at(-1), output, lines };
+  }
+  return { api, folder, file, said, shown, run };
+}
+
+const added = (...texts: string[]) => texts.map((each) => addedColumn(each, []));
+const jsonLines = (...values: object[]) => values.map((value) => `${JSON.stringify(value)}\n`).join('');
+const batchLine = (custom_id: string | number, say: string) => ({ custom_id, url: '/c', body: { say } });
+
+t.test('a table with semicolons comes back with its answers, and --retry sends only the failed row', async (t) => {
+  const add = added('new_id=/id', 'at=header:location');
+  const { api, run } = await setup(t, { method: 'PATCH', path: '/c/{nr}', add });
+  const table = '\ufeffNr;Name\r\n007;"Ünal; Co"\r\n008;bad\r\n007;"Ünal; Co"\r\n';
+  const first = await run(table);
+  const good = '007;"Ünal; Co";succeeded;200;;12903847561029384771;/at/c/007\r\n';
+  t.equal(
+    first.output,
+    `\ufeffNr;Name;state;status;message;new_id;at\r\n${good}008;bad;failed;422;'=no;;/at/c/008\r\n${good}`,
+  );
+  t.match(first, { exitCode: 1, last: 'This run sent 2 calls; 0 answers came from earlier runs.' });
+  t.match(await run(table), { exitCode: 1, output: first.output, last: /sent nothing.*3 answers came/ });
+  api.isMended = true;
+  t.match(await run(table, { retry: true }), { exitCode: 0, last: /sent 1 call; 2 answers came/ });
+  t.same(api.calls.sort(), ['PATCH /c/007 {"Name":"Ünal; Co"}', ...Array(2).fill('PATCH /c/008 {"Name":"bad"}')]);
+});
+
+t.test('a held row is listed, and only --retry-held sends it', async (t) => {
+  const { api, run } = await setup(t);
+  const table = 'id,say\n1,a\n2,lost\n';
+  t.match(await run(table), { exitCode: 5, result: 'Held: row 3.', output: /2,lost,held,,.*may have taken effect/ });
+  api.isMended = true;
+  t.match(await run(table, { retry: true }), { exitCode: 5, last: 'sent nothing' });
+  t.match(await run(table, { retryHeld: true }), { exitCode: 0, last: 'sent 1 call;' });
+});
+
+t.test('an edited batch line replaces its old answer, and lines with other ids stay', async (t) => {
+  const { run } = await setup(t);
+  await run(jsonLines(batchLine('a', 'old'), batchLine('other', 'x')));
+  const { lines } = await run(jsonLines(batchLine('a', 'new'), { custom_id: 7, params: { say: 'y' } }));
+  const found = lines().map(({ custom_id, response }) => [custom_id, response.body.got.say]);
+  t.strictSame(found.sort(), [
+    [7, 'y'],
+    ['a', 'new'],
+    ['other', 'x'],
+  ]);
+});
+
+t.test('a rejected line and a conflict each have one entry, also after a second run', async (t) => {
+  const batch = await setup(t);
+  const file = jsonLines(batchLine('a', 'x'), { ...batchLine('b', 'x'), method: 'FETCH' });
+  await batch.run(file);
+  const { exitCode, lines } = await batch.run(file);
+  t.equal(exitCode, 1);
+  t.match(lines(), [
+    { custom_id: 'a', error: null },
+    { custom_id: 'b', response: null, error: { message: /method/ } },
+  ]);
+  t.equal(lines().length, 2);
+  const items = await setup(t);
+  const own = [1, 2].map((body) => ({ idempotency_key: 'twice', body }));
+  const states = async (...more: object[]) =>
+    (await items.run(jsonLines(...own, ...more)))
+      .lines()
+      .map(({ state }) => state)
+      .sort();
+  t.same(await states({ body: 3 }), ['conflict', 'rejected', 'succeeded']);
+  t.same(await states({ idempotency_key: 'mended', body: 3 }), ['conflict', 'succeeded', 'succeeded']);
+});
+
+t.test('a run that sends nothing names --again, and later runs show the answers of --again', async (t) => {
+  const { api, run } = await setup(t, { deriveKeys: true });
+  const tier = (name: string) => jsonLines({ body: { tier: name } });
+  await run(tier('gold'));
+  await run(tier('silver'));
+  t.match(await run(tier('gold')), { exitCode: 0, last: /sent nothing.*1 answer came.*--again/ });
+  for (const number of [3, 4, 5]) {
+    t.match(await run(tier('gold'), { again: true }), { exitCode: 0, last: /sent 1 call; 0 answers/ });
+    const { lines } = await run(tier('gold'));
+    t.same(
+      lines().map(({ body }) => body.number),
+      [2, number],
+    );
+  }
+  t.equal(api.calls.length, 5);
+});
+
+t.test('an interrupted --again writes honest states, and the same command continues it', async (t) => {
+  const { api, run, folder, shown } = await setup(t);
+  const table = 'id,say\n1,a\n2,slow\n';
+  api.gate.open();
+  await run(table);
+  api.gate = new Gate();
+  shown.length = 0;
+  const interrupt = new AbortController();
+  const running = run(table, { again: true }, interrupt.signal);
+  await eventually('both calls have arrived', async () => api.calls.length === 4 && /running/.test(shown.join()));
+  interrupt.abort();
+  t.match(await running, { exitCode: 130, output: '2,slow,running,,' });
+  api.gate.open();
+  t.equal((await run(table, { again: true })).exitCode, 0);
+  t.equal(api.calls.length, 4);
+  t.same(await readdir(folder), ['in', 'out']);
+  t.match(await run(`${table}3,b\n`), { last: /sent 1 call; 2 answers/ });
+});
+
+t.test('with --key-column, an edit replaces a call that has not succeeded', async (t) => {
+  const { api, run, said } = await setup(t, { keyColumn: 'id', path: '/c/{id}' });
+  const edit = (say: string, more = {}) => run(`id,say\n1,${say}\n`, more);
+  await edit('bad');
+  t.match(await edit('bad too'), { output: ',failed,422', last: 'sent 1 call' });
+  t.match(await edit('bad'), { output: ',failed,422', last: 'sent 1 call' }, 'an edit that is undone');
+  t.match(await edit('bad'), { output: ',failed,422', last: 'sent nothing' });
+  await edit('lost');
+  t.match(await edit('fine'), { exitCode: 5, output: ',held,', last: 'sent nothing' }, 'after a held call');
+  t.match(await edit('fine', { retryHeld: true }), { exitCode: 0, last: 'sent 1 call' });
+  t.match(await edit('later'), { exitCode: 1, output: /,rejected,,.*not sent.*has succeeded/, last: 'sent nothing' });
+  t.match(said.at(-1), /^row 2 .*has succeeded/);
+  t.match(await edit('fine'), { exitCode: 0, last: 'sent nothing' });
+  t.match(await edit('later', { path: '/notes/{id}' }), { exitCode: 0, last: 'sent 1 call' }, 'another operation');
+  t.match(await edit('later', { again: true }), { exitCode: 0, last: 'sent 1 call' });
+  t.equal(api.calls.length, 7);
+});
+
+t.test('a second upstream gets separate answers for every kind of file', async (t) => {
+  for (const file of [
+    'id,say\n1,a\n',
+    jsonLines(batchLine('a', 'x')),
+    jsonLines({ idempotency_key: 'own', body: 1 }),
+  ]) {
+    const [{ run }, second] = [await setup(t), await useApi(t)];
+    await run(file);
+    t.match(await run(file, { upstream: second.name }), { exitCode: 0, last: 'sent 1 call' });
+    for (const more of [{}, { upstream: second.name }])
+      t.match(await run(file, more), { exitCode: 0, last: 'nothing' });
+    t.equal(second.calls.length, 1);
+  }
+});
+
+t.test('batch lines that an earlier release sent under keys without an upstream are not sent again', async (t) => {
+  const [{ api, run }, second] = [await setup(t), await useApi(t)];
+  const digest = sha256('{"method":"POST","path":"/c","body":{"say":"before"}}').slice(0, 16);
+  await intake.submit([{ idempotency_key: `a#${digest}`, upstream: api.name, path: '/c', body: { say: 'before' } }]);
+  const file = jsonLines(batchLine('a', 'before'), batchLine('b', 'after'));
+  for (const _round of [1, 2]) t.equal((await run(file, { format: 'openai' })).exitCode, 0);
+  t.equal(api.calls.length, 2);
+  t.match(await run(file, { upstream: second.name }), { exitCode: 0, last: 'sent 2 calls' });
+});
+
+t.test('options that do not fit are refused before anything is sent', async (t) => {
+  const { api, run, file, folder } = await setup(t);
+  const cases: Array<[RunOptions, RegExp]> = [
+    [{ rate: [{ limit: 1, per: 1 }] }, /--rate needs --to/],
+    [{ to: 'http://127.0.0.1:1/c' }, /--upstream is for a service/],
+    [{ again: true, retry: true }, /leave out --retry/],
+    [{ out: file }, /is the input/],
+    [{ out: folder }, /is a directory/],
+    [{ out: join(folder, 'missing', 'out') }, /cannot write .*ENOENT/],
+    [{ out: '' }, /--out is missing/],
+  ];
+  for (const [options, message] of cases) await t.rejects(run('id,say\n1,a\n', options), message);
+  t.same(api.calls, []);
+  for (const bad of ['id', '=/id', 'id=id', 'Status=/status']) t.throws(() => added(bad), SyntaxError, bad);
+});
+
+t.test('--to has a fixed origin', async (t) => {
+  const origin = 'https://api.example.com';
+  t.same(parseTo(`patch ${origin}:443/c/{order #}?x={a b}`), { origin, method: 'PATCH', path: '/c/{order #}?x={a b}' });
+  t.same(parseTo(origin), { origin, method: undefined, path: undefined });
+  for (const host of ['{host}', '{a}.example.com', 'example.com:{port}', 'example.com{path}']) {
+    t.throws(() => parseTo(`https://${host}/c`), /part of the host/);
+  }
+  for (const bad of [
+    'example.com/c',
+    `FETCH ${origin}`,
+    `${origin}/c#top`,
+    `${origin}/?key=\${KEY}`,
+    'https://a:b@c/',
+  ]) {
+    t.throws(() => parseTo(bad), /^--to: /, bad);
+  }
+});

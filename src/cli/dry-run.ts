@@ -1,4 +1,6 @@
 /** The text of `--dry-run`: the first requests, the number of calls, and the expected time. Credentials are masked. */
+import type { DryRunAnswer } from '../client/api-types.ts';
+import { type LineDefaults, type SluiceClient, SluiceConnectionError, SluiceError } from '../client/index.ts';
 import type { Calls } from '../files/calls/calls.ts';
 import { type Members, membersOf } from '../files/json/json-object.ts';
 import { secretPattern } from '../system/request/request-rules.ts';
@@ -19,6 +21,8 @@ export interface DryRunOptions {
 const maxShown = 5;
 /** In characters, for a path or a body. */
 const maxLength = 2_000;
+/** A JSON batch has at most 10,000 items and 16 MiB, and a character has at most three bytes. */
+const [sampleItems, sampleLength] = [10_000, 5_000_000];
 const credentialName = /auth|token|key|secret|passw|cookie|credential|signature|session/i;
 
 export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
@@ -37,6 +41,36 @@ export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise
   const seconds = options.seconds ?? (options.perSecond === undefined ? undefined : distinct / options.perSecond);
   const time = seconds === undefined ? 'the expected time is unknown' : `expected time: ${timeWords(seconds)}`;
   return [...lines, `${count}; ${time}. Nothing was sent.`];
+}
+
+/**
+ * Asks the service how long the calls would take. It stores nothing. Of a large file, it gets the first calls, and the time for the
+ * others follows from them. undefined: the service does not know it, or cannot be asked.
+ */
+export async function expectedSeconds(
+  calls: Calls,
+  client: SluiceClient,
+  { derive_keys, correlation_id: _id, ...defaults }: LineDefaults,
+  signal?: AbortSignal,
+): Promise<number | undefined> {
+  const sample: string[] = [];
+  let [read, length] = [0, 0];
+  for await (const item of calls.items()) {
+    length += item.length;
+    if (read === sampleItems || length > sampleLength) break;
+    read += 1;
+    if (membersOf(item) !== undefined) sample.push(item);
+  }
+  const batch = `${JSON.stringify({ derive_keys, defaults }).slice(0, -1)},"items":[${sample.join(',')}]}`;
+  try {
+    // Unlike `client.dryRun`, this does not wait for a service that is not running.
+    const request = { body: batch, query: { dry_run: true }, signal };
+    const { created_at, eta } = await client.call<DryRunAnswer>('POST', '/v1/batches', request);
+    return eta === null ? undefined : ((Date.parse(eta.at) - Date.parse(created_at)) / 1_000) * (calls.total / read);
+  } catch (error) {
+    if (error instanceof SluiceError || error instanceof SluiceConnectionError) return undefined;
+    throw error;
+  }
 }
 
 function requestLines(item: Members, options: DryRunOptions): string[] {

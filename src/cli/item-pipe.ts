@@ -32,14 +32,14 @@ export async function pipeOf(file: string): Promise<Readable | undefined> {
 
 /** Waits for the first line that is not blank. */
 export async function openPipe(name: string, stream: Readable, signal?: AbortSignal): Promise<ItemPipe> {
-  const counter = new LineCounter();
   const pieces = readable(name, signal === undefined ? stream : addAbortSignal(signal, stream));
   const held: Buffer[] = [];
-  for (let size = 0; counter.count === 0 && size < maxReadLength; ) {
+  const start = new LineCounter();
+  for (let size = 0; start.count === 0 && size < maxReadLength; ) {
     const { value, done } = await pieces.next();
     if (done) break;
     held.push(value);
-    counter.push(value.subarray(0, maxReadLength - size));
+    start.push(value.subarray(0, maxReadLength - size));
     size += value.length;
   }
   const content = contentOfFirstLine(Buffer.concat(held));
@@ -69,7 +69,7 @@ function contentOfFirstLine(head: Buffer): ItemPipe['content'] {
   const first = head.subarray(0, end === -1 ? head.length : end);
   const text = first.toString().trim();
   const members = isUtf8(first) ? membersOf(text) : undefined;
-  return members === undefined || members.has('items') ? undefined : contentOf(text);
+  return members?.has('items') ? undefined : contentOf(members);
 }
 
 /** Turns read errors of the stream into errors that the user can fix. */

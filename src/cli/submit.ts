@@ -7,7 +7,7 @@ import { Command } from 'commander';
 import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict } from '../client/index.ts';
 import type { Calls } from '../files/calls/calls.ts';
 import { print, printData } from '../system/terminal.ts';
-import { dryRunLines } from './dry-run.ts';
+import { dryRunLines, expectedSeconds } from './dry-run.ts';
 import { FaultLines } from './fault-lines.ts';
 import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
 import type { ItemPipe } from './item-pipe.ts';
@@ -88,7 +88,9 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       const client = openClient(options.url);
       const open = { ...options, scope: options.upstream ?? '' };
       if (options.dryRun) {
-        print(await dryRunLines(await openCalls(file, open, signal), { ...options, target: open.scope }));
+        const calls = await openCalls(file, open, signal);
+        const seconds = await expectedSeconds(calls, client, defaultsFor(calls, options), signal);
+        print(await dryRunLines(calls, { ...options, target: open.scope, seconds }));
         return exitCodes.ok;
       }
       const input = await openCallsOrPipe(file, open, signal);

@@ -52,6 +52,21 @@ t.test('a file is submitted and followed; the same command again is the same bat
   t.same([watched.code, watched.stdout], [0, `batch ${result.batch_id} completed: 50 succeeded\n`]);
 });
 
+t.test('a table is submitted with its templates, and a dry run before it stores nothing', async (t) => {
+  const { intake, run, file } = await useService(t);
+  const table = await file('table.csv', 'ID;Amount\r\n007;1.234,50\r\na/b;2\r\n');
+  const body = await file('body.json', '{\n "amount": "{amount:number}"\n}\n');
+  const args = ['submit', table, '--upstream', 'api', '--method', 'PUT', '--path', '/c/{id}', '--body', `@${body}`];
+  args.push('--header', 'X-Token: t-{id}');
+  const dry = await run(...args, '--dry-run').ended;
+  t.match(dry, { code: 0, stdout: 'row 2: PUT /c/007 (upstream api)\n  x-token: ***\n  {"amount":1234.50}\n' });
+  t.match(dry.stdout, /2 calls; .* Nothing was sent/);
+  t.equal(await intake.count('batches'), 0);
+  t.match(await run(...args).ended, { code: 0, stdout: '2 rows: accepted 2,' });
+  const { items } = (await intake.app.app.inject('/v1/jobs')).json<{ items: Array<{ path: string }> }>();
+  t.same(items.map(({ path }) => path).sort(), ['/c/007', '/c/a%2Fb']);
+});
+
 t.test('lines that are not taken are told with their number in the file, and the exit code says so', async (t) => {
   const { run, file } = await useService(t);
   const text = `\n${lineOf(0)}  \n{ no json\n${lineOf(0, '/other')}${lineOf(0)}${lineOf(1).trimEnd()}`;
@@ -194,21 +209,21 @@ t.test(
 
 t.test('usage, an unreachable service and an unknown batch have codes of their own', async (t) => {
   const { intake, run, file, folder } = await useService(t);
-  const array = await file('array.json', `[\n${lineOf(0).trimEnd()},\n${lineOf(1)}]\n`);
-  const [wrongOption, noFile, noLines, isFolder, isArray, unknown, away] = await Promise.all([
+  const table = await file('table.csv', 'id,name\n1,a\n..,b\n');
+  const [wrongOption, noFile, noLines, isFolder, badRow, unknown, away] = await Promise.all([
     run('submit', 'x', '--nonsense').ended,
     run('submit', '/nowhere/x.ndjson').ended,
     run('submit', await file('empty.ndjson', '')).ended,
     run('submit', folder).ended,
-    run('submit', array, '--upstream', 'api').ended,
+    run('submit', table, '--upstream', 'api', '--path', '/c/{id}').ended,
     run('watch', 'nonsense').ended,
     startProgram(t, ['watch', 'x'], { env: { SLUICE_URL: 'http://127.0.0.1:9999' } }).ended,
   ]);
   t.equal(wrongOption?.code, 2);
   t.same([noFile?.code, /cannot read \/nowhere/.test(noFile?.stderr ?? '')], [2, true]);
-  t.match(noLines, { code: 2, stdout: '', stderr: /^sluice: .*empty\.ndjson has no lines: .*\n$/ });
+  t.match(noLines, { code: 2, stdout: '', stderr: /^sluice: .*empty\.ndjson was not sent: it has no lines: .*\n$/ });
   t.match(isFolder, { code: 2, stdout: '', stderr: /^sluice: cannot read .*: it is a directory\n$/ });
-  t.match(isArray, { code: 2, stdout: '', stderr: /^sluice: .*it is a JSON array.*\nsluice: .*jq -c/ });
+  t.match(badRow, { code: 2, stdout: '', stderr: /^sluice: .*was not sent: row 3, column "id": / });
   t.equal(await intake.count('batches'), 0, 'nothing of it was sent');
   t.same([unknown?.code, /404/.test(unknown?.stderr ?? '')], [4, true]);
   t.same([away?.code, /no answer from/.test(away?.stderr ?? '')], [3, true]);

@@ -2,8 +2,10 @@
 import { sha256 } from '@noble/hashes/sha2';
 import { bytesToHex } from '@noble/hashes/utils';
 
+const encoder = new TextEncoder();
+
 export function digestOf(text: string): string {
-  return bytesToHex(sha256(text));
+  return bytesToHex(sha256(encoder.encode(text)));
 }
 
 /** The digest of a stream. */
@@ -11,7 +13,7 @@ export class Digest {
   readonly #hash = sha256.create();
 
   add(piece: string | Uint8Array): void {
-    this.#hash.update(piece);
+    this.#hash.update(typeof piece === 'string' ? encoder.encode(piece) : piece);
   }
 
   hex(): string {

@@ -1,10 +1,9 @@
 /**
- * Finds repeated texts without keeping them: a hash table of 64-bit digests in a typed array, at 16 to 32 bytes for each text.
+ * Finds repeated texts without keeping them: a hash table of 64-bit hashes in a typed array, at 16 to 32 bytes for each text.
  * Among ten million different texts, the chance that two count as equal is 3 in a million.
  */
-import { sha256 } from '@noble/hashes/sha2';
 
-/** Two words of the digest, and the index plus 1. 0: the slot is free. */
+/** Two words of the hash, and the index plus 1. 0: the slot is free. */
 const slotWords = 3;
 
 export class FirstIndexes {
@@ -31,7 +30,7 @@ export class FirstIndexes {
     return stored === 0 ? undefined : stored - 1;
   }
 
-  /** The slot with this digest, or the free slot for it. */
+  /** The slot with this hash, or the free slot for it. */
   #find(high: number, low: number): number {
     const slots = this.#slots;
     let at = (low % (slots.length / slotWords)) * slotWords;
@@ -48,8 +47,18 @@ export class FirstIndexes {
   }
 }
 
+/** Two independent multiplicative hashes. SHA-256 in JavaScript would take more time than the rest of a row. */
 function wordsOf(text: string): [number, number] {
-  const digest = sha256(text);
-  const word = (at: number) => digest.subarray(at, at + 4).reduce((sum, byte) => sum * 256 + byte, 0);
-  return [word(0), word(4)];
+  let [high, low] = [0x243f6a88, 0x13198a2e];
+  for (let at = 0; at < text.length; at++) {
+    high = mixed(high ^ text.charCodeAt(at), 0x85ebca6b);
+    low = mixed(low ^ text.charCodeAt(at), 0xc2b2ae35);
+  }
+  return [high >>> 0, low >>> 0];
+}
+
+function mixed(word: number, factor: number): number {
+  const product = Math.imul(word, factor);
+  const folded = Math.imul(product ^ (product >>> 15), 0x9e3779b1);
+  return folded ^ (folded >>> 16);
 }

@@ -13,8 +13,11 @@ import { objectRows, tableRows } from './row-sources.ts';
 
 export type PlanOptions = CallOptions & Omit<TableOptions, 'wanted'>;
 
+const nothing = 'it has no lines: there is nothing to submit';
+
 /** Throws a FileError. Each line of its message is one problem. */
 export async function planCalls(bytes: Bytes, options: PlanOptions, signal?: AbortSignal): Promise<Calls> {
+  if (bytes.size === 0) throw new FileError(nothing);
   const file = await openFile(bytes, { ...options, wanted: wantedColumns(options) }, signal);
   if ('table' in file) {
     const { table } = file;
@@ -26,11 +29,13 @@ export async function planCalls(bytes: Bytes, options: PlanOptions, signal?: Abo
     return { kind: 'table', table, ...rows };
   }
   const { json } = file;
-  if (json.total === 0) throw new FileError('it has no lines: there is nothing to submit');
+  if (json.total === 0) throw new FileError(nothing);
   const kind = kindOf(json.content, options);
   if (kind === 'items') return planItems(json, bytes, options, signal);
   if (kind === 'openai') return planBatchLines(json, bytes, options, signal);
-  return { kind, ...(await planRows(objectRows(json), new RowItems(options), options, signal)) };
+  const maker = new RowItems(options);
+  maker.refuseDoubleBraces(json.names);
+  return { kind, ...(await planRows(objectRows(json), maker, options, signal)) };
 }
 
 /** Without a path, an object cannot be a row. It is then an item, and the service says what is wrong with it. */

@@ -10,8 +10,10 @@ import { type JsonRecord, JsonSplitter, type Layout, splitJson } from './split-j
 type JsonText = Pick<Text, 'chunks' | 'encoding' | 'gzip' | 'bom'>;
 
 export interface JsonFile {
-  /** What the first records look like. `objects`: none of them is an item or a batch line. */
+  /** What the first records look like. `objects`: they are objects, but none is an item or a batch line. */
   readonly content: 'items' | 'batch-lines' | 'objects';
+  /** The members of the first object. */
+  readonly names: readonly string[];
   /** The members of a batch, with empty `items`. */
   readonly envelope: Members | undefined;
   /** The service can read the bytes as they are: UTF-8, with one record on each line. */
@@ -36,17 +38,26 @@ export async function openJson(text: JsonText, signal?: AbortSignal): Promise<Js
   const endsAtReturn = !head.includes('\n') && /\r./.test(head);
   const survey = async (layout: Layout): Promise<JsonFile> => {
     const splitter = new JsonSplitter(layout, endsAtReturn);
-    const found = new Set<JsonFile['content']>();
+    const found = new Set<JsonFile['content'] | undefined>();
+    let names: readonly string[] = [];
     let total = 0;
     let firstLine: number | undefined;
     for await (const records of splitJson(chunks(), splitter)) {
       signal?.throwIfAborted();
-      for (const record of records.slice(0, Math.max(0, sampleSize - total))) found.add(contentOf(record.text));
+      for (const record of records.slice(0, Math.max(0, sampleSize - total))) {
+        const members = membersOf(record.text);
+        if (names.length === 0) names = [...(members?.keys() ?? [])];
+        // An empty object can be an item or a row.
+        if (members?.size !== 0) found.add(contentOf(members));
+      }
       total += records.length;
       firstLine ??= records[0]?.line;
     }
     return {
-      content: (['items', 'batch-lines'] as const).find((content) => found.has(content)) ?? 'objects',
+      content:
+        (['items', 'batch-lines'] as const).find((content) => found.has(content)) ??
+        (found.has('objects') ? 'objects' : 'items'),
+      names,
       envelope: membersOf(splitter.envelope),
       // To the service, a byte order mark alone on its line would be an item.
       isPlain:
@@ -79,7 +90,7 @@ export function layoutOf(head: string): 'lines' | 'values' | undefined {
   const lines = head.split(/[\r\n]+/, sampleSize);
   if (/^\{\s*(?:["}]|$)/.test(head)) return goesOn(lines[0]!) && lines.length > 1 ? 'values' : 'lines';
   // The first line of a file of items can be broken like any other.
-  const isCall = (line: string) => line.startsWith('{"') && contentOf(line) !== 'objects';
+  const isCall = (line: string) => line.startsWith('{"') && (contentOf(membersOf(line)) ?? 'objects') !== 'objects';
   return lines.some((line) => isCall(line.trim())) || /^\{[^}]*$/.test(lines[0]!) ? 'lines' : undefined;
 }
 
@@ -95,9 +106,9 @@ function goesOn(line: string): boolean {
   );
 }
 
-export function contentOf(text: string): JsonFile['content'] {
-  const members = membersOf(text);
-  if (members === undefined) return 'objects';
+/** undefined: the record is broken. */
+export function contentOf(members: Members | undefined): JsonFile['content'] | undefined {
+  if (members === undefined) return undefined;
   return isItem(members) ? 'items' : isBatchLine(members) ? 'batch-lines' : 'objects';
 }
 
@@ -107,8 +118,8 @@ function notABatch(error: unknown): undefined {
 }
 
 /** An order can have `items` too. It has other members, or its items are no items of Sluice. */
-function isBatch({ envelope, content, total }: JsonFile): boolean {
+function isBatch({ envelope, content }: JsonFile): boolean {
   if (envelope?.get('items') !== '[]') return false;
   if (envelope.has('defaults')) return true;
-  return (content !== 'objects' || total === 0) && [...envelope.keys()].every((name) => envelopeFields.includes(name));
+  return content !== 'objects' && [...envelope.keys()].every((name) => envelopeFields.includes(name));
 }

@@ -6,6 +6,7 @@
  * (upgrade, speed; default: the previous version). `--waiting`, `--pinned` (seconds), `--runs`: shorter or longer runs of speed.
  * `--slots`: of each replica. `--server`: URL of the PostgreSQL server to test (databases). `--jobs`, `--restarts`: jobs that wait,
  * and restarts meanwhile (upgrade). `--minutes`: length of attack. `--failovers`: how often the primary is killed (failover).
+ * For run-growth, `--jobs` is the number of rows in the smaller table.
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -23,6 +24,9 @@ import { failover } from './failover.ts';
 import { fairShares } from './fair-shares.ts';
 import { manyKeys } from './many-keys.ts';
 import { overload } from './overload.ts';
+import { runGrowth } from './run-growth.ts';
+import { runKills } from './run-kills.ts';
+import { runPace } from './run-pace.ts';
 import { type Condition, Scene } from './scene.ts';
 import { smallHeap } from './small-heap.ts';
 import { speed } from './speed.ts';
@@ -47,6 +51,9 @@ const conditions: Readonly<Record<string, Condition>> = {
   failover,
   cells,
   speed,
+  'run-kills': runKills,
+  'run-growth': runGrowth,
+  'run-pace': runPace,
 };
 
 const { values, positionals } = parseArgs({

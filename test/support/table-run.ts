@@ -1,0 +1,99 @@
+/** `sluice run` without a service, in a folder of its own, against an API in this process. */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemClock as clock } from '../../src/system/clock.ts';
+import { listen } from './listen.ts';
+import { type Ended, inherited } from './program.ts';
+import type { Scope } from './scope.ts';
+
+export interface Call {
+  /** The id of the row, from the path. */
+  readonly id: number;
+  readonly key: unknown;
+  readonly atMs: number;
+}
+
+export type Respond = (id: number, response: ServerResponse, request: IncomingMessage) => void;
+
+export const respondWithId: Respond = (id, response) => response.end(`{"id":"new-${id}"}`);
+
+export interface TableRun {
+  readonly folder: string;
+  readonly origin: string;
+  readonly calls: readonly Call[];
+  /** Writes `rows.csv`, with the ids from `first` to `last`. */
+  writeRows(first: number, last: number): void;
+  /** Starts the command that sends a PATCH for each row. */
+  start(
+    args?: readonly string[],
+    env?: Readonly<Record<string, string>>,
+  ): { child: ChildProcess; ended: Promise<Ended> };
+  /** The lines of the output, without its header. */
+  result(): string[];
+  /** The pids of PostgreSQL servers and of initdb that work in the folder. */
+  databaseProcesses(): number[];
+}
+
+/** @param program the path of `main.js` */
+export async function tableRun(t: Scope, program: string, respond = respondWithId): Promise<TableRun> {
+  const folder = mkdtempSync(join(tmpdir(), 'sluice-run-'));
+  // Under root, PostgreSQL runs as another user.
+  chmodSync(folder, 0o755);
+  const calls: Call[] = [];
+  const server = createServer((request, response) => {
+    const id = Number(request.url!.split('/').at(-1));
+    calls.push({ id, key: request.headers['idempotency-key'], atMs: clock.monotonicMs() });
+    request.resume().on('end', () => respond(id, response.setHeader('content-type', 'application/json'), request));
+  });
+  const origin = `http://127.0.0.1:${await listen(t, server)}`;
+  const databaseProcesses = () =>
+    execFileSync('ps', ['-A', '-ww', '-o', 'pid=,args='], { encoding: 'utf8' })
+      .split('\n')
+      .filter((line) => line.includes(join(folder, '.sluice')))
+      .map((line) => Number.parseInt(line, 10));
+  t.teardown(() => {
+    for (const pid of databaseProcesses()) process.kill(pid, 'SIGQUIT');
+    rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  });
+  return {
+    folder,
+    origin,
+    calls,
+    databaseProcesses,
+    writeRows(first, last) {
+      const rows = Array.from({ length: last - first + 1 }, (_, at) => `${first + at},Customer ${first + at}\n`);
+      writeFileSync(join(folder, 'rows.csv'), `id,name\n${rows.join('')}`);
+    },
+    start(args = [], env = {}) {
+      const command = [
+        'run',
+        'rows.csv',
+        '--to',
+        `PATCH ${origin}/customers/{id}`,
+        '--add',
+        'new_id=/id',
+        '--out',
+        'result.csv',
+      ];
+      return startIn(t, folder, [program, ...command, ...args], env);
+    },
+    result: () => readFileSync(join(folder, 'result.csv'), 'utf8').trimEnd().split('\n').slice(1),
+  };
+}
+
+/** Runs Node with these arguments. */
+export function startIn(t: Scope, cwd: string, args: readonly string[], env: Readonly<Record<string, string>> = {}) {
+  const child = spawn(process.execPath, args, { cwd, env: { ...inherited(), ...env } });
+  const said = { stdout: '', stderr: '' };
+  for (const stream of ['stdout', 'stderr'] as const) {
+    child[stream].on('data', (piece: Buffer) => {
+      said[stream] += piece;
+    });
+  }
+  t.teardown(() => child.kill('SIGKILL'));
+  return { child, ended: once(child, 'close').then(([code]): Ended => ({ code, ...said })) };
+}

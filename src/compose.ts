@@ -6,7 +6,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { FastifyInstance } from 'fastify';
-import { faultLines, readDefinitionsFile } from './cli/definitions-file.ts';
+import { applyDefinitionsFile } from './cli/apply-definitions-file.ts';
 import type { RunningService } from './cli/serve.ts';
 import { StartError } from './cli/start-error.ts';
 import type { Config } from './config.ts';
@@ -25,12 +25,11 @@ import { WorkJournal } from './engine/journal/work-journal.ts';
 import { createSender } from './engine/outbound/send-request.ts';
 import { WorkerPool, type WorkerPoolOptions } from './engine/worker/worker-pool.ts';
 import { createChores } from './features/chores.ts';
-import { applyConfigFile, type DefinitionDependencies } from './features/definitions/manage-definitions.ts';
+import type { DefinitionDependencies } from './features/definitions/manage-definitions.ts';
 import { Snapshots } from './features/overview/snapshots.ts';
 import { drawIdsOfCell } from './features/submit/store/ascending-ids.ts';
 import { buildApp } from './http/app.ts';
 import { type Clock, systemClock } from './system/clock.ts';
-import { ProblemError } from './system/errors.ts';
 import { armFaultPoints, noFaultPoints } from './system/fault-points.ts';
 import type { Logger } from './system/logger.ts';
 import { MemoryBudget } from './system/memory-budget.ts';
@@ -52,7 +51,7 @@ type Opened = Array<() => Promise<unknown>>;
 
 /** What a command changes when it runs the service for itself. */
 export interface Embedding {
-  /** Runs on the migrated database, before the first request and the first claim. */
+  /** Takes the place of the config file: runs on the migrated database, before the first request and the first claim. */
   prepare(deps: DefinitionDependencies): Promise<void>;
   readonly worker: Pick<WorkerPoolOptions, 'chores' | 'mayIgnoreKeys' | 'valve'>;
 }
@@ -138,10 +137,9 @@ async function start(
   if (config.leaseSeconds <= failoverSeconds && (await waitUntilReachable(reachable, () => hasStandby(database)))) {
     logger.warn('SLUICE_LEASE_SECONDS is no longer than a failover of PostgreSQL, so calls may be repeated after one');
   }
-  await waitUntilReachable(reachable, () =>
-    applyFile(config, { database, clock, secrets, notifyWorkers, logger }, logger),
-  );
-  await embedding?.prepare({ database, clock, secrets, notifyWorkers, logger });
+  const deps = { database, clock, secrets, notifyWorkers, logger };
+  if (embedding !== undefined) await embedding.prepare(deps);
+  else await waitUntilReachable(reachable, () => applyDefinitionsFile(config.configFile, deps));
 
   const memory = new MemoryBudget(getHeapStatistics().heap_size_limit * bodiesShare, clock);
   const { proxies } = config;
@@ -287,21 +285,6 @@ async function prepareDatabase(
     migrate(migrationUrl, logger, signal),
   );
   return { connectionString, pooled: pooled ?? false, directUrl, embedded };
-}
-
-/** Applies the config file, if there is one. Throws a StartError with a line per fault. */
-async function applyFile({ configFile: path }: Config, deps: DefinitionDependencies, logger: Logger): Promise<void> {
-  if (path === undefined) return;
-  const json = await readDefinitionsFile(path);
-  try {
-    const report = await applyConfigFile(deps, json);
-    logger.info({ file: path, ...report }, 'the config file is applied');
-  } catch (error) {
-    if (error instanceof ProblemError && error.errors.length > 0) {
-      throw new StartError(faultLines(path, error.errors), { cause: error });
-    }
-    throw error;
-  }
 }
 
 async function listen(app: FastifyInstance, { host, port }: Config): Promise<string> {

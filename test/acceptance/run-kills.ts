@@ -1,16 +1,16 @@
 /**
  * `sluice run` without a service gets SIGKILL ten times, and is started again each time. Half of the kills come at a random time
- * after the start, the first ones while the database is created. The others come after a random number of calls. SEED repeats a draw.
+ * after the start, the first ones while the database is created. The others come after a random number of calls. FUZZ_SEED gives others.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { eventually } from '../support/eventually.ts';
+import { seed } from '../support/seed.ts';
 import { type Respond, respondWithId, type TableRun, tableRun } from '../support/table-run.ts';
 import { inSeconds, type Scene } from './scene.ts';
 
 const [rows, kills, concurrency] = [600, 10, 4];
-const seed = process.env.SEED ?? '1';
 
 const random01 = (name: string) => createHash('sha256').update(`${seed} ${name}`).digest().readUInt32BE() / 2 ** 32;
 const slowly: Respond = (...call) => void clock.sleep(20).then(() => respondWithId(...call));

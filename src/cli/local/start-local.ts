@@ -106,7 +106,6 @@ function configOf({ environment, database, secrets, concurrency }: LocalPlan): C
   try {
     return {
       ...loadConfig({ ...variables, DATABASE_URL: database }),
-      configFile: undefined,
       port: 0,
       adminKey: randomBytes(32).toString('hex'),
       secrets: new Set(secrets.keys()),

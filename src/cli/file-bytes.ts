@@ -39,7 +39,7 @@ export async function fileBytes(path: string): Promise<Bytes> {
 }
 
 /** Holds all of a pipe in memory, because a pipe can be read only once. */
-export async function pipeBytes(pipe: AsyncIterable<Uint8Array>): Promise<Bytes> {
+async function pipeBytes(pipe: AsyncIterable<Uint8Array>): Promise<Bytes> {
   const pieces: Blob[] = [];
   let size = 0;
   for await (const piece of pipe) {

@@ -10,10 +10,16 @@ export async function isGzip(bytes: Bytes): Promise<boolean> {
   return startsWith(await firstBytes(bytes.read(0, 2), 2), '\x1f\x8b');
 }
 
-export async function* gunzip(packed: AsyncIterable<Uint8Array>, packedBytes: number): AsyncGenerator<Uint8Array> {
-  let size = 0;
+export async function* gunzip(packed: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let [packedBytes, size] = [0, 0];
+  async function* counted(): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+    for await (const piece of sliced(packed)) {
+      packedBytes += piece.length;
+      yield piece;
+    }
+  }
   try {
-    for await (const piece of through(packed, new DecompressionStream('gzip'))) {
+    for await (const piece of through(counted(), new DecompressionStream('gzip'))) {
       size += piece.length;
       checkUnpackedSize('the file', packedBytes, size);
       yield piece;
@@ -25,12 +31,12 @@ export async function* gunzip(packed: AsyncIterable<Uint8Array>, packedBytes: nu
 }
 
 export function gzip(pieces: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-  return through(pieces, new CompressionStream('gzip'));
+  return through(sliced(pieces), new CompressionStream('gzip'));
 }
 
 /** Writes only while there is nothing to read. With `pipeThrough`, Node 20 queues thousands of pieces for a slow reader. */
 async function* through(
-  pieces: AsyncIterable<Uint8Array>,
+  pieces: AsyncIterable<Uint8Array<ArrayBuffer>>,
   stream: CompressionStream | DecompressionStream,
 ): AsyncGenerator<Uint8Array> {
   const [writer, reader] = [stream.writable.getWriter(), stream.readable.getReader()];
@@ -44,15 +50,17 @@ async function* through(
     }
   }
   try {
-    for await (const piece of pieces) {
-      for (let at = 0; at < piece.length; at += packedPieceBytes) {
-        yield* readDuring(writer.write(piece.slice(at, at + packedPieceBytes)));
-      }
-    }
+    for await (const piece of pieces) yield* readDuring(writer.write(piece));
     yield* readDuring(writer.close());
     for (let read = await reading; !read.done; read = await reader.read()) yield read.value;
   } finally {
     reading.catch(() => {});
     await reader.cancel().catch(() => {});
+  }
+}
+
+async function* sliced(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+  for await (const piece of pieces) {
+    for (let at = 0; at < piece.length; at += packedPieceBytes) yield piece.slice(at, at + packedPieceBytes);
   }
 }

@@ -6,6 +6,8 @@ export const maxCellCharacters = 4 * mebi;
 export const maxRowCharacters = 8 * mebi;
 /** As in Excel. */
 export const maxColumns = 16_384;
+/** One after the other. A sheet of Excel has so many rows. */
+export const maxEmptyLines = 1_048_576;
 export const maxUnpackedBytes = 1024 * mebi;
 /** The parts of a workbook that stay in memory, and input that can be read only once. */
 export const maxHeldBytes = 256 * mebi;

@@ -33,12 +33,12 @@ const sampleBytes = 4096;
 /** What UTF-8 looks like when it is read as Windows-1252. */
 const misreadUtf8 = /[ÂÃÅ][\xa1-\xbf‚ƒ„†‡ˆ‰Š‹ŒŽ˜š›œžŸ]|â€|â‚¬|ðŸ|ï»¿/;
 /** Unassigned bytes, whole words beyond ASCII (Cyrillic, Greek, Chinese), and signs within a word (Mac, DOS, Central Europe). */
-const notWestern = /[\x81\x8d\x8f\x90\x9d]|[\xc0-\xff]{5}|[a-z][‚ƒ„†‡ˆ‰Š‹Ž˜›Ÿ£¥³¹][a-z]/;
+const notWestern = /[\x81\x8d\x8f\x90\x9d]|[\xc0-\xff]{5}|[A-Za-z][‚ƒ„†‡ˆ‰Š‹Ž˜›Ÿ£¥³¹][a-z]/;
 
 export async function openText(bytes: Bytes, options: TextOptions = {}): Promise<Text> {
   const named = options.encoding === undefined ? undefined : encodingNamed(options.encoding);
   const gzip = await isGzip(bytes);
-  const pieces = () => (gzip ? gunzip(bytes.read(), bytes.size) : bytes.read());
+  const pieces = () => (gzip ? gunzip(bytes.read()) : bytes.read());
   const head = await firstBytes(pieces(), sampleBytes);
   refuseKnownBinary(head);
   const [marked, mark = ''] = marks.find(([, signature]) => startsWith(head, signature)) ?? [];

@@ -4,6 +4,7 @@ import { excerpt, FileError } from '../file-error.ts';
 import { mebi } from '../size-limits.ts';
 import type { Text } from '../text.ts';
 import { type CsvRecord, csvRecords } from './csv-records.ts';
+import { isSpaced, withoutSpaces } from './csv-spaces.ts';
 import { certainRow, findHeader, type Header, sampleOf } from './find-header.ts';
 import type { Row, TableOptions } from './table.ts';
 
@@ -12,11 +13,13 @@ export interface CsvLayout {
   /** 0 if the file starts with `sep=`, else 1. */
   readonly firstNumber: number;
   readonly header: Row;
+  /** A space follows each separator. */
+  readonly isSpaced: boolean;
 }
 
 interface Reading {
   readonly delimiter: string;
-  readonly header: Header | undefined;
+  readonly header: Header<CsvRecord> | undefined;
   /** The first number that differs decides between two readings. */
   readonly scores: readonly number[];
 }
@@ -36,7 +39,12 @@ export async function csvLayout(text: Text, options: TableOptions): Promise<CsvL
   const given = options.delimiter === undefined ? declared : delimiterNamed(options.delimiter);
   const delimiter = given ?? (await bestDelimiter(head, options));
   const sample = await sampleOf(csvRecords(text.chunks(), delimiter, firstNumber), options);
-  return { delimiter, firstNumber, header: certainRow(findHeader(sample, options), options, 'the file') };
+  const header = certainRow(findHeader(sample, options), options, 'the file');
+  // A record with a bad quote may have swallowed the real header.
+  const faulty = sample.find(({ number, fault }) => fault !== undefined && number <= header.number);
+  if (faulty !== undefined) throw new FileError(`row ${faulty.number} ${faulty.fault}`);
+  const spaced = isSpaced(sample.slice(sample.indexOf(header)), delimiter);
+  return { delimiter, firstNumber, header: spaced ? withoutSpaces(header, delimiter) : header, isSpaced: spaced };
 }
 
 async function headOf(text: Text): Promise<string> {
@@ -67,20 +75,26 @@ async function bestDelimiter(head: string, options: TableOptions): Promise<strin
 }
 
 async function readWith(head: string, delimiter: string, options: TableOptions): Promise<Reading> {
-  const sample = (await sampleOf(csvRecords([head], delimiter), options)) as CsvRecord[];
+  const sample = await sampleOf(csvRecords(slices(head), delimiter), options);
   const header = findHeader(sample, options);
-  if (header === undefined) return { delimiter, header, scores: [0, 0, 0, 0, 0, 0] };
-  const { number, cells, fault } = header.row as CsvRecord;
+  if (header === undefined) return { delimiter, header, scores: [0, 0, 0, 0, 0, 0, 0] };
+  const { number, cells, fault } = header.row;
   const isSplit = cells.length > 1 && fault === undefined;
   const rows = sample.filter((row) => row.number >= number);
   const fitting = rows.filter((row) => row.fault === undefined && row.cells.length === cells.length).length;
   // With a wrong separator, the quotes around a cell end up inside cells.
   const hasLooseQuotes = cells.some((cell) => cell.includes('"'));
   const scores = isSplit ? [fitting / rows.length, Number(!hasLooseQuotes), fitting] : [0, 0, 0];
+  const isWellFormed = sample.every((row) => row.fault === undefined);
   // A tab is rarely part of a name, and a comma often is.
   return {
     delimiter,
     header,
-    scores: [header.matches, Number(isSplit), ...scores, Number(isSplit && delimiter === '\t')],
+    scores: [header.matches, Number(isSplit), ...scores, Number(isWellFormed), Number(isSplit && delimiter === '\t')],
   };
+}
+
+/** So that only the rows of the sample are parsed. */
+function* slices(text: string): Generator<string> {
+  for (let at = 0; at < text.length; at += 8192) yield text.slice(at, at + 8192);
 }

@@ -1,7 +1,7 @@
 /** Splits CSV text into records with Papa Parse. Each record keeps its own text and line end, so that it can be written again. */
 import Papa from 'papaparse';
 import { FileError } from '../file-error.ts';
-import { maxColumns, maxRowCharacters, tooLong } from '../size-limits.ts';
+import { maxColumns, maxEmptyLines, maxRowCharacters, tooLong } from '../size-limits.ts';
 import type { Row } from './table.ts';
 
 export interface CsvRecord extends Row {
@@ -27,6 +27,7 @@ export async function* csvRecords(
   let number = firstNumber;
   let held = '';
   let unfinished = 0;
+  let emptyLines = 0;
   const rowTooLong = () => tooLong(`row ${number}`, maxRowCharacters, ' Check its line end and its quotes.');
 
   function* finished(isLast: boolean): Generator<CsvRecord> {
@@ -39,7 +40,10 @@ export async function* csvRecords(
       if (!isLast && lineEnd === '\r' && meta.cursor === held.length) break;
       const text = held.slice(from, end);
       if (text.length > maxRowCharacters) throw rowTooLong();
-      const cells = (text.includes('\r') ? parse(text, delimiter, true)[0]!.data : data)[0]!;
+      const cells = text.includes('\r') ? splitRecord(text, delimiter).cells : data[0]!;
+      emptyLines = text === '' ? emptyLines + 1 : 0;
+      if (emptyLines > maxEmptyLines)
+        throw new FileError(`row ${number}: more than the limit of ${maxEmptyLines} lines in a row are empty.`);
       yield { number: number++, cells, text, lineEnd, fault: faultOf(errors[0], cells) };
       from = end + lineEnd.length;
     }
@@ -57,11 +61,10 @@ export async function* csvRecords(
   yield* finished(true);
 }
 
-export async function* wellFormed(records: AsyncIterable<CsvRecord>): AsyncGenerator<CsvRecord> {
-  for await (const record of records) {
-    if (record.fault !== undefined) throw new FileError(`row ${record.number} ${record.fault}`);
-    yield record;
-  }
+/** @param text one record without its line end */
+export function splitRecord(text: string, delimiter: string): Pick<CsvRecord, 'cells' | 'fault'> {
+  const { data, errors } = parse(text, delimiter, true)[0]!;
+  return { cells: data[0]!, fault: faultOf(errors[0], data[0]!) };
 }
 
 function parse(text: string, delimiter: string, isLast: boolean): Parsed[] {

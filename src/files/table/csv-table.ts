@@ -2,20 +2,30 @@
 import { csvCell } from '../../system/csv-cell.ts';
 import { type Bytes, pieceBytes } from '../bytes.ts';
 import { encoderFor } from '../encodings.ts';
+import { FileError } from '../file-error.ts';
 import { openText } from '../text.ts';
 import { csvLayout } from './csv-layout.ts';
-import { type CsvRecord, csvRecords, wellFormed } from './csv-records.ts';
+import { type CsvRecord, csvRecords } from './csv-records.ts';
+import { withoutSpaces } from './csv-spaces.ts';
 import { isDataRow, namedColumns } from './named-columns.ts';
 import type { Table, TableOptions } from './table.ts';
 
 /** A spreadsheet reads it as a number, in spite of its sign. */
 const plainNumber = /^-?\d+(\.\d+)?(e[-+]?\d+)?$/i;
 const [utf8Encoder, utf8Decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+/** A buffer of its own for each short cell would take more time than all else. */
+const scratch = new Uint8Array(4096);
 
 export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Table> {
   const text = await openText(bytes, options);
-  const { delimiter, firstNumber, header } = await csvLayout(text, options);
-  const records = () => wellFormed(csvRecords(text.chunks(), delimiter, firstNumber));
+  const { delimiter, firstNumber, header, isSpaced } = await csvLayout(text, options);
+  async function* records(): AsyncGenerator<CsvRecord> {
+    for await (const read of csvRecords(text.chunks(), delimiter, firstNumber)) {
+      const record = isSpaced ? withoutSpaces(read, delimiter) : read;
+      if (record.fault !== undefined) throw new FileError(`row ${record.number} ${record.fault}`);
+      yield record;
+    }
+  }
   const advice =
     ' If a cell contains the separator, put the cell in quotes, or name the real separator with --delimiter.';
   return {
@@ -49,6 +59,12 @@ function extended({ text, cells }: CsvRecord, width: number, added: readonly str
 }
 
 function addedCell(text: string, delimiter: string): string {
-  const cell = text === '' || plainNumber.test(text) ? text : utf8Decoder.decode(csvCell(utf8Encoder.encode(text)));
+  const cell = text === '' || plainNumber.test(text) ? text : utf8Decoder.decode(csvCell(utf8Of(text)));
   return cell.includes(delimiter) && !cell.startsWith('"') ? `"${cell}"` : cell;
+}
+
+/** Valid until the next call. */
+function utf8Of(text: string): Uint8Array {
+  const { read, written } = utf8Encoder.encodeInto(text, scratch);
+  return read === text.length ? scratch.subarray(0, written) : utf8Encoder.encode(text);
 }

@@ -5,8 +5,8 @@
 import { FileError } from '../file-error.ts';
 import { columnKey, isBlank, isEmptyRow, type Row, type TableOptions } from './table.ts';
 
-export interface Header {
-  readonly row: Row;
+export interface Header<R extends Row> {
+  readonly row: R;
   /** How many of the wanted columns it has. */
   readonly matches: number;
   /** Another row that may as well be the header. */
@@ -21,8 +21,8 @@ const maxTitleRows = 20;
 const value = /^\s*[-+]?\d[\d\s.,:/TZ-]*$/;
 
 /** The first rows that are not empty, from `--header-row` on. */
-export async function sampleOf(rows: AsyncIterable<Row>, { headerRow = 1 }: TableOptions): Promise<Row[]> {
-  const sample: Row[] = [];
+export async function sampleOf<R extends Row>(rows: AsyncIterable<R>, { headerRow = 1 }: TableOptions): Promise<R[]> {
+  const sample: R[] = [];
   let characters = 0;
   for await (const row of rows) {
     if (row.number < headerRow || isEmptyRow(row)) continue;
@@ -33,7 +33,10 @@ export async function sampleOf(rows: AsyncIterable<Row>, { headerRow = 1 }: Tabl
 }
 
 /** undefined: the sample is empty, or the row of `--header-row` is. */
-export function findHeader(sample: readonly Row[], { headerRow, wanted = [] }: TableOptions): Header | undefined {
+export function findHeader<R extends Row>(
+  sample: readonly R[],
+  { headerRow, wanted = [] }: TableOptions,
+): Header<R> | undefined {
   const keys = new Set(wanted.map(columnKey));
   const headers = sample.map((row) => ({
     row,
@@ -59,7 +62,7 @@ export function findHeader(sample: readonly Row[], { headerRow, wanted = [] }: T
 }
 
 /** The row of a header that is beyond doubt. */
-export function certainRow(header: Header | undefined, { headerRow }: TableOptions, what: string): Row {
+export function certainRow<R extends Row>(header: Header<R> | undefined, { headerRow }: TableOptions, what: string): R {
   if (header === undefined) {
     throw new FileError(headerRow === undefined ? `${what} is empty` : `--header-row ${headerRow} names an empty row`);
   }
@@ -82,8 +85,11 @@ function followsTitle(sample: readonly Row[], at: number): boolean {
   return hasOnlyNames(row) && wider > below.length / 2 && (titleWidth === 1 || isSetOff);
 }
 
-/** A second row of names below a row with values, or below a row that an empty row sets off, may be the real header. */
-function rivalOf([first, second, third]: readonly Row[]): Row | undefined {
+/** A second row of names below a comment, below a row with values, or below a row that an empty row sets off, may be the real header. */
+function rivalOf(rows: readonly Row[]): Row | undefined {
+  const [first, second, third] = rows;
+  const isComment = (row: Row) => filled(row) === 1 && row.cells[0]!.startsWith('# ');
+  if (isComment(first!)) return rows.find((row) => !isComment(row));
   if (second === undefined || third === undefined || !hasOnlyNames(second) || filled(second) < filled(first!)) {
     return undefined;
   }

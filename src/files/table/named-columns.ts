@@ -1,6 +1,7 @@
 /** Turns the rows of a file into the rows of a table. A cell that has no column is an error, so that none is dropped silently. */
 import { excerpt, FileError } from '../file-error.ts';
 import { maxCellCharacters, tooLong } from '../size-limits.ts';
+import { checkFirstRow, checkLastRow } from './stray-rows.ts';
 import { columnKey, columnLetters, isBlank, isEmptyRow, type Row, type Table } from './table.ts';
 
 /** @param advice what else helps if a row has too many cells */
@@ -35,13 +36,17 @@ export function namedColumns(
     columns: indexes.map((index) => names[index]!),
     headerRow: header.number,
     async *rows() {
+      let last: Row | undefined;
       for await (const row of fileRows()) {
         if (!isDataRow(row, header)) continue;
         check(row);
+        if (last === undefined) checkFirstRow(row);
+        last = row;
         const { number, cells, numeric } = row;
         const named = { number, cells: indexes.map((index) => cells[index] ?? '') };
         yield numeric === undefined ? named : { ...named, numeric: indexes.map((index) => numeric[index] ?? false) };
       }
+      if (last !== undefined) checkLastRow(last);
     },
   };
 }

@@ -64,7 +64,7 @@ export function styledText(value: number, style: NumberStyle, isFrom1904: boolea
 /** Without an exponent, and with the 15 digits that a spreadsheet shows: 0.30000000000000004 is 0.3. Stored integers stay whole. */
 export function decimalText(stored: string, value: number): string {
   if (/^-?[1-9]\d*$/.test(stored)) return stored;
-  const text = String(Number.isSafeInteger(value) ? value : Number(value.toPrecision(15)));
+  const text = String(Number.isInteger(value) ? value : Number(value.toPrecision(15)));
   const [, sign, first, rest = '', exponent] = /^(-?)(\d)(?:\.(\d+))?e(.+)$/.exec(text) ?? [];
   if (exponent === undefined) return text;
   const [digits, shift] = [first + rest, Number(exponent)];

@@ -16,6 +16,12 @@ export async function openXlsx(bytes: Bytes, options: TableOptions): Promise<Tab
   if (found === undefined && options.headerRow === undefined) {
     throw new FileError(`the sheet ${excerpt(sheet.name)} is empty.${sheetAdvice(sheet.others)}`);
   }
+  const [wanted] = options.wanted ?? [];
+  if (found?.matches === 0 && wanted !== undefined && options.sheet === undefined && sheet.others.length > 0) {
+    throw new FileError(
+      `the sheet ${excerpt(sheet.name)} has no column ${excerpt(wanted)}.${sheetAdvice(sheet.others)}`,
+    );
+  }
   const header = certainRow(found, options, 'the sheet');
   /** The columns with any value or formula. Known after one whole reading. */
   let usedColumns: number | undefined;

@@ -6,12 +6,13 @@
 import { Command } from 'commander';
 import type { LineDefaults } from '../client/index.ts';
 import type { Calls } from '../files/calls/calls.ts';
+import { FileError } from '../files/file-error.ts';
 import { print } from '../system/terminal.ts';
 import { dryRunLines } from './dry-run.ts';
 import { openCalls } from './open-calls.ts';
 import { openProgressView, type ProgressView } from './progress-view.ts';
 import { againNote } from './run/again-note.ts';
-import { checkOptions, isLocal, type RunOptions, runOptions } from './run/options.ts';
+import { checkOptions, type RunOptions, runOptions } from './run/options.ts';
 import { checkOutput, openOutput } from './run/output.ts';
 import { planSubmission } from './run/plan-submission.ts';
 import { type Report, reportOf } from './run/report.ts';
@@ -45,6 +46,11 @@ Exit codes:
   ${exitCodes.interrupted}  interrupted; the same command continues
 ${clientHelp}
   SLUICE_DATA_DIR where a run without a service keeps its calls and answers (./.sluice)`;
+
+const whereToSend = [
+  "to send rows without a service, add --to 'POST https://api.example.com/path'",
+  'or start a service with "sluice serve", and add --upstream NAME --path /path',
+];
 
 export function runCommand(): Command {
   return runOptions(
@@ -80,10 +86,9 @@ export async function runFile(
 ): Promise<Report> {
   checkOptions(options);
   const target = targetOf(options);
-  const { scope, method, path } = target;
+  const { scope, path } = target;
   if (options.out) await checkOutput(file, options.out);
-  const calls = await openCalls(file, { ...options, scope, method, path, header: [...target.itemHeaders] }, signal);
-  checkKind(calls, options);
+  const calls = await openInput(file, options, target, signal);
   if (options.dryRun) return { exitCode: exitCodes.ok, result: await dryRun(calls, target) };
   const out = options.out!;
   const output = await openOutput(out, calls, options.add ?? []);
@@ -102,22 +107,31 @@ export async function runFile(
     const { scheduled, ready, running } = outcome.batch.jobs;
     if (!signal.aborted && scheduled + ready + running === 0) await note.remove();
     return report;
+  } catch (error) {
+    // The input is read again for the submission and for the output, and may have changed.
+    throw error instanceof FileError ? new UsageError(error.message, { cause: error }) : error;
   } finally {
     await connection?.local?.stop();
     await output.close();
   }
 }
 
-function checkKind({ kind }: Calls, options: RunOptions): void {
+/** Throws a UsageError if the file is invalid, or if the options do not fit its kind. */
+async function openInput(file: string, options: RunOptions, target: Target, signal: AbortSignal): Promise<Calls> {
+  const { scope, method, path, itemHeaders: header } = target;
+  const calls = await openCalls(file, { ...options, scope, method, path, header }, signal).catch((error: unknown) => {
+    const needsAdvice = error instanceof UsageError && scope === '' && path === undefined;
+    throw needsAdvice ? new UsageError([...error.lines, ...whereToSend], { cause: error }) : error;
+  });
+  const { kind } = calls;
   if (options.add !== undefined && kind !== 'table') {
     throw new UsageError('--add adds columns to a table, but this file is JSON. Its output has the whole answers');
   }
   if (options.format !== undefined && kind === 'table') {
     throw new UsageError('--format is for lines of JSON, but this file is a table');
   }
-  if ((kind === 'table' || kind === 'rows') && !isLocal(options) && options.upstream === undefined) {
-    throw new UsageError("name the API: --to 'POST https://api.example.com/path', or with a service --upstream NAME");
-  }
+  if ((kind === 'table' || kind === 'rows') && scope === '') throw new UsageError(whereToSend);
+  return calls;
 }
 
 function dryRun(calls: Calls, { scope, method, path, maskedHeaders, rates }: Target): Promise<string[]> {

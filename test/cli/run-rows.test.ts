@@ -159,6 +159,16 @@ t.test('an interrupted --again writes honest states, and the same command contin
   t.match(await run(`${table}3,b\n`), { last: /sent 1 call; 2 answers/ });
 });
 
+t.test('a table that is saved during its run gets no answers of other rows', async (t) => {
+  const { api, run, file, folder } = await setup(t);
+  const running = run('id,say\n1,a\n2,slow\n');
+  await eventually('both calls have arrived', async () => api.calls.length === 2);
+  await writeFile(file, 'id,say\n2,slow\n1,a\n\n');
+  api.gate.open();
+  await t.rejects(running, { lines: [/changed while it was in use/] });
+  t.same(await readdir(folder), ['in']);
+});
+
 t.test('with --key-column, an edit replaces a call that has not succeeded', async (t) => {
   const { api, run, said } = await setup(t, { keyColumn: 'id', path: '/c/{id}' });
   const edit = (say: string, more = {}) => run(`id,say\n1,${say}\n`, more);
@@ -212,6 +222,7 @@ t.test('options that do not fit are refused before anything is sent', async (t) 
     [{ out: folder }, /is a directory/],
     [{ out: join(folder, 'missing', 'out') }, /cannot write .*ENOENT/],
     [{ out: '' }, /--out is missing/],
+    [{ upstream: undefined as never }, /add --to .*sluice serve/s],
   ];
   for (const [options, message] of cases) await t.rejects(run('id,say\n1,a\n', options), message);
   t.same(api.calls, []);

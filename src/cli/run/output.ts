@@ -1,11 +1,13 @@
 /** The file of `--out`: a table is written once at the end, and lines are written as they arrive. */
-import { createWriteStream } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
+import { textLines } from '../../client/ndjson.ts';
 import type { Calls } from '../../files/calls/calls.ts';
 import { type AddedColumn, addedCells, columnNames } from '../../files/result/added-cells.ts';
 import type { EntryText } from '../../files/result/entries.ts';
 import type { Table } from '../../files/table/table.ts';
 import { writeTable } from '../../files/table/write-table.ts';
+import { isTerminal, visible } from '../../system/terminal.ts';
 import { AnswerFile } from '../answer-file.ts';
 import { openaiForm, plainForm } from '../answer-form.ts';
 import { UsageError } from '../run-client-command.ts';
@@ -48,12 +50,21 @@ function tableOutput(out: string, table: Table, added: readonly AddedColumn[]): 
       }
       const pieces = writeTable(table, columnNames(added), cells(), { gzip: /\.gz$/i.test(out) });
       if (await isPlainFile(out)) return replaceFile(out, pieces);
-      await pipeline(pieces, createWriteStream(out, { flags: 'a' })).catch((error: unknown) => {
+      await writeToDevice(out, pieces).catch((error: unknown) => {
         throw asWriteError(out, error);
       });
     },
     close: async () => undefined,
   };
+}
+
+/** A pipe gets the exact bytes. A terminal gets text without control characters. */
+async function writeToDevice(out: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+  const device = await open(out, 'a');
+  async function* asText() {
+    for await (const line of textLines(pieces)) yield `${visible(line.replace(/\r$/, ''))}\n`;
+  }
+  await pipeline(isTerminal(device.fd) ? asText() : pieces, device.createWriteStream());
 }
 
 async function linesOutput(out: string, calls: Calls): Promise<Writer> {

@@ -76,7 +76,7 @@ function withoutJob(index: number, key: string | null, state: Entry['state'], re
 
 /** For entries without a message from the API: by reason, or else by state. */
 const ownWords: Readonly<Record<string, string>> = {
-  outcome_unknown: 'the call was sent, but no answer arrived, so it may have taken effect',
+  outcome_unknown: 'the call was sent and may have taken effect, but no answer confirms it',
   replaced_outcome_unknown: 'not sent, because the call before the edit may have taken effect',
   ready: 'waits to be sent',
   scheduled: 'waits to be sent',

@@ -59,18 +59,8 @@ function bodyOf(line: string): string {
   return line.slice(name.index + name[0].length, -1);
 }
 
-/** Separates the `custom_id` from the digest in a key. */
-const separator = '#';
-
-/**
- * Files of OpenAI's batches often reuse a `custom_id` for another request. So the key of an item also contains a digest of its
- * request.
- */
-export function keyOf(customId: string, digest: string): string {
-  return `${customId}${separator}${digest}`;
-}
-
+/** The key of a batch line is `custom_id#digest`. */
 function customIdOf(key: string): string {
-  const at = key.lastIndexOf(separator);
+  const at = key.lastIndexOf('#');
   return at === -1 ? key : key.slice(0, at);
 }

@@ -86,13 +86,17 @@ export async function runFile(
 ): Promise<Report> {
   checkOptions(options);
   const target = targetOf(options);
-  const { scope, path } = target;
+  const { scope, method, path } = target;
   if (options.out) await checkOutput(file, options.out);
   const calls = await openInput(file, options, target, signal);
-  if (options.dryRun) return { exitCode: exitCodes.ok, result: await dryRun(calls, target) };
+  const defaults = defaultsFor(calls, target, options);
+  if (options.dryRun) {
+    const seconds = await target.expectedSeconds(calls, defaults, signal);
+    const result = await dryRunLines(calls, { target: scope, method, path, headers: target.maskedHeaders, seconds });
+    return { exitCode: exitCodes.ok, result };
+  }
   const out = options.out!;
   const output = await openOutput(out, calls, options.add ?? []);
-  const defaults = defaultsFor(calls, target, options);
   const note = await againNote(out, JSON.stringify([calls.sha256, scope, defaults]));
   let connection: Connection | undefined;
   try {
@@ -132,12 +136,6 @@ async function openInput(file: string, options: RunOptions, target: Target, sign
   }
   if ((kind === 'table' || kind === 'rows') && scope === '') throw new UsageError(whereToSend);
   return calls;
-}
-
-function dryRun(calls: Calls, { scope, method, path, maskedHeaders, rates }: Target): Promise<string[]> {
-  const waits = rates.map(({ limit, per }) => (calls.distinct <= limit ? 0 : (calls.distinct / limit) * per));
-  const seconds = rates.length === 0 ? undefined : Math.max(...waits);
-  return dryRunLines(calls, { target: scope, method, path, headers: maskedHeaders, seconds });
 }
 
 function defaultsFor(calls: Calls, { upstream, method, path }: Target, options: RunOptions): LineDefaults {

@@ -7,6 +7,7 @@ import t, { type Test } from 'tap';
 import type { RunOptions } from '../../src/cli/run/options.ts';
 import { parseTo } from '../../src/cli/run/parse-to.ts';
 import { runFile } from '../../src/cli/run.ts';
+import { UsageError } from '../../src/cli/run-client-command.ts';
 import { addedColumn } from '../../src/files/result/added-cells.ts';
 import { sha256 } from '../../src/system/sha256.ts';
 import { eventually } from '../support/eventually.ts';
@@ -165,7 +166,7 @@ t.test('a table that is saved during its run gets no answers of other rows', asy
   await eventually('both calls have arrived', async () => api.calls.length === 2);
   await writeFile(file, 'id,say\n2,slow\n1,a\n\n');
   api.gate.open();
-  await t.rejects(running, { lines: [/changed while it was in use/] });
+  await t.rejects(running, UsageError);
   t.same(await readdir(folder), ['in']);
 });
 

@@ -96,9 +96,10 @@ t.test('a retry during the run replaces the failure', async (t) => {
 
 t.test('a replayed rejection points to --key', async (t) => {
   const { run, said } = await setup(t, 1);
-  t.equal((await run({ queue: 'unknown' })).exitCode, 1);
+  await writeFile(join(t.testdirName, 'in'), '{"idempotency_key":"new"}');
+  t.equal((await run({ upstream: 'unknown' })).exitCode, 1);
   t.notMatch(said.join(), '--key NEW');
-  await run({ queue: 'unknown' });
+  await run({ upstream: 'unknown' });
   t.match(said.join(), '--key NEW');
 });
 

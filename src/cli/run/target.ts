@@ -1,9 +1,10 @@
 /** Where the calls of a run go: to a service, or to the engine in this process. Both are used through the same client. */
 import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../client/index.ts';
 import { loadClientConfig } from '../../config.ts';
+import type { Calls } from '../../files/calls/calls.ts';
 import { hasPlaceholder } from '../../files/calls/template.ts';
 import { systemClock } from '../../system/clock.ts';
-import type { Rate } from '../local/options.ts';
+import { expectedSeconds } from '../dry-run.ts';
 import { planLocal } from '../local/plan.ts';
 import type { Local } from '../local/start-local.ts';
 import type { ProgressView } from '../progress-view.ts';
@@ -21,7 +22,8 @@ export interface Target {
   readonly itemHeaders: readonly string[];
   /** The headers that the engine adds, with their secrets masked. */
   readonly maskedHeaders: readonly string[];
-  readonly rates: readonly Rate[];
+  /** undefined: unknown. Sends and stores nothing. */
+  expectedSeconds(calls: Calls, defaults: LineDefaults, signal: AbortSignal): Promise<number | undefined>;
   connect(view: ProgressView, signal: AbortSignal): Promise<Connection>;
 }
 
@@ -55,7 +57,10 @@ function localTarget(options: RunOptions): Target {
     path: to?.path ?? options.path,
     itemHeaders: header.filter((each) => hasPlaceholder(each)),
     maskedHeaders: Object.entries(plan.maskedHeaders).map(([name, value]) => `${name}: ${value}`),
-    rates: plan.rates,
+    async expectedSeconds({ distinct }) {
+      const waits = plan.rates.map(({ limit, per }) => (distinct <= limit ? 0 : (distinct / limit) * per));
+      return waits.length === 0 ? undefined : Math.max(...waits);
+    },
     async connect(view, signal) {
       const { startLocal } = await import('../local/start-local.ts');
       const local = await startLocal(plan, { keepGoing, say: view.say }, signal);
@@ -87,7 +92,7 @@ function serviceTarget({ url, upstream, method, path, header = [] }: RunOptions)
     path,
     itemHeaders: header,
     maskedHeaders: [],
-    rates: [],
+    expectedSeconds: (calls, defaults, signal) => expectedSeconds(calls, client, defaults, signal),
     async connect(view, signal) {
       await waitForService(baseUrl, view, signal);
       return { client };

@@ -1,4 +1,4 @@
-/** Tells people what a file is when it is not text, and how to get a table out of it. */
+/** Tells people what a file is when it is not text, and how to save it as a table. */
 import { startsWith } from './bytes.ts';
 import { FileError } from './file-error.ts';
 

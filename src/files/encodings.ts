@@ -1,4 +1,4 @@
-/** Decoders and encoders for UTF-8, UTF-16 and the encodings with one byte for each character. Names are those of TextDecoder. */
+/** Decoders and encoders for UTF-8, UTF-16 and the encodings with one byte for each character. TextDecoder names them. */
 import { excerpt, FileError } from './file-error.ts';
 
 const multiByte = /^(gb|big5|euc-|iso-2022|shift_jis)/;

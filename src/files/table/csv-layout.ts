@@ -24,7 +24,7 @@ interface Reading {
   readonly scores: readonly number[];
 }
 
-const delimiters = [',', ';', '\t', '|'];
+export const delimiters = [',', ';', '\t', '|'];
 const delimiterNames: Readonly<Record<string, string>> = { tab: '\t', '\\t': '\t', comma: ',', semicolon: ';' };
 /** With a wrong separator, a quote may seem to stay open until the end of the file. */
 const maxSampleCharacters = mebi;

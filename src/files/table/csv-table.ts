@@ -2,13 +2,13 @@
 import { csvCell } from '../../system/csv-cell.ts';
 import { type Bytes, pieceBytes } from '../bytes.ts';
 import { encoderFor } from '../encodings.ts';
-import { FileError } from '../file-error.ts';
+import { excerpt, FileError } from '../file-error.ts';
 import { openText } from '../text.ts';
-import { csvLayout } from './csv-layout.ts';
+import { csvLayout, delimiters } from './csv-layout.ts';
 import { type CsvRecord, csvRecords } from './csv-records.ts';
 import { withoutSpaces } from './csv-spaces.ts';
 import { isDataRow, namedColumns } from './named-columns.ts';
-import type { Table, TableOptions } from './table.ts';
+import { isBlank, type Table, type TableOptions } from './table.ts';
 
 /** A spreadsheet reads it as a number, in spite of its sign. */
 const plainNumber = /^-?\d+(\.\d+)?(e[-+]?\d+)?$/i;
@@ -23,6 +23,7 @@ export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Tabl
     for await (const read of csvRecords(text.chunks(), delimiter, firstNumber)) {
       const record = isSpaced ? withoutSpaces(read, delimiter) : read;
       if (record.fault !== undefined) throw new FileError(`row ${record.number} ${record.fault}`);
+      if (record.number > header.number) checkSplit(record, header.cells.length);
       yield record;
     }
   }
@@ -48,6 +49,13 @@ export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Tabl
       yield encode(held);
     },
   };
+}
+
+/** A row with another separator, or in quotes as a whole, would pass as a short row. */
+function checkSplit({ number, cells }: CsvRecord, width: number): void {
+  if (cells.length > 1 || width === 1 || isBlank(cells[0]!)) return;
+  if (!delimiters.some((delimiter) => cells[0]!.split(delimiter, width + 1).length === width)) return;
+  throw new FileError(`row ${number} has all its cells in one: ${excerpt(cells[0]!)}. Separate them as in the header.`);
 }
 
 /** The added cells start after `width` cells, also in a short row and in a row with blank cells beyond the header. */

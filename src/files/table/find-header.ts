@@ -80,7 +80,7 @@ function followsTitle(sample: readonly Row[], at: number): boolean {
   if (filled(row) <= titleWidth) return false;
   const isSetOff = row.number > above.at(-1)!.number + 1;
   const isPadded = above.every(({ cells }) => cells.length >= filled(row));
-  if (titleWidth === 1 && (isSetOff || isPadded)) return true;
+  if (titleWidth === 1 && (isSetOff || (isPadded && hasOnlyNames(row)))) return true;
   const wider = below.filter(({ cells }) => cells.length > titleWidth).length;
   return hasOnlyNames(row) && wider > below.length / 2 && (titleWidth === 1 || isSetOff);
 }

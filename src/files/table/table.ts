@@ -28,7 +28,7 @@ export type Dialect =
       readonly bom: boolean;
       readonly gzip: boolean;
     }
-  | { readonly kind: 'xlsx'; readonly sheet: string; readonly otherSheets: readonly string[] };
+  | { readonly kind: 'xlsx'; readonly sheet: string };
 
 export interface Table {
   /** The names in the header, without surrounding spaces. None is empty, and no two have the same `columnKey`. */

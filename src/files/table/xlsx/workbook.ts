@@ -5,7 +5,7 @@ import { maxHeldBytes, mebi } from '../../size-limits.ts';
 import { columnKey } from '../table.ts';
 import { damaged, type Part } from './archive.ts';
 import { type NumberStyle, readNumberStyles } from './number-text.ts';
-import { readSharedStrings, type SharedStrings } from './shared-strings.ts';
+import { readSharedStrings, type SharedStrings } from './string-table.ts';
 import { isTrue, localName, readXml, unescaped } from './xml.ts';
 
 export interface Sheet {

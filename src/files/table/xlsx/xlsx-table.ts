@@ -39,7 +39,7 @@ export async function openXlsx(bytes: Bytes, options: TableOptions): Promise<Tab
 
   return {
     ...namedColumns(header, rows, sheetAdvice(sheet.others)),
-    dialect: { kind: 'xlsx', sheet: sheet.name, otherSheets: sheet.others },
+    dialect: { kind: 'xlsx', sheet: sheet.name },
     async *copyWith(names, nextCells) {
       if (usedColumns === undefined) for await (const _ of rows());
       const read = () => extendSheet(sheetRows(sheet), { header, firstColumn: usedColumns!, names, nextCells });

@@ -10,7 +10,8 @@ export type OpenedFile = { readonly table: Table } | { readonly json: JsonFile }
 
 /** Throws a FileError. */
 export async function openFile(bytes: Bytes, options: TableOptions = {}, signal?: AbortSignal): Promise<OpenedFile> {
-  const json = (await isWorkbook(bytes)) ? undefined : await readJson(bytes, options, signal);
+  const isTable = options.delimiter !== undefined || options.headerRow !== undefined || (await isWorkbook(bytes));
+  const json = isTable ? undefined : await readJson(bytes, options, signal);
   return json === undefined ? { table: await openTable(bytes, options) } : { json };
 }
 

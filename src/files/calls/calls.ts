@@ -7,6 +7,8 @@ export interface CallOptions {
   readonly method?: string | undefined;
   /** For rows, a template. For batch lines, it replaces their `url`. */
   readonly path?: string | undefined;
+  /** Like `path`, but it never replaces a `url`. */
+  readonly defaultPath?: string | undefined;
   /** Each is `Name: value`. For rows, the value is a template. */
   readonly headers?: readonly string[] | undefined;
   /** A JSON template. */

@@ -12,6 +12,7 @@ export interface Cell {
   readonly json?: string | undefined;
 }
 
+// cspell:ignore wahr vrai verdadero falsch falso
 /** Spreadsheets write the two values in the language of their user. */
 const booleans: ReadonlyMap<string, string> = new Map([
   ...['true', 'yes', '1', 'wahr', 'vrai', 'verdadero'].map((word) => [word, 'true'] as const),
@@ -24,7 +25,7 @@ export function isExactNumber({ json }: Cell): boolean {
 
 /** Exactly one JSON value. An empty cell with a type is `null`. */
 export function cellJson(cell: Cell, { column, type }: Placeholder, mark: DecimalMark): string {
-  if (type === 'text') return JSON.stringify(cell.text);
+  if (type === 'text') return cell.json === 'null' ? 'null' : JSON.stringify(cell.text);
   if (cell.json !== undefined && (type === 'json' || (type === 'number' && isExactNumber(cell)))) return cell.json;
   const text = cell.text.trim();
   if (text === '') return 'null';

@@ -84,7 +84,8 @@ function readLine(text: string, options: CallOptions): BatchLine {
   if (!/^["\d-]/.test(customId)) throw new RowProblem('has no custom_id, which each line of a batch needs');
   const isText = customId.startsWith('"');
   const url = members.get('url')?.startsWith('"') ? members.get('url') : undefined;
-  const path = options.path === undefined ? url : JSON.stringify(options.path);
+  const given = options.path ?? (url === undefined ? options.defaultPath : undefined);
+  const path = given === undefined ? url : JSON.stringify(given);
   if (path === undefined) throw new RowProblem('has no url. Give the path with --path, or in the URL of --to');
   const body = members.get('body') ?? members.get('params');
   return {

@@ -41,7 +41,7 @@ export async function planCalls(bytes: Bytes, options: PlanOptions, signal?: Abo
 /** Without a path, an object cannot be a row. It is then an item, and the service says what is wrong with it. */
 export function kindOf(
   content: JsonFile['content'],
-  { format, path, body, keyColumn }: CallOptions,
+  { format, defaultPath, path = defaultPath, body, keyColumn }: CallOptions,
 ): 'rows' | 'items' | 'openai' {
   if (format === 'openai') return 'openai';
   if (body !== undefined || keyColumn !== undefined) return 'rows';

@@ -51,7 +51,7 @@ export class RowItems {
   readonly #keyColumn: Placeholder | undefined;
 
   /** Throws a FileError for a template that is wrong. */
-  constructor({ scope, method = 'POST', path, headers = [], body, keyColumn }: CallOptions) {
+  constructor({ scope, method = 'POST', defaultPath, path = defaultPath, headers = [], body, keyColumn }: CallOptions) {
     if (path === undefined) throw new FileError("its rows need a path, such as --path '/customers/{id}'");
     this.method = method;
     this.#scope = scope;

@@ -84,14 +84,14 @@ async function headOf(chunks: Text['chunks']): Promise<string> {
 }
 
 /** @param head the start of a text, without leading white space */
-export function layoutOf(head: string): 'lines' | 'values' | undefined {
+function layoutOf(head: string): 'lines' | 'values' | undefined {
   // A table can start with a bracket too: `[Export]`, or `{id}`.
   if (/^\[\s*(?:[{["\]]|$)/.test(head)) return 'values';
   const lines = head.split(/[\r\n]+/, sampleSize);
   if (/^\{\s*(?:["}]|$)/.test(head)) return goesOn(lines[0]!) && lines.length > 1 ? 'values' : 'lines';
-  // The first line of a file of items can be broken like any other.
-  const isCall = (line: string) => line.startsWith('{"') && (contentOf(membersOf(line)) ?? 'objects') !== 'objects';
-  return lines.some((line) => isCall(line.trim())) || /^\{[^}]*$/.test(lines[0]!) ? 'lines' : undefined;
+  // The first line can be broken like any other, or be a comment. In CSV, the quotes of an object would be doubled.
+  const isObject = (line: string) => line.startsWith('{"') && membersOf(line) !== undefined;
+  return lines.some((line) => isObject(line.trim())) || /^\{[^}]*$/.test(lines[0]!) ? 'lines' : undefined;
 }
 
 /** Whether a line is the start of an object over several lines. */

@@ -119,6 +119,16 @@ t.test('an object that is no item is a row, and without --body it is the body', 
   t.equal((await plan(text)).calls.kind, 'items', 'without a path, the service rejects it');
 });
 
+t.test('objects below a comment are not taken for a table, unless an option says so', async (t) => {
+  const text = '// export\n{"id":null}\n';
+  t.equal(await refusal(text, { path: '/' }), 'line 1: it is not valid JSON');
+  t.equal((await plan(text, { path: '/', delimiter: 'tab' })).calls.kind, 'table');
+});
+
+t.test('a member that is null stays null in the body', async (t) => {
+  t.same((await plan('{"note":null}', { path: '/', body: '["{note}","<{note}>"]' })).bodies, ['[null,"<>"]']);
+});
+
 t.test('batch lines need no url and no method, and can have params and a number as their id', async (t) => {
   const text = '{"custom_id":"m","body":{"n":1.0}}\n{"custom_id":17,"params":{"n":2}}\n';
   const { calls, items, bodies, keys } = await plan(text, { path: '/v1/chat' });
@@ -133,6 +143,12 @@ t.test('batch lines need no url and no method, and can have params and a number 
     await refusal(`${text}\n{"custom_id":"m","body":3}\nnull`, { path: '/' }),
     'line 1 and line 4 both have the custom_id "m"\nline 5 is not a JSON object',
   );
+});
+
+t.test('a default path serves rows and lines without a url, and replaces no url', async (t) => {
+  const pathsOf = async (text: string) => (await plan(text, { defaultPath: '/' })).items.map(({ path }) => path);
+  t.same(await pathsOf('{"custom_id":1,"url":"/own"}\n{"custom_id":2,"body":{}}'), ['/own', '/']);
+  t.same(await pathsOf('{"model":"m"}'), ['/']);
 });
 
 t.test('the former key of a batch line is the one that earlier releases stored', async (t) => {

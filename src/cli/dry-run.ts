@@ -23,7 +23,7 @@ const maxShown = 5;
 const maxLength = 2_000;
 /** A JSON batch has at most 10,000 items and 16 MiB, and a character has at most three bytes. */
 const [sampleItems, sampleLength] = [10_000, 5_000_000];
-const credentialName = /auth|token|key|secret|passw|cookie|credential|signature|session/i;
+const credentialName = /auth|token|key|secret|pass|cookie|credential|signature|session/i;
 
 export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
   const lines: string[] = [];

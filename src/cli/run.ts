@@ -123,10 +123,13 @@ export async function runFile(
 /** Throws a UsageError if the file is invalid, or if the options do not fit its kind. */
 async function openInput(file: string, options: RunOptions, target: Target, signal: AbortSignal): Promise<Calls> {
   const { scope, method, path, itemHeaders: header } = target;
-  const calls = await openCalls(file, { ...options, scope, method, path, header }, signal).catch((error: unknown) => {
-    const needsAdvice = error instanceof UsageError && scope === '' && path === undefined;
-    throw needsAdvice ? new UsageError([...error.lines, ...whereToSend], { cause: error }) : error;
-  });
+  const defaultPath = options.to === undefined ? undefined : '/';
+  const calls = await openCalls(file, { ...options, scope, method, path, defaultPath, header }, signal).catch(
+    (error: unknown) => {
+      const needsAdvice = error instanceof UsageError && scope === '' && path === undefined;
+      throw needsAdvice ? new UsageError([...error.lines, ...whereToSend], { cause: error }) : error;
+    },
+  );
   const { kind } = calls;
   if (options.add !== undefined && kind !== 'table') {
     throw new UsageError('--add adds columns to a table, but this file is JSON. Its output has the whole answers');

@@ -67,9 +67,9 @@ const batchLine = (custom_id: string | number, say: string) => ({ custom_id, url
 t.test('a table with semicolons comes back with its answers, and --retry sends only the failed row', async (t) => {
   const add = added('new_id=/id', 'at=header:location');
   const { api, run } = await setup(t, { method: 'PATCH', path: '/c/{nr}', add });
-  const table = '\ufeffNr;Name\r\n007;"Ünal; Co"\r\n008;bad\r\n007;"Ünal; Co"\r\n';
+  const table = '\ufeffNr;Name\r\n007;"Café; Co"\r\n008;bad\r\n007;"Café; Co"\r\n';
   const first = await run(table);
-  const good = '007;"Ünal; Co";succeeded;200;;12903847561029384771;/at/c/007\r\n';
+  const good = '007;"Café; Co";succeeded;200;;12903847561029384771;/at/c/007\r\n';
   t.equal(
     first.output,
     `\ufeffNr;Name;state;status;message;new_id;at\r\n${good}008;bad;failed;422;'=no;;/at/c/008\r\n${good}`,
@@ -78,7 +78,7 @@ t.test('a table with semicolons comes back with its answers, and --retry sends o
   t.match(await run(table), { exitCode: 1, output: first.output, last: /sent nothing.*3 answers came/ });
   api.isMended = true;
   t.match(await run(table, { retry: true }), { exitCode: 0, last: /sent 1 call; 2 answers came/ });
-  t.same(api.calls.sort(), ['PATCH /c/007 {"Name":"Ünal; Co"}', ...Array(2).fill('PATCH /c/008 {"Name":"bad"}')]);
+  t.same(api.calls.sort(), ['PATCH /c/007 {"Name":"Café; Co"}', ...Array(2).fill('PATCH /c/008 {"Name":"bad"}')]);
 });
 
 t.test('a held row is listed, and only --retry-held sends it', async (t) => {
@@ -233,7 +233,7 @@ t.test('options that do not fit are refused before anything is sent', async (t) 
 t.test('--to has a fixed origin', async (t) => {
   const origin = 'https://api.example.com';
   t.same(parseTo(`patch ${origin}:443/c/{order #}?x={a b}`), { origin, method: 'PATCH', path: '/c/{order #}?x={a b}' });
-  t.same(parseTo(origin), { origin, method: undefined, path: undefined });
+  for (const bare of [origin, `${origin}/`]) t.same(parseTo(bare), { origin, method: undefined, path: undefined });
   for (const host of ['{host}', '{a}.example.com', 'example.com:{port}', 'example.com{path}']) {
     t.throws(() => parseTo(`https://${host}/c`), /part of the host/);
   }

@@ -17,7 +17,7 @@ import { asWriteError, checkWritable, isPlainFile, replaceFile, statOf } from '.
 export interface Output {
   /** Whether the file had content before this run. */
   readonly existed: boolean;
-  /** Whether `write` takes any entries, at any time. Otherwise it needs those of all rows, in order. */
+  /** Whether `write` takes any entries, at any time. Otherwise it needs the entries of all rows, in order. */
   readonly isLive: boolean;
   write(entries: AsyncIterable<EntryText>): Promise<void>;
   close(): Promise<void>;

@@ -7,7 +7,7 @@ type Method = NonNullable<LineDefaults['method']>;
 export interface To {
   readonly origin: string;
   readonly method: Method | undefined;
-  /** With the query. undefined: the URL has neither. */
+  /** With the query. undefined: the URL is only an origin. */
   readonly path: string | undefined;
 }
 
@@ -30,7 +30,7 @@ export function parseTo(text: string): To {
     throw refused("write a method and a whole URL, like 'PATCH https://api.example.com/customers/{id}'");
   }
   if (rest.replace(/\{[^{}]*\}/g, '').includes('#')) throw refused('the part after # is never sent. Write # as %23');
-  const path = rest === '' ? undefined : rest.startsWith('?') ? `/${rest}` : rest;
+  const path = rest === '' || rest === '/' ? undefined : rest.startsWith('?') ? `/${rest}` : rest;
   return { origin: new URL(origin).origin, method, path };
 }
 

@@ -166,7 +166,9 @@ t.test('a table that is saved during its run gets no answers of other rows', asy
   await eventually('both calls have arrived', async () => api.calls.length === 2);
   await writeFile(file, 'id,say\n2,slow\n1,a\n\n');
   api.gate.open();
-  await t.rejects(running, UsageError);
+  const error = await running.catch((thrown: unknown) => thrown);
+  t.ok(error instanceof UsageError);
+  t.match(String(error), /changed while it was in use/);
   t.same(await readdir(folder), ['in']);
 });
 

@@ -25,7 +25,8 @@ export async function openDefinitionsFile(path: string): Promise<DefinitionsFile
   if (error !== undefined) {
     const lines = linesBefore(error.offset);
     const place = `line ${lines.length}, column ${lines.at(-1)!.length + 1}`;
-    throw new StartError([`${path}: is not ${formatOf(path, text)}: ${error.message} (${place})`]);
+    const message = pastingFault(text.split('\n')[lines.length - 1]!) ?? error.message;
+    throw new StartError([`${path}: is not ${formatOf(path, text)}: ${message} (${place})`]);
   }
   const lineAbout = (pointer: string, message: string) =>
     `${path}: ${pointer || '/'} ${message} (line ${linesBefore(offsetOf(stepsOf(pointer))).length})`;
@@ -75,6 +76,12 @@ async function parse(path: string, text: string): Promise<Parsed> {
     // For example, the text is nested too deeply.
     throw new StartError([`${path}: is not ${format}: ${(cause as Error).message}`], { cause });
   }
+}
+
+/** What text that was copied from a web page brings along. The parsers' own messages do not name it. */
+function pastingFault(line: string): string | undefined {
+  if (line.startsWith('```')) return 'remove the lines that start with ```';
+  return line.includes('\u00a0') ? 'the line has a no-break space; replace it with a plain one' : undefined;
 }
 
 /** RFC 6901 section 4. */

@@ -62,6 +62,8 @@ for (const [name, text, message] of [
   ['a.json', '{\n "a": {\n\n', /is missing \(line 2,/],
   ['a.json', '', /a value is missing \(line 1,/],
   ['a.json', '{\n\0\0\0\0\0\0\0\0a-secret', /is not readable text.*\(line 2\)/],
+  ['a.json', '```json\n{}\n```', /remove the lines.*\(line 1,/],
+  ['a.yaml', 'a: 1\nb:\u00a0a-secret\nc: 1', /no-break space.*\(line 2,/],
   ['a.yaml', 'a:\n\tb: a-secret', /is not YAML: Tabs.*\(line 2,/],
   ['a.yaml', 'a: 1\na: a-secret', /unique \(line 2,/],
   ['a.yaml', 'a: 1\nb: *a-secret', /alias.*\(line 2,/],

@@ -91,11 +91,3 @@ function stepsOf(pointer: string): string[] {
     .slice(1)
     .map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
 }
-
-export async function readDefinitionsFile(path: string): Promise<unknown> {
-  return (await openDefinitionsFile(path)).definitions;
-}
-
-export function faultLines(path: string, faults: readonly Fault[]): string[] {
-  return faults.map(({ pointer, code, message }) => `${path}: ${pointer || '/'} ${code}: ${message}`);
-}

@@ -7,6 +7,7 @@ import { constants } from 'node:os';
 import type { Command, CommanderError } from 'commander';
 import { SluiceClient, SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { ConfigError, loadClientConfig } from '../config.ts';
+import { FileError } from '../files/file-error.ts';
 import { onStdoutError, print } from '../system/terminal.ts';
 import { interruptedCode, listenForInterrupt } from './interrupt.ts';
 
@@ -96,6 +97,7 @@ export function tell({ lines }: Failure): void {
 
 function failureOf(error: unknown): Failure | undefined {
   if (error instanceof UsageError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.lines };
+  if (error instanceof FileError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.message.split('\n') };
   if (error instanceof ConfigError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.faults };
   if (error instanceof SluiceConnectionError) {
     return { exitCode: exitCodes.unreachable, code: 'unreachable', lines: [error.message] };

@@ -16,7 +16,10 @@ const versions = [20, 22, 24];
 const mostBytes = 3_000_000;
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
-const folder = mkdtempSync(join(tmpdir(), 'sluice-package-'));
+/** Each install has a folder of its own in here. None is inside another, because Node looks for packages in parent folders. */
+const home = mkdtempSync(join(tmpdir(), 'sluice-package-'));
+const folder = join(home, 'user');
+mkdirSync(folder);
 const run = promisify(execFile);
 const npm = (...args) => run('npm', [...args, '--no-audit', '--no-fund', '--prefer-offline'], { cwd: folder });
 
@@ -50,12 +53,12 @@ try {
   ]);
   process.stdout.write(`The package has ${Math.ceil(size / 1000)} kB\n`);
 } finally {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(home, { recursive: true, force: true });
 }
 
 /** A server gets the build, and installs only what the service needs. */
 async function installWithoutDevelopmentPackages() {
-  const cwd = join(folder, 'server');
+  const cwd = join(home, 'server');
   const scripts = ['scripts/build.js', 'scripts/prepare.js'];
   for (const path of ['package.json', 'package-lock.json', 'dist', 'sql', 'drizzle', 'presets', ...scripts]) {
     cpSync(join(root, path), join(cwd, path), { recursive: true });
@@ -66,12 +69,15 @@ async function installWithoutDevelopmentPackages() {
 
 /** Installs the package into a new folder, and returns a function that runs `sluice` there. */
 async function install(name, tarball, option) {
-  const cwd = join(folder, name);
+  const cwd = join(home, name);
   mkdirSync(cwd);
   await npm('install', tarball, option, '--prefix', cwd);
   const { DATABASE_URL: _, ...inherited } = process.env;
   const env = { ...inherited, no_proxy: '*', PORT: '0' };
-  return { cwd, sluice: (...args) => run(join(cwd, 'node_modules', '.bin', 'sluice'), args, { cwd, env }) };
+  return {
+    cwd,
+    sluice: (...args) => run(join(cwd, 'node_modules', '.bin', 'sluice'), args, { cwd, env, timeout: 120_000 }),
+  };
 }
 
 /** One install and one command turn a table into a table with answers, even if install scripts are forbidden. */
@@ -102,7 +108,7 @@ async function installWithoutPostgres(tarball) {
 
 /** `npm pack` fails where it cannot build. Here the lock file is missing, so it cannot install the compiler. */
 async function packWithoutCompiler() {
-  const cwd = join(folder, 'clone');
+  const cwd = join(home, 'clone');
   for (const path of ['package.json', 'scripts/build.js', 'scripts/prepare.js']) {
     cpSync(join(root, path), join(cwd, path));
   }

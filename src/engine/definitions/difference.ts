@@ -24,7 +24,7 @@ export interface Difference {
 
 const secretFields = new Set(['headers', 'credentials', 'tls']);
 const hidden = '(hidden)';
-/** A list of rules can be long. The admin API shows all of it. */
+/** A list of rules can be long. The admin API shows the whole list. */
 const maxValueLength = 300;
 /** More fields make a sentence that is too long to read. */
 const maxFieldsInSentence = 8;

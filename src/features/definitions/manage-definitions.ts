@@ -29,7 +29,6 @@ import { reviewDifferences } from './filed-definitions.ts';
 import { isInUse } from './unfinished-jobs.ts';
 import { readUpstreamCooldowns, type UpstreamCooldown } from './upstream-cooldowns.ts';
 
-export { applyConfigFile } from './apply-config-file.ts';
 export type { DefinitionDependencies };
 
 /** Throws ProblemError `not_found`. */

@@ -19,7 +19,6 @@ export class FirstCalls implements Valve {
   mostJobs = 0;
   readonly #keepGoing: boolean;
   readonly #gaveUp = new AbortController();
-  #hasBegun = false;
   #failures = 0;
 
   constructor(keepGoing: boolean) {
@@ -32,8 +31,7 @@ export class FirstCalls implements Valve {
   }
 
   begin(): void {
-    if (!this.#hasBegun) this.mostJobs = 1;
-    this.#hasBegun = true;
+    this.mostJobs = 1;
   }
 
   settled(rows: readonly SettleRow[]): void {

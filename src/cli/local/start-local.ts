@@ -12,7 +12,7 @@ import type { DefinitionDependencies } from '../../features/definitions/manage-d
 import { createLogger, type Logger } from '../../system/logger.ts';
 import { UsageError } from '../run-client-command.ts';
 import { applyPlan } from './apply-plan.ts';
-import { bringBackJobs, postponeOtherJobs, takeOver } from './earlier-runs.ts';
+import { keepOnlyJobsOf, takeOver } from './earlier-runs.ts';
 import { FirstCalls } from './first-calls.ts';
 import { openLocalDatabase } from './local-database.ts';
 import type { LocalPlan } from './plan.ts';
@@ -27,7 +27,7 @@ export interface LocalOptions {
 export interface Local {
   readonly client: SluiceClient;
   readonly upstream: string;
-  /** Starts the calls of this batch, and no others. Resolves when the batch has all its lines. Call it once. */
+  /** Starts the calls of this batch, and no others. Call it once, after the batch has all its lines. */
   send(batchId: string): Promise<void>;
   /** Aborts when the first calls have all failed, and no more leave. The reason is a FirstFailures. */
   readonly gaveUp: AbortSignal;
@@ -72,25 +72,18 @@ export async function startLocal(
     const databaseUrl = database.connectionString;
     const service = await startService({ ...config, databaseUrl }, plainLogger('error', say), signal, embedding);
     if (service === undefined) throw signal.reason;
-    const stopping = new AbortController();
     let stopped: Promise<void> | undefined;
     return {
       client: new SluiceClient({ baseUrl: service.address, apiKey: config.adminKey }),
       upstream: plan.upstream,
       gaveUp: valve.gaveUp,
       async send(batchId) {
-        try {
-          await postponeOtherJobs(deps.database, batchId);
-          valve.begin();
-          deps.notifyWorkers?.();
-          await bringBackJobs(deps, batchId, stopping.signal);
-        } catch (error) {
-          if (!stopping.signal.aborted) throw error;
-        }
+        await keepOnlyJobsOf(deps.database, batchId);
+        valve.begin();
+        deps.notifyWorkers?.();
       },
       halt: service.drainWorker,
       stop() {
-        stopping.abort();
         stopped ??= service.stop().finally(() => database.stop());
         return stopped;
       },

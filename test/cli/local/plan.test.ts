@@ -68,14 +68,14 @@ t.test('a preset that cannot work is refused', async (t) => {
 
 t.test('the definition has no value of a header, except harmless ones', async (t) => {
   const headers = [
-    ['Authorization', 'Basic dXNlcjpwYXNz=='],
+    ['Authorization', 'Basic base64=='],
     ['Cookie', 'sid=first; other=second'],
     ['X-Own', `one two \${B}`],
     ['Content-Type', 'text/plain'],
   ] as const;
   const { definition, secrets, maskedHeaders } = plan({ headers }, { B: `\${C}` });
-  t.same([...secrets.values()], ['dXNlcjpwYXNz==', 'sid', 'first', 'other', 'second', 'one two ', `\${C}`]);
-  t.notMatch(JSON.stringify(definition.headers), /dXNl|first|second|one two/);
+  t.same([...secrets.values()], ['base64==', 'sid', 'first', 'other', 'second', 'one two ', `\${C}`]);
+  t.notMatch(JSON.stringify(definition.headers), /base64|first|second|one two/);
   t.match(maskedHeaders, { authorization: /^Basic \*+$/, 'content-type': 'text/plain' });
 });
 

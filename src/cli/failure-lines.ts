@@ -11,10 +11,12 @@ export async function failuresOf(
   client: SluiceClient,
   { batch_id: batchId, jobs }: BatchProgress,
   signal: AbortSignal,
+  advice?: readonly string[],
 ): Promise<string[]> {
   if (jobs.failed + jobs.held + jobs.expired + jobs.cancelled === 0) return [];
   const groups = await client.batchFailures(batchId, { signal });
   if (groups.length === 0) return [];
+  if (advice !== undefined) return [...failureLines(groups, mostPrinted), ...advice];
   const list = jobs.failed > 0 ? [`To list them: sluice answers ${batchId} --state failed --csv`] : [];
   const correct =
     jobs.failed > 0 ? ['To correct one: send it under a new idempotency_key, with "replaces": "OLD KEY"'] : [];

@@ -22,6 +22,9 @@ const optionsOf: Readonly<Record<string, string>> = {
 };
 const missing: ReadonlySet<string> = new Set(['required', 'missing_idempotency_key']);
 
+const editedRow =
+  'was edited and is not sent, because its earlier call has succeeded or is in flight. To send it anyway, run a table with only such rows, with --again';
+
 export class FaultLines {
   readonly #view: ProgressView;
   readonly #unit: string;
@@ -40,7 +43,8 @@ export class FaultLines {
     if (replayed && verdict === 'rejected') this.#replayedRejected += 1;
     const reported = errors.slice(0, mostFaults).map(faultWords);
     if (errors.length > mostFaults) reported.push(`… and ${errors.length - mostFaults} more faults`);
-    const why = `${verdict}: ${reported.join('; ')}`;
+    const isEdit = this.#unit === 'row' && errors[0]?.code === 'cannot_replace';
+    const why = isEdit ? editedRow : `${verdict}: ${reported.join('; ')}`;
     const kind = this.#kinds.get(why);
     if (kind !== undefined) {
       kind.more += 1;
@@ -51,7 +55,9 @@ export class FaultLines {
       return;
     }
     this.#kinds.set(why, { line, more: 0 });
-    this.#view.say(`${this.#unit} ${line}${idempotency_key === null ? '' : ` (${idempotency_key})`} ${why}`);
+    // The key of a row is a hash that its user has never seen.
+    const hasOwnKey = idempotency_key !== null && this.#unit === 'line';
+    this.#view.say(`${this.#unit} ${line}${hasOwnKey ? ` (${idempotency_key})` : ''} ${why}`);
   }
 
   /** `where`: how to get the whole list. */

@@ -92,8 +92,13 @@ export function exitCodeOf(batch: BatchProgress): number {
 }
 
 /** `completed: 5 succeeded, 1 failed`, why jobs failed, and what to do. */
-export async function endOf(client: SluiceClient, batch: BatchProgress, signal: AbortSignal): Promise<string[]> {
-  return [...resultOf(batch), ...(await failuresOf(client, batch, signal))];
+export async function endOf(
+  client: SluiceClient,
+  batch: BatchProgress,
+  signal: AbortSignal,
+  advice?: readonly string[],
+): Promise<string[]> {
+  return [...resultOf(batch), ...(await failuresOf(client, batch, signal, advice))];
 }
 
 function resultOf(batch: BatchProgress): string[] {

@@ -96,7 +96,7 @@ export async function runFile(
     return { exitCode: exitCodes.ok, result };
   }
   const out = options.out!;
-  const output = await openOutput(out, calls, options.add ?? []);
+  const output = await openOutput(out, calls, options.add ?? [], view.say);
   const note = await againNote(out, JSON.stringify([calls.sha256, scope, defaults]));
   let connection: Connection | undefined;
   try {

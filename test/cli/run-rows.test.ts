@@ -53,7 +53,7 @@ async function setup(t: Test, common: RunOptions = {}) {
     await writeFile(file, content);
     const options = { url, upstream: api.name, path: '/c', out, ...common, ...more };
     const { exitCode, result } = await runFile(file, options, view, signal);
-    const output = await readFile(out, 'utf8');
+    const output = await readFile(options.out, 'utf8');
     const lines = () => output.split(/(?<=\n)/).map((line) => JSON.parse(line));
     return { exitCode, result: result.join('\n'), last: result.at(-1), output, lines };
   }
@@ -248,4 +248,41 @@ t.test('--to has a fixed origin', async (t) => {
   ]) {
     t.throws(() => parseTo(bad), /^--to: /, bad);
   }
+});
+
+t.test('a result table as the next input does not repeat its POSTs, but can go to another path', async (t) => {
+  const { api, run } = await setup(t, { add: added('number=/number') });
+  const { output } = await run('id,say\n1,a\n2,bad\n');
+  await t.rejects(run(output.replace('bad', 'b')), /row 2 was sent before, without the columns from "state" on/);
+  t.equal(api.calls.length, 2);
+  t.match(await run(output.replace(/2,bad.*\n/, ''), { path: '/other' }), { exitCode: 0, last: 'sent 1 call;' });
+});
+
+t.test('a --key-column that is added or forgotten repeats POSTs only with --again', async (t) => {
+  const { api, run } = await setup(t);
+  const [one, two] = ['id,say\n1,a\n', 'id,say\n2,b\n'];
+  await run(one);
+  await t.rejects(run(one, { keyColumn: 'id' }), /row 2 was sent before, without --key-column/);
+  await run(two, { keyColumn: 'id' });
+  await t.rejects(run(two), /row 2 was sent before, with --key-column "id"/);
+  t.equal(api.calls.length, 2);
+  t.match(await run(two, { again: true }), { exitCode: 0, last: 'sent 1 call;' });
+  t.match(await run(two), { exitCode: 0, last: 'sent nothing' });
+});
+
+t.test('an --add that no answer has, and an --out with the name of another format, are pointed out', async (t) => {
+  const { folder, said, run } = await setup(t);
+  await run('id\n1\n', { add: added('a=/id', 'b=/idd') });
+  t.match(said, [/^The column "b" is empty.*has \/id, \/number/]);
+  await run('id\n1\n', { out: join(folder, 'r.xlsx') });
+  t.match(said.slice(1), [/r\.xlsx will be CSV/]);
+});
+
+t.test('the advice for failed and edited rows of a table names options, and no keys', async (t) => {
+  const { said, run } = await setup(t, { keyColumn: 'id' });
+  const { result } = await run('id,say\n1,a\n2,bad\n');
+  t.match(result, /add --retry/);
+  t.notMatch(result, /idempotency_key/);
+  await run('id,say\n1,b\n2,bad\n');
+  t.match(said, [/^row 2 was edited and is not sent.*--again/]);
 });

@@ -1,5 +1,6 @@
 /** The file of `--out`: a table is written once at the end, and lines are written as they arrive. */
 import { open } from 'node:fs/promises';
+import { extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { textLines } from '../../client/ndjson.ts';
 import type { Calls } from '../../files/calls/calls.ts';
@@ -11,6 +12,7 @@ import { isTerminal, visible } from '../../system/terminal.ts';
 import { AnswerFile } from '../answer-file.ts';
 import { openaiForm, plainForm } from '../answer-form.ts';
 import { UsageError } from '../run-client-command.ts';
+import { EmptyColumns } from './empty-columns.ts';
 import { withoutSuffixes } from './item-keys.ts';
 import { asWriteError, checkWritable, isPlainFile, replaceFile, statOf } from './replace-file.ts';
 
@@ -24,6 +26,17 @@ export interface Output {
 }
 
 type Writer = Omit<Output, 'existed'>;
+type Say = (line: string) => void;
+
+const formatNames = { csv: 'CSV', xlsx: 'a workbook (.xlsx)', json: 'lines of JSON' };
+const formatsByEnding: Readonly<Record<string, keyof typeof formatNames>> = {
+  '.csv': 'csv',
+  '.tsv': 'csv',
+  '.xlsx': 'xlsx',
+  '.json': 'json',
+  '.jsonl': 'json',
+  '.ndjson': 'json',
+};
 
 /** Throws a UsageError if the output would overwrite the input, or cannot be a file. */
 export async function checkOutput(file: string, out: string): Promise<void> {
@@ -35,24 +48,36 @@ export async function checkOutput(file: string, out: string): Promise<void> {
 }
 
 /** Throws a UsageError if the file cannot be written. */
-export async function openOutput(out: string, calls: Calls, added: readonly AddedColumn[]): Promise<Output> {
+export async function openOutput(out: string, calls: Calls, added: readonly AddedColumn[], say: Say): Promise<Output> {
   if (await isPlainFile(out)) await checkWritable(out);
+  const format = calls.table?.dialect.kind ?? 'json';
+  if ((formatsByEnding[extname(out).toLowerCase()] ?? format) !== format) {
+    say(`${out} will be ${formatNames[format]} despite its name, because the output has the format of the input.`);
+  }
   const existed = ((await statOf(out))?.size ?? 0) > 0;
-  return { existed, ...(calls.table ? tableOutput(out, calls.table, added) : await linesOutput(out, calls)) };
+  return { existed, ...(calls.table ? tableOutput(out, calls.table, added, say) : await linesOutput(out, calls)) };
 }
 
-function tableOutput(out: string, table: Table, added: readonly AddedColumn[]): Writer {
+function tableOutput(out: string, table: Table, added: readonly AddedColumn[], say: Say): Writer {
   return {
     isLive: false,
     async write(entries) {
+      const empty = new EmptyColumns(added);
       async function* cells() {
-        for await (const entry of entries) yield addedCells(entry, added);
+        for await (const entry of entries) {
+          const row = addedCells(entry, added);
+          empty.look(entry.answer, row.slice(row.length - added.length));
+          yield row;
+        }
       }
       const pieces = writeTable(table, columnNames(added), cells(), { gzip: /\.gz$/i.test(out) });
-      if (await isPlainFile(out)) return replaceFile(out, pieces);
-      await writeToDevice(out, pieces).catch((error: unknown) => {
-        throw asWriteError(out, error);
-      });
+      if (await isPlainFile(out)) await replaceFile(out, pieces);
+      else {
+        await writeToDevice(out, pieces).catch((error: unknown) => {
+          throw asWriteError(out, error);
+        });
+      }
+      for (const line of empty.lines()) say(line);
     },
     close: async () => undefined,
   };

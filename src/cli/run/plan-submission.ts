@@ -9,6 +9,7 @@ import { type EarlierCall, findEditedRows } from './edited-rows.ts';
 import { findNewest, inLookups, receiptsOf } from './generation.ts';
 import { keyIn, withKey } from './item-keys.ts';
 import { chooseOwnKeys, type Submission } from './own-keys.ts';
+import { refuseSentBefore } from './sent-before.ts';
 
 export interface PlanOptions {
   readonly again?: boolean | undefined;
@@ -69,6 +70,7 @@ export async function planSubmission(submission: Submission, options: PlanOption
       }
     }
   }
+  if (!isAgain && states.size === 0) await refuseSentBefore(submission);
   if (isAgain && noted === undefined) await note.write(generations);
 
   async function* changedLines() {

@@ -19,7 +19,7 @@ const mostHeldRows = 20;
 
 /** @param api the name of the API for people */
 export async function reportOf(run: Run, outcome: Outcome, api: string): Promise<Report> {
-  const { client, calls, local, options, signal, view } = run;
+  const { calls, local, options, signal, view } = run;
   const { batch } = outcome;
   const { good, incomplete } = outcome;
   if (incomplete > 0) {
@@ -34,7 +34,7 @@ export async function reportOf(run: Run, outcome: Outcome, api: string): Promise
       ? [`Interrupted${local ? '' : '; the service continues the calls'}. Run the same command again to continue.`]
       : local
         ? await causesWithoutService(run, batch, api)
-        : await endOf(client, batch, signal)),
+        : await causesWithService(run, batch)),
     ...(await heldRows(run, batch)),
     `${written}; ${missing} ${missing === 1 ? 'call has' : 'calls have'} no successful, complete answer`,
     tallyLine(outcome),
@@ -44,8 +44,17 @@ export async function reportOf(run: Run, outcome: Outcome, api: string): Promise
   return { exitCode: needsPerson ? exitCodes.held : exitCodes.notAll, result };
 }
 
+async function causesWithService({ client, calls, signal }: Run, batch: BatchProgress) {
+  const hasRows = calls.kind === 'table' || calls.kind === 'rows';
+  return endOf(client, batch, signal, hasRows ? adviceForRows(batch) : undefined);
+}
+
+function adviceForRows({ jobs }: BatchProgress): string[] {
+  return jobs.failed + jobs.expired + jobs.cancelled > 0 ? ['To send the failed rows again, add --retry.'] : [];
+}
+
 async function causesWithoutService({ client, local, signal }: Run, batch: BatchProgress, api: string) {
-  const { batch_id, jobs, held_by } = batch;
+  const { batch_id, held_by } = batch;
   const cause = ({ status, message }: Pick<FirstFailures, 'status' | 'message'>) =>
     `${api} ${status === null ? 'gave no answer' : `answered ${status}`}${message ? `: ${shortMessage(message)}` : ''}`;
   const groups = await client.batchFailures(batch_id, { signal });
@@ -66,8 +75,7 @@ async function causesWithoutService({ client, local, signal }: Run, batch: Batch
   } else if (held_by !== null) {
     lines.push(`Stopped, because ${cause(held_by)}`, 'Correct the cause and run the command again. It then continues.');
   }
-  if (jobs.failed + jobs.expired + jobs.cancelled > 0) lines.push('To send the failed rows again, add --retry.');
-  return lines;
+  return [...lines, ...adviceForRows(batch)];
 }
 
 async function heldRows({ client, calls }: Run, { batch_id, jobs }: BatchProgress): Promise<string[]> {

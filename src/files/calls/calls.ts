@@ -25,6 +25,8 @@ export interface Calls {
   /** `rows`: JSON objects that are no items. `openai`: the batch lines of any provider. */
   readonly kind: 'table' | 'rows' | 'items' | 'openai';
   readonly table?: Table;
+  /** For a table: what made calls of its rows. */
+  readonly options?: CallOptions;
   readonly total: number;
   /** Equal rows are one call. */
   readonly distinct: number;

@@ -26,7 +26,7 @@ export async function planCalls(bytes: Bytes, options: PlanOptions, signal?: Abo
     maker.refuseDoubleBraces(table.columns);
     const rows = await planRows(tableRows(table, maker.placeholders, maker.inUrl), maker, options, signal);
     if (rows.total === 0) throw new FileError(`it has no rows below its header in row ${table.headerRow}`);
-    return { kind: 'table', table, ...rows };
+    return { kind: 'table', table, options, ...rows };
   }
   const { json } = file;
   if (json.total === 0) throw new FileError(nothing);

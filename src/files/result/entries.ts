@@ -48,7 +48,7 @@ function refusals(client: SluiceClient, batchId: string, signal: AbortSignal | u
       }
       if (!list.head.done && list.head.value.index === index) return refusedEntry(list.head.value);
     }
-    return unsubmittedEntry(index);
+    return notSubmittedEntry(index);
   };
 }
 
@@ -64,7 +64,7 @@ export function refusedEntry({ index, idempotency_key, verdict, errors = [] }: R
   return withoutJob(index, idempotency_key, state, errors[0]?.code ?? state, message);
 }
 
-function unsubmittedEntry(index: number): EntryText {
+function notSubmittedEntry(index: number): EntryText {
   return withoutJob(index, null, null, 'not_submitted', 'the run ended before this call was submitted');
 }
 

@@ -14,6 +14,7 @@ import {
   check,
   customType,
   doublePrecision,
+  foreignKey,
   index,
   integer,
   jsonb,
@@ -127,6 +128,81 @@ export const rateLimits = sluice.table(
     // Which limits cover a queue at an upstream.
     index('rate_limits_upstreams').using('gin', t.upstreams).with({ fastupdate: false }),
     index('rate_limits_queues').using('gin', t.queues).with({ fastupdate: false }),
+  ],
+);
+
+/** What differs for the jobs with one partition key at an upstream. */
+export const accounts = sluice.table(
+  'accounts',
+  {
+    upstream: exactText('upstream')
+      .notNull()
+      .references(() => upstreams.name, { onDelete: 'cascade' }),
+    /** Empty: the row is no account, and holds the credentials of the upstream itself. */
+    partitionKey: exactText('partition_key').notNull(),
+    tenant: exactText('tenant').notNull().default('default'),
+    /** null: that of the upstream. */
+    baseUrl: text('base_url'),
+    /** null: none. */
+    headers: jsonb('headers').$type<Record<string, string>>(),
+    /** The sizes of limits with `by_partition`, by their names; null: none. */
+    limits: jsonb('limits').$type<Record<string, { limit?: number; burst?: number }>>(),
+    /** null: no credentials. */
+    credentialsType: text('credentials_type'),
+    /** Encrypted, as the last PUT gave them. */
+    credentials: bytea('credentials'),
+    /** Grows when a PUT changes the credentials. */
+    credentialsVersion: integer('credentials_version').notNull().default(0),
+    revision: integer('revision').notNull().default(0),
+    /** As in `upstreams`. */
+    targetChangedAt: instant('target_changed_at'),
+    updatedAt: instant('updated_at').notNull().default(clock),
+  },
+  (t) => [
+    primaryKey({ name: 'accounts_pkey', columns: [t.upstream, t.partitionKey] }),
+    index('accounts_with_limits').on(t.partitionKey).where(sql`${t.limits} is not null`),
+  ],
+);
+
+/** The OAuth tokens of credentials. They have a row of their own, so that no PUT of the account can overwrite them. */
+export const tokens = sluice.table(
+  'tokens',
+  {
+    upstream: exactText('upstream').notNull(),
+    partitionKey: exactText('partition_key').notNull(),
+    /** Of the credentials to which the tokens and the failures belong. */
+    credentialsVersion: integer('credentials_version').notNull(),
+    /** Grows with each access token. */
+    version: integer('version').notNull().default(0),
+    /** Encrypted; null: there is none that may be used. */
+    accessToken: bytea('access_token'),
+    /** Encrypted; null: the provider has not replaced the one in the credentials. */
+    refreshToken: bytea('refresh_token'),
+    /** From this time, a claim that uses the access token asks for the next one. */
+    refreshAt: instant('refresh_at'),
+    /** No call is admitted with the access token after this time. */
+    usableUntil: instant('usable_until'),
+    /** When a worker should fetch a token; null: none is wanted. */
+    fetchAt: instant('fetch_at'),
+    /** Until when one worker may fetch; null: none does. */
+    leaseUntil: instant('lease_until'),
+    /** Grows with each lease; a write with an older one is stale. */
+    leaseEpoch: integer('lease_epoch').notNull().default(0),
+    /** Fetches in a row that failed. */
+    failures: integer('failures').notNull().default(0),
+    /** Why the last fetch failed, without credentials. */
+    error: text('error'),
+    /** When the provider refused the credentials for good; null: it has not. */
+    refusedAt: instant('refused_at'),
+  },
+  (t) => [
+    primaryKey({ name: 'tokens_pkey', columns: [t.upstream, t.partitionKey] }),
+    foreignKey({
+      name: 'tokens_account',
+      columns: [t.upstream, t.partitionKey],
+      foreignColumns: [accounts.upstream, accounts.partitionKey],
+    }).onDelete('cascade'),
+    index('tokens_wanted').on(t.fetchAt).where(sql`${t.fetchAt} is not null`),
   ],
 );
 

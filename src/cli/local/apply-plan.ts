@@ -1,4 +1,4 @@
-/** Stores the definitions of a run over those of earlier runs to the same origin. Windows, paces and waits for a quota continue. */
+/** Replaces the definitions that earlier runs to the same origin have stored. Windows, paces and waits for a quota continue. */
 import { isDeepStrictEqual } from 'node:util';
 import { listStored, readStored } from '../../engine/definitions/stored-definitions.ts';
 import { resumeUpstreamNow } from '../../engine/stopped-lanes.ts';
@@ -29,7 +29,7 @@ export async function applyPlan(
     if (!isStored) await putDefinition(deps, 'rate_limits', name, limit);
   }
   if (before === undefined) return;
-  // A wait that other credentials were told says nothing about these, and an outage may be over.
+  // A Retry-After for other credentials says nothing about these, and an outage may be over.
   const hasOtherHeaders = !isDeepStrictEqual(before.definition.headers, definition.headers);
   const cooldowns = await listCooldowns(deps, [upstream]);
   if (hasOtherHeaders || cooldowns.some(({ reason }) => reason === 'outage'))

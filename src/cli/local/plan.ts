@@ -27,7 +27,7 @@ export interface LocalPlan {
   /** The name of the upstream. It is part of a call's fingerprint, so it depends only on the origin. */
   readonly upstream: string;
   readonly maskedHeaders: Readonly<Record<string, string>>;
-  /** The limits on the number of calls, including those of the preset. */
+  /** The limits on the number of calls, including the preset's. */
   readonly rates: readonly Rate[];
   readonly definition: Upstream;
   readonly rateLimits: ReadonlyMap<string, RateLimit>;
@@ -100,7 +100,7 @@ function readPreset(name: string, origin: string | undefined): PresetPart {
 function ownAddress(preset: PresetPart | undefined): string {
   if (preset === undefined) throw new UsageError('give the address of the API with --to');
   const { base_url } = preset.upstream;
-  // Whoever owns the example's host would get the secret.
+  // The owner of the example's host would get the secret.
   if (!base_url.includes('//your-')) return base_url;
   throw new UsageError(
     `--preset ${preset.name}: each account has its own address, like ${base_url}; give yours with --to`,

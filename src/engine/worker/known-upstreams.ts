@@ -12,7 +12,7 @@ export class KnownUpstreams {
   readonly #kept = new Map<string, { readonly updatedAt: number; readonly upstream: Upstream }>();
   readonly #mayIgnoreKeys: boolean;
 
-  /** @param mayIgnoreKeys the APIs get idempotency keys, but nobody has said that they honour them */
+  /** @param mayIgnoreKeys the APIs get idempotency keys, but may not honour them */
   constructor(mayIgnoreKeys = false) {
     this.#mayIgnoreKeys = mayIgnoreKeys;
   }

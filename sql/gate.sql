@@ -59,7 +59,9 @@ begin
          y.fifo or y.partition_limits <> '{}' or exists (select from sluice.stops)
            or exists (select from sluice.cooldowns c where c.partition_key <> '') as has_lane_gates,
          case when fn.pace_mode(u) = 'even' or exists (select from sluice.paces p where p.upstream = y.upstream and p.since is not null)
-              then nullif(fn.pace_mode(u), 'off') end as pace_mode
+              then nullif(fn.pace_mode(u), 'off') end as pace_mode,
+         y.partition_limits <> '{}'
+           and (select a.partition_key from sluice.accounts a where a.limits is not null order by 1 limit 1) is not null as has_sizes
     into x from sluice.lane_groups y left join sluice.queues q on q.name = y.queue left join sluice.upstreams u on u.name = y.upstream
    where y.id = p_group and y.shared_limits = g.shared_limits and y.partition_limits = g.partition_limits;
   if not found then return m; end if;
@@ -74,6 +76,7 @@ begin
   m.has_lane_gates := x.has_lane_gates;
   m.may_close := false;
   m.pace_mode := x.pace_mode;
+  m.has_sizes := x.has_sizes;
   return m;
 end $$;
 

@@ -118,7 +118,7 @@ declare
   retry_at timestamptz;
 begin
   if m.has_lane_gates then
-    own := fn.hold_windows(m.partition_rules, l.partition_key, null);
+    own := fn.hold_windows(fn.partition_rules(m, l.partition_key), l.partition_key, null);
     if own is not null then
       own_us := greatest(p_now_us, fn.clock_us());
       own := fn.roll_windows(own, own_us);

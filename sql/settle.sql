@@ -206,7 +206,7 @@ begin
      where e.costs is null or e.costs ? x.name
      group by 1, 2, 3, 4 order by 1, 2, 3, 4
   loop
-    select * into r from sluice.rate_limits x where x.name = c.name;
+    select s.* into r from sluice.rate_limits x cross join fn.sized(x, c.partition_key) s where x.name = c.name;
     select * into w from sluice.rate_windows x where x.limit_name = c.name and x.partition_key = c.partition_key for no key update;
     continue when not found;
     perform fn.store_window(case when c.unused then fn.window_give_back(w, r, c.us, - c.difference)

@@ -68,9 +68,9 @@ declare
   costs bigint[];
 begin
   -- A change of definitions wakes its groups only after its commit.
-  if m.weight is null or fn.was_just_changed(m.lane_group) then return false; end if;
+  if m.weight is null or fn.was_just_changed(m.lane_group, l.partition_key) then return false; end if;
   shared := fn.hold_windows(fn.rules_of((m.lane_group).shared_limits || (m.lane_group).process_limits), '', '{}');
-  own := fn.hold_windows(m.partition_rules, l.partition_key, null);
+  own := fn.hold_windows(fn.partition_rules(m, l.partition_key), l.partition_key, null);
   if shared is null or own is null then return false; end if;
   now_us := fn.clock_us();
   own := fn.roll_windows(shared || own, now_us);
@@ -82,7 +82,9 @@ begin
   return not gate.busy and gate.opens_at is null and costs is not null and ((fn.wait_for_room(own, costs, now_us)).gate).opens_at is null;
 end $$;
 
-create function fn.was_just_changed(g sluice.lane_groups) returns boolean language sql as $$
+create function fn.was_just_changed(g sluice.lane_groups, p_partition text) returns boolean language sql as $$
   select exists (select from sluice.rate_limits r
                   where r.name = any (g.shared_limits || g.partition_limits) and r.updated_at > fn.at_us(fn.clock_us()) - interval '2 seconds')
+      or exists (select from sluice.accounts a
+                  where a.upstream = g.upstream and a.partition_key = p_partition and a.updated_at > fn.at_us(fn.clock_us()) - interval '2 seconds')
 $$;

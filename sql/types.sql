@@ -50,6 +50,7 @@ create type fn.member as (
   lane_group sluice.lane_groups, weight float8, gate fn.gate, partition_rules sluice.rate_limits[], tracks_in_flight boolean,
   has_lane_gates boolean, -- windows, stops, cooldowns or an order may close single lanes
   may_close boolean,      -- the claim holds the lock of the group (wake.sql)
+  has_sizes boolean,      -- accounts may size its windows (account-limits.sql)
   pace_mode text          -- `auto` or `even`; null: no pace is in force at the upstream
 );
 

@@ -79,7 +79,7 @@ export async function sweepWindows(
          join sluice.rate_windows x on x.limit_name = n.limit_name and x.partition_key = n.partition_key
          join sluice.rate_limits r on r.name = x.limit_name
         where (x.partition_key <> '' or r.deleted_at is not null) and (not x.paused or r.deleted_at is not null)
-          and (${fn}.window_roll(x, r, ${fn}.clock_us())).used = 0
+          and (${fn}.window_roll(x, ${fn}.sized(r, x.partition_key), ${fn}.clock_us())).used = 0
         order by x.limit_name, x.partition_key for update of x skip locked) gone
       where w.limit_name = gone.limit_name and w.partition_key = gone.partition_key
      returning w.limit_name`,

@@ -8,6 +8,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { orm } from '../../db/orm.ts';
 import { rateWindows } from '../../db/schema.ts';
+import { type WindowSize, windowSizeJson } from './account-sizes.ts';
 import { permitMs, type WindowState } from './rate-window.ts';
 import type { WindowName } from './steer-rate-windows.ts';
 
@@ -31,6 +32,7 @@ export interface WindowCooldown {
 export interface StoredWindow extends WindowName {
   /** The database's clock at the time of the read, in microseconds since 1970. */
   readonly nowUs: number;
+  readonly size: WindowSize;
   /** null: no row. */
   readonly state: WindowState | null;
   readonly paused: boolean;
@@ -68,7 +70,8 @@ export async function listWindowNames(
 export async function readWindows(database: Database, names: readonly WindowName[]): Promise<StoredWindow[]> {
   const rows = await database.query<Omit<StoredWindow, 'cooldown'> & { cooldown: WithTexts<WindowCooldown> | null }>(
     `with asked as materialized (
-       select n.*, r.by_partition from unnest($1::text[], $2::text[]) with ordinality n (limit_name, partition_key, place)
+       select n.*, r.by_partition, ${windowSizeJson('r', 'n.partition_key')} as size
+         from unnest($1::text[], $2::text[]) with ordinality n (limit_name, partition_key, place)
          join sluice.rate_limits r on r.name = n.limit_name),
      covered as materialized (
        select a.place, a.partition_key, a.by_partition, g.id, g.upstream from asked a
@@ -90,7 +93,7 @@ export async function readWindows(database: Database, names: readonly WindowName
                    and y.partition_key in ('', ${fn}.partition_scope(o.partition_key)) and (y.until > clock_timestamp() or y.ramp is not null)))
          order by c.place, c.upstream, x.until desc))
      select a.limit_name as limit, a.partition_key as "partitionKey", ${fn}.clock_us() as "nowUs", ${windowStateJson} as state,
-            coalesce(w.paused, false) as paused, w.permit_ms as "permitMs",
+            coalesce(w.paused, false) as paused, a.size, w.permit_ms as "permitMs",
             (select count(*) from lanes l join sluice.running_jobs j on j.lane_id = l.id where l.place = a.place) as "inFlight",
             (select count(*) from lanes l join sluice.ready_jobs j on j.lane_id = l.id where l.place = a.place) as "waitingJobs",
             (select jsonb_build_object('until', k.until, 'probing', k.until <= clock_timestamp(), 'reason', k.reason,

@@ -43,7 +43,7 @@ export async function setWindowPaused(
 ): Promise<void> {
   await client.query(
     `insert into sluice.rate_windows
-     select w.* from sluice.rate_limits r cross join ${fn}.window_empty(r, $2::text, ${fn}.clock_us()) w
+     select w.* from sluice.rate_limits r cross join ${fn}.window_empty(${fn}.sized(r, $2::text), $2::text, ${fn}.clock_us()) w
       where r.name = $1::text
         and not exists (select 1 from sluice.rate_windows x where x.limit_name = $1::text and x.partition_key = $2::text)`,
     [limit, partitionKey],
@@ -66,9 +66,10 @@ export async function resetWindow(
 ): Promise<void> {
   await client.query(
     `update sluice.rate_windows x
-        set algorithm = e.algorithm, width_us = e.width_us, horizon_us = e.horizon_us, ring = e.ring, head = e.head,
-            tail = e.tail, used = e.used, anchor_at = e.anchor_at, level = e.level
-       from sluice.rate_limits r cross join ${fn}.window_empty(r, '', ${fn}.clock_us()) e
+        set (algorithm, width_us, horizon_us, ring, head, tail, used, anchor_at, level) =
+            (select e.algorithm, e.width_us, e.horizon_us, e.ring, e.head, e.tail, e.used, e.anchor_at, e.level
+               from ${fn}.window_empty(${fn}.sized(r, x.partition_key), '', ${fn}.clock_us()) e)
+       from sluice.rate_limits r
       where r.name = $1::text and x.limit_name = r.name and ($2::text is null or x.partition_key = $2)`,
     [limit, partitionKey],
   );

@@ -13,6 +13,7 @@ import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import type { JobDefinitions } from '../../engine/definitions/stored-definitions.ts';
 import type { JobState } from '../../engine/job.ts';
 import { jobRows, type StoredState, stateOfRows } from '../../engine/job-state.ts';
+import { type WindowSize, windowSizeJson } from '../../engine/windows/account-sizes.ts';
 import { readPacesOver } from '../../engine/windows/read-paces.ts';
 import { windowStateJson } from '../../engine/windows/read-rate-windows.ts';
 import type { CooldownFacts, LaneStop, WaitFacts, WindowFacts } from './explain.ts';
@@ -144,9 +145,10 @@ async function readWindows(
   rateLimits: JobDefinitions['rateLimits'],
 ): Promise<WindowFacts[]> {
   const limits = [...rateLimits];
-  const rows = await client.query<Omit<WindowFacts, 'partitionKey' | 'rule'>>(
+  const rows = await client.query<Omit<WindowFacts, 'partitionKey' | 'rule'> & { size: WindowSize | null }>(
     `select l.name, ${windowStateJson} as stored, coalesce(w.paused, false) as paused,
-            ${fn}.in_flight(l.name, case when l.by_partition then $3 end) as "inFlight"
+            ${fn}.in_flight(l.name, case when l.by_partition then $3 end) as "inFlight",
+            (select ${windowSizeJson('r', '$3')} from sluice.rate_limits r where r.name = l.name) as size
        from unnest($1::text[], $2::boolean[]) with ordinality l (name, by_partition, place)
        left join sluice.rate_windows w
          on w.limit_name = l.name and w.partition_key = case when l.by_partition then $3 else '' end
@@ -154,9 +156,9 @@ async function readWindows(
     [limits.map(([name]) => name), limits.map(([, rule]) => rule.by_partition), partitionKey ?? ''],
     'read-windows-over-job',
   );
-  return rows.map((row, at) => {
+  return rows.map(({ size, ...row }, at) => {
     const [, rule] = limits[at]!;
-    return { ...row, rule, partitionKey: rule.by_partition ? partitionKey : null };
+    return { ...row, rule: { ...rule, ...size }, partitionKey: rule.by_partition ? partitionKey : null };
   });
 }
 

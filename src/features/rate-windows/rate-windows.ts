@@ -114,7 +114,9 @@ async function view(database: Database, names: readonly WindowName[]): Promise<R
     database,
     windows.map(({ limit, partitionKey }) => ({ kind: 'limit', name: limit, partitionKey })),
   );
-  return windows.map((window, at) => toView(window, limits.get(window.limit)!, window.paused ? pauses[at]! : null));
+  return windows.map((window, at) =>
+    toView(window, { ...limits.get(window.limit)!, ...window.size }, window.paused ? pauses[at]! : null),
+  );
 }
 
 function toView(window: StoredWindow, rule: RateLimit, pause: Pause | null): RateWindowView {

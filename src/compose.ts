@@ -19,6 +19,8 @@ import { migrate } from './db/migrate.ts';
 import { Notices } from './db/notices.ts';
 import { hasStandby } from './db/standbys.ts';
 import { type WaitOptions, waitUntilReachable } from './db/wait-until-reachable.ts';
+import { withKeyFile } from './engine/credentials/keys.ts';
+import { Vault } from './engine/credentials/vault.ts';
 import { wakeGroupsOfOldReplicas } from './engine/definitions/lanes.ts';
 import { noticeRestore } from './engine/definitions/restored.ts';
 import { WorkJournal } from './engine/journal/work-journal.ts';
@@ -101,6 +103,7 @@ async function start(
   drawIdsOfCell(config.cell);
   const { connectionString, pooled, directUrl, embedded } = await prepareDatabase(config, logger, signal, opened);
   if (signal.aborted) return undefined;
+  const vault = await openVault(config);
 
   const faultPoints =
     config.faultPlan === undefined ? noFaultPoints : armFaultPoints(config.faultPlan, { clock, logger });
@@ -137,7 +140,7 @@ async function start(
   if (config.leaseSeconds <= failoverSeconds && (await waitUntilReachable(reachable, () => hasStandby(database)))) {
     logger.warn('SLUICE_LEASE_SECONDS is no longer than a failover of PostgreSQL, so calls may be repeated after one');
   }
-  const deps = { database, clock, secrets, notifyWorkers, logger };
+  const deps = { database, clock, secrets, vault, notifyWorkers, logger };
   if (embedding !== undefined) await embedding.prepare(deps);
   else await waitUntilReachable(reachable, () => applyDefinitionsFile(config.configFile, deps));
 
@@ -237,6 +240,13 @@ async function start(
       await embedded?.stop();
     },
   };
+}
+
+/** The data directory of the embedded database must exist. */
+async function openVault({ encryptionKeys, databaseUrl, dataDir }: Config): Promise<Vault> {
+  const keys = databaseUrl === undefined ? await withKeyFile(encryptionKeys, dataDir) : encryptionKeys;
+  if (typeof keys === 'string') throw new StartError([keys]);
+  return new Vault(keys);
 }
 
 /** The most connections for HTTP requests. The rest are reserved, so that the worker does not wait behind readers. */

@@ -10,6 +10,8 @@ import { resolve } from 'node:path';
 import { z } from 'zod';
 import { completeDatabaseUrl } from './db/database-url.ts';
 import { callbackSecretName, isCallbackSecret } from './engine/callback.ts';
+import { parseKeys } from './engine/credentials/keys.ts';
+import { keysVariable } from './engine/credentials/vault.ts';
 import { type Proxies, readProxies } from './engine/outbound/proxies.ts';
 import { type FaultPlan, parseFaultPlan } from './system/fault-points.ts';
 import { nearName } from './system/near-name.ts';
@@ -33,6 +35,8 @@ export interface Config {
   readonly secrets: ReadonlySet<string>;
   /** The value of one of `secrets`, read now; undefined: not allowed or not set. */
   readonly readSecret: (name: string) => string | undefined;
+  /** For stored credentials. The first one encrypts. */
+  readonly encryptionKeys: readonly Buffer[];
   readonly proxies: Proxies;
   /** Whether the secret that callbacks are signed with is set. */
   readonly signsCallbacks: boolean;
@@ -97,6 +101,15 @@ const list = (isItem: (item: string) => boolean, error: string) =>
     .transform((value) => value.split(',').map((item) => item.trim()))
     .refine((items) => items.every(isItem), { error });
 
+/** @param parse returns the value, or a text that says what is wrong */
+const parsedBy = <T extends object>(parse: (value: string) => T | string) =>
+  z.string().transform((value, context): T => {
+    const parsed = parse(value);
+    if (typeof parsed !== 'string') return parsed;
+    context.addIssue({ code: 'custom', message: parsed });
+    return z.NEVER;
+  });
+
 const secretNames = z.preprocess(
   // The only variable that may be empty, which means an empty list.
   (value) => (typeof value === 'string' && value.trim() === '' ? undefined : value),
@@ -141,20 +154,13 @@ const schema = z.object({
     isCallbackSecret,
     'must be whsec_ and 16 to 64 random bytes in base64, as `echo whsec_$(openssl rand -base64 32)` prints',
   ).optional(),
+  [keysVariable]: parsedBy(parseKeys).default([]),
   LOG_LEVEL: text(
     (value) => logLevels.some((level) => level === value),
     `must be one of ${logLevels.join(', ')}`,
   ).default('info'),
   OTEL_EXPORTER_OTLP_ENDPOINT: z.string().default(''),
-  SLUICE_FAULT_POINTS: z
-    .string()
-    .transform((value, context): FaultPlan => {
-      const plan = parseFaultPlan(value);
-      if (typeof plan !== 'string') return plan;
-      context.addIssue({ code: 'custom', message: plan });
-      return z.NEVER;
-    })
-    .optional(),
+  SLUICE_FAULT_POINTS: parsedBy(parseFaultPlan).optional(),
 });
 
 const visible = /^[\x21-\x7e]+$/;
@@ -169,7 +175,7 @@ const clientSchema = z.object({
 });
 const clientVariables = Object.keys(clientSchema.shape);
 /** Their values may come from files: DATABASE_URL_FILE is the path of a file with the value of DATABASE_URL. */
-const fromFiles = ['DATABASE_URL', 'SLUICE_DIRECT_URL', 'SLUICE_ADMIN_KEY', callbackSecretName];
+const fromFiles = ['DATABASE_URL', 'SLUICE_DIRECT_URL', 'SLUICE_ADMIN_KEY', keysVariable, callbackSecretName];
 const mayBeSecret = new Set([...fromFiles, 'SLUICE_API_KEY', 'SLUICE_URL']);
 
 /** Checks the environment. Throws a ConfigError with every fault in it. */
@@ -203,6 +209,7 @@ export function loadConfig(given: Environment = process.env): Config {
     configFile: found.SLUICE_CONFIG ?? findConfigFile(warnings),
     secrets,
     readSecret,
+    encryptionKeys: found[keysVariable],
     proxies,
     signsCallbacks: found[callbackSecretName] !== undefined,
     roles: new Set(found.SLUICE_ROLES),
@@ -352,7 +359,7 @@ const prefix = 'SLUICE_';
 const ofKubernetes = /^SLUICE_(SERVICE|PORT)(_|$)/;
 
 /** The first release started with names that resemble these, such as SLUICE_SHELL. */
-const addedLater = /^(CALLBACK_SECRET|CELL|DIRECT_URL|RESTORED|\w+_FILE)$/;
+const addedLater = /^(CALLBACK_SECRET|CELL|DIRECT_URL|ENCRYPTION_KEYS|RESTORED|\w+_FILE)$/;
 
 /** Finds unknown `SLUICE_` variables. Misspelt names are errors; other names cause a warning. */
 function strangers(env: Environment): { misspelt: string[]; unknown: string[] } {

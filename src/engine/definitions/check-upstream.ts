@@ -84,7 +84,7 @@ function reconcileFaults({ path, applied_when, absent_when }: Reconcile): Fault[
   return faults;
 }
 
-function baseUrlFaults(baseUrl: string, allowPrivateAddresses: boolean): Fault[] {
+export function baseUrlFaults(baseUrl: string, allowPrivateAddresses: boolean): Fault[] {
   const pointer = '/base_url';
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the check looks for them
   if (/[\x00-\x20\x7f-\x9f]|\p{Surrogate}/u.test(baseUrl)) {
@@ -116,7 +116,7 @@ function idempotencyHeaderFaults(name: string | null): Fault[] {
   return [{ pointer: '/idempotency_header', code: 'invalid', message: `${name} has another meaning already` }];
 }
 
-function secretFaults(template: string, { secrets, readSecret }: CheckOptions): Fault[] {
+export function secretFaults(template: string, { secrets, readSecret }: CheckOptions): Fault[] {
   const faults: Fault[] = [];
   for (const [, name] of template.matchAll(secretPattern)) {
     if (!secrets.has(name!)) {

@@ -1,0 +1,42 @@
+/** Replaces each `${NAME}` with the value that the secret has now. */
+import { secretPattern } from '../../system/request/request-rules.ts';
+import { type CallResult, missingSecretCode } from '../outcome/outcome.ts';
+import type { Credentials } from './schema.ts';
+
+/** A call that cannot be made. `decideSettlement` handles it like a call that failed before it was sent. */
+export type NotSent = Extract<CallResult, { kind: 'not_sent' }>;
+export type ReadSecret = (name: string) => string | undefined;
+
+/** @param secrets the values that were filled in are added */
+export function expandSecrets(template: string, readSecret: ReadSecret, secrets: string[]): string | NotSent {
+  if (!template.includes('${')) return template;
+  let missing: string | undefined;
+  const expanded = template.replace(secretPattern, (_whole, name: string) => {
+    const value = readSecret(name);
+    if (value === undefined) missing ??= name;
+    else if (value !== '') secrets.push(value);
+    return value ?? '';
+  });
+  if (missing === undefined) return expanded;
+  const error = `the environment variable ${missing}, which the upstream uses, is not set in this process`;
+  return { kind: 'not_sent', code: missingSecretCode, error };
+}
+
+/** Fills in every text of the credentials. @param secrets the values that were filled in are added */
+export function fillCredentials<C extends Credentials>(
+  credentials: C,
+  readSecret: ReadSecret,
+  secrets: string[],
+): C | NotSent {
+  let missing: NotSent | undefined;
+  const fill = (value: unknown): unknown => {
+    if (typeof value !== 'string') {
+      return Object.fromEntries(Object.entries(value as object).map(([name, each]) => [name, fill(each)]));
+    }
+    const text = expandSecrets(value, readSecret, secrets);
+    if (typeof text !== 'string') missing ??= text;
+    return text;
+  };
+  const filled = fill(credentials) as C;
+  return missing ?? filled;
+}

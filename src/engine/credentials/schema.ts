@@ -1,0 +1,61 @@
+/** The credentials of an upstream or an account, as a PUT gives them. The checks that need more than the shape are in `check-credentials.ts`. */
+import { z } from 'zod';
+import { maxFieldLength } from '../../system/request/request-rules.ts';
+
+const text = z.string().max(maxFieldLength);
+const filled = text.min(1);
+/** Longer than the header names of all known APIs. */
+const headerName = z.string().min(1).max(256);
+const mostParams = 32;
+
+const oauthFields = {
+  token_url: filled.describe('The token endpoint. The same addresses are allowed as for `base_url`'),
+  client_id: filled.describe('The id of the OAuth client'),
+  client_auth: z
+    .enum(['basic', 'body'])
+    .default('basic')
+    .describe('Where the token request has the id and the secret: in its Authorization header, or in its body'),
+  token_request: z.enum(['form', 'json']).default('form').describe('The format of the body of the token request'),
+  params: z
+    .record(filled, text)
+    .refine((params) => Object.keys(params).length <= mostParams, `must have at most ${mostParams} members`)
+    .default({})
+    .describe('More parameters of the token request, such as `audience`'),
+  header: headerName
+    .default('authorization')
+    .describe('The header that carries the access token. In `authorization`, `Bearer` comes before the token'),
+  scope: text.optional().describe('The scopes to ask for, separated by spaces'),
+};
+
+export const credentialsSchema = z
+  .discriminatedUnion('type', [
+    z.strictObject({
+      type: z.literal('header').describe('A header with a fixed value'),
+      name: headerName.default('authorization').describe('The name of the header'),
+      value: filled.describe('Its whole value, such as `Bearer …`'),
+    }),
+    z.strictObject({
+      type: z.literal('basic').describe('HTTP Basic authentication (RFC 7617)'),
+      username: text.describe('The user name, without a colon'),
+      password: text.describe('The password; empty if the API takes its key as the user name'),
+    }),
+    z.strictObject({
+      type: z.literal('oauth2_client_credentials').describe('Sluice fetches access tokens with the secret of a client'),
+      ...oauthFields,
+      client_secret: filled.describe('The secret of the OAuth client'),
+    }),
+    z.strictObject({
+      type: z.literal('oauth2_refresh_token').describe('Sluice fetches access tokens with a refresh token'),
+      ...oauthFields,
+      client_secret: text.optional().describe('The secret of the OAuth client; a public client has none'),
+      refresh_token: filled.describe('The refresh token. If the provider rotates it, Sluice stores the new one'),
+    }),
+  ])
+  .describe('Stored encrypted, and never returned. Any text can be a secret: `${NAME}`');
+
+export type Credentials = z.output<typeof credentialsSchema>;
+export type OAuthCredentials = Extract<Credentials, { token_url: string }>;
+
+export function isOAuth(credentials: Credentials): credentials is OAuthCredentials {
+  return 'token_url' in credentials;
+}

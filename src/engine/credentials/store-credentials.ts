@@ -1,0 +1,61 @@
+/** Writes the credentials of an upstream or an account. They reach the database only sealed. */
+import { isDeepStrictEqual } from 'node:util';
+import { and, eq, sql } from 'drizzle-orm';
+import { clockTime, orm } from '../../db/orm.ts';
+import { accounts } from '../../db/schema.ts';
+import type { TransactionClient } from '../../db/transaction.ts';
+import { ProblemError } from '../../system/errors.ts';
+import type { Credentials } from './schema.ts';
+import { keysVariable, type Place, type Vault } from './vault.ts';
+
+/**
+ * Returns whether the credentials differ from the stored ones. Only then does their version grow. Throws ProblemError
+ * `invalid_definition` if there is no key.
+ * @param place the row of an account must exist. That of the upstream itself is created
+ * @param credentials null: removes them
+ */
+export async function storeCredentials(
+  client: TransactionClient,
+  vault: Vault,
+  place: Place,
+  credentials: Credentials | null,
+): Promise<boolean> {
+  if (credentials !== null && !vault.hasKey) throw noKeyProblem();
+  const { upstream, partitionKey } = place;
+  if (credentials !== null && partitionKey === '') {
+    await orm(client).insert(accounts).values({ upstream, partitionKey }).onConflictDoNothing();
+  }
+  const atPlace = and(eq(accounts.upstream, upstream), eq(accounts.partitionKey, partitionKey));
+  const [row] = await orm(client)
+    .select({ sealed: accounts.credentials })
+    .from(accounts)
+    .where(atPlace)
+    .for('no key update');
+  const text = credentials === null ? null : JSON.stringify(credentials);
+  // Credentials that no key opens count as different, so that a PUT can repair them.
+  const earlier = row?.sealed == null ? null : openCredentials(vault, row.sealed, place);
+  if (isDeepStrictEqual(earlier, text === null ? null : JSON.parse(text))) return false;
+  await orm(client)
+    .update(accounts)
+    .set({
+      credentialsType: credentials?.type ?? null,
+      credentials: text === null ? null : vault.seal(text, place),
+      credentialsVersion: sql`${accounts.credentialsVersion} + 1`,
+      updatedAt: clockTime,
+    })
+    .where(atPlace);
+  return true;
+}
+
+/** As the PUT gave them, with each `${NAME}` still in them; undefined: no key opens them. */
+export function openCredentials(vault: Vault, sealed: Buffer, place: Place): Credentials | undefined {
+  const text = vault.open(sealed, place);
+  return text === undefined ? undefined : (JSON.parse(text) as Credentials);
+}
+
+function noKeyProblem(): ProblemError {
+  const message = `cannot be stored, because ${keysVariable} is not set: set it in every process to what \`openssl rand -base64 32\` prints`;
+  return new ProblemError('invalid_definition', `credentials ${message}`, {
+    errors: [{ pointer: '/credentials', code: 'missing_environment_variable', message }],
+  });
+}

@@ -11,6 +11,8 @@ export interface Header<R extends Row> {
   readonly matches: number;
   /** Another row that may as well be the header. */
   readonly rival?: Row;
+  /** It looks like the row below it, so the file may have no header. */
+  readonly mayBeData?: boolean;
 }
 
 const sampleRows = 100;
@@ -19,6 +21,7 @@ const sampleCharacters = 1_000_000;
 const maxTitleRows = 20;
 /** A number, a date or a time. */
 const value = /^\s*[-+]?\d[\d\s.,:/TZ-]*$/;
+const address = /^\s*(?:[^\s@]+@[^\s@.]+\.[^\s@]+|https?:\/\/\S+)\s*$/;
 
 /** The first rows that are not empty, from `--header-row` on. */
 export async function sampleOf<R extends Row>(rows: AsyncIterable<R>, { headerRow = 1 }: TableOptions): Promise<R[]> {
@@ -55,16 +58,28 @@ export function findHeader<R extends Row>(
   if (most > 0) {
     const first = headers.find(({ matches }) => matches === most)!;
     // A title may name a column too, as in "Region,North".
-    return byShape.matches === most && filled(byShape.row) > filled(first.row) ? byShape : first;
+    if (byShape.matches === most && filled(byShape.row) > filled(first.row)) return byShape;
+    const isBelow = first.row.number > byShape.row.number;
+    return isBelow && continuesTable(sample, first.row) ? { ...byShape, matches: most, rival: first.row } : first;
   }
-  const rival = keys.size === 0 ? rivalOf(sample.slice(sample.indexOf(byShape.row))) : undefined;
-  return rival === undefined ? byShape : { ...byShape, rival };
+  if (keys.size > 0) return byShape;
+  const at = sample.indexOf(byShape.row);
+  const rival = rivalOf(sample.slice(at)) ?? labelledHeader(sample[at - 1], byShape.row);
+  return rival === undefined
+    ? { ...byShape, mayBeData: looksLikeData(byShape.row, sample[at + 1]) }
+    : { ...byShape, rival };
 }
 
 /** The row of a header that is beyond doubt. */
 export function certainRow<R extends Row>(header: Header<R> | undefined, { headerRow }: TableOptions, what: string): R {
   if (header === undefined) {
     throw new FileError(headerRow === undefined ? `${what} is empty` : `--header-row ${headerRow} names an empty row`);
+  }
+  if (header.mayBeData) {
+    const { number } = header.row;
+    throw new FileError(
+      `row ${number} looks like data. Add a row with the names of the columns, or if it has the names, say so with --header-row ${number}.`,
+    );
   }
   if (header.rival === undefined) return header.row;
   const [one, other] = [header.row.number, header.rival.number];
@@ -96,6 +111,24 @@ function rivalOf(rows: readonly Row[]): Row | undefined {
   const isSetOff = second.number > first!.number + 1 && third.number === second.number + 1;
   const looksLikeTitle = !hasOnlyNames(first!) || (isSetOff && (filled(first!) === 1 || !hasOnlyNames(third)));
   return looksLikeTitle ? second : undefined;
+}
+
+/** Whether the two rows directly above are as wide. A cell of data can equal the name of a column that the table lacks. */
+function continuesTable(sample: readonly Row[], row: Row): boolean {
+  const above = sample.filter(({ number }) => number < row.number && number >= row.number - 2);
+  return filled(row) > 1 && above.length === 2 && above.every((each) => filled(each) >= filled(row));
+}
+
+/** Above row labels, the header has no first cell. With one name, it looks like a title. */
+function labelledHeader(above: Row | undefined, row: Row): Row | undefined {
+  const fits = above?.number === row.number - 1 && isBlank(above.cells[0]!) && !isBlank(row.cells[0]!);
+  return fits && filled(above) === row.cells.length - 1 ? above : undefined;
+}
+
+/** Years can be names, but hardly that of the first column. */
+function looksLikeData(row: Row, below: Row | undefined): boolean {
+  const both = (pattern: RegExp, at: number) => pattern.test(row.cells[at]!) && pattern.test(below?.cells[at] ?? '');
+  return both(value, 0) || row.cells.some((_, at) => both(address, at));
 }
 
 function filled({ cells }: Row): number {

@@ -27,7 +27,9 @@ export function namedColumns(
           `has no name there. Name the column, or choose another header with --header-row.${advice}`,
       );
     }
-    if (indexes.length > 1 && indexes.every((index) => cells[index] === header.cells[index])) {
+    // Where two files were joined, the second byte order mark keeps the quotes of its cell from being read as quotes.
+    const isName = (index: number) => columnKey(cells[index]?.replace(/^\ufeff"(.*)"$/, '$1') ?? '') === keys[index];
+    if ((indexes.length > 1 || cells[0]!.startsWith('\ufeff')) && indexes.every(isName)) {
       throw new FileError(`row ${number} repeats the header. Delete that row.`);
     }
   }

@@ -50,8 +50,9 @@ export function isBlank(cell: string): boolean {
   return cell.trim() === '';
 }
 
+/** Programs from the time of DOS end a file with Ctrl-Z. */
 export function isEmptyRow({ cells }: Row): boolean {
-  return cells.every(isBlank);
+  return cells.every(isBlank) || (cells.length === 1 && cells[0] === '\x1a');
 }
 
 /** `A` for 0, and `AA` for 26. */

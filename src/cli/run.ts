@@ -104,6 +104,10 @@ export async function runFile(
     const submission = { client: connection.client, calls, defaults, signal };
     const plan = await planSubmission(submission, { ...options, path }, note);
     if (plan.continuesAgain) view.say('An earlier run with --again did not finish. This run continues it.');
+    if (plan.madeWithOtherHeaders > 0) {
+      view.say(`Calls that were made with another --header count as conflicts: ${plan.madeWithOtherHeaders}.`);
+      view.say('The earlier --header shows their answers. --retry sends the failed ones with this one.');
+    }
     const run = { ...submission, ...connection, plan, output, options, view: naming(view, target) };
     const outcome = await sendCalls(run);
     const report = await reportOf(run, outcome, scope);

@@ -23,10 +23,17 @@ let upstreams = 0;
 
 /** An API that answers by the body: `bad` gets a 422, `lost` no answer, and `slow` waits for the gate. */
 async function useApi(t: Test) {
-  const api = { name: `api${upstreams++}`, calls: [] as string[], gate: new Gate(), isMended: false };
+  const api = {
+    name: `api${upstreams++}`,
+    calls: [] as string[],
+    tenants: [] as unknown[],
+    gate: new Gate(),
+    isMended: false,
+  };
   const server = createServer(async (request, response) => {
     const body = await text(request);
     const number = api.calls.push(`${request.method} ${request.url} ${body}`);
+    if ('x-tenant' in request.headers) api.tenants.push(request.headers['x-tenant']);
     if (body.includes('slow')) await api.gate.pass();
     if (body.includes('lost') && !api.isMended) return void request.socket.destroy();
     const isBad = body.includes('bad') && !api.isMended;
@@ -34,8 +41,9 @@ async function useApi(t: Test) {
     response.end(isBad ? '{"message":"=no"}' : `{"id":12903847561029384771,"number":${number},"got":${body || 0}}`);
   });
   const base_url = `http://127.0.0.1:${await listen(t, server)}`;
-  await intake.putUpstream(api.name, { base_url, allow_private_addresses: true, on_unknown: 'hold' });
-  return api;
+  const definition = { base_url, allow_private_addresses: true, on_unknown: 'hold' } as const;
+  await intake.putUpstream(api.name, definition);
+  return Object.assign(api, { definition });
 }
 
 async function setup(t: Test, common: RunOptions = {}) {
@@ -285,4 +293,35 @@ t.test('the advice for failed and edited rows of a table names options, and no k
   t.notMatch(result, /idempotency_key/);
   await run('id,say\n1,b\n2,bad\n');
   t.match(said, [/^row 2 was edited and is not sent.*--again/]);
+});
+
+t.test('a corrected header goes out with the rows that are retried, and sends no other row again', async (t) => {
+  const { api, run, said } = await setup(t);
+  const table = 'id,say\n1,a\n2,bad\n3,lost\n';
+  await run(table, { header: ['X-Wrong: {id}'] });
+  api.isMended = true;
+  const header = ['X-Tenant: t-{id}'];
+  t.match(await run(table, { header }), { last: 'sent nothing' });
+  t.match(said.join('\n'), 'another --header count as conflicts: 3');
+  t.match(await run(table, { header, retry: true }), { output: '2,bad,succeeded', last: 'sent 1 call;' });
+  t.match(await run(table, { header, retryHeld: true }), { output: '3,lost,succeeded', last: 'sent 1 call;' });
+  t.same(api.tenants, ['t-2', 't-3']);
+  t.equal(api.calls.length, 5);
+});
+
+t.test('rows that still wait are sent once, with the header of the newest run', async (t) => {
+  const { api, run, shown } = await setup(t);
+  const table = 'id,say\n1,a\n2,b\n';
+  await intake.putUpstream(api.name, { ...api.definition, paused: true });
+  for (const tenant of ['old', 'new']) {
+    const interrupt = new AbortController();
+    shown.length = 0;
+    const running = run(table, { header: [`X-Tenant: ${tenant}`] }, interrupt.signal);
+    await Promise.race([running, eventually('the rows are stored', () => shown.length > 0)]);
+    interrupt.abort();
+    await running;
+  }
+  await intake.putUpstream(api.name, { ...api.definition, paused: false });
+  t.match(await run(table, { header: ['X-Tenant: new'] }), { exitCode: 0 });
+  t.same(api.tenants, ['new', 'new']);
 });

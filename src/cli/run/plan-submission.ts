@@ -5,6 +5,7 @@
 import type { Lines, Receipt } from '../../client/index.ts';
 import { submissionKey } from '../submission-options.ts';
 import type { AgainNote } from './again-note.ts';
+import { withOtherHeaders } from './changed-headers.ts';
 import { type EarlierCall, findEditedRows } from './edited-rows.ts';
 import { findNewest, inLookups, receiptsOf } from './generation.ts';
 import { keyIn, withKey } from './item-keys.ts';
@@ -13,6 +14,8 @@ import { refuseSentBefore } from './sent-before.ts';
 
 export interface PlanOptions {
   readonly again?: boolean | undefined;
+  readonly retry?: boolean | undefined;
+  readonly retryHeld?: boolean | undefined;
   readonly keyColumn?: string | undefined;
   /** The template of the path. */
   readonly path?: string | undefined;
@@ -31,6 +34,8 @@ export interface Plan {
   readonly states: ReadonlySet<Receipt['state']>;
   /** Whether an interrupted run with `--again` continues. */
   readonly continuesAgain: boolean;
+  /** The number of rows that are conflicts, because their call was made with other headers. */
+  readonly madeWithOtherHeaders: number;
 }
 
 const unfinished: ReadonlyArray<Receipt['state']> = ['scheduled', 'ready', 'running'];
@@ -48,6 +53,7 @@ export async function planSubmission(submission: Submission, options: PlanOption
   const generations = new Uint32Array(calls.total);
   const before = { attempts: new Uint32Array(calls.total), succeeded: new Uint8Array(calls.total) };
   const states = new Set<Receipt['state']>();
+  let madeWithOtherHeaders = 0;
   for await (const all of inLookups(own.items())) {
     const group = all.filter(({ key }) => key !== null);
     const newest = await findNewest(
@@ -55,18 +61,26 @@ export async function planSubmission(submission: Submission, options: PlanOption
       group.map(({ key }) => key!),
       signal,
     );
+    const known = group.flatMap(({ index, text }, at) => {
+      const { receipt } = newest[at]!;
+      return receipt === undefined || edited.has(index) ? [] : [{ index, text, receipt }];
+    });
+    const changed = await withOtherHeaders(submission, known);
     for (const [at, { index }] of group.entries()) {
       const { generation, receipt } = newest[at]!;
       generations[index] = generation;
       if (receipt === undefined) continue;
       // A call that still waits is sent by this run anyway.
       const wantsNew = noted ? (noted[index] ?? 0) > generation : isAgain && !unfinished.includes(receipt.state);
+      const isCorrected = changed.has(index) && willBeSent(receipt, options);
+      if (isCorrected) replaces.set(index, receipt.idempotency_key);
       // An edited row whose key is known was edited back. Its first call has been replaced, and cannot be used again.
-      if (wantsNew || edited.has(index)) generations[index] = generation + 1;
+      if (wantsNew || isCorrected || edited.has(index)) generations[index] = generation + 1;
       else {
         before.attempts[index] = receipt.attempts;
         before.succeeded[index] = receipt.state === 'succeeded' ? 1 : 0;
         states.add(receipt.state);
+        if (changed.has(index)) madeWithOtherHeaders += 1;
       }
     }
   }
@@ -91,7 +105,13 @@ export async function planSubmission(submission: Submission, options: PlanOption
     ...before,
     states,
     continuesAgain: noted !== undefined,
+    madeWithOtherHeaders,
   };
+}
+
+function willBeSent({ state }: Receipt, { retry = false, retryHeld = false }: PlanOptions): boolean {
+  if (state === 'succeeded' || state === 'running') return false;
+  return state === 'held' ? retryHeld : unfinished.includes(state) || retry;
 }
 
 /** By row: the key for its `replaces`. The service rejects the row if that call has succeeded, which is the wanted report. */

@@ -61,7 +61,8 @@ begin
          case when fn.pace_mode(u) = 'even' or exists (select from sluice.paces p where p.upstream = y.upstream and p.since is not null)
               then nullif(fn.pace_mode(u), 'off') end as pace_mode,
          y.partition_limits <> '{}'
-           and (select a.partition_key from sluice.accounts a where a.limits is not null order by 1 limit 1) is not null as has_sizes
+           and (select a.partition_key from sluice.accounts a where a.limits is not null order by 1 limit 1) is not null as has_sizes,
+         (select t.partition_key from sluice.tokens t where t.upstream = y.upstream order by 1 limit 1) is not null as has_tokens
     into x from sluice.lane_groups y left join sluice.queues q on q.name = y.queue left join sluice.upstreams u on u.name = y.upstream
    where y.id = p_group and y.shared_limits = g.shared_limits and y.partition_limits = g.partition_limits;
   if not found then return m; end if;
@@ -73,7 +74,8 @@ begin
                  else fn.judge_cooldowns(g, '', fn.at_us(fn.clock_us())) end;
   m.partition_rules := fn.rules_of(g.partition_limits);
   m.tracks_in_flight := g.fifo or g.counted or (m.gate).tracks_in_flight;
-  m.has_lane_gates := x.has_lane_gates;
+  m.has_lane_gates := x.has_lane_gates or x.has_tokens;
+  m.has_tokens := x.has_tokens;
   m.may_close := false;
   m.pace_mode := x.pace_mode;
   m.has_sizes := x.has_sizes;

@@ -11,6 +11,9 @@ begin
   loop
     perform fn.lock_upstream(v_upstream);
   end loop;
+  perform fn.resume_tokens(x.upstream, x.partitions)
+     from (select g.upstream, array_agg(distinct l.partition_key::text) as partitions
+             from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id where l.id = any (p_lanes) group by 1 order by 1) x;
   delete from sluice.stops s where s.lane_id = any (p_lanes);
   perform fn.wake_lanes(p_lanes);
 end $$;
@@ -42,6 +45,7 @@ begin
   delete from sluice.paces p where p.ctid = any (array(
     select x.ctid from sluice.paces x where x.upstream = p_upstream and (p_partition is null or x.partition_key = p_partition)
        for update skip locked));
+  perform fn.resume_tokens(p_upstream, case when p_partition is not null then array[p_partition] end);
   delete from sluice.stops s where s.lane_id = any (v_lanes);
   perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = p_upstream) || fn.groups_under(v_limits));
 end $$;

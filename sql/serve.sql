@@ -124,6 +124,7 @@ begin
       own := fn.roll_windows(own, own_us);
       gate := fn.both(fn.both(gate, fn.judge_windows(own, own_us, p_permit_ms)), fn.judge_lane(m, l, fn.at_us(own_us), p_permit_ms));
       if gate.starts_at is not null then gate := fn.within_permit(gate, g.upstream, fn.at_us(own_us)); end if;
+      if m.has_tokens and gate.opens_at is null then gate := fn.both(gate, fn.judge_token(g, l, fn.at_us(own_us))); end if;
     end if;
     t.busy := own is null or gate.busy;
     if t.busy then return t; end if;

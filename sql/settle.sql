@@ -21,6 +21,7 @@ begin
   if outages <> '{}' then outcomes := fn.excuse_failures(outcomes, outages); end if;
   ended := fn.end_leases(p_worker, outcomes, fn.at_us(fn.clock_us()));
   settled := array(select e.job_id from unnest(ended) e);
+  if exists (select from unnest(outcomes) o where o.token_version is not null) then outcomes := fn.settle_tokens(outcomes, ended); end if;
   perform fn.settle_side_effects(outcomes, ended);
   if outages <> '{}' then perform fn.close_for_outages(outcomes, ended, outages); end if;
   if cardinality(settled) < cardinality(outcomes) then
@@ -74,7 +75,7 @@ begin
      where r.job_id = any (array[o.job_id]) and r.epoch = o.epoch and r.worker_id = p_worker
     returning -- If the call may have had its effect, and the upstream has moved since, a person must decide.
               case when o.next in ('done', 'held') then o.next
-                   when (o.effect or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.admitted_at) then 'held'
+                   when (o.effect or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at) then 'held'
                    when o.next = 'stopped' then 'ready' else o.next end as goes_to,
               o.outcome, o.verdict, r.job_id, r.lane_id, r.group_id, r.rank, r.seq, r.cost, r.epoch, r.counted, r.admitted_at,
               r.eligible_at, r.expires_at, o.ordinality, o.next, o.state, o.reason, o.evidence, o.status, o.delay_ms, o.charged,
@@ -83,10 +84,10 @@ begin
               r.throttles + (o.charged = 'throttle')::int as throttles,
               case when o.verdict in ('throttled', 'unclear') then r.reconcile_failures + 1
                    when o.verdict is null then r.reconcile_failures else 0 end as reconcile_failures,
-              case when coalesce(o.verdict, '') = 'absent' and not fn.has_moved(o.upstream, r.admitted_at) then null
+              case when coalesce(o.verdict, '') = 'absent' and not fn.has_moved(o.upstream, r.lane_id, r.admitted_at) then null
                    else coalesce(r.first_sent_at, case when o.effect then r.admitted_at + coalesce(o.sent_after_ms, 0) * interval '1 millisecond' end)
                    end as first_sent_at,
-              case when coalesce(o.verdict, '') = 'absent' and fn.has_moved(o.upstream, r.admitted_at) or o.outcome is null and o.verdict is null
+              case when coalesce(o.verdict, '') = 'absent' and fn.has_moved(o.upstream, r.lane_id, r.admitted_at) or o.outcome is null and o.verdict is null
                    then r.outcome_unknown else o.unknown end as outcome_unknown,
               case when o.unused or o.costs is not null then r.charged end as charges, o.costs,
               r.admitted_at + o.sent_after_ms * interval '1 millisecond' as sent_at,
@@ -145,10 +146,14 @@ begin
       on conflict (job_id, number) do nothing;
 end $$;
 
--- Whether the upstream's base_url or idempotency header has changed since.
-create function fn.has_moved(p_upstream text, p_since timestamptz) returns boolean language plpgsql stable as $$
+-- Whether the base_url or the idempotency header of a lane's calls has changed since. An account can have its own base_url.
+create function fn.has_moved(p_upstream text, p_lane bigint, p_since timestamptz) returns boolean language plpgsql stable as $$
 begin
-  return exists (select 1 from sluice.upstreams u where u.name = p_upstream and u.target_changed_at > p_since);
+  return exists (
+    select from sluice.upstreams u
+      left join sluice.accounts a
+        on a.upstream = p_upstream and a.partition_key = (select nullif(l.partition_key, '') from sluice.lanes l where l.id = p_lane)
+     where u.name = p_upstream and (a.target_changed_at > p_since or a.base_url is null and u.target_changed_at > p_since));
 end $$;
 
 -- What the ended calls mean for other jobs. Most calls mean nothing for them, so this reads only the outcomes.

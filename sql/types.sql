@@ -50,6 +50,7 @@ create type fn.member as (
   lane_group sluice.lane_groups, weight float8, gate fn.gate, partition_rules sluice.rate_limits[], tracks_in_flight boolean,
   has_lane_gates boolean, -- windows, stops, cooldowns or an order may close single lanes
   may_close boolean,      -- the claim holds the lock of the group (wake.sql)
+  has_tokens boolean,     -- the upstream or one of its accounts has OAuth credentials (token.sql)
   has_sizes boolean,      -- accounts may size its windows (account-limits.sql)
   pace_mode text          -- `auto` or `even`; null: no pace is in force at the upstream
 );
@@ -164,6 +165,7 @@ create type fn.outcome as (
   missing text,           -- `incomplete`: a part of the response is not stored; `none`: nothing is; null: everything is
   body int,               -- the place of its body in the array of long bodies; null: the excerpt has the whole body
   headers text,           -- of the response, as JSON
+  token_version int,      -- of the OAuth token of the call; null: it had none
   outage jsonb,           -- the upstream's definition of an outage, if the call failed as calls do in one
   if_refused text,        -- for a 503 that may be a refusal: IfRefused (src/engine/outcome/refusal.ts) …
   accepted_ago_ms float8  -- … and how long ago the upstream last accepted a call of this worker

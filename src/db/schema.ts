@@ -176,7 +176,7 @@ export const tokens = sluice.table(
     version: integer('version').notNull().default(0),
     /** Encrypted; null: there is none that may be used. */
     accessToken: bytea('access_token'),
-    /** Encrypted; null: the provider has not replaced the one in the credentials. */
+    /** Encrypted `Grants` (src/engine/tokens/grants.ts); null: the provider has not replaced a refresh token. */
     refreshToken: bytea('refresh_token'),
     /** From this time, a claim that uses the access token asks for the next one. */
     refreshAt: instant('refresh_at'),
@@ -186,8 +186,14 @@ export const tokens = sluice.table(
     fetchAt: instant('fetch_at'),
     /** Until when one worker may fetch; null: none does. */
     leaseUntil: instant('lease_until'),
-    /** Grows with each lease; a write with an older one is stale. */
-    leaseEpoch: integer('lease_epoch').notNull().default(0),
+    /** Of the last lease, until its result is written. A write with another one is stale. */
+    leaseId: uuid('lease_id'),
+    /** After a failed fetch, the next one begins no earlier. */
+    retryAt: instant('retry_at'),
+    /** Until then, a 401 is the second one (sql/token.sql); null: a call was accepted since the last 401. */
+    trialUntil: instant('trial_until'),
+    /** Of the response to the last fetch, if that failed. */
+    status: smallint('status'),
     /** Fetches in a row that failed. */
     failures: integer('failures').notNull().default(0),
     /** Why the last fetch failed, without credentials. */

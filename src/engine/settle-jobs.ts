@@ -52,6 +52,8 @@ export interface SettleRow extends Settlement {
   readonly ifRefused: IfRefused | null;
   /** With `ifRefused`: how long ago the upstream last accepted a call of this worker. */
   readonly acceptedAgoMs?: number;
+  /** Of the OAuth token of the call, if it had one. */
+  readonly tokenVersion?: number;
   /** The call surely never left, so the permit goes back to its windows. */
   readonly permitUnused: boolean;
   /** What the call has cost, by rate limit. null: the response does not say it. */
@@ -161,6 +163,7 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   missing: ({ response }) => response?.missing ?? null,
   body: ({ response }, bodies) => (response?.packed ? bodies.push(response.packed) : null),
   headers: ({ response }) => response?.headers ?? null,
+  token_version: (row) => row.tokenVersion ?? null,
   outage: ({ outage }) => outage && JSON.stringify(outage),
   if_refused: (row) => row.ifRefused,
   accepted_ago_ms: (row) => row.acceptedAgoMs ?? null,

@@ -1,0 +1,249 @@
+-- OAuth tokens. A lane without a usable token is closed, and its claim notes that a token is wanted. So an idle account is never
+-- refreshed. A worker fetches the token under a lease (src/engine/tokens), stores it and wakes the lanes.
+--
+-- A claim closes a lane only while it holds the row of the token, and whoever stores a token holds that row before it looks for
+-- closed lanes. So no wake-up is lost.
+
+-- The token for the lanes of a partition key: that of the account's credentials, or else of the upstream's. All null: they are not OAuth.
+create function fn.token_of(p_upstream text, p_partition text) returns sluice.tokens language plpgsql stable as $$
+declare
+  t sluice.tokens;
+begin
+  select * into t from sluice.tokens x where x.upstream = p_upstream and x.partition_key = p_partition;
+  if found or exists (select from sluice.accounts a where a.upstream = p_upstream and a.partition_key = p_partition and a.credentials is not null) then
+    return t;
+  end if;
+  select * into t from sluice.tokens x where x.upstream = p_upstream and x.partition_key = '';
+  return t;
+end $$;
+
+create function fn.is_usable(t sluice.tokens, p_now timestamptz) returns boolean language sql immutable as $$
+  select t.access_token is not null and t.usable_until > p_now
+$$;
+
+-- A PUT has changed or removed these credentials. A fetch in progress keeps its lease, so that two never overlap.
+create function fn.credentials_changed(p_upstream text, p_partition text) returns void language plpgsql as $$
+begin
+  insert into sluice.tokens (upstream, partition_key, credentials_version)
+  select a.upstream, a.partition_key, a.credentials_version from sluice.accounts a
+   where a.upstream = p_upstream and a.partition_key = p_partition and a.credentials_type like 'oauth2%'
+      on conflict (upstream, partition_key) do update
+     set credentials_version = excluded.credentials_version, access_token = null, retry_at = null,
+         fetch_at = case when tokens.lease_id is not null then tokens.fetch_at end, trial_until = null, failures = 0, status = null, error = null, refused_at = null;
+  if not found then delete from sluice.tokens t where t.upstream = p_upstream and t.partition_key = p_partition; end if;
+end $$;
+
+-- ---------------------------------------------------------------------------------------------- the gate
+
+-- For a lane whose other gates are open. Asks for a token if the lane has none, or will soon have none.
+create function fn.judge_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns fn.gate language plpgsql as $$
+declare
+  t sluice.tokens := fn.token_of(g.upstream, l.partition_key);
+  was_usable boolean := fn.is_usable(t, p_now);
+  v_job uuid;
+begin
+  if t.upstream is null or was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
+  select r.job_id into v_job from sluice.ready_jobs r where r.lane_id = l.id order by r.rank, r.seq limit 1;
+  if not found then return fn.open_gate(); end if;
+  select * into t from sluice.tokens x where x.upstream = t.upstream and x.partition_key = t.partition_key for no key update skip locked;
+  if not found then return case when was_usable then fn.open_gate() else fn.busy_gate() end; end if;
+  if t.refused_at is not null then return fn.stop_for_refusal(g, l, t, v_job); end if;
+  if t.fetch_at is null and (t.access_token is null or t.refresh_at <= p_now) then
+    update sluice.tokens x set fetch_at = greatest(p_now, t.retry_at) where x.upstream = t.upstream and x.partition_key = t.partition_key;
+    -- The claim reports this to its worker.
+    perform set_config('sluice.wants_token', 'on', true);
+  end if;
+  return case when fn.is_usable(t, p_now) then fn.open_gate() else fn.closed_gate('infinity', 'token', t.partition_key) end;
+end $$;
+
+-- The provider has refused the credentials, so no other job needs to try. p_job: the first job of the lane.
+create function fn.stop_for_refusal(g sluice.lane_groups, l sluice.lanes, t sluice.tokens, p_job uuid) returns fn.gate language plpgsql as $$
+begin
+  delete from sluice.stops s where s.lane_id = (select x.lane_id from sluice.stops x where x.lane_id = l.id for update skip locked);
+  if exists (select from sluice.stops s where s.lane_id = l.id) then return fn.busy_gate(); end if;
+  insert into sluice.stops (lane_id, state, job_id, status, message, at) values (l.id, 'stopped', p_job, t.status, t.error, t.refused_at);
+  return fn.closed_gate('infinity', 'stopped', g.upstream);
+end $$;
+
+-- Whether the lane has no token, and a worker is to fetch one.
+create function fn.waits_for_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns boolean language sql stable as $$
+  select t.fetch_at is not null and not fn.is_usable(t, p_now) from fn.token_of(g.upstream, l.partition_key) t
+$$;
+
+-- The caller holds the row of the token.
+create function fn.wake_token_lanes(p_upstream text, p_partition text) returns void language plpgsql as $$
+declare
+  v_groups int[] := array(select g.id from sluice.lane_groups g where g.upstream = p_upstream);
+begin
+  if p_partition = '' then
+    perform fn.wake_lanes(array(select l.id from sluice.lanes l
+                                 where l.group_id = any (v_groups) and l.closed_by <> 'empty' and l.opens_at = 'infinity'
+                                   and l.closed_by = 'token' and l.closed_name = ''));
+  else
+    perform fn.wake_lanes(array(
+      select l.id from unnest(v_groups) g (id)
+       cross join lateral (select * from sluice.lanes x where x.group_id = g.id and x.partition_key = p_partition offset 0) l
+       where l.closed_by = 'token'));
+  end if;
+end $$;
+
+-- ---------------------------------------------------------------------------------------------- the fetch
+
+-- The time limit of a token call. It is never short, because a response that is given up can cost the grant.
+create function fn.token_timeout_ms(u sluice.upstreams) returns int language sql immutable as $$
+  select greatest(10000, least(30000, (u.definition ->> 'timeout_ms')::int))
+$$;
+
+-- Leases up to p_most wanted tokens. p_busy: fetches of this worker by upstream; it gets at most p_of_upstream for each.
+-- Returns TokenLeases (src/engine/tokens/token-store.ts).
+create function fn.lease_tokens(p_lease uuid, p_most int, p_of_upstream int, p_busy jsonb) returns json language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_full text[] := array(select b.key from jsonb_each_text(p_busy) b where b.value::int >= p_of_upstream);
+  leases json[] := '{}';
+  v_until timestamptz;
+  v_next timestamptz;
+  t sluice.tokens;
+  u sluice.upstreams;
+begin
+  for i in 1 .. p_most loop
+    select * into t from sluice.tokens x where x.fetch_at <= v_now and x.upstream <> all (v_full)
+     order by x.fetch_at limit 1 for no key update skip locked;
+    exit when not found;
+    if t.lease_until is not null then
+      -- The lease is over. If the database was away, its holder is still trying to write a rotated token, and gets time for that.
+      update sluice.tokens x set lease_until = null, fetch_at = v_now + interval '2 seconds'
+       where x.upstream = t.upstream and x.partition_key = t.partition_key;
+      continue;
+    end if;
+    select * into u from sluice.upstreams x where x.name = t.upstream;
+    v_until := v_now + (fn.token_timeout_ms(u) + 3000) * interval '1 millisecond';
+    update sluice.tokens x set lease_id = p_lease, lease_until = v_until, fetch_at = v_until
+     where x.upstream = t.upstream and x.partition_key = t.partition_key;
+    leases := leases || (
+      select json_build_object('id', p_lease, 'upstream', fn.stored_upstream(u), 'partitionKey', t.partition_key, 'failures', t.failures,
+                               'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
+                               'grants', encode(t.refresh_token, 'base64'), 'timeoutMs', fn.token_timeout_ms(u), 'atUs', fn.us_of(v_now))
+        from sluice.accounts a where a.upstream = t.upstream and a.partition_key = t.partition_key);
+    p_busy := p_busy || jsonb_build_object(t.upstream, coalesce((p_busy ->> t.upstream::text)::int, 0) + 1);
+    if (p_busy ->> t.upstream::text)::int >= p_of_upstream then v_full := v_full || t.upstream::text; end if;
+  end loop;
+  select x.fetch_at into v_next from sluice.tokens x where x.fetch_at is not null and x.upstream <> all (v_full) order by x.fetch_at limit 1;
+  return json_build_object('leases', leases, 'nextInMs', (fn.us_of(v_next) - fn.clock_us()) / 1000.0);
+end $$;
+
+-- Writes how a fetch has ended: FetchEnd (src/engine/tokens/token-store.ts). Writing it twice is harmless. Returns whether a late
+-- refresh token has replaced one that the provider refused.
+create function fn.end_fetch(p jsonb) returns boolean language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_began timestamptz := fn.at_us((p ->> 'atUs')::bigint);
+  v_rotated bytea := decode(p ->> 'newGrants', 'base64');
+  t sluice.tokens;
+  is_newest boolean;  -- no refresh token was stored since the lease began
+begin
+  select * into t from sluice.tokens x where x.upstream = p ->> 'upstream' and x.partition_key = p ->> 'partitionKey' for no key update;
+  if not found then return false; end if;
+  is_newest := t.refresh_token is not distinct from decode(p ->> 'grants', 'base64');
+  if t.lease_id is distinct from (p ->> 'id')::uuid then
+    if v_rotated is null or not is_newest then return false; end if;
+    update sluice.tokens x set refresh_token = v_rotated where x.upstream = t.upstream and x.partition_key = t.partition_key;
+    return t.refused_at is not null and t.credentials_version = (p ->> 'credentialsVersion')::int;
+  end if;
+  -- Also after a PUT, which may have changed only the secret of the client.
+  t.refresh_token := coalesce(v_rotated, t.refresh_token);
+  if t.credentials_version <> (p ->> 'credentialsVersion')::int or p ->> 'kind' = 'refused' and not is_newest then
+    null;
+  elsif p ->> 'kind' = 'success' then
+    t.version := t.version + 1;
+    t.access_token := decode(p ->> 'accessToken', 'base64');
+    t.refresh_at := coalesce(v_began + (p ->> 'refreshAfterMs')::float8 * interval '1 millisecond', 'infinity');
+    t.usable_until := coalesce(v_began + (p ->> 'usableForMs')::float8 * interval '1 millisecond', 'infinity');
+    if t.trial_until = 'infinity' then t.trial_until := v_now + interval '1 minute'; end if;
+    select 0, null, null, null into t.failures, t.status, t.error, t.retry_at;
+  else
+    select t.failures + 1, p ->> 'status', p ->> 'error', v_now + (p ->> 'delayMs')::float8 * interval '1 millisecond'
+      into t.failures, t.status, t.error, t.retry_at;
+    if p ->> 'kind' = 'refused' then select v_now, null into t.refused_at, t.access_token; end if;
+  end if;
+  -- The lanes ask again if they still need a token.
+  update sluice.tokens x
+     set version = t.version, access_token = t.access_token, refresh_token = t.refresh_token, refresh_at = t.refresh_at,
+         usable_until = t.usable_until, trial_until = t.trial_until, failures = t.failures, status = t.status, error = t.error,
+         retry_at = t.retry_at, refused_at = t.refused_at, fetch_at = null, lease_id = null, lease_until = null
+   where x.upstream = t.upstream and x.partition_key = t.partition_key;
+  perform fn.wake_token_lanes(t.upstream, t.partition_key);
+  return false;
+end $$;
+
+-- ---------------------------------------------------------------------------------------------- a 401
+
+-- Drops the tokens that got a 401. Returns the outcomes, with those jobs made ready whose 401 does not stop their lane.
+-- The next token is on trial until a call with it is accepted. A 401 is the second one if its token is on trial, or if the
+-- job's last call got one too. So neither an API that refuses all tokens nor one that refuses one job causes a loop.
+create function fn.settle_tokens(p_outcomes fn.outcome[], p_ended fn.ended[]) returns fn.outcome[] language plpgsql as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  c record;
+  e fn.ended;
+  t sluice.tokens;
+  is_current boolean;
+begin
+  for c in
+    select k.upstream, k.partition_key, bool_or(x.version = k.version and x.is_accepted) as is_accepted, k.version,
+           array_agg(x.ended) filter (where x.is_refused) as refused
+      from (select y as ended, o.upstream, o.token_version as version, o.next = 'stopped' and o.status = 401 as is_refused,
+                   o.answered and o.status <> 401 and o.status < 500 as is_accepted
+              from unnest(p_ended) y cross join unnest(p_outcomes[y.nth:y.nth]) o where o.token_version is not null) x
+      join sluice.lanes l on l.id = any (array[(x.ended).lane_id]) cross join fn.token_of(x.upstream, l.partition_key) k
+     where x.is_refused or x.is_accepted and k.trial_until is not null
+     group by k.upstream, k.partition_key, k.version order by 1, 2
+  loop
+    select * into t from sluice.tokens x where x.upstream = c.upstream and x.partition_key = c.partition_key for no key update;
+    if c.is_accepted and t.version = c.version and t.access_token is not null then t.trial_until := null; end if;
+    foreach e in array coalesce(c.refused, '{}') loop
+      is_current := t.version = p_outcomes[e.nth].token_version and t.access_token is not null;
+      continue when is_current and t.trial_until > v_now or fn.got_401_before(e, c.upstream, c.partition_key);
+      if is_current then select null, 'infinity' into t.access_token, t.trial_until; end if;
+      p_outcomes[e.nth].next := 'ready';
+      p_outcomes[e.nth].answered := false;
+    end loop;
+    update sluice.tokens x set access_token = t.access_token, trial_until = t.trial_until
+     where x.upstream = t.upstream and x.partition_key = t.partition_key;
+  end loop;
+  return p_outcomes;
+end $$;
+
+-- Whether the call before this one got a 401, with the same credentials. p_partition: of the credentials.
+create function fn.got_401_before(e fn.ended, p_upstream text, p_partition text) returns boolean language plpgsql stable as $$
+begin
+  return coalesce((select a.status = 401 and a.started_at > (select c.updated_at from sluice.accounts c
+                                                              where c.upstream = p_upstream and c.partition_key = p_partition)
+                     from sluice.attempts a where a.job_id = e.job_id and a.started_at < e.admitted_at order by a.number desc limit 1), false);
+end $$;
+
+-- A person has resumed lanes with these partition keys: a refused grant is tried once more, and a failed fetch is repeated at once.
+-- A token on trial is dropped, because it may have stopped the lanes. p_partitions null: all.
+create function fn.resume_tokens(p_upstream text, p_partitions text[]) returns void language plpgsql as $$
+declare
+  t record;
+  resumed text[] := '{}';
+begin
+  for t in
+    select x.partition_key from sluice.tokens x
+     where x.upstream = p_upstream and (x.error is not null or x.trial_until is not null)
+       and x.partition_key = any (case when p_partitions is null then array(select y.partition_key from sluice.tokens y where y.upstream = p_upstream)
+                                       else array(select (fn.token_of(p_upstream, k)).partition_key from unnest(p_partitions) k) end)
+     order by x.partition_key for no key update
+  loop
+    update sluice.tokens x
+       set refused_at = null, retry_at = null, failures = 0, status = null, error = null, trial_until = null,
+           access_token = case when x.trial_until is null then x.access_token end,
+           fetch_at = case when x.lease_id is not null then x.fetch_at end
+     where x.upstream = p_upstream and x.partition_key = t.partition_key;
+    resumed := resumed || t.partition_key::text;
+  end loop;
+  perform fn.wake_token_lanes(p_upstream, k) from unnest(resumed) k;
+end $$;

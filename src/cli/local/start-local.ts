@@ -3,6 +3,7 @@
  * It deletes nothing, so a run after any time sends nothing twice.
  */
 import { randomBytes } from 'node:crypto';
+import { setFlagsFromString } from 'node:v8';
 import { SluiceClient } from '../../client/index.ts';
 import { type Embedding, startService } from '../../compose.ts';
 import { type Config, ConfigError, loadConfig } from '../../config.ts';
@@ -52,6 +53,8 @@ export async function startLocal(
   { keepGoing = false, say }: LocalOptions,
   signal: AbortSignal,
 ): Promise<Local> {
+  // By default, V8 lets the heap of a long run grow to four times its live data before it collects the garbage.
+  setFlagsFromString('--heap-growing-percent=50');
   const config = configOf(plan);
   const database = await openLocalDatabase(config, plainLogger('warn', say));
   try {

@@ -42,7 +42,8 @@ begin
     select * from fn.about_claim(json_build_object(
       'more', c.has_more or c.bytes <= 0, 'short', c.needs_slots, 'busy', c.busy, 'nextInMs', fn.next_in_ms(c.retry_at, v_now),
       'tookMs', extract(epoch from clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
-      'memory', c.memory, 'upstreams', fn.upstreams_of(array(select distinct x.group_id from unnest(c.leases) x))));
+      'wantsToken', current_setting('sluice.wants_token', true) = 'on',
+      'memory', c.memory, 'upstreams', fn.upstreams_of(c.leases)));
 end $$;
 
 -- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a contest.
@@ -108,15 +109,18 @@ begin
   return case when v_at < 'infinity' then greatest(0, fn.us_of(v_at) - fn.clock_us()) / 1000.0 end;
 end $$;
 
--- The definitions of the upstreams of these groups.
-create function fn.upstreams_of(p_groups int[]) returns json language plpgsql as $$
+-- The definitions of the upstreams of these jobs, each with the accounts that the jobs need.
+create function fn.upstreams_of(p_leases fn.leased[]) returns json language plpgsql as $$
+declare
+  v_groups int[] := array(select distinct x.group_id from unnest(p_leases) x);
 begin
-  if p_groups = '{}' then return '[]'; end if;
-  return (select json_agg(fn.stored_upstream(u)) from sluice.upstreams u
-           where u.name in (select g.upstream from sluice.lane_groups g where g.id = any (p_groups)));
+  if v_groups = '{}' then return '[]'; end if;
+  return (select json_agg(fn.stored_upstream(u, (select fn.accounts_of(u.name::text collate "default", p_leases) from sluice.accounts a
+                                                  where a.upstream = u.name limit 1)))
+            from sluice.upstreams u where u.name in (select g.upstream from sluice.lane_groups g where g.id = any (v_groups)));
 end $$;
 
 -- StoredUpstream (src/engine/claim-jobs.ts).
-create function fn.stored_upstream(u sluice.upstreams) returns json language sql stable as $$
-  select json_build_object('name', u.name, 'updatedAt', date_part('epoch', u.updated_at), 'definition', u.definition)
+create function fn.stored_upstream(u sluice.upstreams, p_accounts json default null) returns json language sql stable as $$
+  select json_build_object('name', u.name, 'updatedAt', date_part('epoch', u.updated_at), 'definition', u.definition, 'accounts', p_accounts)
 $$;

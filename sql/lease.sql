@@ -37,3 +37,20 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
          date_part('epoch', x.starts_at) * 1000, null::json
     from unnest(p_leases) x cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
 $$;
+
+-- The accounts that the jobs name at this upstream, and its own credentials: ClaimedAccount (src/engine/credentials/claimed-account.ts).
+create function fn.accounts_of(p_upstream text, p_leases fn.leased[]) returns json language plpgsql stable as $$
+begin
+  return (
+    select json_strip_nulls(json_agg(json_build_object(
+             'partitionKey', a.partition_key, 'tenant', a.tenant, 'baseUrl', a.base_url, 'headers', a.headers,
+             'credentials', encode(a.credentials, 'base64'), 'tokenVersion', t.version,
+             'usableUntilMs', date_part('epoch', nullif(t.usable_until, 'infinity')) * 1000,
+             'accessToken', encode(t.access_token, 'base64'), 'refreshToken', encode(t.refresh_token, 'base64'))))
+      from (select j.partition_key from unnest(p_leases) x
+             cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j where j.upstream = p_upstream
+             union select '') k
+     cross join lateral (select * from sluice.accounts y where y.upstream = p_upstream and y.partition_key = k.partition_key offset 0) a
+      left join lateral (select * from sluice.tokens y where y.upstream = p_upstream and y.partition_key = k.partition_key
+                            and y.credentials_version = a.credentials_version offset 0) t on true);
+end $$;

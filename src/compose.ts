@@ -170,6 +170,7 @@ async function start(
         concurrency: config.concurrency,
         leaseSeconds: config.leaseSeconds,
         readSecret: config.readSecret,
+        vault,
         faultPoints,
         chores: createChores(config),
         journal,

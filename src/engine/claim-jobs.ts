@@ -5,6 +5,7 @@
 import { v7 as newId } from 'uuid';
 import { type Database, queryAlone, withClient } from '../db/database.ts';
 import { fn } from '../db/functions.ts';
+import { assignAccounts, type ClaimedAccount } from './credentials/claimed-account.ts';
 import type { ClaimedJob } from './job.ts';
 
 export interface ClaimRequest {
@@ -53,6 +54,8 @@ export interface Claim {
   readonly short: boolean;
   /** The worker's lease has run out: nothing was claimed, and its jobs may be another worker's by now. */
   readonly leaseLost: boolean;
+  /** The claim has asked for an OAuth token to be fetched. */
+  readonly wantsToken?: boolean | null;
 }
 
 /** What belongs to one worker: its buckets for limits with the scope `process`, and the turns at its slots. Only claims change it. */
@@ -76,6 +79,8 @@ export interface StoredUpstream {
   /** Changes with each change of the definition. */
   readonly updatedAt: number;
   readonly definition: unknown;
+  /** Those that the claimed jobs need; null: none. */
+  readonly accounts?: readonly ClaimedAccount[] | null;
 }
 
 /** What a claim reports if it has read no lane. */
@@ -110,6 +115,7 @@ export async function claimJobs(database: Database, request: ClaimRequest, withi
   const about = rows.pop()?.about;
   if (about === undefined) throw new Error('the claim returned no row about itself');
   const jobs = rows.map(toJob);
+  for (const { name, accounts } of about.upstreams ?? []) if (accounts) assignAccounts(jobs, name, accounts);
   return { ...emptyClaim, ...about, jobs, prefetchId: jobs.some(({ prefetched }) => prefetched) ? claimId : null };
 }
 

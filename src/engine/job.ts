@@ -1,5 +1,6 @@
 /** A claimed job, and the names of all job states. The legal transitions are in `state-machine.ts`. */
 
+import type { ClaimedAccount } from './credentials/claimed-account.ts';
 import type { Costs } from './items/estimate-cost.ts';
 
 export type JobState = 'scheduled' | 'ready' | 'running' | 'succeeded' | 'failed' | 'held' | 'cancelled' | 'expired';
@@ -91,4 +92,10 @@ export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
   readonly prefetched: boolean;
   /** Its call counts as in flight, so other jobs may have to wait until its outcome is written. */
   readonly counted: boolean;
+  /** The account that its partition key names, which may be that of another tenant. */
+  readonly account?: ClaimedAccount | undefined;
+  /** Whose credentials the call carries: those of the account, or else those of the upstream. */
+  readonly holder?: ClaimedAccount | undefined;
+  /** Which access token the call carries, and until when by the database's clock (null: for ever). */
+  readonly token?: { readonly version: number; readonly usableUntilMs: number | null } | undefined;
 }

@@ -8,6 +8,8 @@ import { type Clock, LongWork } from '../system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../system/fault-points.ts';
 import type { Logger } from '../system/logger.ts';
 import { callbackSecretName, isCallback, signCallback } from './callback.ts';
+import type { SecretSources } from './credentials/credential-header.ts';
+import { refuseUnknownAccount } from './credentials/unknown-account.ts';
 import type { Upstream } from './definitions/definitions.ts';
 import type { ClaimedJob } from './job.ts';
 import { buildOutboundRequest, buildReconcileRequest, type OutboundRequest } from './outbound/outbound-request.ts';
@@ -28,12 +30,10 @@ import { messageOfAnswer } from './outcome/upstream-message.ts';
 import { packBody } from './packed-body.ts';
 import type { ResponseToStore, SettleRow } from './settle-jobs.ts';
 
-export interface RunAttemptDependencies {
+export interface RunAttemptDependencies extends SecretSources {
   readonly sender: Sender;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Reads an upstream secret at the time of the call. */
-  readonly readSecret: (name: string) => string | undefined;
   readonly faultPoints?: FaultPoints;
   /** undefined: tracing is off. */
   readonly tracer?: CallTracer | undefined;
@@ -79,11 +79,11 @@ async function makeAttempt(
   const context = () => ({ random01: Math.random(), nowWallMs: clock.wallMs() });
   const endedAfterMs = () => clock.monotonicMs() - terms.startedAtMs;
   try {
-    const refused = asks ? null : refuseLateResend(job, upstream);
-    if (refused !== null) return toRow(job, upstream, refused, { result: null, response: null, endedAfterMs: null });
+    const refused = refuseUnknownAccount(job, upstream) ?? (asks ? null : refuseLateResend(job, upstream));
+    if (refused !== null) return { ...toRow(job, upstream, refused, noCall), permitUnused: true };
     const built = asks
-      ? buildReconcileRequest(job, upstream, deps.readSecret, traceparent)
-      : buildOutboundRequest(job, upstream, deps.readSecret, traceparent);
+      ? buildReconcileRequest(job, upstream, deps.readSecret, traceparent, deps.vault)
+      : buildOutboundRequest(job, upstream, deps.readSecret, traceparent, deps.vault);
     const request = 'kind' in built || !isCallback(job) || asks ? built : signed(built, job, deps);
     const sent = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
     const isStream = sent.kind === 'answered' && isEventStream(contentTypeOf(sent.answer));
@@ -202,6 +202,8 @@ interface EndedCall {
   readonly response: ResponseToStore | null;
   readonly endedAfterMs: number | null;
 }
+
+const noCall: EndedCall = { result: null, response: null, endedAfterMs: null };
 
 function toRow(
   job: ClaimedJob,

@@ -61,7 +61,7 @@ export function traceCalls(tracer: Tracer, database: Database): CallTracer {
 function attributesOf(job: ClaimedJob, upstream: Upstream) {
   return {
     'http.request.method': job.method,
-    'server.address': new URL(upstream.base_url).hostname,
+    'server.address': new URL(job.account?.baseUrl ?? upstream.base_url).hostname,
     'sluice.upstream': job.upstream,
     'sluice.job_id': job.jobId,
     'sluice.batch_id': job.batchId,

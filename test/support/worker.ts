@@ -2,6 +2,7 @@
 
 import type { Test } from 'tap';
 import { type Database, openDatabase } from '../../src/db/database.ts';
+import type { Vault } from '../../src/engine/credentials/vault.ts';
 import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { createSender, type Sender } from '../../src/engine/outbound/send-request.ts';
 import type { CallTracer } from '../../src/engine/run-attempt.ts';
@@ -27,6 +28,7 @@ export interface WorkerOptions {
   readonly memory?: MemoryBudget;
   /** Default: no secret is set. */
   readonly readSecret?: (name: string) => string | undefined;
+  readonly vault?: Vault;
   /** Default: silent. */
   readonly logger?: Logger;
   readonly metrics?: Metrics;
@@ -60,6 +62,7 @@ export async function startWorker(t: Test, options: WorkerOptions): Promise<Work
     concurrency,
     leaseSeconds,
     readSecret,
+    vault: options.vault,
     faultPoints,
     journal,
     tracer: trace?.(database),

@@ -15,7 +15,7 @@ export function checkCredentials(credentials: Credentials, upstream: Terms, opti
       ? Object.entries<string>(value).map(([name, text]) => [[field, name], text])
       : [[[field], value ?? '']],
   );
-  const faults = texts.flatMap(([path, text]) => at(path, secretFaults(text, options)));
+  const faults = texts.flatMap(([path, text]) => at(path, textFaults(text, options)));
   if (credentials.type === 'header') {
     faults.push(...at(['name'], headerFaults(credentials.name, '', upstream)));
     faults.push(...at(['value'], headerFaults('authorization', credentials.value, {})));
@@ -32,6 +32,11 @@ export function checkCredentials(credentials: Credentials, upstream: Terms, opti
 
 function at(path: readonly string[], faults: readonly Fault[]): Fault[] {
   return faults.map((fault) => ({ ...fault, pointer: jsonPointer(['credentials', ...path]) }));
+}
+
+function textFaults(text: string, options: CheckOptions): Fault[] {
+  if (/\p{Surrogate}/u.test(text)) return [{ code: 'invalid', message: 'must not have lone surrogates' }];
+  return secretFaults(text, options);
 }
 
 /** The value of a secret is checked when a call uses it. */

@@ -1,6 +1,7 @@
 /** Writes the credentials of an upstream or an account. They reach the database only sealed. */
 import { isDeepStrictEqual } from 'node:util';
 import { and, eq, sql } from 'drizzle-orm';
+import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { accounts } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
@@ -44,6 +45,7 @@ export async function storeCredentials(
       updatedAt: clockTime,
     })
     .where(atPlace);
+  await client.query(`select ${fn}.credentials_changed($1, $2)`, [upstream, partitionKey]);
   return true;
 }
 

@@ -3,20 +3,22 @@
  *
  * Invariants:
  * - Every attempt of a job has the same idempotency key.
- * - An item cannot leave the `base_url` of its upstream.
- * - An item cannot set headers of the connection or of Sluice, or replace a header of the upstream's definition.
+ * - An item cannot leave the `base_url` of its upstream or account.
+ * - An item cannot set headers of the connection or of Sluice, or replace a header or the credentials of its upstream or account.
  */
 import { createHash } from 'node:crypto';
 import { defaultTenant } from '../../system/access.ts';
 import { type Fault, quoted } from '../../system/errors.ts';
 import { jsonPointer } from '../../system/json/schema-faults.ts';
 import { hasParentSegment } from '../../system/request/path-segments.ts';
-import { headerFault, pathProblem, secretPattern, splitQuery } from '../../system/request/request-rules.ts';
+import { headerFault, pathProblem, splitQuery } from '../../system/request/request-rules.ts';
 import { isCallback } from '../callback.ts';
+import { credentialHeader, type SecretSources } from '../credentials/credential-header.ts';
+import { expandSecrets, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
+import type { Vault } from '../credentials/vault.ts';
 import type { Reconcile, Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob, KeySource, Method } from '../job.ts';
 import { excerptBytes } from '../outcome/excerpt.ts';
-import { type CallResult, missingSecretCode } from '../outcome/outcome.ts';
 import { readsBody } from '../outcome/rules.ts';
 import { BodyError } from './request-body/body-error.ts';
 import { encodeBody, isForm } from './request-body/encode-body.ts';
@@ -49,8 +51,7 @@ export interface OutboundRequest {
   readonly secrets: readonly string[];
 }
 
-/** A call that cannot be made. `decideSettlement` handles it like a call that failed before it was sent. */
-export type NotSent = Extract<CallResult, { kind: 'not_sent' }>;
+export type { NotSent };
 
 const derivedPrefix = 'sluice-';
 
@@ -80,8 +81,8 @@ export function outboundKey({
 }
 
 /**
- * Builds the request of one attempt. The service's headers override the upstream's, which override the item's.
- * If the secret of a `${NAME}` is not set, the result is `NotSent`, so no call leaves without its credentials.
+ * Builds the request of one attempt. The service's headers override the account's, the upstream's and the item's.
+ * If a secret is not set or credentials do not open, the result is `NotSent`, so no call leaves without its credentials.
  *
  * @param readSecret called only now, at the time of the call
  * @param traceparent W3C Trace Context value, for an item without its own
@@ -89,11 +90,12 @@ export function outboundKey({
 export function buildOutboundRequest(
   job: ClaimedJob,
   upstream: Upstream,
-  readSecret: (name: string) => string | undefined,
+  readSecret: ReadSecret,
   traceparent: string,
+  vault?: Vault,
 ): OutboundRequest | NotSent {
   const headers: Record<string, string> = { traceparent };
-  const secrets = declareHeaders(headers, job, upstream, readSecret);
+  const secrets = declareHeaders(headers, job, upstream, { readSecret, vault });
   if ('kind' in secrets) return secrets;
   // A callback is JSON, even if its upstream takes forms.
   const type = isCallback(job) && isForm(headers['content-type']) ? undefined : headers['content-type'];
@@ -128,11 +130,12 @@ export function buildOutboundRequest(
 export function buildReconcileRequest(
   job: ClaimedJob,
   upstream: Upstream & { readonly reconcile: Reconcile },
-  readSecret: (name: string) => string | undefined,
+  readSecret: ReadSecret,
   traceparent: string,
+  vault?: Vault,
 ): OutboundRequest | NotSent {
   const headers: Record<string, string> = { traceparent };
-  const secrets = declareHeaders(headers, job, upstream, readSecret);
+  const secrets = declareHeaders(headers, job, upstream, { readSecret, vault });
   if ('kind' in secrets) return secrets;
   delete headers['content-type'];
   headers['sluice-job-id'] = job.jobId;
@@ -156,7 +159,7 @@ export const keyPlaceholder = '{key}';
 function outboundRequest(
   job: ClaimedJob,
   upstream: Upstream,
-  readSecret: (name: string) => string | undefined,
+  readSecret: ReadSecret,
   {
     method,
     path,
@@ -176,7 +179,7 @@ function outboundRequest(
     body,
     secrets,
     timeoutMs,
-    url: targetUrl(upstream, path),
+    url: targetUrl(job.account?.baseUrl === undefined ? preparedOf(upstream) : baseOf(job.account.baseUrl), path),
     idleTimeoutMs: upstream.idle_timeout_ms,
     connectTimeoutMs: upstream.connect_timeout_ms,
     keepBytes: upstream.answers.keep === 'full' ? upstream.answers.max_bytes : excerptBytes,
@@ -185,47 +188,45 @@ function outboundRequest(
   };
 }
 
-/** Adds the headers of every call, of the item, and of the upstream. Returns the secrets in them. */
+/**
+ * Adds the headers of every call and of the item. Over them go the upstream's headers and credentials, and over those the account's.
+ * Returns the secrets in them.
+ */
 function declareHeaders(
   headers: Record<string, string>,
   job: ClaimedJob,
   upstream: Upstream,
-  readSecret: (name: string) => string | undefined,
+  sources: SecretSources,
 ): readonly string[] | NotSent {
+  const { account, holder } = job;
   headers['user-agent'] = userAgent;
   Object.assign(headers, job.headers);
   const secrets: string[] = [];
-  for (const [name, template] of preparedOf(upstream).declared) {
-    const expanded = expandSecrets(template, readSecret, secrets);
+  const credential = holder && credentialHeader(holder, job.upstream, sources, secrets);
+  if (credential !== undefined && 'kind' in credential) return credential;
+  const ofAccount = account?.headers && new Map(inLowerCase(account.headers));
+  const carried = credential && (holder === account || !ofAccount?.has(credential.name)) ? credential : undefined;
+  const { declared } = preparedOf(upstream);
+  for (const [name, template] of ofAccount === undefined ? declared : new Map([...declared, ...ofAccount])) {
+    // The secret of a header that is replaced need not be set.
+    if (name === carried?.name) continue;
+    const expanded = expandSecrets(template, sources.readSecret, secrets);
     if (typeof expanded !== 'string') return expanded;
     headers[name] = expanded;
   }
+  if (carried !== undefined) headers[carried.name] = carried.value;
   // Without this header, a server may choose any coding (RFC 9110, 12.5.3).
   headers['accept-encoding'] = 'identity';
   return secrets;
 }
 
-function expandSecrets(
-  template: string,
-  readSecret: (name: string) => string | undefined,
-  secrets: string[],
-): string | NotSent {
-  if (!template.includes('${')) return template;
-  let missing: string | undefined;
-  const expanded = template.replace(secretPattern, (_whole, name: string) => {
-    const value = readSecret(name);
-    if (value === undefined) missing ??= name;
-    else if (value !== '') secrets.push(value);
-    return value ?? '';
-  });
-  if (missing === undefined) return expanded;
-  const error = `the environment variable ${missing}, which the upstream uses, is not set in this process`;
-  return { kind: 'not_sent', code: missingSecretCode, error };
+function inLowerCase(headers: Readonly<Record<string, string>>): [name: string, template: string][] {
+  return Object.entries(headers).map(([name, template]) => [name.toLowerCase(), template]);
 }
 
-function expandTls(
+export function expandTls(
   tls: NonNullable<Upstream['tls']>,
-  readSecret: (name: string) => string | undefined,
+  readSecret: ReadSecret,
 ): NonNullable<Upstream['tls']> | NotSent {
   const texts: Record<string, string> = {};
   for (const [name, template] of Object.entries(tls)) {
@@ -237,28 +238,36 @@ function expandTls(
 }
 
 /** Appends the path of the item to `base_url`, and combines their queries. */
-function targetUrl(upstream: Upstream, path: string): URL {
-  const prepared = preparedOf(upstream);
-  if (prepared.last?.path === path) return prepared.last.url;
+function targetUrl(base: Base, path: string): URL {
+  if (base.last?.path === path) return base.last.url;
   const [pathname, query] = splitQuery(path);
-  const search = [prepared.query, query].filter((part) => part !== '').join('&');
+  const search = [base.query, query].filter((part) => part !== '').join('&');
   // Joined as text, because in a relative URL, `//host` would name another host.
-  const url = new URL(`${prepared.prefix}${pathname}${search === '' ? '' : `?${search}`}`);
-  prepared.last = { path, url };
+  const url = new URL(`${base.prefix}${pathname}${search === '' ? '' : `?${search}`}`);
+  base.last = { path, url };
   return url;
 }
 
-/** The parts that all calls of an upstream have in common. */
-interface Prepared {
-  /** Origin and path of `base_url`, without a slash at the end. */
+/** The parts of a `base_url`. */
+interface Base {
+  /** Origin and path, without a slash at the end. */
   readonly prefix: string;
   readonly query: string;
+  /** The target of the last call. The next call usually has the same path. */
+  last?: { readonly path: string; readonly url: URL };
+}
+
+function baseOf(baseUrl: string): Base {
+  const url = new URL(baseUrl);
+  return { prefix: `${url.origin}${url.pathname.replace(/\/+$/, '')}`, query: url.search.slice(1) };
+}
+
+/** The parts that all calls of an upstream have in common. */
+interface Prepared extends Base {
   /** Its headers, names in lower case. */
   readonly declared: readonly (readonly [name: string, template: string])[];
   /** Name of its idempotency header, in lower case. */
   readonly keyHeader: string | null;
-  /** The target of the last call. The next call usually has the same path. */
-  last?: { readonly path: string; readonly url: URL };
 }
 
 /** Built once for each version of a definition. */
@@ -267,11 +276,9 @@ const preparedOnes = new WeakMap<Upstream, Prepared>();
 function preparedOf(upstream: Upstream): Prepared {
   let prepared = preparedOnes.get(upstream);
   if (prepared === undefined) {
-    const url = new URL(upstream.base_url);
     prepared = {
-      prefix: `${url.origin}${url.pathname.replace(/\/+$/, '')}`,
-      query: url.search.slice(1),
-      declared: Object.entries(upstream.headers).map(([name, template]) => [name.toLowerCase(), template]),
+      ...baseOf(upstream.base_url),
+      declared: inLowerCase(upstream.headers),
       keyHeader: upstream.idempotency_header?.toLowerCase() ?? null,
     };
     preparedOnes.set(upstream, prepared);

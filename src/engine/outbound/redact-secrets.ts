@@ -1,10 +1,10 @@
 /**
- * Removes the upstream's secrets from responses and errors, before anything is kept or logged. Values under 8
+ * Removes secrets and credentials from responses and errors, before anything is kept or logged. Values under 8
  * characters stay: redacting short common text would garble every answer.
  */
 
 /** Shortest secret, in characters, that is redacted. */
-const shortestSecret = 8;
+export const shortestSecret = 8;
 const asterisk = 0x2a;
 const backslash = 0x5c;
 /** The most bytes that a body needs for one byte of a secret: an escape of JSON, such as `\u002B`, in UTF-16. */

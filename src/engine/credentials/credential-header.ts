@@ -1,0 +1,61 @@
+/** Opens the credentials of a claimed job, and makes the header of its call. Nothing that was opened is kept. */
+import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
+import type { ClaimedAccount } from './claimed-account.ts';
+import { fillCredentials, type NotSent, type ReadSecret } from './fill-secrets.ts';
+import { type Credentials, isOAuth } from './schema.ts';
+import { basicForms, valueForms } from './secret-forms.ts';
+import { Vault } from './vault.ts';
+
+/** Where a call gets what it must not leave without. */
+export interface SecretSources {
+  /** Called at the time of the call. */
+  readonly readSecret: ReadSecret;
+  /** Default: no keys. */
+  readonly vault?: Vault | undefined;
+}
+
+export interface CredentialHeader {
+  /** In lower case. */
+  readonly name: string;
+  readonly value: string;
+}
+
+const withoutKeys = new Vault([]);
+
+/** @param secrets every form in which a response could repeat the credentials is added */
+export function credentialHeader(
+  holder: ClaimedAccount,
+  upstream: string,
+  { readSecret, vault = withoutKeys }: SecretSources,
+  secrets: string[],
+): CredentialHeader | NotSent {
+  const open = (base64: string): string | NotSent => {
+    const sealed = Buffer.from(base64, 'base64');
+    const text = vault.open(sealed, { upstream, partitionKey: holder.partitionKey });
+    return text ?? { kind: 'not_sent', code: missingSecretCode, error: vault.whyClosed(sealed) };
+  };
+  const text = open(holder.credentials!);
+  if (typeof text !== 'string') return text;
+  const credentials = fillCredentials(JSON.parse(text) as Credentials, readSecret, secrets);
+  if ('kind' in credentials) return credentials;
+
+  if (isOAuth(credentials)) {
+    // Another call got a 401 while this job was claimed. The job goes back, and its lane waits for the next token.
+    if (holder.accessToken === undefined) return { kind: 'not_sent', code: cancelledCode, error: 'no access token' };
+    const token = open(holder.accessToken);
+    if (typeof token !== 'string') return token;
+    // The call does not carry the others, but the API's provider knows them.
+    const given = 'refresh_token' in credentials ? credentials.refresh_token : undefined;
+    const rotated = holder.refreshToken && open(holder.refreshToken);
+    secrets.push(...[token, credentials.client_secret, given, rotated].filter((each) => typeof each === 'string'));
+    const name = credentials.header.toLowerCase();
+    return { name, value: name === 'authorization' ? `Bearer ${token}` : token };
+  }
+  if (credentials.type === 'header') {
+    secrets.push(...valueForms(credentials.value));
+    return { name: credentials.name.toLowerCase(), value: credentials.value };
+  }
+  const pair = `${credentials.username}:${credentials.password}`;
+  secrets.push(...basicForms(pair));
+  return { name: 'authorization', value: `Basic ${Buffer.from(pair).toString('base64')}` };
+}

@@ -1,0 +1,17 @@
+/**
+ * Keeps a job from a call that it has no account for. The intake rejects such items, but an account can be created, given away or
+ * deleted after a job was accepted.
+ */
+import { isCallback } from '../callback.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import type { ClaimedJob } from '../job.ts';
+import { type Settlement, spendNothing } from '../outcome/settle.ts';
+
+/** Holds the job. The message does not tell whether another tenant has the account. null: the job may be sent. */
+export function refuseUnknownAccount(job: ClaimedJob, upstream: Upstream): Settlement | null {
+  const isRequired = 'accounts' in upstream && upstream.accounts === 'required';
+  // A callback cannot name an account.
+  if (job.account === undefined ? !isRequired || isCallback(job) : job.account.tenant === job.tenant) return null;
+  const error = `the tenant has no account with this partition key at the upstream ${job.upstream}; PUT the account, then retry the job`;
+  return { ...spendNothing(job, error), outcome: 'not_sent', next: { kind: 'held', reason: 'unknown_account' } };
+}

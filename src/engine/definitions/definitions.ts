@@ -22,10 +22,10 @@ export const maxTimeoutMs = 7_200_000;
 const maxConnectTimeoutMs = 900_000;
 /** What one call may hold in memory. */
 const maxAnswerBytes = 16_777_216;
-const int32Max = 2_147_483_647;
+export const int32Max = 2_147_483_647;
 
 const status = z.number().int().min(100).max(599);
-const headerName = z.string().regex(/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/, 'must be a header name (RFC 9110 token)');
+export const headerName = z.string().regex(/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/, 'must be a header name (RFC 9110 token)');
 
 export const retryPolicySchema = z.strictObject({
   max_attempts: z
@@ -112,13 +112,12 @@ export const tlsSchema = z.strictObject({
   key: pem.optional().describe('The private key of the client certificate. It must be a secret: `${NAME}`'),
 });
 
+export const headersSchema = z.record(headerName, z.string().max(8192)).default({});
+export const baseUrlSchema = z.url({ protocol: /^https?$/, error: 'must be an http or https URL' });
+
 export const upstreamSchema = z.strictObject({
-  base_url: z
-    .url({ protocol: /^https?$/, error: 'must be an http or https URL' })
-    .describe("A job's path is appended and cannot leave it"),
-  headers: z
-    .record(headerName, z.string().max(8192))
-    .default({})
+  base_url: baseUrlSchema.describe("A job's path is appended and cannot leave it"),
+  headers: headersSchema
     .describe(
       'Sent with every call. Stored and shown as written, so write credentials as `${NAME}`. Sluice reads that environment variable at the time of the call',
     ),
@@ -210,6 +209,10 @@ export const upstreamSchema = z.strictObject({
     .describe('How much of each response is stored. A response is kept as long as its job'),
   tls: tlsSchema.nullable().default(null).describe('A private certificate authority, or a client certificate'),
   proxy: z.boolean().default(true).describe('false: connect directly, also if `HTTPS_PROXY` or `HTTP_PROXY` is set'),
+  accounts: z
+    .enum(['optional', 'required'])
+    .default('optional')
+    .describe('`required`: an item is rejected unless its partition key names an account of its tenant'),
   fuse: z
     .strictObject({ statuses: z.array(status).default([401]).describe('Statuses that stop a lane') })
     .default({ statuses: [401] })

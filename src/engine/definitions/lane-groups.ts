@@ -20,6 +20,9 @@ export interface LaneGroupKey {
 export interface LaneGroup extends ItemRules {
   /** null: there is no group yet. */
   readonly id: number | null;
+  readonly requiresAccount: boolean;
+  /** Whether the rules for an item can depend on its partition key (rules-of-accounts.ts). */
+  readonly dependsOnAccounts: boolean;
 }
 
 /** In the order of `keys`. */
@@ -31,6 +34,12 @@ export async function findLaneGroups(client: Queryable, keys: readonly LaneGroup
     `select g.id, u.name is not null as "upstreamExists", u.header as "idempotencyHeader", q.name is not null as "queueExists",
             (select h.value from jsonb_each_text(u.headers) h where lower(h.key) = 'content-type') as "contentType",
             coalesce(q.fifo, false) as fifo, coalesce(g.process_limits, '{}') as "processLimits",
+            coalesce(u.requires_account, false) as "requiresAccount",
+            coalesce(u.requires_account
+              or (select true from sluice.accounts a where a.upstream = u.name and a.partition_key > '' order by a.partition_key limit 1)
+              or g.partition_limits <> '{}'
+                 and (select true from sluice.accounts a where a.limits is not null order by a.partition_key limit 1),
+              false) as "dependsOnAccounts",
             (select jsonb_agg(jsonb_build_object('name', l.name, 'limit', l."limit", 'algorithm', l.algorithm,
                                                  'per', l.per_seconds, 'burst', l.burst,
                                                  'slack_ms', l.slack_ms, 'cost_from', l.cost_from) order by l.name)
@@ -40,7 +49,8 @@ export async function findLaneGroups(client: Queryable, keys: readonly LaneGroup
        left join sluice.lane_groups g on g.queue = k.queue and g.upstream = k.upstream
        left join lateral (select x.name, x.definition->>'ordering' = 'fifo' as fifo
                             from sluice.queues x where x.name = k.queue for key share) q on true
-       left join lateral (select x.name, x.definition->>'idempotency_header' as header, x.definition->'headers' as headers
+       left join lateral (select x.name, x.definition->>'idempotency_header' as header, x.definition->'headers' as headers,
+                                 x.definition->>'accounts' = 'required' as requires_account
                             from sluice.upstreams x where x.name = k.upstream for key share) u on true
       order by k.place`,
     [keys.map(({ queue }) => legal(queue)), keys.map(({ upstream }) => legal(upstream))],

@@ -1,8 +1,9 @@
 /**
- * Checks an item against the definitions: names that do not exist, costs above a limit, priorities in an ordered queue.
+ * Checks an item against the definitions: names and accounts that do not exist, costs above a limit, priorities in an
+ * ordered queue.
  */
 
-import type { Fault } from '../../system/errors.ts';
+import { type Fault, quoted } from '../../system/errors.ts';
 import { didYouMean } from '../../system/near-name.ts';
 import { checkItemHeaders } from '../outbound/outbound-request.ts';
 import { windowCapacity } from '../windows/rate-window.ts';
@@ -20,6 +21,8 @@ export interface ItemRules extends BodyRules {
   readonly idempotencyHeader: string | null;
   /** The names of the limits with the scope `process` that cover them. */
   readonly processLimits: readonly string[];
+  /** The account is required and missing, or it belongs to another tenant. */
+  readonly lacksAccount?: boolean;
 }
 
 /** Existing names to suggest if a name does not exist. */
@@ -47,8 +50,9 @@ export function createItemCheck(
     always.push({ pointer: '/queue', code: 'unknown_queue', message });
   }
   const limits = rules.limits.map((limit) => ({ name: limit.name, largest: windowCapacity(limit) ?? Infinity }));
-  return ({ cost, costs, priority, headers }, priced = costs) => {
+  return ({ cost, costs, priority, headers, partitionKey }, priced = costs) => {
     const faults = [...always];
+    if (rules.lacksAccount) faults.push(unknownAccount(upstream, partitionKey ?? null));
     for (const { name, largest } of limits) {
       const needed = priced?.[name] ?? cost;
       if (needed <= largest) continue;
@@ -69,4 +73,13 @@ export function createItemCheck(
     if (upstreamExists && headers !== null) faults.push(...checkItemHeaders(headers, idempotencyHeader));
     return faults;
   };
+}
+
+/** The words are the same for a missing account and for that of another tenant. */
+function unknownAccount(upstream: string, partitionKey: string | null): Fault {
+  const message =
+    partitionKey === null
+      ? `the upstream ${upstream} requires an account; name it in partition_key`
+      : `there is no account ${quoted(partitionKey)} at the upstream ${upstream}`;
+  return { pointer: '/partition_key', code: 'unknown_account', message };
 }

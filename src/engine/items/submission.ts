@@ -50,7 +50,10 @@ export interface RequestedJob extends BodyKind, CallOptions {
 }
 
 /** The fields of an item that are checked against the definitions. */
-export type JobTerms = Pick<RequestedJob, 'upstream' | 'queue' | 'cost' | 'costs' | 'priority' | 'headers'>;
+export interface JobTerms extends Pick<RequestedJob, 'upstream' | 'queue' | 'cost' | 'costs' | 'priority' | 'headers'> {
+  /** undefined: it is not legal. */
+  readonly partitionKey: RequestedJob['partitionKey'] | undefined;
+}
 
 /** One item of a batch. */
 export interface SubmittedItem {

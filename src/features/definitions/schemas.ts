@@ -162,6 +162,7 @@ export const storedSchemas = {
           answers: { keep: 'full', max_bytes: 4_194_304, headers: [] },
           tls: null,
           proxy: true,
+          accounts: 'optional',
           fuse: { statuses: [401] },
           paused: false,
           allow_private_addresses: false,

@@ -40,9 +40,9 @@ export async function dryRunBatch(
   const { database } = deps;
   await checkCallback(deps, callback);
   if (requestKey !== null) await findReplay(database, tenant, requestKey);
-  const examined = await withEarlierKeys(database, tenant, await examineAhead(database, items));
+  const examined = await withEarlierKeys(database, tenant, await examineAhead(database, tenant, items));
   const { checked, groups } = await withLaneGroups(database, async (client) => {
-    const found = await checkItems(client, examined, 0);
+    const found = await checkItems(client, tenant, examined, 0);
     return { groups: found.groups, checked: (await lockReplaced(client, tenant, found.items, 0)).items };
   });
   const keyed = checked.map(({ job, faults }) =>

@@ -207,6 +207,7 @@ function termsOf(
     costs: item.costs ?? defaults.costs ?? null,
     priority: item.priority ?? defaults.priority ?? 0,
     headers: Object.fromEntries(unreported),
+    partitionKey: reported.has(`${pointer}/partition_key`) ? undefined : orDefault(item.partition_key, defaults.partition_key),
   };
 }
 

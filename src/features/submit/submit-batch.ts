@@ -57,9 +57,13 @@ export async function checkCallback(
     const detail = `callbacks are signed with ${callbackSecretName}, which is not set; set it in every process of the service`;
     throw new ProblemError('callback_secret_missing', detail);
   }
-  if ((await readStored(database, 'upstreams', callback.upstream)) !== undefined) return;
-  const message = `there is no upstream ${callback.upstream}`;
-  const errors = [{ pointer: '/callback/upstream', code: 'unknown_upstream', message }];
+  const stored = await readStored(database, 'upstreams', callback.upstream);
+  if (stored !== undefined && stored.definition.accounts !== 'required') return;
+  const [code, message] =
+    stored === undefined
+      ? ['unknown_upstream', `there is no upstream ${callback.upstream}`]
+      : ['unknown_account', `the upstream ${callback.upstream} requires an account, and a callback has none`];
+  const errors = [{ pointer: '/callback/upstream', code, message }];
   throw new ProblemError('invalid_request', `the callback: ${message}`, { errors });
 }
 

@@ -37,7 +37,7 @@ export type AppendedChunk =
 /** The items are durable when this returns. */
 export async function appendToBatch(database: Database, chunk: ChunkToAppend): Promise<AppendedChunk> {
   const { batchId, tenant, correlationId, first, lines } = chunk;
-  const items = await examineAhead(database, chunk.items);
+  const items = await examineAhead(database, tenant, chunk.items);
   const place = { batchId, tenant, correlationId, first, lines };
   try {
     const stored = await inIntake(database, (client) =>

@@ -1,6 +1,7 @@
 /** Checks items against the definitions that they name. */
 
 import type { Queryable } from '../../../db/database.ts';
+import { withAccountRules } from '../../../engine/accounts/rules-of-accounts.ts';
 import {
   findLaneGroups,
   isMissing,
@@ -26,6 +27,7 @@ const mostSuggestions = 10;
 /** Runs under `withLaneGroups`. @param first the index of the first item, for pointers */
 export async function checkItems(
   client: Queryable,
+  tenant: string,
   items: readonly SubmittedItem[],
   first: number,
 ): Promise<CheckedItems> {
@@ -42,11 +44,28 @@ export async function checkItems(
   if (missing.length > 0) throw new LaneGroupsMissing(missing);
   const unknown = groups.filter(({ queueExists, upstreamExists }) => !queueExists || !upstreamExists);
   const suggestions = await suggest(client, unknown.slice(0, mostSuggestions));
-  const byName = new Map(
-    groups.map((group) => [groupName(group), { ...group, check: createItemCheck(group, suggestions) }]),
-  );
+  const byName = new Map(groups.map((group) => [groupName(group), group]));
   const groupOf = names.map((name) => byName.get(name));
-  return { items: items.map((item, at) => checkItem(item, first + at, groupOf[at])), groups: groupOf };
+  const rulesOf = await rulesOfItems(client, tenant, items, groupOf);
+  const checking = new Map<LaneGroup | undefined, CheckingGroup>();
+  for (const rules of new Set(rulesOf)) {
+    if (rules !== undefined) checking.set(rules, { ...rules, check: createItemCheck(rules, suggestions) });
+  }
+  return { items: items.map((item, at) => checkItem(item, first + at, checking.get(rulesOf[at]))), groups: groupOf };
+}
+
+/** The group of each item, with what the item's account changes. */
+export async function rulesOfItems(
+  client: Queryable,
+  tenant: string,
+  items: readonly SubmittedItem[],
+  groupOf: ReadonlyArray<LaneGroup | undefined>,
+): Promise<ReadonlyArray<LaneGroup | undefined>> {
+  if (!groupOf.some((group) => group?.dependsOnAccounts)) return groupOf;
+  const places = groupOf.map(
+    (group, at) => group && { group, partitionKey: (items[at]!.job ?? items[at]!.terms)?.partitionKey },
+  );
+  return withAccountRules(client, tenant, places);
 }
 
 /** A group with the result of `createItemCheck` for it. */

@@ -5,17 +5,18 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import { findOrMakeLaneGroups } from '../../../engine/definitions/lane-groups.ts';
+import { findOrMakeLaneGroups, type LaneGroup } from '../../../engine/definitions/lane-groups.ts';
 import { examineBody, readsBody } from '../../../engine/items/examine-body.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
 import { LongWork } from '../../../system/clock.ts';
-import { groupName } from './check-items.ts';
+import { groupName, rulesOfItems } from './check-items.ts';
 
 /** The length of all bodies together that `checkItems` reads in 25 ms at most. */
 const mostAtOnce = 128 * 1024;
 
 export async function examineAhead(
   database: Database,
+  tenant: string,
   items: readonly SubmittedItem[],
 ): Promise<readonly SubmittedItem[]> {
   if (items.reduce((sum, { job }) => sum + (job?.body?.length ?? 0), 0) <= mostAtOnce) return items;
@@ -26,14 +27,15 @@ export async function examineAhead(
   );
   const groups = await findOrMakeLaneGroups(database, [...keys.values()]);
   const byName = new Map(groups.map((group) => [groupName(group), group]));
-  const rulesOf = ({ job }: SubmittedItem) => {
-    const rules = job && byName.get(groupName(job));
-    return rules && readsBody(job, rules) ? rules : null;
-  };
-  if (!items.some(rulesOf)) return items;
+  const groupOf = items.map(({ job }) => (job === null ? undefined : byName.get(groupName(job))));
+  const rulesOf = new Map<SubmittedItem, LaneGroup>();
+  for (const [at, rules] of (await rulesOfItems(database, tenant, items, groupOf)).entries()) {
+    if (rules !== undefined && readsBody(items[at]!.job!, rules)) rulesOf.set(items[at]!, rules);
+  }
+  if (rulesOf.size === 0) return items;
   return new LongWork().map(items, async (item) => {
-    const rules = rulesOf(item);
-    if (rules === null) return item;
+    const rules = rulesOf.get(item);
+    if (rules === undefined) return item;
     return { ...item, examined: await (item.examineInThread?.(rules) ?? examineBody(item.job!, rules)) };
   });
 }

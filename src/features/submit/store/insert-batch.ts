@@ -1,6 +1,6 @@
 /**
  * Stores a batch in one transaction, with the same number of statements whatever its size. The order of the steps is the
- * lock order of all intakes: queues and upstreams, jobs that are replaced, keys, lanes, the row of the batch.
+ * lock order of all intakes: queues and upstreams, accounts, jobs that are replaced, keys, lanes, the row of the batch.
  *
  * Invariants:
  * - A key is taken in the same commit that stores its job.
@@ -29,7 +29,7 @@ import { type TakenKeys, takeKeys } from './take-keys.ts';
 
 /** The batch is durable when this returns. null: another request has the request key, and nothing was stored. */
 export async function insertBatch(database: Database, batch: BatchToInsert): Promise<BatchVerdict | null> {
-  const items = await examineAhead(database, batch.items);
+  const items = await examineAhead(database, batch.tenant, batch.items);
   try {
     return await inIntake(database, (client) => insertAll(client, { ...batch, items }));
   } catch (error) {
@@ -82,7 +82,7 @@ export async function storeItems(
   writeBatchRow: (verdicts: readonly KeyVerdict[]) => Promise<void>,
 ): Promise<ItemVerdict[]> {
   const { tenant, first } = place;
-  const { items: checked, groups } = await checkItems(client, await withEarlierKeys(client, tenant, submitted), first);
+  const { items: checked, groups } = await checkItems(client, tenant, await withEarlierKeys(client, tenant, submitted), first);
   const replacing = await lockReplaced(client, tenant, checked, first);
   const { items, replaces } = replacing;
   const lanes = items.map(({ job, faults }, at) =>

@@ -1,0 +1,69 @@
+/**
+ * What accounts change about the rules for items: who may name a partition key, the content type, and the sizes of limits.
+ * One statement serves a whole batch, and none is needed without accounts. It locks the accounts FOR KEY SHARE, so they cannot
+ * be deleted before the jobs are stored.
+ */
+import { column } from '../../db/column.ts';
+import type { Queryable } from '../../db/database.ts';
+import type { LaneGroup } from '../definitions/lane-groups.ts';
+import { type WindowSize, windowSizeJson } from '../windows/account-sizes.ts';
+
+/** Where an item goes. */
+export interface ItemPlace {
+  readonly group: LaneGroup;
+  /** null: it has none; undefined: it has an illegal one. */
+  readonly partitionKey: string | null | undefined;
+}
+
+interface AccountRow {
+  /** null: there is no account. */
+  readonly tenant: string | null;
+  readonly contentType: string | null;
+  readonly sizes: Record<string, WindowSize> | null;
+}
+
+/** The rules at each place. Where no account changes them, they are the object `group` itself. */
+export async function withAccountRules(
+  client: Queryable,
+  tenant: string,
+  places: ReadonlyArray<ItemPlace | undefined>,
+): Promise<Array<LaneGroup | undefined>> {
+  const asked: ItemPlace[] = [];
+  const numbers = new Map<string, number>();
+  const numberOf = places.map((place) => {
+    if (place === undefined || !place.group.dependsOnAccounts || place.partitionKey === undefined) return undefined;
+    const name = `${place.group.id}/${place.partitionKey ?? ''}`;
+    const number = numbers.get(name) ?? asked.push(place) - 1;
+    numbers.set(name, number);
+    return number;
+  });
+  const rows = asked.length === 0 ? [] : await readAccountRows(client, asked);
+  const rules = asked.map(({ group }, at) => rulesOf(group, rows[at]!, tenant));
+  return numberOf.map((number, at) => (number === undefined ? places[at]?.group : rules[number]));
+}
+
+function rulesOf(group: LaneGroup, { tenant: owner, contentType, sizes }: AccountRow, tenant: string): LaneGroup {
+  // Nothing of another tenant's account may show in the errors of an item.
+  if (owner === null ? group.requiresAccount : owner !== tenant) return { ...group, lacksAccount: true };
+  if (contentType === null && sizes === null) return group;
+  const limits = group.limits.map((limit) => ({ ...limit, ...sizes?.[limit.name] }));
+  return { ...group, contentType: contentType ?? group.contentType, limits };
+}
+
+function readAccountRows(client: Queryable, places: readonly ItemPlace[]): Promise<AccountRow[]> {
+  return client.query<AccountRow>(
+    `select a.tenant,
+            (select h.value from jsonb_each_text(a.headers) h where lower(h.key) = 'content-type') as "contentType",
+            case when exists (select from sluice.accounts x where x.partition_key = k.partition_key and x.limits is not null)
+                 then (select json_object_agg(r.name, ${windowSizeJson('r', 'k.partition_key')})
+                         from sluice.rate_limits r where r.name = any (g.partition_limits)) end as sizes
+       from unnest($1::int[], $2::text[]) with ordinality k (group_id, partition_key, place)
+       left join sluice.lane_groups g on g.id = k.group_id
+       left join lateral (select x.tenant, x.headers from sluice.accounts x
+                           where x.upstream = g.upstream and x.partition_key = k.partition_key and k.partition_key <> ''
+                             for key share) a on true
+      order by k.place`,
+    [column(places.map(({ group }) => group.id)), column(places.map(({ partitionKey }) => partitionKey ?? ''))],
+    'find-accounts',
+  );
+}

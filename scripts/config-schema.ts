@@ -4,7 +4,9 @@
  */
 import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
-import { definitionKinds, maxRevision, schemas } from '../src/engine/definitions/check-definitions.ts';
+import { accountSchema } from '../src/engine/accounts/account.ts';
+import { withCredentialsSchema } from '../src/engine/accounts/given-credentials.ts';
+import { maxRevision, schemas } from '../src/engine/definitions/check-definitions.ts';
 import { definitionName } from '../src/engine/definitions/definitions.ts';
 import { keepGenerated } from './generated-file.ts';
 
@@ -20,7 +22,13 @@ export function configSchemaText(): string {
         .describe(
           'If it is set, the file overwrites only definitions with a lower revision, also those changed through the API',
         ),
-      ...Object.fromEntries(definitionKinds.map((kind) => [kind, z.record(definitionName, schemas[kind]).optional()])),
+      upstreams: z.record(definitionName, withCredentialsSchema(schemas.upstreams)).optional(),
+      rate_limits: z.record(definitionName, schemas.rate_limits).optional(),
+      queues: z.record(definitionName, schemas.queues).optional(),
+      accounts: z
+        .record(definitionName, z.record(z.string(), withCredentialsSchema(accountSchema)))
+        .optional()
+        .describe('By upstream, and then by partition key'),
     })
     .meta({ title: 'Sluice config file' });
   // Editors support this draft best.

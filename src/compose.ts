@@ -201,6 +201,7 @@ async function start(
     notifyWorkers,
     memory,
     secrets,
+    vault,
     signsCallbacks: config.signsCallbacks,
     keyRetentionDays: config.keyRetentionDays,
     adminKey: config.adminKey,

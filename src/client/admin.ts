@@ -1,5 +1,7 @@
-/** Methods for operators: definitions, rate windows, dead letters, workers, keys. */
+/** Methods for operators: definitions, accounts, rate windows, dead letters, workers, keys. */
 import type {
+  Account,
+  AccountDefinitionInput,
   ApiKey,
   ApiKeyRequestInput,
   CoolDownRateWindowPayload,
@@ -41,6 +43,7 @@ export class AdminClient {
   readonly upstreams: Definitions<Upstream, UpstreamDefinitionInput> & Pausable<Upstream, WindowOptions>;
   readonly rateLimits: Definitions<RateLimit, RateLimitDefinitionInput>;
   readonly queues: Definitions<Queue, QueueDefinitionInput> & Pausable<Queue>;
+  readonly accounts: Accounts;
   readonly apiKeys: ApiKeys;
   readonly #transport: Transport;
 
@@ -49,6 +52,7 @@ export class AdminClient {
     this.upstreams = pausable<Upstream, UpstreamDefinitionInput>(transport, '/admin/upstreams');
     this.rateLimits = definitions<RateLimit, RateLimitDefinitionInput>(transport, '/admin/rate-limits');
     this.queues = pausable<Queue, QueueDefinitionInput>(transport, '/admin/queues');
+    this.accounts = accounts(transport);
     this.apiKeys = apiKeys(transport);
   }
 
@@ -149,6 +153,34 @@ export interface Definitions<Stored, Definition> {
 export interface Pausable<Stored, Resume = CallOptions> {
   pause(name: string, options?: CallOptions & { readonly reason?: string | undefined }): Promise<Stored>;
   resume(name: string, options?: Resume): Promise<Stored>;
+}
+
+/** The accounts of upstreams, by partition key. No method returns the values of credentials. */
+export interface Accounts {
+  list(upstream: string, options?: CallOptions): AsyncGenerator<Account>;
+  get(upstream: string, partitionKey: string, options?: CallOptions): Promise<Account>;
+  /** Creates or replaces an account. Without `credentials`, the stored ones stay; null removes them. */
+  put(upstream: string, partitionKey: string, account: AccountDefinitionInput, options?: CallOptions): Promise<Account>;
+  delete(upstream: string, partitionKey: string, options?: CallOptions): Promise<void>;
+}
+
+function accounts(transport: Transport): Accounts {
+  const of = (upstream: string, partitionKey?: string) => {
+    // A URL drops such a segment, and the request would reach another route.
+    if (partitionKey === '.' || partitionKey === '..') {
+      throw new TypeError(`a URL cannot name the account "${partitionKey}"; define it in the config file`);
+    }
+    return definitions<Account, AccountDefinitionInput>(
+      transport,
+      `/admin/upstreams/${encodeURIComponent(upstream)}/accounts`,
+    );
+  };
+  return {
+    list: (upstream, options) => of(upstream).list(options),
+    get: async (upstream, key, options) => of(upstream, key).get(key, options),
+    put: async (upstream, key, account, options) => of(upstream, key).put(key, account, options),
+    delete: async (upstream, key, options) => of(upstream, key).delete(key, options),
+  };
 }
 
 /** API keys, by id. The text of a key is returned only once, when it is created. */

@@ -2,6 +2,107 @@
  * Types of the API, generated from openapi/openapi.json. Do not edit them: change the schemas of the routes, then run
  * `npm run openapi`.
  */
+/** A stored account, without the values of its credentials */
+export interface Account {
+  /** Name of its upstream */
+  upstream: string;
+  /** The partition key of its items */
+  partition_key: string;
+  /**
+   * The only tenant whose items may name the account
+   * @default "default"
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  tenant: string;
+  /**
+   * Replaces the upstream's; null: that of the upstream
+   * @default null
+   */
+  base_url: string | null;
+  /**
+   * Sent with every call, and replace the upstream's headers of the same names. Stored and shown as written
+   * @default {}
+   */
+  headers: Partial<Record<string, string>>;
+  /**
+   * The sizes that rate limits with `by_partition` have for this account, by their names
+   * @default {}
+   */
+  limits: Partial<
+    Record<
+      string,
+      {
+        /**
+         * Starts per period; 0 pauses the account. Default: that of the rate limit
+         * @min 0
+         * @max 2147483647
+         */
+        limit?: number;
+        /**
+         * For `token_bucket`: the size of the bucket. Default: that of the rate limit
+         * @min 0
+         * @max 2147483647
+         */
+        burst?: number;
+      }
+    >
+  >;
+  /** null: there are none */
+  credentials: CredentialsState | null;
+  /** A config file that has a `revision` overwrites it only with a higher one */
+  revision: number;
+  /**
+   * When it was last changed
+   * @format date-time
+   */
+  updated_at: string;
+}
+
+/** What differs for the jobs with one partition key at an upstream */
+export interface AccountDefinitionInput {
+  /**
+   * The only tenant whose items may name the account
+   * @default "default"
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  tenant?: string;
+  /**
+   * Replaces the upstream's; null: that of the upstream
+   * @default null
+   */
+  base_url?: string | null;
+  /**
+   * Sent with every call, and replace the upstream's headers of the same names. Stored and shown as written
+   * @default {}
+   */
+  headers?: Partial<Record<string, string>>;
+  /**
+   * The sizes that rate limits with `by_partition` have for this account, by their names
+   * @default {}
+   */
+  limits?: Partial<
+    Record<
+      string,
+      {
+        /**
+         * Starts per period; 0 pauses the account. Default: that of the rate limit
+         * @min 0
+         * @max 2147483647
+         */
+        limit?: number;
+        /**
+         * For `token_bucket`: the size of the bucket. Default: that of the rate limit
+         * @min 0
+         * @max 2147483647
+         */
+        burst?: number;
+      }
+    >
+  >;
+  /** Stored encrypted, and never returned. Omit the member to keep the stored credentials; null removes them */
+  credentials?: (CredentialsInput | CredentialsStateInput) | null;
+}
+
 /** The answer to one item */
 export type AnswerLine =
   | {
@@ -588,6 +689,175 @@ export interface Cooldown {
    * @format date-time
    */
   at: string;
+}
+
+/** Stored encrypted, and never returned. Any text can be a secret: `${NAME}` */
+export type CredentialsInput =
+  | {
+      /** A header with a fixed value */
+      type: "header";
+      /**
+       * The name of the header
+       * @minLength 1
+       * @maxLength 256
+       * @default "authorization"
+       */
+      name?: string;
+      /**
+       * Its whole value, such as `Bearer …`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      value: string;
+    }
+  | {
+      /** HTTP Basic authentication (RFC 7617) */
+      type: "basic";
+      /**
+       * The user name, without a colon
+       * @maxLength 8192
+       */
+      username: string;
+      /**
+       * The password; empty if the API takes its key as the user name
+       * @maxLength 8192
+       */
+      password: string;
+    }
+  | {
+      /** Sluice fetches access tokens with the secret of a client */
+      type: "oauth2_client_credentials";
+      /**
+       * The token endpoint. The same addresses are allowed as for `base_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token_url: string;
+      /**
+       * The id of the OAuth client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_id: string;
+      /**
+       * Where the token request has the id and the secret: in its Authorization header, or in its body
+       * @default "basic"
+       */
+      client_auth?: "basic" | "body";
+      /**
+       * The format of the body of the token request
+       * @default "form"
+       */
+      token_request?: "form" | "json";
+      /**
+       * More parameters of the token request, such as `audience`
+       * @default {}
+       */
+      params?: Partial<Record<string, string>>;
+      /**
+       * The header that carries the access token. In `authorization`, `Bearer` comes before the token
+       * @minLength 1
+       * @maxLength 256
+       * @default "authorization"
+       */
+      header?: string;
+      /**
+       * The scopes to ask for, separated by spaces
+       * @maxLength 8192
+       */
+      scope?: string;
+      /**
+       * The secret of the OAuth client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_secret: string;
+    }
+  | {
+      /** Sluice fetches access tokens with a refresh token */
+      type: "oauth2_refresh_token";
+      /**
+       * The token endpoint. The same addresses are allowed as for `base_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token_url: string;
+      /**
+       * The id of the OAuth client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_id: string;
+      /**
+       * Where the token request has the id and the secret: in its Authorization header, or in its body
+       * @default "basic"
+       */
+      client_auth?: "basic" | "body";
+      /**
+       * The format of the body of the token request
+       * @default "form"
+       */
+      token_request?: "form" | "json";
+      /**
+       * More parameters of the token request, such as `audience`
+       * @default {}
+       */
+      params?: Partial<Record<string, string>>;
+      /**
+       * The header that carries the access token. In `authorization`, `Bearer` comes before the token
+       * @minLength 1
+       * @maxLength 256
+       * @default "authorization"
+       */
+      header?: string;
+      /**
+       * The scopes to ask for, separated by spaces
+       * @maxLength 8192
+       */
+      scope?: string;
+      /**
+       * The secret of the OAuth client; a public client has none
+       * @maxLength 8192
+       */
+      client_secret?: string;
+      /**
+       * The refresh token. If the provider rotates it, Sluice stores the new one
+       * @minLength 1
+       * @maxLength 8192
+       */
+      refresh_token: string;
+    };
+
+/** Stored credentials without their values. Send it back in a PUT to keep them */
+export interface CredentialsState {
+  /** The kind of credentials */
+  type:
+    | "header"
+    | "basic"
+    | "oauth2_client_credentials"
+    | "oauth2_refresh_token";
+  /** Grows when a PUT changes them */
+  version: number;
+  /** When the token endpoint refused them for good, so that you must PUT new ones; null: it has not */
+  refused_at: string | null;
+  /** Why the last request for a token failed; null: it did not */
+  error: string | null;
+}
+
+/** Stored credentials without their values. Send it back in a PUT to keep them */
+export interface CredentialsStateInput {
+  /** The kind of credentials */
+  type:
+    | "header"
+    | "basic"
+    | "oauth2_client_credentials"
+    | "oauth2_refresh_token";
+  /** Grows when a PUT changes them */
+  version: number;
+  /** When the token endpoint refused them for good, so that you must PUT new ones; null: it has not */
+  refused_at: string | null;
+  /** Why the last request for a token failed; null: it did not */
+  error: string | null;
 }
 
 /** Which dead letters to dismiss: either `filter` or `job_ids` */
@@ -2465,6 +2735,11 @@ export interface Upstream {
    */
   proxy: boolean;
   /**
+   * `required`: an item is rejected unless its partition key names an account of its tenant
+   * @default "optional"
+   */
+  accounts: "optional" | "required";
+  /**
    * Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule
    * @deprecated
    * @default {"statuses":[401]}
@@ -2486,6 +2761,8 @@ export interface Upstream {
    * @default false
    */
   allow_private_addresses: boolean;
+  /** null: there are none */
+  credentials: CredentialsState | null;
   /** A config file that has a `revision` overwrites it only with a higher one */
   revision: number;
   /**
@@ -2753,6 +3030,11 @@ export interface UpstreamDefinitionInput {
    */
   proxy?: boolean;
   /**
+   * `required`: an item is rejected unless its partition key names an account of its tenant
+   * @default "optional"
+   */
+  accounts?: "optional" | "required";
+  /**
    * Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule
    * @deprecated
    * @default {"statuses":[401]}
@@ -2774,6 +3056,8 @@ export interface UpstreamDefinitionInput {
    * @default false
    */
   allow_private_addresses?: boolean;
+  /** Stored encrypted, and never returned. Omit the member to keep the stored credentials; null removes them */
+  credentials?: (CredentialsInput | CredentialsStateInput) | null;
 }
 
 /** A live worker process */
@@ -3028,6 +3312,54 @@ export interface ResumeUpstreamParams {
 }
 
 export type ResumeUpstreamData = Upstream;
+
+export interface ListAccountsParams {
+  /** `next_cursor` of the page before */
+  cursor?: string;
+  /**
+   * Maximum number of items per page
+   * @min 1
+   * @max 1000
+   */
+  limit?: number;
+  /** Name of the upstream */
+  name: string;
+}
+
+/** The accounts */
+export interface ListAccountsData {
+  /** The items of this page, in order */
+  items: Account[];
+  /** Pass it as `cursor` for the next page; null: there is none */
+  next_cursor: string | null;
+}
+
+export interface GetAccountParams {
+  /** Name of the upstream */
+  name: string;
+  /** The partition key of its items, percent-encoded */
+  partitionKey: string;
+}
+
+export type GetAccountData = Account;
+
+export interface PutAccountParams {
+  /** Name of the upstream */
+  name: string;
+  /** The partition key of its items, percent-encoded */
+  partitionKey: string;
+}
+
+export type PutAccountData = Account;
+
+export interface DeleteAccountParams {
+  /** Name of the upstream */
+  name: string;
+  /** The partition key of its items, percent-encoded */
+  partitionKey: string;
+}
+
+export type DeleteAccountData = unknown;
 
 export interface ListRateWindowsParams {
   /** `next_cursor` of the page before */

@@ -1,5 +1,12 @@
 /** `sluice/client`: the library for programs that submit batches. It does not import code of the service. */
-export { AdminClient, type ApiKeys, type Definitions, type Pausable, type WindowOptions } from './admin.ts';
+export {
+  type Accounts,
+  AdminClient,
+  type ApiKeys,
+  type Definitions,
+  type Pausable,
+  type WindowOptions,
+} from './admin.ts';
 export type { Answer, AnswerOptions, AnswerText } from './answers.ts';
 export type * from './api-types.ts';
 export {

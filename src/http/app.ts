@@ -6,9 +6,11 @@ import { randomUUID } from 'node:crypto';
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify';
 import type { Database } from '../db/database.ts';
 import type { WorkHints } from '../db/notices.ts';
+import type { Vault } from '../engine/credentials/vault.ts';
 import { createIdentify } from '../features/access/api-keys.ts';
 import { meRoutes } from '../features/access/me-route.ts';
 import { adminApiKeyRoutes } from '../features/access/routes.ts';
+import { adminAccountRoutes } from '../features/accounts/routes.ts';
 import { answerRoutes } from '../features/answers/routes.ts';
 import { batchOperationRoutes } from '../features/batches/operation-routes.ts';
 import { batchReadRoutes } from '../features/batches/routes.ts';
@@ -64,6 +66,8 @@ export interface AppDependencies extends WorkHints, MetricsDependencies {
   readonly memory: MemoryBudget;
   /** Environment variables that headers of upstreams may use. */
   readonly secrets: ReadonlySet<string>;
+  /** Seals credentials; undefined: there is no key. */
+  readonly vault?: Vault | undefined;
   /** Whether callbacks can be signed. */
   readonly signsCallbacks?: boolean;
   /** How long a key is kept after its job's end, in days. */
@@ -141,6 +145,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
     referenceRoutes(scope);
     dashboardRoutes(scope, deps.adminKey !== undefined);
     adminDefinitionRoutes(scope, deps);
+    adminAccountRoutes(scope, deps);
     adminRateWindowRoutes(scope, deps);
     adminDeadLetterRoutes(scope, deps);
     adminFleetRoutes(scope, deps);

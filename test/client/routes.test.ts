@@ -28,10 +28,10 @@ t.test('every route of the document has a method, and no method asks for another
     },
   });
   const { admin } = client;
-  const { upstreams, rateLimits, queues, apiKeys } = admin;
+  const { upstreams, rateLimits, queues, accounts, apiKeys } = admin;
   const none = {} as never;
   const lists = [client.listBatches(), client.batchItems('ID'), client.exportItems('ID'), client.listJobs()];
-  const adminLists = [upstreams.list(), rateLimits.list(), queues.list(), apiKeys.list()];
+  const adminLists = [upstreams.list(), rateLimits.list(), queues.list(), accounts.list('ID'), apiKeys.list()];
   const calls: Array<Promise<unknown>> = [
     ...[...lists, ...adminLists, admin.rateWindows(), admin.deadLetters(), admin.workers()].map((list) => list.next()),
     ...[client.events('ID').next(), client.answers('ID', { patienceMs: 0 }).next(), client.getAnswer('ID')],
@@ -46,6 +46,7 @@ t.test('every route of the document has a method, and no method asks for another
     client.lookUpReceipts(['ID']),
     ...[upstreams, rateLimits, queues].flatMap((kind) => [kind.get('ID'), kind.put('ID', none), kind.delete('ID')]),
     ...[upstreams, queues].flatMap((kind) => [kind.pause('ID'), kind.resume('ID')]),
+    ...[accounts.get('ID', 'ID'), accounts.put('ID', 'ID', none), accounts.delete('ID', 'ID')],
     ...[apiKeys.get('ID'), apiKeys.create(none), apiKeys.delete('ID')],
     ...[admin.rateWindow('ID'), admin.auditRateWindow('ID'), admin.coolDownRateWindow('ID', none)],
     ...[admin.pauseRateWindow('ID'), admin.resumeRateWindow('ID'), admin.resetRateWindow('ID')],

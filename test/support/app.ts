@@ -1,6 +1,8 @@
 /** The HTTP side on a database, without workers or a process of its own; its log lines are there to look at. */
+import { randomBytes } from 'node:crypto';
 import type { Test } from 'tap';
 import { type Database, openDatabase } from '../../src/db/database.ts';
+import { Vault } from '../../src/engine/credentials/vault.ts';
 import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { Snapshots } from '../../src/features/overview/snapshots.ts';
 import { type AppDependencies, buildApp } from '../../src/http/app.ts';
@@ -39,6 +41,7 @@ export async function createTestApp(
     processLevels: () => ({ slots: 0, slotsUsed: 0, unwritten: 0 }),
     memory: new MemoryBudget(256 * 1_048_576, systemClock),
     secrets: new Set(['API_KEY']),
+    vault: new Vault([randomBytes(32)]),
     keyRetentionDays: 7,
     adminKey: undefined,
     readiness: () => [],

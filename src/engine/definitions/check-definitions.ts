@@ -4,10 +4,12 @@
  * `limit_covers_nothing`, `unknown_upstream`, `unknown_queue`, `invalid_period`, `invalid_limit`, `secret_not_allowed`,
  * `missing_environment_variable`, `base_url_private`, and the general `invalid`, `required`, `unknown_field`.
  */
-import type { z } from 'zod';
+
 import { type Fault, quoted } from '../../system/errors.ts';
 import { checkShape, jsonPointer } from '../../system/json/schema-faults.ts';
 import { didYouMean } from '../../system/near-name.ts';
+import { checkAccount } from '../accounts/check-account.ts';
+import { givenCredentialsFaults, withoutCredentials } from '../accounts/given-credentials.ts';
 import { foreignFieldsOf, periodFieldOf } from '../windows/rate-window.ts';
 import { type CheckOptions, upstreamFaults } from './check-upstream.ts';
 import {
@@ -17,8 +19,10 @@ import {
   queueSchema,
   type RateLimit,
   rateLimitSchema,
+  type Upstream,
   upstreamSchema,
 } from './definitions.ts';
+import { isObject, membersOf, soundFields } from './sound-fields.ts';
 
 export const schemas = { upstreams: upstreamSchema, rate_limits: rateLimitSchema, queues: queueSchema } as const;
 export const definitionKinds = Object.keys(schemas) as DefinitionKind[];
@@ -31,14 +35,19 @@ interface Names {
 export interface KnownNames {
   readonly upstreams: Names;
   readonly queues: Names;
+  /** The stored definitions that the accounts in the input name. */
+  readonly ofAccounts?: {
+    readonly upstreams: ReadonlyMap<string, Upstream>;
+    readonly rateLimits: ReadonlyMap<string, RateLimit>;
+  };
 }
 
 export const maxRevision = 2_147_483_647;
-const members = ['$schema', 'revision', ...definitionKinds];
+const members = ['$schema', 'revision', ...definitionKinds, 'accounts'];
 
 /**
  * Checks definitions in the shape of the config file: `{ $schema?, revision?, upstreams?, rate_limits?, queues? }`, each a map by
- * name.
+ * name, and `accounts?`, a map by upstream and partition key.
  * @param known what the input may refer to besides itself
  * @returns every fault, in the order of the input, with pointers into it; empty: all is well
  */
@@ -51,17 +60,15 @@ export function checkDefinitions(input: unknown, known: KnownNames, options: Che
     if (member === 'revision') faults.push(...revisionFaults(value));
     else if (member === '$schema') {
       if (typeof value !== 'string') faults.push({ pointer, code: 'invalid', message: 'must be a string' });
-    } else if (!isKind(member)) {
+    } else if (member === 'accounts') faults.push(...accountsFaults(input, known, options));
+    else if (!isKind(member)) {
       const message = `there is no member ${quoted(member)}${didYouMean(member, members)}`;
       faults.push({ pointer, code: 'unknown_field', message });
-    } else if (!isObject(value)) faults.push({ pointer, code: 'invalid', message: 'must be an object, by name' });
+    } else if (!isObject(value)) faults.push(notByName(pointer));
     else {
       for (const [name, definition] of Object.entries(value)) {
         if (!definitionNamePattern.test(name)) faults.push(invalidName(name, jsonPointer([name], pointer)));
-        const found = definitionFaults(member, definition, names, options);
-        faults.push(
-          ...found.map((fault) => ({ ...fault, pointer: jsonPointer([name], pointer) + (fault.pointer ?? '') })),
-        );
+        faults.push(...below([member, name], definitionFaults(member, definition, names, options)));
       }
     }
   }
@@ -96,6 +103,40 @@ export function omitsPer(definition: unknown): boolean {
 
 export const omittedPerWarning = 'a rate limit has no "per": a stored limit keeps its period, and a new one gets 1 s';
 
+/** A definition in the input takes the place of the stored one. */
+function accountsFaults(input: Record<string, unknown>, { ofAccounts }: KnownNames, options: CheckOptions): Fault[] {
+  if (!isObject(input.accounts)) return [notByName('/accounts')];
+  const upstreams = new Map<string, Partial<Upstream>>(ofAccounts?.upstreams);
+  const rateLimits = new Map<string, Partial<RateLimit>>(ofAccounts?.rateLimits);
+  for (const [name, each] of Object.entries(membersOf(input.upstreams)))
+    upstreams.set(name, soundFields(upstreamSchema, each));
+  for (const [name, each] of Object.entries(membersOf(input.rate_limits)))
+    rateLimits.set(name, soundFields(rateLimitSchema, each));
+  return Object.entries(input.accounts).flatMap(([upstreamName, accounts]) => {
+    const pointer = jsonPointer(['accounts', upstreamName]);
+    const upstream = upstreams.get(upstreamName);
+    if (upstream === undefined) {
+      const message = `there is no upstream ${quoted(upstreamName)}${didYouMean(upstreamName, upstreams.keys())}`;
+      return [{ pointer, code: 'unknown_upstream', message }];
+    }
+    if (!isObject(accounts)) return [notByName(pointer)];
+    return Object.entries(accounts).flatMap(([key, account]) =>
+      below(
+        ['accounts', upstreamName, key],
+        checkAccount(key, account, { upstreamName, upstream, rateLimits }, options),
+      ),
+    );
+  });
+}
+
+function below(path: readonly string[], faults: readonly Fault[]): Fault[] {
+  return faults.map((fault) => ({ ...fault, pointer: jsonPointer(path) + (fault.pointer ?? '') }));
+}
+
+function notByName(pointer: string): Fault {
+  return { pointer, code: 'invalid', message: 'must be an object, by name' };
+}
+
 function revisionFaults(value: unknown): Fault[] {
   if (Number.isInteger(value) && (value as number) >= 0 && (value as number) <= maxRevision) return [];
   return [{ pointer: '/revision', code: 'invalid', message: `must be an integer from 0 to ${maxRevision}` }];
@@ -115,10 +156,13 @@ function definitionFaults(
   known: KnownNames,
   options: CheckOptions,
 ): Fault[] {
-  const { faults = [] } = checkShape(schemas[kind], definition);
+  const { faults = [] } = checkShape(schemas[kind], kind === 'upstreams' ? withoutCredentials(definition) : definition);
   if (!isObject(definition)) return faults;
   // One wrong field does not hide what is wrong with the others.
-  if (kind === 'upstreams') return [...faults, ...upstreamFaults(soundFields(upstreamSchema, definition), options)];
+  if (kind === 'upstreams') {
+    const upstream = soundFields(upstreamSchema, definition);
+    return [...faults, ...upstreamFaults(upstream, options), ...givenCredentialsFaults(definition, upstream, options)];
+  }
   if (kind === 'rate_limits') {
     const fields = soundFields(rateLimitSchema, definition);
     const sound =
@@ -135,16 +179,6 @@ function definitionFaults(
     ];
   }
   return faults;
-}
-
-/** Returns the fields that are valid on their own, with defaults applied. */
-function soundFields<S extends z.ZodObject>(schema: S, definition: Record<string, unknown>): Partial<z.output<S>> {
-  const sound: Record<string, unknown> = {};
-  for (const [field, fieldSchema] of Object.entries(schema.shape)) {
-    const { success, data } = (fieldSchema as z.ZodType).safeParse(definition[field]);
-    if (success) sound[field] = data;
-  }
-  return sound as Partial<z.output<S>>;
 }
 
 /** Fields of a rate limit whose faults have codes of their own. */
@@ -225,8 +259,4 @@ function namesIn(input: Record<string, unknown>, known: KnownNames): KnownNames 
 
 function isKind(member: string): member is DefinitionKind {
   return Object.hasOwn(schemas, member);
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

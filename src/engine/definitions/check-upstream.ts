@@ -30,16 +30,26 @@ export function upstreamFaults(upstream: Partial<Upstream>, options: CheckOption
   const faults = [
     ...(base_url === undefined ? [] : baseUrlFaults(base_url, allow_private_addresses)),
     ...idempotencyHeaderFaults(idempotency_header),
+    ...headersFaults(headers, idempotency_header, options),
   ];
+  if (reconcile != null) faults.push(...reconcileFaults(reconcile));
+  if (upstream.tls != null) faults.push(...tlsFaults(upstream.tls, options));
+  return faults;
+}
+
+export function headersFaults(
+  headers: Upstream['headers'],
+  idempotencyHeader: string | null,
+  options: CheckOptions,
+): Fault[] {
+  const faults: Fault[] = [];
   const seen = new Set<string>();
   for (const [name, value] of Object.entries(headers)) {
-    const fault = headerFault(name, value, idempotency_header, seen);
+    const fault = headerFault(name, value, idempotencyHeader, seen);
     const pointer = jsonPointer(['headers', name]);
     if (fault !== null) faults.push({ pointer, code: 'invalid', message: fault[1] });
     faults.push(...secretFaults(value, options).map((fault) => ({ ...fault, pointer })));
   }
-  if (reconcile != null) faults.push(...reconcileFaults(reconcile));
-  if (upstream.tls != null) faults.push(...tlsFaults(upstream.tls, options));
   return faults;
 }
 

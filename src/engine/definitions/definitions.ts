@@ -25,7 +25,7 @@ const maxAnswerBytes = 16_777_216;
 export const int32Max = 2_147_483_647;
 
 const status = z.number().int().min(100).max(599);
-export const headerName = z.string().regex(/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/, 'must be a header name (RFC 9110 token)');
+const headerName = z.string().regex(/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/, 'must be a header name (RFC 9110 token)');
 
 export const retryPolicySchema = z.strictObject({
   max_attempts: z
@@ -117,10 +117,9 @@ export const baseUrlSchema = z.url({ protocol: /^https?$/, error: 'must be an ht
 
 export const upstreamSchema = z.strictObject({
   base_url: baseUrlSchema.describe("A job's path is appended and cannot leave it"),
-  headers: headersSchema
-    .describe(
-      'Sent with every call. Stored and shown as written, so write credentials as `${NAME}`. Sluice reads that environment variable at the time of the call',
-    ),
+  headers: headersSchema.describe(
+    'Sent with every call. Stored and shown as written, so write credentials as `${NAME}`. Sluice reads that environment variable at the time of the call',
+  ),
   idempotency_header: headerName
     .nullable()
     .default('Idempotency-Key')

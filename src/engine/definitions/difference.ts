@@ -3,7 +3,9 @@
  * A difference never contains a value of `headers`, `credentials` or `tls`, at whatever depth.
  */
 import { jsonPointer } from '../../system/json/schema-faults.ts';
+import type { Place } from '../credentials/vault.ts';
 import { type DefinitionKind, kindWords } from './definitions.ts';
+import { isObject } from './sound-fields.ts';
 
 export interface FieldDifference {
   /** `retry/max_attempts` */
@@ -13,8 +15,11 @@ export interface FieldDifference {
   readonly stored: string;
 }
 
+export type FiledKind = DefinitionKind | 'accounts';
+
 export interface Difference {
-  readonly kind: DefinitionKind;
+  readonly kind: FiledKind;
+  /** Of an account: its upstream, a slash, and its partition key. */
   readonly name: string;
   /** null: the definition was deleted through the API. */
   readonly fields: readonly FieldDifference[] | null;
@@ -45,7 +50,7 @@ export function compareDefinitions(file: unknown, stored: unknown, path: readonl
 }
 
 export function describeDifference({ kind, name, fields }: Difference): string {
-  const subject = `The ${kindWords[kind]} ${name}`;
+  const subject = `The ${kind === 'accounts' ? 'account' : kindWords[kind]} ${name}`;
   if (fields === null) return `${subject} is in the config file, but it was deleted through the API and stays deleted.`;
   const parts = fields
     .slice(0, maxFieldsInSentence)
@@ -55,9 +60,19 @@ export function describeDifference({ kind, name, fields }: Difference): string {
 }
 
 export function remedyOf({ kind, name, fields, revision }: Difference): string {
-  const path = `/admin/${kind.replace('_', '-')}/${name}`;
+  const { upstream, partitionKey } = placeOfFiled(name);
+  const path =
+    kind === 'accounts'
+      ? `/admin/upstreams/${upstream}/accounts/${encodeURIComponent(partitionKey)}`
+      : `/admin/${kind.replace('_', '-')}/${name}`;
   const keep = fields === null ? 'remove it from the file' : 'write the stored values into the file';
   return `To apply the file, set "revision": ${revision} in it and restart, or PUT its definition to ${path}; otherwise ${keep} and restart.`;
+}
+
+/** The place of the account or upstream with this name. The name of an upstream has no slash. */
+export function placeOfFiled(name: string): Place {
+  const [upstream, ...key] = name.split('/');
+  return { upstream: upstream!, partitionKey: key.join('/') };
 }
 
 function show(value: unknown, isSecret: boolean): string {
@@ -69,8 +84,4 @@ function show(value: unknown, isSecret: boolean): string {
 
 function own(object: Record<string, unknown>, name: string): unknown {
   return Object.hasOwn(object, name) ? object[name] : undefined;
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

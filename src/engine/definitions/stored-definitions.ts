@@ -67,11 +67,10 @@ export async function readDefinitionsOfJob(database: Queryable, jobId: string): 
     [jobId],
   );
   const { upstream = '', queue = '', limits = [] } = job ?? {};
-  const stored = await readAllStored(database, 'rate_limits', limits);
   return {
     upstream: (await readStored(database, 'upstreams', upstream))?.definition,
     queue: (await readStored(database, 'queues', queue))?.definition,
-    rateLimits: new Map(stored.map(({ name, definition }) => [name, definition])),
+    rateLimits: await readDefinitions(database, 'rate_limits', limits),
   };
 }
 
@@ -92,6 +91,15 @@ export async function readAllStored<K extends DefinitionKind>(
   // PostgreSQL cannot even be asked for some illegal names (NUL).
   const legal = names.filter((name) => definitionNamePattern.test(name));
   return legal.length === 0 ? [] : selectStored(database, kind, (name) => anyOf(name, legal), legal.length);
+}
+
+/** As `readAllStored`, by name. */
+export async function readDefinitions<K extends DefinitionKind>(
+  database: Queryable,
+  kind: K,
+  names: readonly string[],
+): Promise<Map<string, DefinitionOf[K]>> {
+  return new Map((await readAllStored(database, kind, names)).map(({ name, definition }) => [name, definition]));
 }
 
 /** How many names before and after each name are read for suggestions. */

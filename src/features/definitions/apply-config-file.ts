@@ -1,31 +1,46 @@
-/**
- * Applies a config file, completely or not at all, and never undoes a change by an operator unless the file has a higher
- * revision. A definition counts as changed if it is not what it was when it last agreed with the file. Comparing the values
- * also finds changes by earlier releases. Replicas that start at once take turns.
- */
-import { checkDefinitions, definitionKinds } from '../../engine/definitions/check-definitions.ts';
+/** Applies a config file, completely or not at all. `file-entry.ts` decides about each definition. Replicas that start at once take turns. */
+import type { TransactionClient } from '../../db/transaction.ts';
+import { limitsNamedBy } from '../../engine/accounts/check-account.ts';
+import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
+import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
+import { readAccounts } from '../../engine/accounts/stored-accounts.ts';
+import { checkDefinitions, definitionKinds, type KnownNames } from '../../engine/definitions/check-definitions.ts';
 import type { DefinitionKind } from '../../engine/definitions/definitions.ts';
-import {
-  compareDefinitions,
-  type Difference,
-  describeDifference,
-  remedyOf,
-} from '../../engine/definitions/difference.ts';
+import { describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
 import type { Actor } from '../../engine/definitions/pauses.ts';
-import { asRead, readAllStored, type Stored } from '../../engine/definitions/stored-definitions.ts';
+import { membersOf } from '../../engine/definitions/sound-fields.ts';
+import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/definitions/stored-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/stopped-lanes.ts';
 import { ProblemError } from '../../system/errors.ts';
-import { change, type DefinitionDependencies, parse, readCoveredNames, write } from './change-definitions.ts';
-import { differenceOf, type Filed, readFiled, releaseOthers, writeFiled } from './filed-definitions.ts';
+import { jsonPointer } from '../../system/json/schema-faults.ts';
+import { type AccountChange, publishAccounts, writeAccount } from '../accounts/change-account.ts';
+import {
+  change,
+  type DefinitionDependencies,
+  type GrowingReach,
+  parse,
+  placeOfUpstream,
+  readCoveredNames,
+  write,
+  writeCredentials,
+} from './change-definitions.ts';
+import { type AppliedEntry, applyEntry, type Fate, type FileEntry } from './file-entry.ts';
+import { fieldsOf, filedNameOf, readFiled, releaseOthers } from './filed-definitions.ts';
 
 /** The changed and the unchanged definitions of a config file, as JSON pointers. */
-export interface FileReport {
-  readonly created: string[];
-  readonly overwritten: string[];
-  readonly kept: string[];
-}
+export type FileReport = Readonly<Record<Fate, string[]>>;
 
-type ConfigFile = { revision?: number } & Partial<Record<DefinitionKind, Record<string, unknown>>>;
+type ByName<T = unknown> = Record<string, T>;
+type ConfigFile = { revision?: number; accounts?: ByName<ByName> } & Partial<Record<DefinitionKind, ByName>>;
+
+/** One application of a file. */
+interface Application {
+  readonly deps: DefinitionDependencies;
+  readonly client: TransactionClient;
+  readonly file: ConfigFile;
+  /** What has happened so far, with the path in the file. */
+  readonly applied: Array<AppliedEntry & { readonly path: readonly string[] }>;
+}
 
 const actor: Actor = { by: 'config file', reason: null };
 
@@ -34,71 +49,118 @@ const actor: Actor = { by: 'config file', reason: null };
  * error and its JSON pointer.
  */
 export async function applyConfigFile(deps: DefinitionDependencies, json: unknown): Promise<FileReport> {
-  const { report, differences, editedUpstreams } = await change(deps, async (client, reach) => {
-    const file = json as ConfigFile;
-    const known = await readCoveredNames(client, Object.values(file?.rate_limits ?? {}));
-    const faults = checkDefinitions(json, known, { secrets: deps.secrets });
+  const { applied, accounts } = await change(deps, async (client, reach) => {
+    const faults = checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets });
     if (faults.length > 0) {
       throw new ProblemError('invalid_definition', 'the config file has faults', { errors: faults });
     }
-    const report: FileReport = { created: [], overwritten: [], kept: [] };
-    const differences: Difference[] = [];
-    const editedUpstreams: string[] = [];
-    for (const kind of definitionKinds) {
-      const names = Object.keys(file[kind] ?? {});
-      const allStored = new Map((await readAllStored(client, kind, names)).map((each) => [each.name, each]));
-      const allFiled = await readFiled(client, kind, names);
-      for (const [name, definition] of Object.entries(file[kind] ?? {})) {
-        const [before, filed] = [allStored.get(name), allFiled.get(name)];
-        const wanted = asRead(kind, parse({}, kind, name, definition, before));
-        const revision = Math.max(file.revision ?? 0, (before ?? filed)?.revision ?? 0);
-        const found = differenceOf(kind, { name, wanted, revision }, before);
-        const fate = fateOf(kind, file.revision, before, filed, found !== null);
-        report[fate].push(`/${kind}/${name}`);
-        if (fate !== 'kept') {
-          await write(client, reach, kind, name, parse(deps, kind, name, definition, before), before, revision, actor);
-        }
-        if (fate === 'overwritten' && kind === 'upstreams' && found !== null) editedUpstreams.push(name);
-        const difference = fate === 'kept' ? found : null;
-        if (difference !== null) differences.push(difference);
-        const agreed = difference === null ? wanted : (filed?.agreed ?? null);
-        const row = { kind, name, agreed, wanted, revision, difference };
-        if (!areEqual(row, filed)) await writeFiled(client, row);
-      }
-      await releaseOthers(client, kind, names);
-    }
-    return { report, differences, editedUpstreams };
+    const application: Application = { deps, client, file: json as ConfigFile, applied: [] };
+    for (const kind of definitionKinds) await applyKind(application, reach, kind);
+    return { applied: application.applied, accounts: await applyAccounts(application) };
   });
-  // The new definition may correct the cause of a stop.
-  for (const name of editedUpstreams) await resumeLanesOfUpstream(deps.database, name);
-  for (const each of differences) {
-    const { kind, name, fields } = each;
+  await publishAccounts(deps, accounts);
+  const report: FileReport = { created: [], overwritten: [], kept: [] };
+  for (const { path, fate, changed, difference } of applied) {
+    const definition = jsonPointer(path);
+    report[fate].push(definition);
+    // The new definition may correct the cause of a stop.
+    if (fate === 'overwritten' && changed && path[0] === 'upstreams')
+      await resumeLanesOfUpstream(deps.database, path[1]!);
+    if (difference === null) continue;
     deps.logger?.warn(
-      { definition: `/${kind}/${name}`, difference: describeDifference(each), fields, remedy: remedyOf(each) },
+      {
+        definition,
+        difference: describeDifference(difference),
+        fields: difference.fields,
+        remedy: remedyOf(difference),
+      },
       'the config file differs from a definition that is kept',
     );
   }
   return report;
 }
 
-/** @param revision of the file; undefined: it has none */
-function fateOf(
-  kind: DefinitionKind,
-  revision: number | undefined,
-  stored: Stored | undefined,
-  filed: Filed | undefined,
-  differs: boolean,
-): keyof FileReport {
-  if (stored === undefined) {
-    const staysDeleted = filed?.wanted != null && (revision ?? 0) <= filed.revision;
-    return staysDeleted ? 'kept' : 'created';
-  }
-  // The queue `default` of a new database has the revision -1, so every file overwrites it.
-  if (stored.revision < (revision ?? 0)) return 'overwritten';
-  const isUntouched = filed?.agreed != null && areEqual(asRead(kind, filed.agreed), stored.definition);
-  return revision === undefined && differs && isUntouched ? 'overwritten' : 'kept';
+/** The stored definitions that an unchecked file refers to. */
+async function readKnown(client: TransactionClient, json: unknown): Promise<KnownNames> {
+  const file = membersOf(json);
+  const byUpstream = membersOf(file.accounts);
+  const accounts = Object.values(byUpstream).flatMap((each) => Object.values(membersOf(each)));
+  return {
+    ...(await readCoveredNames(client, Object.values(membersOf(file.rate_limits)))),
+    ofAccounts: {
+      upstreams: await readDefinitions(client, 'upstreams', Object.keys(byUpstream)),
+      rateLimits: await readDefinitions(client, 'rate_limits', [...new Set(accounts.flatMap(limitsNamedBy))]),
+    },
+  };
 }
 
-function areEqual(a: unknown, b: unknown): boolean {
-  return compareDefinitions(a, b).length === 0;
+async function applyKind(application: Application, reach: GrowingReach, kind: DefinitionKind): Promise<void> {
+  const { deps, client, file } = application;
+  const names = Object.keys(file[kind] ?? {});
+  const allStored = new Map((await readAllStored(client, kind, names)).map((each) => [each.name, each]));
+  const allFiled = await readFiled(client, kind, names);
+  const states = kind === 'upstreams' ? await readCredentialStates(client, names.map(placeOfUpstream)) : [];
+  for (const [at, name] of names.entries()) {
+    const [definition, stored, place] = [file[kind]![name], allStored.get(name), placeOfUpstream(name)];
+    const given = credentialsIn(definition);
+    await apply(application, [kind, name], {
+      kind,
+      name,
+      fields: asRead(kind, parse({}, kind, name, definition, stored)),
+      stored,
+      filed: allFiled.get(name),
+      credentials: kind === 'upstreams' ? { place, given, stored: states[at]! } : undefined,
+      async write(revision) {
+        await write(client, reach, kind, name, parse(deps, kind, name, definition, stored), stored, revision, actor);
+        await writeCredentials(deps, client, place, given);
+      },
+    });
+  }
+  await releaseOthers(client, kind, names);
+}
+
+/** Returns the accounts that have changed. */
+async function applyAccounts(application: Application): Promise<AccountChange[]> {
+  const { deps, client, file } = application;
+  const changes: AccountChange[] = [];
+  const allNames: string[][] = [];
+  for (const [upstream, accounts] of Object.entries(file.accounts ?? {})) {
+    const places = Object.keys(accounts).map((partitionKey) => ({ upstream, partitionKey }));
+    const names = places.map(filedNameOf);
+    allNames.push(names);
+    // The warning about an upstream that stays deleted covers its accounts.
+    if ((await readStored(client, 'upstreams', upstream)) === undefined) continue;
+    const found = await readAccounts(client, upstream, Object.keys(accounts));
+    const allStored = new Map(found.map((each) => [each.partitionKey, each]));
+    const allFiled = await readFiled(client, 'accounts', names);
+    const states = await readCredentialStates(client, places);
+    for (const [at, place] of places.entries()) {
+      const definition = accounts[place.partitionKey];
+      let written: AccountChange | undefined;
+      const { changed } = await apply(application, ['accounts', upstream, place.partitionKey], {
+        kind: 'accounts',
+        name: names[at]!,
+        fields: fieldsOf('accounts', definition),
+        stored: allStored.get(place.partitionKey),
+        filed: allFiled.get(names[at]!),
+        credentials: { place, given: credentialsIn(definition), stored: states[at]! },
+        async write(revision) {
+          written = await writeAccount(deps, client, place, definition, revision);
+        },
+      });
+      if (changed) changes.push(written!);
+    }
+  }
+  await releaseOthers(client, 'accounts', allNames.flat());
+  return changes;
+}
+
+async function apply(
+  { deps, client, file, applied }: Application,
+  path: string[],
+  entry: FileEntry,
+): Promise<AppliedEntry> {
+  const result = await applyEntry(client, deps.vault, file.revision, entry);
+  applied.push({ ...result, path });
+  return result;
 }

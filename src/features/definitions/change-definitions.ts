@@ -6,6 +6,9 @@
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
+import { type GivenCredentials, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
+import { storeCredentials } from '../../engine/credentials/store-credentials.ts';
+import { type Place, Vault } from '../../engine/credentials/vault.ts';
 import { omitsPer, omittedPerWarning, schemas } from '../../engine/definitions/check-definitions.ts';
 import type { DefinitionKind, Queue, RateLimit, Upstream } from '../../engine/definitions/definitions.ts';
 import { type Actor, recordPause } from '../../engine/definitions/pauses.ts';
@@ -21,13 +24,15 @@ import {
 } from '../../engine/definitions/stored-definitions.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
-import { moveTarget } from './unfinished-jobs.ts';
+import { moveUpstream } from './unfinished-jobs.ts';
 
 export interface DefinitionDependencies extends WorkHints {
   readonly database: Database;
   readonly clock: Clock;
   /** Environment variables that headers may use. */
   readonly secrets: ReadonlySet<string>;
+  /** Seals credentials; undefined: there is no key. */
+  readonly vault?: Vault | undefined;
   /** Receives warnings about definitions. */
   readonly logger?: Logger;
 }
@@ -36,7 +41,7 @@ export type Pausable = Upstream | Queue;
 export const wordOfPause = { upstreams: 'upstream', queues: 'queue' } as const;
 
 /** The names that a change affects, collected while it runs. */
-type GrowingReach = Record<keyof Reach, string[]>;
+export type GrowingReach = Record<keyof Reach, string[]>;
 
 /**
  * Runs a change, and then waits until no call can start that was claimed under the old definitions. A change that affects
@@ -69,7 +74,7 @@ export function parse<K extends DefinitionKind>(
   definition: unknown,
   before: Stored<K> | undefined,
 ): DefinitionOf[K] {
-  if (kind !== 'rate_limits') return schemas[kind].parse(definition) as DefinitionOf[K];
+  if (kind !== 'rate_limits') return schemas[kind].parse(withoutCredentials(definition)) as DefinitionOf[K];
   const { per } = (before?.definition ?? {}) as Partial<RateLimit>;
   const limit = schemas.rate_limits.parse({ per, ...(definition as object) });
   if (omitsPer(definition)) logger?.warn({ rate_limit: name, per: limit.per }, omittedPerWarning);
@@ -87,8 +92,7 @@ export async function write<K extends DefinitionKind>(
   actor: Actor,
 ): Promise<Stored<K>> {
   if (kind === 'upstreams' && before !== undefined) {
-    const [from, to] = [before.definition, definition] as [Upstream, Upstream];
-    if (targetOf(from) !== targetOf(to)) await moveTarget(client, name);
+    await moveUpstream(client, name, before.definition as Upstream, definition as Upstream);
   }
   if (before !== undefined) extend(reach, kind, name, before.definition);
   extend(reach, kind, name, definition);
@@ -98,6 +102,21 @@ export async function write<K extends DefinitionKind>(
     if ((was?.paused ?? false) !== is.paused) await recordPause(client, pause, is.paused ? actor : null);
   }
   return writeStored(client, kind, name, definition, revision);
+}
+
+/** Throws ProblemError `invalid_definition` if there is no key. */
+export async function writeCredentials(
+  { vault = new Vault([]) }: DefinitionDependencies,
+  client: TransactionClient,
+  place: Place,
+  credentials: GivenCredentials,
+): Promise<void> {
+  if (credentials !== undefined) await storeCredentials(client, vault, place, credentials);
+}
+
+/** Where the credentials of the upstream itself are. */
+export function placeOfUpstream(upstream: string): Place {
+  return { upstream, partitionKey: '' };
 }
 
 /** A rate limit affects everything that it covers. */
@@ -127,8 +146,3 @@ export async function readCoveredNames(client: TransactionClient, limits: readon
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';
-
-/** The fields that decide whether the upstream would recognise a key. */
-function targetOf({ base_url, idempotency_header }: Upstream): string {
-  return JSON.stringify([new URL(base_url).href.replace(/\/+$/, ''), idempotency_header?.toLowerCase() ?? null]);
-}

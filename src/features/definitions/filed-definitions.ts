@@ -1,22 +1,45 @@
 /**
  * Stores what the config file has said about each definition, and how it differs from the stored one. A start finds the
- * differences. A later change through the API updates or ends them, and adds none.
+ * differences. A later change through the API updates or ends them, and adds none. Credentials are never stored here: a
+ * mark takes their place.
  */
-import { and, eq, isNotNull, not } from 'drizzle-orm';
+import { and, eq, gt, isNotNull, lt, not, or, sql } from 'drizzle-orm';
 import type { Queryable } from '../../db/database.ts';
 import { anyOf, orm } from '../../db/orm.ts';
 import { filedDefinitions as filed } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import type { DefinitionKind } from '../../engine/definitions/definitions.ts';
-import { compareDefinitions, type Difference } from '../../engine/definitions/difference.ts';
-import { asRead, type Stored } from '../../engine/definitions/stored-definitions.ts';
+import { accountSchema } from '../../engine/accounts/account.ts';
+import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
+import type { Place } from '../../engine/credentials/vault.ts';
+import {
+  compareDefinitions,
+  type Difference,
+  type FiledKind,
+  placeOfFiled,
+} from '../../engine/definitions/difference.ts';
+import { membersOf } from '../../engine/definitions/sound-fields.ts';
+import { asRead } from '../../engine/definitions/stored-definitions.ts';
 
 export type Filed = typeof filed.$inferSelect;
+
+/**
+ * Stands for the credentials in the file. A number: they are the stored ones of this version. `other`: they are not the stored
+ * ones. null: the file removes them. undefined: the file leaves them alone.
+ */
+export type CredentialsMark = number | 'other' | null | undefined;
+
+/** A stored definition or account, to be compared with the file. */
+export interface Compared {
+  readonly definition: object;
+  readonly revision: number;
+  /** Their version; null: there are none. */
+  readonly credentials: number | null;
+}
 
 /** By name. */
 export async function readFiled(
   client: TransactionClient,
-  kind: DefinitionKind,
+  kind: FiledKind,
   names: readonly string[],
 ): Promise<Map<string, Filed>> {
   const rows = await orm(client)
@@ -36,7 +59,7 @@ export async function writeFiled(client: TransactionClient, row: Filed): Promise
 /** Notes that the file has only these names of a kind. The others keep `agreed`, in case they return to the file. */
 export async function releaseOthers(
   client: TransactionClient,
-  kind: DefinitionKind,
+  kind: FiledKind,
   names: readonly string[],
 ): Promise<void> {
   await orm(client)
@@ -50,26 +73,77 @@ export async function forgetDifferences(database: Queryable): Promise<void> {
   await orm(database).update(filed).set({ difference: null }).where(isNotNull(filed.difference));
 }
 
+/** The name of an account in `filed_definitions`. */
+export function filedNameOf({ upstream, partitionKey }: Place): string {
+  return `${upstream}/${partitionKey}`;
+}
+
+/** The fields of a definition as a read would return them, without `credentials`. */
+export function fieldsOf(kind: FiledKind, definition: unknown): object {
+  return kind === 'accounts' ? accountSchema.strip().parse(definition) : asRead(kind, definition);
+}
+
+export function withMark(fields: object, credentials: CredentialsMark): object {
+  return credentials === undefined ? fields : { ...fields, credentials };
+}
+
+export function markIn(definition: unknown): CredentialsMark {
+  return membersOf(definition).credentials as CredentialsMark;
+}
+
 /** null: the file and the stored definition agree. @param stored undefined: deleted */
 export function differenceOf(
-  kind: DefinitionKind,
+  kind: FiledKind,
   { name, wanted, revision }: Pick<Filed, 'name' | 'wanted' | 'revision'>,
-  stored: Stored | undefined,
+  stored: Compared | undefined,
 ): Difference | null {
   if (stored === undefined) return { kind, name, fields: null, revision: revision + 1 };
-  const fields = compareDefinitions(asRead(kind, wanted), stored.definition);
+  const mark = markIn(wanted);
+  const fields = compareDefinitions(
+    withMark(fieldsOf(kind, wanted), mark),
+    withMark(stored.definition, mark === undefined ? undefined : stored.credentials),
+  );
   return fields.length === 0 ? null : { kind, name, fields, revision: stored.revision + 1 };
 }
 
-/** Runs in the transaction of a change through the API. @param stored the new definition; undefined: deleted */
+/**
+ * Runs in the transaction of a change through the API.
+ * @param stored the new definition; undefined: deleted
+ * @param body of a PUT. If it has credentials, only the next start can compare them with those in the file
+ */
 export async function reviewDifferences(
   client: TransactionClient,
-  kind: DefinitionKind,
+  kind: FiledKind,
   name: string,
-  stored: Stored | undefined,
+  stored: Omit<Compared, 'credentials'> | undefined,
+  body?: unknown,
 ): Promise<void> {
   const row = (await readFiled(client, kind, [name])).get(name);
   if (row?.difference == null) return;
-  const difference = differenceOf(kind, row, stored);
-  await writeFiled(client, { ...row, difference, agreed: difference === null ? row.wanted : row.agreed });
+  const wanted = membersOf(body).credentials == null ? row.wanted : fieldsOf(kind, row.wanted);
+  const [state] = markIn(wanted) === undefined ? [] : await readCredentialStates(client, [placeOfFiled(name)]);
+  const difference = differenceOf(
+    kind,
+    { ...row, wanted },
+    stored && { ...stored, credentials: state?.version ?? null },
+  );
+  await writeFiled(client, { ...row, wanted, difference, agreed: difference === null ? wanted : row.agreed });
+}
+
+/** Versions start again after a DELETE, so an agreed one would stand for other credentials. An upstream includes its accounts. */
+export async function forgetAgreedCredentials(client: TransactionClient, place: Place): Promise<void> {
+  const { upstream, partitionKey } = place;
+  const ofAccounts = eq(filed.kind, 'accounts');
+  const named =
+    partitionKey !== ''
+      ? and(ofAccounts, eq(filed.name, filedNameOf(place)))
+      : or(
+          and(eq(filed.kind, 'upstreams'), eq(filed.name, upstream)),
+          // `0` is the character after the slash.
+          and(ofAccounts, gt(filed.name, `${upstream}/`), lt(filed.name, `${upstream}0`)),
+        );
+  await orm(client)
+    .update(filed)
+    .set({ agreed: sql`${filed.agreed} || '{"credentials": "other"}'` })
+    .where(and(named, sql`jsonb_typeof(${filed.agreed} -> 'credentials') = 'number'`));
 }

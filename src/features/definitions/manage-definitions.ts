@@ -1,5 +1,6 @@
 /** Reads and changes definitions for operators. A change checks the new definition in the transaction that writes it. */
 
+import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
 import { checkDefinition } from '../../engine/definitions/check-definitions.ts';
 import { type DefinitionKind, kindWords as words } from '../../engine/definitions/definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
@@ -21,11 +22,14 @@ import {
   extend,
   type Pausable,
   parse,
+  placeOfUpstream,
   readCoveredNames,
   wordOfPause,
   write,
+  writeCredentials,
 } from './change-definitions.ts';
-import { reviewDifferences } from './filed-definitions.ts';
+import { forgetAgreedCredentials, reviewDifferences } from './filed-definitions.ts';
+import { withoutShownCredentials } from './shown-credentials.ts';
 import { isInUse } from './unfinished-jobs.ts';
 import { readUpstreamCooldowns, type UpstreamCooldown } from './upstream-cooldowns.ts';
 
@@ -84,10 +88,12 @@ export async function putDefinition<K extends DefinitionKind>(
   deps: DefinitionDependencies,
   kind: K,
   name: string,
-  definition: unknown,
+  body: unknown,
   actor: Actor = noActor,
 ): Promise<{ created: boolean; stored: Stored<K> }> {
   const put = await change(deps, async (client, reach) => {
+    const place = placeOfUpstream(name);
+    const definition = kind === 'upstreams' ? await withoutShownCredentials(client, place, body) : body;
     const known = await readCoveredNames(client, [definition]);
     const faults = checkDefinition(kind, name, definition, known, { secrets: deps.secrets });
     if (faults.length > 0) {
@@ -97,7 +103,8 @@ export async function putDefinition<K extends DefinitionKind>(
     const before = await readStored(client, kind, name);
     const parsed = parse(deps, kind, name, definition, before);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
-    await reviewDifferences(client, kind, name, stored);
+    await writeCredentials(deps, client, place, credentialsIn(definition));
+    await reviewDifferences(client, kind, name, stored, definition);
     return { created: before === undefined, stored };
   });
   if (kind === 'upstreams') {
@@ -129,6 +136,7 @@ export async function deleteDefinition(
       throw new ProblemError('in_use', `unfinished jobs depend on the ${words[kind]} "${name}"; pause it to stop them`);
     }
     await removeStored(client, kind, name);
+    if (kind === 'upstreams') await forgetAgreedCredentials(client, placeOfUpstream(name));
     await reviewDifferences(client, kind, name, undefined);
     extend(reach, kind, name, definition);
   });

@@ -5,13 +5,12 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { schemas } from '../../engine/definitions/check-definitions.ts';
 import { type DefinitionKind, definitionName } from '../../engine/definitions/definitions.ts';
 import type { Stored } from '../../engine/definitions/stored-definitions.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
-import { ProblemError } from '../../system/errors.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
+import { placeOfUpstream } from './change-definitions.ts';
 import {
   type DefinitionDependencies,
   deleteDefinition,
@@ -23,8 +22,17 @@ import {
   putDefinition,
   setPaused,
 } from './manage-definitions.ts';
+import { withoutReadOnly } from './read-only-members.ts';
 import { resumeService, resumeUpstream } from './resume.ts';
-import { addedMembers, pauseRequestSchema, resumeUpstreamSchema, showPause, storedSchemas } from './schemas.ts';
+import {
+  addedMembers,
+  pauseRequestSchema,
+  putSchemas,
+  resumeUpstreamSchema,
+  showPause,
+  storedSchemas,
+} from './schemas.ts';
+import { showCredentials } from './shown-credentials.ts';
 
 const kinds = {
   upstreams: { path: '/admin/upstreams', one: 'an upstream', many: 'upstreams', id: 'Upstream' },
@@ -99,17 +107,23 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
           'The change applies in every replica once this request returns. You may send back the response of a GET; read-only fields are ignored.',
         tags,
         params: nameParameter,
-        body: schemas[kind],
+        body: putSchemas[kind],
         errors: ['invalid_definition'],
         response: { 200: answer.describe('Replaced'), 201: answer.describe('Created') },
       },
     },
     async (request, reply) => {
       const { name } = request.params;
-      const { created, stored } = await putDefinition(deps, kind, name, withoutAdded(request.body, name), {
-        by: request.principal.name,
-        reason: null,
-      });
+      const { created, stored } = await putDefinition(
+        deps,
+        kind,
+        name,
+        withoutReadOnly(request.body, { name }, addedMembers),
+        {
+          by: request.principal.name,
+          reason: null,
+        },
+      );
       return reply.code(created ? 201 : 200).send(await showOne(deps, kind, request.principal.tenant, stored));
     },
   );
@@ -126,7 +140,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
             ? 'Always allowed. If you create a limit with the same name, recent starts still count against it.'
             : kind === 'queues'
               ? '409 `in_use` while unfinished jobs depend on it, and always for `default`, the queue for items that name none.'
-              : '409 `in_use` while unfinished jobs depend on it.',
+              : 'Also deletes its accounts and credentials. 409 `in_use` while unfinished jobs depend on it.',
         tags,
         params: nameParameter,
         errors: kind === 'rate_limits' ? [] : ['in_use'],
@@ -260,13 +274,15 @@ async function show(
   const names = items.map((item) => item.name);
   const cooldowns = await listCooldowns(deps, names);
   const paces = await listPaces(deps, names);
+  const credentials = await showCredentials(deps.database, names.map(placeOfUpstream));
   const hideId = await hideForeignIds(
     deps,
     tenant,
     cooldowns.map(({ jobId }) => jobId),
   );
-  return pausable.map((upstream) => ({
+  return pausable.map((upstream, place) => ({
     ...upstream,
+    credentials: credentials[place],
     cooldowns: cooldowns
       .filter((cooldown) => cooldown.upstream === upstream.name)
       .map(({ partitionKey, state, until, reason, status, header, jobId, at }) => ({
@@ -288,16 +304,4 @@ async function show(
         status,
       })),
   }));
-}
-
-/** A definition that was read can be changed and sent back; its name must be the one in the path. */
-function withoutAdded(body: unknown, name: string): unknown {
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) return body;
-  if ('name' in body && body.name !== name) {
-    const message = `must be the name in the path, ${JSON.stringify(name)}, or be left out`;
-    throw new ProblemError('invalid_definition', `name ${message}`, {
-      errors: [{ pointer: '/name', code: 'invalid', message }],
-    });
-  }
-  return Object.fromEntries(Object.entries(body).filter(([member]) => member !== 'name' && !addedMembers.has(member)));
 }

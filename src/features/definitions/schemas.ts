@@ -10,8 +10,9 @@ import {
 } from '../../engine/definitions/definitions.ts';
 import type { Pause } from '../../engine/definitions/pauses.ts';
 import { sample } from '../../http/schemas.ts';
+import { putCredentialsSchema, shownCredentialsSchema } from './shown-credentials.ts';
 
-upstreamSchema.register(z.globalRegistry, {
+const putUpstreamSchema = upstreamSchema.extend({ credentials: putCredentialsSchema }).meta({
   id: 'UpstreamDefinition',
   description: 'A third-party API, or a group of its endpoints with a quota of its own',
   examples: [
@@ -34,6 +35,9 @@ queueSchema.register(z.globalRegistry, {
   description: 'A named group of jobs',
   examples: [{ ordering: 'fifo' }],
 });
+
+/** Bodies by kind. */
+export const putSchemas = { upstreams: putUpstreamSchema, rate_limits: rateLimitSchema, queues: queueSchema } as const;
 
 const cooldownSchema = z
   .object({
@@ -104,7 +108,8 @@ export const pauseRequestSchema = z
   .nullish()
   .meta({ examples: [{ reason: 'the provider is down for maintenance' }] });
 
-const added = {
+/** What every stored definition has. */
+export const added = {
   revision: z.number().int().describe('A config file that has a `revision` overwrites it only with a higher one'),
   updated_at: z.iso.datetime().describe('When it was last changed'),
 };
@@ -129,6 +134,7 @@ export const storedSchemas = {
     .object({
       name: definitionName,
       ...upstreamSchema.shape,
+      credentials: shownCredentialsSchema,
       ...added,
       pause: pauseSchema,
       cooldowns: z
@@ -166,6 +172,7 @@ export const storedSchemas = {
           fuse: { statuses: [401] },
           paused: false,
           allow_private_addresses: false,
+          credentials: null,
           revision: 0,
           updated_at: sample.at,
           pause: null,

@@ -1,10 +1,13 @@
 /** Unfinished jobs in a change of definitions: whether a job depends on a name, and which jobs must be held. */
 
-import { eq } from 'drizzle-orm';
+import { and, eq, isNotNull } from 'drizzle-orm';
 import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
-import { queues, upstreams } from '../../db/schema.ts';
+import { accounts, queues, upstreams } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
+import type { Place } from '../../engine/credentials/vault.ts';
+import type { Upstream } from '../../engine/definitions/definitions.ts';
+import { readStored } from '../../engine/definitions/stored-definitions.ts';
 
 /**
  * Whether an unfinished job uses this upstream or queue, or a submission is about to store one. If not, no such job can be
@@ -29,23 +32,65 @@ export async function isInUse(client: TransactionClient, kind: 'upstreams' | 'qu
 }
 
 /**
- * Holds the jobs of an upstream that may already have taken effect (`first_sent_at`; throttles do not count). At another
- * address or under another header, the upstream would not recognise their keys. A settle holds the running ones: it
- * compares `target_changed_at` with their admission. Meanwhile, no claim runs at the upstream and no person can move jobs.
+ * If the address or the idempotency header of an upstream changes, holds its jobs that may already have taken effect
+ * (fn.hold_sent_jobs). A new address does not affect accounts that have their own. A settle holds the running jobs: it compares
+ * `target_changed_at` with their admission. Meanwhile, no claim runs at the upstream and no person can move jobs.
  * Lock order: the upstream's advisory lock, the definitions' lock, job rows.
  */
-export async function moveTarget(client: TransactionClient, upstream: string): Promise<void> {
-  await client.query(`select ${fn}.lock_upstream($1)`, [upstream]);
+export async function moveUpstream(
+  client: TransactionClient,
+  name: string,
+  from: Upstream,
+  to: Upstream,
+): Promise<void> {
+  const hasOtherHeader = from.idempotency_header?.toLowerCase() !== to.idempotency_header?.toLowerCase();
+  if (!hasOtherHeader && isSameAddress(from.base_url, to.base_url)) return;
+  await client.query(`select ${fn}.lock_upstream($1)`, [name]);
   await client.query(`select ${fn}.lock_definitions()`);
-  await orm(client).update(upstreams).set({ targetChangedAt: clockTime }).where(eq(upstreams.name, upstream));
+  const moved = { targetChangedAt: clockTime };
+  await orm(client).update(upstreams).set(moved).where(eq(upstreams.name, name));
+  if (hasOtherHeader) {
+    await orm(client)
+      .update(accounts)
+      .set(moved)
+      .where(and(eq(accounts.upstream, name), isNotNull(accounts.baseUrl)));
+  }
   await client.query(
-    `select ${fn}.park(${fn}.take_waiting(array(
-       select j.job_id from (
-         select p.job_id, p.lane_id, p.first_sent_at from sluice.parked_jobs p where p.state = 'scheduled' or p.reason = 'fuse'
-         union all
-         select r.job_id, r.lane_id, r.first_sent_at from sluice.ready_jobs r) j
-         join sluice.lanes l on l.id = j.lane_id join sluice.lane_groups g on g.id = l.group_id
-        where g.upstream = $1 and j.first_sent_at is not null)), 'held', 'upstream_changed', null)`,
-    [upstream],
+    `select ${fn}.hold_sent_jobs(array(
+       select l.id from sluice.lane_groups g join sluice.lanes l on l.group_id = g.id
+        where g.upstream = $1 and ($2 or not exists (
+          select from sluice.accounts a where a.upstream = $1 and a.partition_key = l.partition_key and a.base_url is not null))))`,
+    [name, hasOtherHeader],
   );
+}
+
+/**
+ * The same for the `base_url` of an account, whose row is locked. null: that of the upstream. Claims at the upstream pause only
+ * if the account has unfinished jobs.
+ */
+export async function moveAccount(
+  client: TransactionClient,
+  place: Place,
+  from: string | null,
+  to: string | null,
+): Promise<void> {
+  if (from === to) return;
+  const key = [place.upstream, place.partitionKey];
+  const locked = await client.query(`select ${fn}.lock_upstream($1) where ${fn}.account_has_jobs($1, $2)`, key);
+  const { base_url } = (await readStored(client, 'upstreams', place.upstream))!.definition;
+  const hasMoved = !isSameAddress(from ?? base_url, to ?? base_url);
+  // An account that now names the address that it had before still counts the last move of the upstream.
+  await client.query(
+    `update sluice.accounts a
+        set target_changed_at = case when $3 then clock_timestamp() when a.base_url is not null then a.target_changed_at
+                                     else greatest(a.target_changed_at, u.target_changed_at) end
+       from sluice.upstreams u where u.name = a.upstream and a.upstream = $1 and a.partition_key = $2`,
+    [...key, hasMoved],
+  );
+  if (hasMoved && locked.length > 0)
+    await client.query(`select ${fn}.hold_sent_jobs(${fn}.lanes_of_account($1, $2))`, key);
+}
+
+function isSameAddress(a: string, b: string): boolean {
+  return new URL(a).href.replace(/\/+$/, '') === new URL(b).href.replace(/\/+$/, '');
 }

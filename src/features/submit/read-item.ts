@@ -207,7 +207,9 @@ function termsOf(
     costs: item.costs ?? defaults.costs ?? null,
     priority: item.priority ?? defaults.priority ?? 0,
     headers: Object.fromEntries(unreported),
-    partitionKey: reported.has(`${pointer}/partition_key`) ? undefined : orDefault(item.partition_key, defaults.partition_key),
+    partitionKey: reported.has(`${pointer}/partition_key`)
+      ? undefined
+      : orDefault(item.partition_key, defaults.partition_key),
   };
 }
 

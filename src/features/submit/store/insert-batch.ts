@@ -82,7 +82,12 @@ export async function storeItems(
   writeBatchRow: (verdicts: readonly KeyVerdict[]) => Promise<void>,
 ): Promise<ItemVerdict[]> {
   const { tenant, first } = place;
-  const { items: checked, groups } = await checkItems(client, tenant, await withEarlierKeys(client, tenant, submitted), first);
+  const { items: checked, groups } = await checkItems(
+    client,
+    tenant,
+    await withEarlierKeys(client, tenant, submitted),
+    first,
+  );
   const replacing = await lockReplaced(client, tenant, checked, first);
   const { items, replaces } = replacing;
   const lanes = items.map(({ job, faults }, at) =>

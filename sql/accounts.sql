@@ -1,0 +1,49 @@
+-- What a change of an account means for its jobs. These functions find its lanes by index, and read no other lane.
+
+-- The lanes of a partition key at an upstream, of all queues and tenants.
+create function fn.lanes_of_account(p_upstream text, p_partition text) returns bigint[] language plpgsql stable
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
+begin
+  return array(select l.id from sluice.lane_groups g
+                cross join lateral (select x.id from sluice.lanes x where x.group_id = g.id and x.partition_key = p_partition offset 0) l
+                where g.upstream = p_upstream);
+end $$;
+
+create function fn.account_has_jobs(p_upstream text, p_partition text) returns boolean language plpgsql stable as $$
+declare
+  v_lanes bigint[] := fn.lanes_of_account(p_upstream, p_partition);
+begin
+  if v_lanes = '{}' then return false; end if;
+  return exists (select from sluice.ready_jobs j where j.lane_id = any (v_lanes))
+      or exists (select from sluice.parked_jobs j where j.lane_id = any (v_lanes))
+      or exists (select from sluice.running_jobs j where j.lane_id = any (v_lanes));
+end $$;
+
+-- Holds the waiting jobs of these lanes that may already have taken effect (`first_sent_at`; throttles do not count). At another
+-- address or under another header, the API would not recognise their keys. The caller has locked the upstream.
+create function fn.hold_sent_jobs(p_lanes bigint[]) returns void language sql as $$
+  select fn.park(fn.take_waiting(array(
+    select p.job_id from sluice.parked_jobs p
+     where p.lane_id = any (p_lanes) and p.first_sent_at is not null and (p.state = 'scheduled' or p.reason = 'fuse')
+    union all
+    select r.job_id from sluice.ready_jobs r where r.lane_id = any (p_lanes) and r.first_sent_at is not null)),
+    'held', 'upstream_changed', null)
+$$;
+
+-- Follows the commit of a change of an account. Waits for the claims that may have read the old account, then ends the stops of
+-- its lanes and wakes them. Returns how long the permits of those claims can last, in milliseconds.
+create function fn.publish_account(p_upstream text, p_partition text) returns int language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
+declare
+  v_lanes bigint[] := fn.lanes_of_account(p_upstream, p_partition);
+  v_stopped bigint[];
+begin
+  if v_lanes = '{}' then return 0; end if;
+  perform fn.pass_upstreams(array[p_upstream]);
+  v_stopped := array(select s.lane_id from sluice.stops s where s.lane_id = any (v_lanes));
+  if v_stopped <> '{}' then perform fn.resume_lanes(v_stopped); end if;
+  perform fn.wake_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is distinct from 'empty'));
+  return (select greatest(40, max(w.permit_ms)) from sluice.lane_groups g
+            join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits) and w.partition_key in ('', p_partition)
+           where g.upstream = p_upstream);
+end $$;

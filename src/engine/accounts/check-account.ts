@@ -1,0 +1,60 @@
+/** Finds all errors in an account, with the codes of `check-definitions.ts`. A message never repeats a header or a credential. */
+import { type Fault, quoted } from '../../system/errors.ts';
+import { checkShape, jsonPointer } from '../../system/json/schema-faults.ts';
+import { didYouMean } from '../../system/near-name.ts';
+import { baseUrlFaults, type CheckOptions, headersFaults } from '../definitions/check-upstream.ts';
+import { definitionNamePattern, type RateLimit, type Upstream } from '../definitions/definitions.ts';
+import { isObject, membersOf, soundFields } from '../definitions/sound-fields.ts';
+import { keyFault } from '../items/idempotency.ts';
+import { accountSchema } from './account.ts';
+import { givenCredentialsFaults, withoutCredentials } from './given-credentials.ts';
+
+/** The definitions that an account refers to. A field is missing if it has an error of its own. */
+export interface AccountContext {
+  readonly upstreamName: string;
+  readonly upstream: Partial<Upstream>;
+  readonly rateLimits: ReadonlyMap<string, Partial<RateLimit>>;
+}
+
+/** Pointers count from the account. */
+export function checkAccount(
+  partitionKey: string,
+  definition: unknown,
+  context: AccountContext,
+  options: CheckOptions,
+): Fault[] {
+  const faults: Fault[] = [];
+  const wrongKey = keyFault(partitionKey);
+  if (wrongKey !== null) {
+    faults.push({ code: 'invalid_name', message: `the partition key ${quoted(partitionKey)} ${wrongKey}` });
+  }
+  for (const fault of checkShape(accountSchema, withoutCredentials(definition)).faults ?? []) {
+    const isSize = fault.code === 'invalid' && fault.pointer?.startsWith('/limits/');
+    faults.push(isSize ? { ...fault, code: 'invalid_limit' } : fault);
+  }
+  if (!isObject(definition)) return faults;
+  const { base_url, headers = {} } = soundFields(accountSchema, definition);
+  const { allow_private_addresses = false, idempotency_header = null } = context.upstream;
+  if (base_url != null) faults.push(...baseUrlFaults(base_url, allow_private_addresses));
+  faults.push(...headersFaults(headers, idempotency_header, options));
+  faults.push(...givenCredentialsFaults(definition, context.upstream, options));
+  for (const name of limitsNamedBy(definition)) {
+    const message = whyNoSize(name, context);
+    if (message !== null) faults.push({ pointer: jsonPointer(['limits', name]), code: 'invalid_limit', message });
+  }
+  return faults;
+}
+
+/** Accepts an unchecked account. */
+export function limitsNamedBy(definition: unknown): string[] {
+  return Object.keys(membersOf(membersOf(definition).limits)).filter((name) => definitionNamePattern.test(name));
+}
+
+/** null: an account of this upstream can give the limit a size. */
+function whyNoSize(name: string, { upstreamName, rateLimits }: AccountContext): string | null {
+  const limit = rateLimits.get(name);
+  if (limit === undefined) return `there is no rate limit "${name}"${didYouMean(name, rateLimits.keys())}`;
+  if (limit.by_partition === false) return `the rate limit has one window for all accounts; it needs "by_partition"`;
+  const covers = limit.queues?.length !== 0 || (limit.upstreams?.includes(upstreamName) ?? true);
+  return covers ? null : `the rate limit does not cover the upstream ${upstreamName}`;
+}

@@ -1,0 +1,47 @@
+/**
+ * The member `credentials` of an upstream or an account. It is write-only, so it is taken out before the rest of the definition
+ * is parsed, compared or stored. If it is omitted, the stored credentials stay. null removes them.
+ */
+import type { z } from 'zod';
+import type { Fault } from '../../system/errors.ts';
+import { checkShape } from '../../system/json/schema-faults.ts';
+import { checkCredentials } from '../credentials/check-credentials.ts';
+import { type Credentials, credentialsSchema } from '../credentials/schema.ts';
+import type { CheckOptions } from '../definitions/check-upstream.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import { isObject } from '../definitions/sound-fields.ts';
+
+/** undefined: keep the stored ones. null: remove them. */
+export type GivenCredentials = Credentials | null | undefined;
+
+export const aboutGivenCredentials =
+  'Stored encrypted, and never returned. Omit the member to keep the stored credentials; null removes them';
+const givenSchema = credentialsSchema.nullable().optional().describe(aboutGivenCredentials);
+
+/** A definition as the config file has it. */
+export function withCredentialsSchema<Shape extends z.ZodRawShape>(schema: z.ZodObject<Shape, z.core.$strict>) {
+  return schema.extend({ credentials: givenSchema });
+}
+
+/** Accepts an unchecked definition. */
+export function withoutCredentials(definition: unknown): unknown {
+  if (!isObject(definition)) return definition;
+  const { credentials: _writeOnly, ...rest } = definition;
+  return rest;
+}
+
+/** The credentials of a checked definition. */
+export function credentialsIn(definition: unknown): GivenCredentials {
+  return givenSchema.parse((definition as Record<string, unknown>).credentials);
+}
+
+/** Pointers count from the definition. No message repeats a value. */
+export function givenCredentialsFaults(
+  { credentials }: Record<string, unknown>,
+  upstream: Partial<Upstream>,
+  options: CheckOptions,
+): Fault[] {
+  if (credentials == null) return [];
+  const { value, faults } = checkShape(credentialsSchema, credentials, '/credentials');
+  return faults ?? checkCredentials(value, upstream, options);
+}

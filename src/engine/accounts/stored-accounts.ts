@@ -1,0 +1,101 @@
+/** Reads and writes accounts, always by their keys. The row with the empty partition key is no account, and no function here returns it. */
+import { and, eq, gt, type SQL } from 'drizzle-orm';
+import type { Queryable } from '../../db/database.ts';
+import { anyOf, clockTime, orm } from '../../db/orm.ts';
+import { accounts } from '../../db/schema.ts';
+import type { TransactionClient } from '../../db/transaction.ts';
+import type { Place } from '../credentials/vault.ts';
+import { keyFault } from '../items/idempotency.ts';
+import type { Account } from './account.ts';
+
+export interface StoredAccount extends Place {
+  readonly definition: Account;
+  /** As for other definitions. */
+  readonly revision: number;
+  readonly updatedAt: Date;
+}
+
+const { upstream, partitionKey, tenant, baseUrl, headers, limits, revision, updatedAt } = accounts;
+const columns = { upstream, partitionKey, tenant, baseUrl, headers, limits, revision, updatedAt };
+type Row = Pick<typeof accounts.$inferSelect, keyof typeof columns>;
+
+/** The accounts with these keys that exist. */
+export function readAccounts(database: Queryable, of: string, keys: readonly string[]): Promise<StoredAccount[]> {
+  // PostgreSQL cannot even be asked for some illegal keys (NUL).
+  const legal = keys.filter((key) => keyFault(key) === null);
+  return select(database, of, anyOf(partitionKey, legal), legal.length);
+}
+
+/** By partition key, after `after` (empty: from the first), at most `limit`. */
+export function listAccounts(database: Queryable, of: string, after: string, limit: number): Promise<StoredAccount[]> {
+  return select(database, of, gt(partitionKey, after), limit);
+}
+
+/**
+ * Locks an account until the transaction ends; undefined: there is none.
+ * @param strength `update` also waits for submissions that name the account
+ */
+export async function lockAccount(
+  client: TransactionClient,
+  place: Place,
+  strength: 'no key update' | 'update',
+): Promise<StoredAccount | undefined> {
+  if (keyFault(place.partitionKey) !== null) return undefined;
+  return (await orm(client).select(columns).from(accounts).where(at(place)).for(strength)).map(toStored)[0];
+}
+
+/** Locks an account, and returns it. If there is none, creates an empty one for `updateAccount`, and returns undefined. */
+export async function lockOrCreateAccount(client: TransactionClient, place: Place): Promise<StoredAccount | undefined> {
+  // Repeats only if another transaction creates the account at the same moment.
+  while (true) {
+    const stored = await lockAccount(client, place, 'no key update');
+    if (stored !== undefined) return stored;
+    const created = await orm(client).insert(accounts).values(place).onConflictDoNothing().returning({ upstream });
+    if (created.length > 0) return undefined;
+  }
+}
+
+export async function updateAccount(
+  client: TransactionClient,
+  place: Place,
+  account: Account,
+  revision: number,
+): Promise<StoredAccount> {
+  const [row] = await orm(client)
+    .update(accounts)
+    .set({
+      tenant: account.tenant,
+      baseUrl: account.base_url,
+      headers: nullIfEmpty(account.headers),
+      limits: nullIfEmpty(account.limits as NonNullable<Row['limits']>),
+      revision,
+      updatedAt: clockTime,
+    })
+    .where(at(place))
+    .returning(columns);
+  return toStored(row!);
+}
+
+/** Its credentials and tokens go with it. */
+export async function removeAccount(client: TransactionClient, place: Place): Promise<void> {
+  await orm(client).delete(accounts).where(at(place));
+}
+
+async function select(database: Queryable, of: string, keys: SQL, limit: number): Promise<StoredAccount[]> {
+  const where = and(eq(upstream, of), keys);
+  return (await orm(database).select(columns).from(accounts).where(where).orderBy(partitionKey).limit(limit)).map(
+    toStored,
+  );
+}
+
+function at(place: Place): SQL | undefined {
+  return and(eq(upstream, place.upstream), eq(partitionKey, place.partitionKey));
+}
+
+function nullIfEmpty<T extends object>(map: T): T | null {
+  return Object.keys(map).length === 0 ? null : map;
+}
+
+function toStored({ tenant, baseUrl, headers, limits, ...rest }: Row): StoredAccount {
+  return { ...rest, definition: { tenant, base_url: baseUrl, headers: headers ?? {}, limits: limits ?? {} } };
+}

@@ -1,0 +1,62 @@
+/**
+ * The steps of a change of an account that the admin API and the config file share. A change writes one row and locks no other
+ * definition, so accounts can change concurrently. What it costs does not depend on their number.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { fn } from '../../db/functions.ts';
+import type { TransactionClient } from '../../db/transaction.ts';
+import { accountSchema } from '../../engine/accounts/account.ts';
+import { credentialsIn, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
+import { lockOrCreateAccount, type StoredAccount, updateAccount } from '../../engine/accounts/stored-accounts.ts';
+import type { Place } from '../../engine/credentials/vault.ts';
+import { outlastSizes } from '../../engine/windows/account-sizes.ts';
+import { type DefinitionDependencies, writeCredentials } from '../definitions/change-definitions.ts';
+import { moveAccount } from '../definitions/unfinished-jobs.ts';
+
+export interface AccountChange extends Place {
+  /** undefined: created. */
+  readonly before: StoredAccount | undefined;
+  /** undefined: deleted. */
+  readonly after: StoredAccount | undefined;
+}
+
+/** Creates or replaces an account. @param definition checked, with its credentials */
+export async function writeAccount(
+  deps: DefinitionDependencies,
+  client: TransactionClient,
+  place: Place,
+  definition: unknown,
+  revision: number,
+): Promise<AccountChange & { readonly after: StoredAccount }> {
+  const account = accountSchema.parse(withoutCredentials(definition));
+  const before = await lockOrCreateAccount(client, place);
+  await moveAccount(client, place, before?.definition.base_url ?? null, account.base_url);
+  await writeCredentials(deps, client, place, credentialsIn(definition));
+  const after = await updateAccount(client, place, account, Math.max(revision, before?.revision ?? 0));
+  return { ...place, before, after };
+}
+
+/**
+ * Follows the commit, and lets the stopped lanes of the accounts try again. Returns when no call can start at an old address,
+ * for an old tenant or under an old size. New credentials and headers do not wait for calls that are admitted already.
+ */
+export async function publishAccounts(
+  { database, clock, notifyWorkers }: DefinitionDependencies,
+  changes: readonly AccountChange[],
+): Promise<void> {
+  let waitMs = 0;
+  for (const { upstream, partitionKey, before, after } of changes) {
+    const [from, to] = [before?.definition, after?.definition];
+    const [row] = await database.query<{ ms: number }>(`select ${fn}.publish_account($1, $2) as ms`, [
+      upstream,
+      partitionKey,
+    ]);
+    if (from?.tenant !== to?.tenant || from?.base_url !== to?.base_url) waitMs = Math.max(waitMs, row!.ms);
+    const resized = Object.keys({ ...from?.limits, ...to?.limits }).filter(
+      (name) => !isDeepStrictEqual(from?.limits[name], to?.limits[name]),
+    );
+    waitMs = Math.max(waitMs, await outlastSizes(database, resized, partitionKey));
+  }
+  notifyWorkers?.();
+  if (waitMs > 0) await clock.sleep(waitMs);
+}

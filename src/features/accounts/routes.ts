@@ -1,0 +1,126 @@
+/** The accounts of an upstream: list, read, put, delete. Bodies are checked by the use case, whose errors have codes of their own. */
+import type { FastifyInstance } from 'fastify';
+import type { ZodTypeProvider } from 'fastify-type-provider-zod';
+import { z } from 'zod';
+import type { StoredAccount } from '../../engine/accounts/stored-accounts.ts';
+import type { Place } from '../../engine/credentials/vault.ts';
+import { listOf, listParameters } from '../../http/list-schemas.ts';
+import { validatorButForBody } from '../../http/request-validation.ts';
+import type { DefinitionDependencies } from '../definitions/change-definitions.ts';
+import { withoutReadOnly } from '../definitions/read-only-members.ts';
+import { added } from '../definitions/schemas.ts';
+import { showCredentials } from '../definitions/shown-credentials.ts';
+import { deleteAccount, getAccount, pageOfAccounts, putAccount } from './manage-accounts.ts';
+import { accountParameters, putAccountSchema, storedAccountSchema, upstreamParameter } from './schemas.ts';
+
+const path = '/admin/upstreams/:name/accounts';
+const config = { scope: 'admin' } as const;
+const tags = ['definitions'];
+const readOnly = new Set(Object.keys(added));
+
+export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
+  const typed = app.withTypeProvider<ZodTypeProvider>();
+
+  typed.get(
+    path,
+    {
+      config,
+      schema: {
+        operationId: 'listAccounts',
+        summary: 'List the accounts of an upstream',
+        description: 'By partition key.',
+        tags,
+        params: upstreamParameter,
+        querystring: z.strictObject(listParameters),
+        response: { 200: listOf(storedAccountSchema).describe('The accounts') },
+      },
+    },
+    async (request) => {
+      const { name } = request.params;
+      const [, after = ''] = (await request.openCursor(z.tuple([z.literal(name), z.string()]))) ?? [];
+      const { items, next } = await pageOfAccounts(deps, name, { after, limit: request.query.limit });
+      return {
+        items: await show(deps, items),
+        next_cursor: await request.sealCursor(next === null ? null : [name, next]),
+      };
+    },
+  );
+
+  typed.get(
+    `${path}/:partition_key`,
+    {
+      config,
+      schema: {
+        operationId: 'getAccount',
+        summary: 'Read an account',
+        tags,
+        params: accountParameters,
+        response: { 200: storedAccountSchema.describe('The stored account') },
+      },
+    },
+    async ({ params }) => (await show(deps, [await getAccount(deps, placeOf(params))]))[0]!,
+  );
+
+  typed.put(
+    `${path}/:partition_key`,
+    {
+      config,
+      validatorCompiler: validatorButForBody,
+      schema: {
+        operationId: 'putAccount',
+        summary: 'Create or replace an account',
+        description:
+          'Once this request returns, every replica admits calls with the new account, and its stopped lanes try again. You may send back the response of a GET; that keeps the credentials.',
+        tags,
+        params: accountParameters,
+        body: putAccountSchema,
+        errors: ['invalid_definition'],
+        response: { 200: storedAccountSchema.describe('Replaced'), 201: storedAccountSchema.describe('Created') },
+      },
+    },
+    async ({ params, body }, reply) => {
+      const inPath = { upstream: params.name, partition_key: params.partition_key };
+      const { created, stored } = await putAccount(deps, placeOf(params), withoutReadOnly(body, inPath, readOnly));
+      return reply.code(created ? 201 : 200).send((await show(deps, [stored]))[0]!);
+    },
+  );
+
+  typed.delete(
+    `${path}/:partition_key`,
+    {
+      config,
+      schema: {
+        operationId: 'deleteAccount',
+        summary: 'Delete an account',
+        description: 'Also deletes its credentials and tokens. 409 `in_use` while unfinished jobs depend on it.',
+        tags,
+        params: accountParameters,
+        errors: ['in_use'],
+        response: { 204: z.null().describe('Deleted') },
+      },
+    },
+    async ({ params }, reply) => {
+      await deleteAccount(deps, placeOf(params));
+      return reply.code(204).send(null);
+    },
+  );
+}
+
+function placeOf({ name, partition_key }: z.output<typeof accountParameters>): Place {
+  return { upstream: name, partitionKey: partition_key };
+}
+
+async function show(
+  { database }: DefinitionDependencies,
+  accounts: readonly StoredAccount[],
+): Promise<z.output<typeof storedAccountSchema>[]> {
+  const credentials = await showCredentials(database, accounts);
+  return accounts.map(({ upstream, partitionKey, definition, revision, updatedAt }, at) => ({
+    upstream,
+    partition_key: partitionKey,
+    ...definition,
+    credentials: credentials[at]!,
+    revision,
+    updated_at: updatedAt.toISOString(),
+  }));
+}

@@ -1,0 +1,75 @@
+/** Credentials as the admin API shows them: their type and their state, and none of their values. A PUT of that form keeps them. */
+import { z } from 'zod';
+import type { Queryable } from '../../db/database.ts';
+import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
+import { aboutGivenCredentials, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
+import { credentialsSchema } from '../../engine/credentials/schema.ts';
+import type { Place } from '../../engine/credentials/vault.ts';
+import { definitionNamePattern } from '../../engine/definitions/definitions.ts';
+import { membersOf } from '../../engine/definitions/sound-fields.ts';
+import { keyFault } from '../../engine/items/idempotency.ts';
+
+const stateSchema = z
+  .strictObject({
+    type: z.enum(credentialsSchema.options.map(({ shape }) => shape.type.value)).describe('The kind of credentials'),
+    version: z.number().int().describe('Grows when a PUT changes them'),
+    refused_at: z.iso
+      .datetime()
+      .nullable()
+      .describe('When the token endpoint refused them for good, so that you must PUT new ones; null: it has not'),
+    error: z.string().nullable().describe('Why the last request for a token failed; null: it did not'),
+  })
+  .meta({
+    id: 'CredentialsState',
+    description: 'Stored credentials without their values. Send it back in a PUT to keep them',
+    examples: [{ type: 'header', version: 1, refused_at: null, error: null }],
+  });
+
+credentialsSchema.register(z.globalRegistry, {
+  id: 'Credentials',
+  description: credentialsSchema.description!,
+  examples: [{ type: 'header', name: 'authorization', value: 'Bearer ${API_KEY}' }],
+});
+
+/** The member `credentials` of a response. */
+export const shownCredentialsSchema = stateSchema.nullable().describe('null: there are none');
+
+/** The member `credentials` of a PUT. */
+export const putCredentialsSchema = z
+  .union([credentialsSchema, stateSchema])
+  .nullable()
+  .optional()
+  .describe(aboutGivenCredentials);
+
+/** In the order of `places`. */
+export async function showCredentials(
+  database: Queryable,
+  places: readonly Place[],
+): Promise<z.output<typeof shownCredentialsSchema>[]> {
+  return (await readCredentialStates(database, places)).map(
+    (state) =>
+      state && {
+        type: state.type,
+        version: state.version,
+        refused_at: state.refusedAt?.toISOString() ?? null,
+        error: state.error,
+      },
+  );
+}
+
+/**
+ * Removes `credentials` from an unchecked definition if a GET of this place has shown them. A copy from another place stays, and
+ * fails the check, because it has no values.
+ */
+export async function withoutShownCredentials(
+  database: Queryable,
+  place: Place,
+  definition: unknown,
+): Promise<unknown> {
+  const { data: shown } = stateSchema.safeParse(membersOf(definition).credentials);
+  const { upstream, partitionKey } = place;
+  const isLegal = definitionNamePattern.test(upstream) && (partitionKey === '' || keyFault(partitionKey) === null);
+  if (shown === undefined || !isLegal) return definition;
+  const [stored] = await readCredentialStates(database, [place]);
+  return stored?.type === shown.type ? withoutCredentials(definition) : definition;
+}

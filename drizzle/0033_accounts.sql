@@ -21,6 +21,8 @@ CREATE TABLE "sluice"."tokens" (
 	"version" integer DEFAULT 0 NOT NULL,
 	"access_token" "bytea",
 	"refresh_token" "bytea",
+	"rotations" integer DEFAULT 0 NOT NULL,
+	"fetched_at" timestamp with time zone,
 	"refresh_at" timestamp with time zone,
 	"usable_until" timestamp with time zone,
 	"fetch_at" timestamp with time zone,

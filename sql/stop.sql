@@ -10,6 +10,7 @@ declare
   s sluice.stops;
   j sluice.jobs;
 begin
+  if fn.had_older_account(e, o.upstream) then return; end if;
   select * into s from sluice.stops x where x.lane_id = e.lane_id for update;
   if not found then
     insert into sluice.stops (lane_id, state, job_id, status, message, at)
@@ -24,6 +25,14 @@ begin
            last_seq = (select max((fn.ends_of_batch(b.batch_id)).last_seq) from sluice.jobs b where b.id in (s.job_id, e.job_id))
      where x.lane_id = e.lane_id;
   end if;
+end $$;
+
+-- Whether a PUT has changed the account of this call, or the credentials of its upstream, since the call was admitted.
+create function fn.had_older_account(e fn.ended, p_upstream text) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.accounts a
+                  where a.upstream = p_upstream and a.updated_at > e.admitted_at
+                    and a.partition_key in ('', (select l.partition_key from sluice.lanes l where l.id = e.lane_id)));
 end $$;
 
 -- Whether this job is later than the stop, and has other headers than the refused job.

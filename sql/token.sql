@@ -5,15 +5,17 @@
 -- closed lanes. So no wake-up is lost.
 
 -- The token for the lanes of a partition key: that of the account's credentials, or else of the upstream's. All null: they are not OAuth.
-create function fn.token_of(p_upstream text, p_partition text) returns sluice.tokens language plpgsql stable as $$
+-- A lane that names the account of another tenant has none. p_tenant null: the account's own.
+create function fn.token_of(p_upstream text, p_partition text, p_tenant text default null) returns sluice.tokens language plpgsql stable as $$
 declare
+  a record;
   t sluice.tokens;
 begin
-  select * into t from sluice.tokens x where x.upstream = p_upstream and x.partition_key = p_partition;
-  if found or exists (select from sluice.accounts a where a.upstream = p_upstream and a.partition_key = p_partition and a.credentials is not null) then
-    return t;
-  end if;
-  select * into t from sluice.tokens x where x.upstream = p_upstream and x.partition_key = '';
+  select x.tenant, x.credentials is not null as has_credentials into a from sluice.accounts x
+   where x.upstream = p_upstream and x.partition_key = p_partition and p_partition <> '';
+  if a.tenant <> p_tenant then return t; end if;
+  select * into t from sluice.tokens x
+   where x.upstream = p_upstream and x.partition_key = case when a.has_credentials then p_partition else '' end;
   return t;
 end $$;
 
@@ -38,7 +40,7 @@ end $$;
 -- For a lane whose other gates are open. Asks for a token if the lane has none, or will soon have none.
 create function fn.judge_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
-  t sluice.tokens := fn.token_of(g.upstream, l.partition_key);
+  t sluice.tokens := fn.token_of(g.upstream, l.partition_key, l.tenant);
   was_usable boolean := fn.is_usable(t, p_now);
   v_job uuid;
 begin
@@ -67,7 +69,7 @@ end $$;
 
 -- Whether the lane has no token, and a worker is to fetch one.
 create function fn.waits_for_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns boolean language sql stable as $$
-  select t.fetch_at is not null and not fn.is_usable(t, p_now) from fn.token_of(g.upstream, l.partition_key) t
+  select t.fetch_at is not null and not fn.is_usable(t, p_now) from fn.token_of(g.upstream, l.partition_key, l.tenant) t
 $$;
 
 -- The caller holds the row of the token.
@@ -124,7 +126,8 @@ begin
     leases := leases || (
       select json_build_object('id', p_lease, 'upstream', fn.stored_upstream(u), 'partitionKey', t.partition_key, 'failures', t.failures,
                                'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
-                               'grants', encode(t.refresh_token, 'base64'), 'timeoutMs', fn.token_timeout_ms(u), 'atUs', fn.us_of(v_now))
+                               'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations,
+                               'timeoutMs', fn.token_timeout_ms(u), 'atUs', fn.us_of(v_now))
         from sluice.accounts a where a.upstream = t.upstream and a.partition_key = t.partition_key);
     p_busy := p_busy || jsonb_build_object(t.upstream, coalesce((p_busy ->> t.upstream::text)::int, 0) + 1);
     if (p_busy ->> t.upstream::text)::int >= p_of_upstream then v_full := v_full || t.upstream::text; end if;
@@ -146,18 +149,20 @@ declare
 begin
   select * into t from sluice.tokens x where x.upstream = p ->> 'upstream' and x.partition_key = p ->> 'partitionKey' for no key update;
   if not found then return false; end if;
-  is_newest := t.refresh_token is not distinct from decode(p ->> 'grants', 'base64');
+  is_newest := t.rotations = (p ->> 'rotations')::int;
   if t.lease_id is distinct from (p ->> 'id')::uuid then
     if v_rotated is null or not is_newest then return false; end if;
-    update sluice.tokens x set refresh_token = v_rotated where x.upstream = t.upstream and x.partition_key = t.partition_key;
+    update sluice.tokens x set refresh_token = v_rotated, rotations = x.rotations + 1
+     where x.upstream = t.upstream and x.partition_key = t.partition_key;
     return t.refused_at is not null and t.credentials_version = (p ->> 'credentialsVersion')::int;
   end if;
   -- Also after a PUT, which may have changed only the secret of the client.
-  t.refresh_token := coalesce(v_rotated, t.refresh_token);
+  if v_rotated is not null then select v_rotated, t.rotations + 1 into t.refresh_token, t.rotations; end if;
   if t.credentials_version <> (p ->> 'credentialsVersion')::int or p ->> 'kind' = 'refused' and not is_newest then
     null;
   elsif p ->> 'kind' = 'success' then
     t.version := t.version + 1;
+    t.fetched_at := v_now;
     t.access_token := decode(p ->> 'accessToken', 'base64');
     t.refresh_at := coalesce(v_began + (p ->> 'refreshAfterMs')::float8 * interval '1 millisecond', 'infinity');
     t.usable_until := coalesce(v_began + (p ->> 'usableForMs')::float8 * interval '1 millisecond', 'infinity');
@@ -172,7 +177,8 @@ begin
   update sluice.tokens x
      set version = t.version, access_token = t.access_token, refresh_token = t.refresh_token, refresh_at = t.refresh_at,
          usable_until = t.usable_until, trial_until = t.trial_until, failures = t.failures, status = t.status, error = t.error,
-         retry_at = t.retry_at, refused_at = t.refused_at, fetch_at = null, lease_id = null, lease_until = null
+         retry_at = t.retry_at, refused_at = t.refused_at, fetched_at = t.fetched_at, rotations = t.rotations,
+         fetch_at = null, lease_id = null, lease_until = null
    where x.upstream = t.upstream and x.partition_key = t.partition_key;
   perform fn.wake_token_lanes(t.upstream, t.partition_key);
   return false;
@@ -181,8 +187,8 @@ end $$;
 -- ---------------------------------------------------------------------------------------------- a 401
 
 -- Drops the tokens that got a 401. Returns the outcomes, with those jobs made ready whose 401 does not stop their lane.
--- The next token is on trial until a call with it is accepted. A 401 is the second one if its token is on trial, or if the
--- job's last call got one too. So neither an API that refuses all tokens nor one that refuses one job causes a loop.
+-- The next token is on trial until a call with it is accepted. A 401 is the second one if its token is on trial, or if it was
+-- fetched after the job's last 401. So neither an API that refuses all tokens nor one that refuses one job causes a loop.
 create function fn.settle_tokens(p_outcomes fn.outcome[], p_ended fn.ended[]) returns fn.outcome[] language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -205,7 +211,7 @@ begin
     if c.is_accepted and t.version = c.version and t.access_token is not null then t.trial_until := null; end if;
     foreach e in array coalesce(c.refused, '{}') loop
       is_current := t.version = p_outcomes[e.nth].token_version and t.access_token is not null;
-      continue when is_current and t.trial_until > v_now or fn.got_401_before(e, c.upstream, c.partition_key);
+      continue when is_current and t.trial_until > v_now or fn.was_renewed_for(e, t);
       if is_current then select null, 'infinity' into t.access_token, t.trial_until; end if;
       p_outcomes[e.nth].next := 'ready';
       p_outcomes[e.nth].answered := false;
@@ -216,11 +222,12 @@ begin
   return p_outcomes;
 end $$;
 
--- Whether the call before this one got a 401, with the same credentials. p_partition: of the credentials.
-create function fn.got_401_before(e fn.ended, p_upstream text, p_partition text) returns boolean language plpgsql stable as $$
+-- Whether the job's call before this one got a 401 with the same credentials, and a token was fetched since.
+create function fn.was_renewed_for(e fn.ended, t sluice.tokens) returns boolean language plpgsql stable as $$
 begin
-  return coalesce((select a.status = 401 and a.started_at > (select c.updated_at from sluice.accounts c
-                                                              where c.upstream = p_upstream and c.partition_key = p_partition)
+  return coalesce((select a.status = 401 and a.ended_at < t.fetched_at
+                          and a.started_at > (select c.updated_at from sluice.accounts c
+                                               where c.upstream = t.upstream and c.partition_key = t.partition_key)
                      from sluice.attempts a where a.job_id = e.job_id and a.started_at < e.admitted_at order by a.number desc limit 1), false);
 end $$;
 

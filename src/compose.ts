@@ -153,6 +153,8 @@ async function start(
   }
   const sender = createSender({ clock, connectionsPerOrigin: config.concurrency, proxies, faultPoints });
   opened.push(() => sender.close());
+  const tokenSender = createSender({ clock, proxies });
+  opened.push(() => tokenSender.close());
 
   const exporting = config.tracing ? await (await import('./system/open-telemetry.ts')).startExporting() : undefined;
   opened.push(async () => exporting?.close());
@@ -167,6 +169,7 @@ async function start(
         clock,
         logger,
         sender,
+        tokenSender,
         concurrency: config.concurrency,
         leaseSeconds: config.leaseSeconds,
         readSecret: config.readSecret,
@@ -236,7 +239,7 @@ async function start(
       await Promise.all([closeHttp(app, graceMs, clock).then(() => logger.info('HTTP is drained')), drainWorker()]);
       running.abort();
       await notices.stop();
-      await sender.close();
+      await Promise.all([sender.close(), tokenSender.close()]);
       await exporting?.close().catch((err: unknown) => logger.warn({ err }, 'the last spans could not be sent'));
       await closePool(database, logger, clock);
       await embedded?.stop();

@@ -178,6 +178,10 @@ export const tokens = sluice.table(
     accessToken: bytea('access_token'),
     /** Encrypted `Grants` (src/engine/tokens/grants.ts); null: the provider has not replaced a refresh token. */
     refreshToken: bytea('refresh_token'),
+    /** Grows with each refresh token that is stored. */
+    rotations: integer('rotations').notNull().default(0),
+    /** When the access token was stored. */
+    fetchedAt: instant('fetched_at'),
     /** From this time, a claim that uses the access token asks for the next one. */
     refreshAt: instant('refresh_at'),
     /** No call is admitted with the access token after this time. */

@@ -54,6 +54,10 @@ export const faultPlaces = {
   'renew.after': { what: 'the lease is renewed, and the worker does not know it', takes: anyAction },
   'reaper.before_settle': { what: 'jobs of a dead worker are found and about to be taken back', takes: anyAction },
   'reaper.after_settle': { what: 'jobs of a dead worker are taken back', takes: anyAction },
+  'token.leased': { what: 'the fetch of a token is leased, and nothing has left', takes: noError },
+  'token.sent': { what: 'a token request is written to its socket', takes: noWait },
+  'token.before_write': { what: 'the response of a token endpoint is read, and not stored', takes: anyAction },
+  'token.after_write': { what: 'a token is committed, and the worker does not know it', takes: anyAction },
   'drain.begin': { what: 'the worker has received the request to stop', takes: noError },
   'drain.written': { what: 'the worker has written everything, and still has its lease', takes: noError },
 } as const satisfies Readonly<Record<string, FaultPlace>>;

@@ -17,6 +17,7 @@ export const counters = {
   sluice_jobs_reconciled_total: { help: 'Jobs that ended because the upstream confirmed an earlier call' },
   sluice_lease_expirations_total: { help: 'Jobs taken back from workers whose lease ran out' },
   sluice_scheduler_stalls_total: { help: 'Lanes and groups that were closed although a job could start' },
+  sluice_token_fetches_total: { help: 'Fetches of OAuth tokens, by outcome', labels: ['upstream', 'outcome'] },
   sluice_permits_expired_total: { help: 'Jobs that were admitted, but not sent in time' },
 } as const satisfies Record<string, Description>;
 

@@ -9,13 +9,16 @@
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { RequestLog } from '../../src/simulator/request-log.ts';
-import { type FaultPoint, faultPlaces } from '../../src/system/fault-points.ts';
+import { type FaultPoint as AnyPoint, faultPlaces } from '../../src/system/fault-points.ts';
 import { type BatchAnswer, type BatchStatus, numberedItems, type VerdictItem } from '../support/client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assertOneEffectEach } from '../support/fleet.ts';
 import { defaults, type Intake, useIntake } from '../support/intake.ts';
 import { type Service, startService } from '../support/service.ts';
 import { type Rule, useUpstreamProcess } from '../support/upstream.ts';
+
+/** The steps of a refresh are in test/long/kill-during-refresh.test.ts. */
+type FaultPoint = Exclude<AnyPoint, `token.${string}`>;
 
 /** Processes start slowly and wait for leases: so many points at a time. */
 const chains = 2;

@@ -1,5 +1,6 @@
 /** Opens the credentials of a claimed job, and makes the header of its call. Nothing that was opened is kept. */
 import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
+import { refreshTokensIn } from '../tokens/grants.ts';
 import type { ClaimedAccount } from './claimed-account.ts';
 import { fillCredentials, type NotSent, type ReadSecret } from './fill-secrets.ts';
 import { type Credentials, isOAuth } from './schema.ts';
@@ -47,7 +48,8 @@ export function credentialHeader(
     // The call does not carry the others, but the API's provider knows them.
     const given = 'refresh_token' in credentials ? credentials.refresh_token : undefined;
     const rotated = holder.refreshToken && open(holder.refreshToken);
-    secrets.push(...[token, credentials.client_secret, given, rotated].filter((each) => typeof each === 'string'));
+    secrets.push(...[token, credentials.client_secret, given].filter((each) => typeof each === 'string'));
+    if (typeof rotated === 'string') secrets.push(...refreshTokensIn(rotated));
     const name = credentials.header.toLowerCase();
     return { name, value: name === 'authorization' ? `Bearer ${token}` : token };
   }

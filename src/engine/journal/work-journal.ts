@@ -14,6 +14,7 @@ import type { ClaimedJob, Verdict } from '../job.ts';
 import { type Health, type HealthSign, UpstreamHealth } from '../outcome/upstream-health.ts';
 import type { SettleRow } from '../settle-jobs.ts';
 import { messageOfRow } from '../settle-jobs.ts';
+import type { FetchEnd, TokenLease } from '../tokens/token-store.ts';
 import { describePace } from '../windows/pace-in-force.ts';
 import { readFailedJobs } from './failed-jobs.ts';
 import { PaceLines } from './pace-lines.ts';
@@ -35,6 +36,12 @@ const healthLines = {
   cooling: ['warn', 'the upstream throttles calls: it cools down'],
   stopped: ['error', 'the upstream refuses all calls: their lane stops'],
 } as const satisfies Record<Health, readonly ['info' | 'warn' | 'error', string]>;
+
+const tokenLines = {
+  success: ['info', 'tokens can be fetched again'],
+  delayed: ['warn', 'a token could not be fetched: its lanes wait if they have none'],
+  refused: ['error', 'the token endpoint refuses the credentials: their lanes stop'],
+} as const satisfies Record<FetchEnd['kind'], readonly ['info' | 'warn' | 'error', string]>;
 
 export interface JournalOptions {
   readonly metrics: Metrics;
@@ -116,8 +123,23 @@ export class WorkJournal {
       if (row.sentAfterMs !== null)
         metrics.observe('sluice_attempt_duration_seconds', seconds, { upstream: row.upstream });
     }
+    // The first 401 of a job only renews its token.
+    if (row.tokenVersion !== undefined && row.status === 401 && job.calls === job.attemptsUsed + job.throttles) return;
     const sign = signOf(row);
     if (sign !== null) this.#watch(job, row, sign);
+  }
+
+  tokenFetched({ upstream: { name: upstream }, partitionKey, failures }: TokenLease, end: FetchEnd): void {
+    const { metrics, logger } = this.#options;
+    for (const outcome of Object.keys(tokenLines)) {
+      metrics.count('sluice_token_fetches_total', { upstream, outcome }, outcome === end.kind ? 1 : 0);
+    }
+    const ids = { upstream, partition_key: partitionKey || undefined };
+    if (end.kind === 'success') logger.debug(ids, 'a token was fetched');
+    const isChange = end.kind === 'refused' || (end.kind === 'success') === failures > 0;
+    if (!isChange || !this.#troubles.allows(upstream)) return;
+    const [level, message] = tokenLines[end.kind];
+    logger[level](end.kind === 'success' ? ids : { ...ids, status: end.status, message: end.error }, message);
   }
 
   /** Counts written outcomes. */

@@ -56,7 +56,7 @@ function characterOf(reference: string, name: string): string {
 }
 
 /** Replaces NUL and lone surrogates, which JSON escapes can produce and PostgreSQL cannot store. */
-function firstCharacters(text: string, most: number): string {
+export function firstCharacters(text: string, most: number): string {
   // Two code units make up one character at most.
   return Array.from(text.slice(0, 2 * most), (character) =>
     /[\0\p{Surrogate}]/u.test(character) ? '\ufffd' : character,

@@ -10,13 +10,16 @@ import type { Fault } from '../../system/errors.ts';
 import { noFaultPoints } from '../../system/fault-points.ts';
 import type { MemoryBudget } from '../../system/memory-budget.ts';
 import type { ClaimMemory, ClaimRequest } from '../claim-jobs.ts';
+import { Vault } from '../credentials/vault.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob } from '../job.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
 import { deregisterWorker, heldJobs, releasePrefetched } from '../leases.ts';
+import type { Sender } from '../outbound/send-request.ts';
 import { onUnknownOf } from '../outcome/settle.ts';
 import { type RunAttemptDependencies, runAttempt } from '../run-attempt.ts';
 import { returnUnstarted, type SettleRow } from '../settle-jobs.ts';
+import { TokenLoop } from '../tokens/token-loop.ts';
 import { AnswerMemory } from './answer-memory.ts';
 import { ClaimLoop, type TimedClaim } from './claim-loop.ts';
 import { ClaimPace } from './claim-pace.ts';
@@ -40,6 +43,8 @@ const memoryOwner = '/worker';
 
 export interface WorkerPoolOptions extends RunAttemptDependencies {
   readonly database: Database;
+  /** For token requests, so that slow ones take no connections from calls. Default: `sender`. */
+  readonly tokenSender?: Sender;
   readonly concurrency: number;
   readonly leaseSeconds: number;
   readonly chores: Chores;
@@ -98,7 +103,9 @@ export class WorkerPool {
   readonly #heartbeat: Heartbeat;
   readonly #settler: Settler;
   readonly #claims: ClaimLoop;
-  /** Ends maintenance and retention. */
+  readonly #tokens: TokenLoop;
+  #fetchingTokens: Promise<void> = Promise.resolve();
+  /** Ends maintenance, retention and the loop of tokens. */
   readonly #stopping = new AbortController();
   #housekeeping: Promise<unknown> = Promise.resolve();
   #onIdle: (() => void) | undefined;
@@ -142,6 +149,16 @@ export class WorkerPool {
       onLeaseLost: () => this.#heartbeat.renewNow(),
       recheckLeases: () => this.#giveBackUnknown(),
     });
+    this.#tokens = new TokenLoop({
+      ...options,
+      sender: options.tokenSender ?? options.sender,
+      vault: options.vault ?? new Vault([]),
+      parse: (stored) => this.#upstreams.read([stored]).get(stored.name)!,
+      onWritten: () => {
+        this.wake();
+        options.notifyWorkers?.();
+      },
+    });
     this.#slots = new Slots({
       clock,
       size: concurrency,
@@ -158,6 +175,7 @@ export class WorkerPool {
     this.#settler.start();
     this.#claims.start();
     const { signal } = this.#stopping;
+    this.#fetchingTokens = this.#tokens.run(signal);
     this.#housekeeping = Promise.all([
       maintain(this.#options, signal),
       this.#options.chores.retain({ ...this.#options, workerId: this.workerId }, signal),
@@ -199,6 +217,12 @@ export class WorkerPool {
     this.#draining = true;
     this.#stopping.abort();
     const loops = Promise.all([this.#claims.stop(), this.#housekeeping]);
+    // Also beyond the grace, because a rotated refresh token that is not stored can cost its grant.
+    const tokens = endsWithin(
+      this.#fetchingTokens,
+      Math.max(graceMs, this.#tokens.longestCallMs + lastWritesMs),
+      clock,
+    );
     this.#slots.clear(() => true);
     const [idle] = await Promise.all([
       this.#idleWithin(graceMs),
@@ -212,6 +236,8 @@ export class WorkerPool {
     const late = new AbortController();
     const written = await endsWithin(this.#settler.drain(late.signal), lastWritesMs, clock);
     late.abort();
+    await tokens;
+    this.#tokens.abandon();
     await faultPoints.pass('drain.written');
     const left = this.#heartbeat
       .stop()
@@ -236,6 +262,7 @@ export class WorkerPool {
     this.#pace.claimed(tookMs);
     if (claim.beganAtMs !== null) this.#databaseTime.claimed(startedAtMs, claim.beganAtMs);
     this.#options.journal.claimed(jobs, tookMs);
+    if (claim.wantsToken) this.#tokens.wake();
     this.#giveUpLost(jobs);
     if (this.#draining) {
       // The claim was in progress when the shutdown began.
@@ -328,7 +355,7 @@ export class WorkerPool {
         ? Promise.resolve(returnUnstarted(job))
         : runAttempt(job, upstream, terms, this.#options);
     const ended = job.startsAtMs === null ? attempt() : this.#waitUntil(job.startsAtMs).then(attempt);
-    void ended.then((row) => this.#end(held, this.#withAccepted(row)));
+    void ended.then((row) => this.#end(held, withToken(this.#withAccepted(row), job)));
   }
 
   #waitUntil(databaseMs: number): Promise<void> {
@@ -352,8 +379,10 @@ export class WorkerPool {
    */
   #mayStillSend({ job, cancel, startedAtMs, startedWallMs }: Held): boolean {
     if (cancel.aborted || !this.#heartbeat.hasHeldSince(startedAtMs)) return false;
-    if (job.permitMs === null) return true;
     const { clock } = this.#options;
+    const tokenEndsMs = job.token?.usableUntilMs ?? null;
+    if (tokenEndsMs !== null && clock.monotonicMs() >= this.#databaseTime.toMonotonicMs(tokenEndsMs)) return false;
+    if (job.permitMs === null) return true;
     return Math.max(clock.monotonicMs() - startedAtMs, clock.wallMs() - startedWallMs) < job.permitMs;
   }
 
@@ -494,6 +523,10 @@ async function endsWithin(work: Promise<unknown>, ms: number, clock: Clock): Pro
 /** Whether the job holds no quota while it waits for a slot, and is sent again without a person if this process crashes. */
 function isCheapToPrefetch({ job, upstream }: Held): boolean {
   return job.permitMs === null && upstream !== undefined && onUnknownOf(upstream, job.method) === 'resend';
+}
+
+function withToken(row: SettleRow, { token }: ClaimedJob): SettleRow {
+  return token === undefined ? row : { ...row, tokenVersion: token.version };
 }
 
 function bytesOf({ job: { body } }: Held): number {

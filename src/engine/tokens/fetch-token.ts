@@ -1,0 +1,84 @@
+/** One fetch of a token: opens the credentials, makes the call, and seals its result. It uses no database. */
+import type { Clock } from '../../system/clock.ts';
+import { type FaultPoints, noFaultPoints } from '../../system/fault-points.ts';
+import { fillCredentials, type ReadSecret } from '../credentials/fill-secrets.ts';
+import type { OAuthCredentials } from '../credentials/schema.ts';
+import { openCredentials } from '../credentials/store-credentials.ts';
+import type { Vault } from '../credentials/vault.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import type { Sender } from '../outbound/send-request.ts';
+import { backoffMs } from '../outcome/retry-policy.ts';
+import { type Grants, refreshTokenToSend, withRotated } from './grants.ts';
+import { buildTokenRequest, secretsOf } from './token-request.ts';
+import { delayed, type Failure, readTokenResponse } from './token-response.ts';
+import type { FetchEnd, TokenLease } from './token-store.ts';
+
+export interface FetchDependencies {
+  readonly sender: Sender;
+  readonly clock: Clock;
+  readonly vault: Vault;
+  readonly readSecret: ReadSecret;
+  readonly faultPoints?: FaultPoints;
+}
+
+const backoff = { base_ms: 500, cap_ms: 60_000 };
+
+/** @param elapsedMs the time since before the lease was asked for */
+export async function fetchToken(
+  lease: TokenLease,
+  upstream: Upstream,
+  elapsedMs: () => number,
+  { sender, clock, vault, readSecret, faultPoints = noFaultPoints }: FetchDependencies,
+): Promise<FetchEnd> {
+  const place = { upstream: lease.upstream.name, partitionKey: lease.partitionKey };
+  const seal = (text: string) => vault.seal(text, place).toString('base64');
+  const cannot = (why: string) => failed(lease, delayed(`No token can be fetched: ${why}`));
+  const sealed = Buffer.from(lease.credentials, 'base64');
+  const stored = openCredentials(vault, sealed, place) as OAuthCredentials | undefined;
+  if (stored === undefined) return cannot(vault.whyClosed(sealed));
+  const secrets: string[] = [];
+  const given = fillCredentials(stored, readSecret, secrets);
+  if ('kind' in given) return cannot(given.error);
+  const hasConsent = given.type === 'oauth2_refresh_token';
+  let grants: Grants = [];
+  if (hasConsent && lease.grants !== null) {
+    const sealedGrants = Buffer.from(lease.grants, 'base64');
+    const text = vault.open(sealedGrants, place);
+    // Without them, the token of the PUT may be one that was replaced.
+    if (text === undefined) return cannot(`${vault.whyClosed(sealedGrants)} after a DELETE`);
+    grants = JSON.parse(text) as Grants;
+  }
+  const sent = hasConsent ? { ...given, refresh_token: refreshTokenToSend(grants, given) } : given;
+
+  await faultPoints.pass('token.leased');
+  const request = buildTokenRequest(sent, upstream, readSecret, Math.ceil(lease.timeoutMs - elapsedMs()));
+  if ('kind' in request) return cannot(request.error);
+  const result = await sender.send(request, {
+    startedAtMs: clock.monotonicMs(),
+    signal: { aborted: false },
+    // A request that leaves late would have no time for its response.
+    mayStillSend() {
+      if (elapsedMs() > lease.timeoutMs / 2) return false;
+      void faultPoints.pass('token.sent');
+      return true;
+    },
+  });
+  const { refreshToken, ...read } = readTokenResponse(result, {
+    hasConsent,
+    secrets: [...secrets, ...secretsOf(given), ...secretsOf(sent)],
+    nowWallMs: clock.wallMs(),
+    retryAfterCapMs: upstream.retry.retry_after_cap_s * 1000,
+  });
+  const isRotated = hasConsent && refreshToken !== undefined && refreshToken !== refreshTokenToSend(grants, given);
+  const rotated = isRotated ? { newGrants: seal(JSON.stringify(withRotated(grants, given, refreshToken))) } : {};
+  if (read.kind !== 'success') return { ...failed(lease, read), ...rotated };
+  if (read.usableForMs !== null && read.usableForMs <= elapsedMs()) {
+    return { ...failed(lease, delayed('The token endpoint took longer than its token may be used')), ...rotated };
+  }
+  return { ...read, accessToken: seal(read.accessToken), ...rotated };
+}
+
+export function failed({ failures }: TokenLease, failure: Failure): FetchEnd {
+  const delayMs = backoffMs(backoff, failures + 1, 0.5 + Math.random() / 2);
+  return { ...failure, delayMs: Math.max(delayMs, failure.waitMs ?? 0) };
+}

@@ -1,0 +1,114 @@
+/** Decides what the response of a token endpoint means (RFC 6749, 5): a token, a delay, or a refusal that needs a person. */
+import { parseJson } from '../../system/json/json-pointer.ts';
+import { longEnough, redactText } from '../outbound/redact-secrets.ts';
+import type { CallResult, UpstreamAnswer } from '../outcome/outcome.ts';
+import { parseRetryAfter, waitsInHeaders } from '../outcome/retry-after.ts';
+import { firstCharacters } from '../outcome/upstream-message.ts';
+
+/** Times count from before the request. null: the token does not expire, as far as the provider says. */
+export interface Lifetime {
+  readonly usableForMs: number | null;
+  readonly refreshAfterMs: number | null;
+}
+
+export interface Failure {
+  /** `delayed`: another try may succeed. */
+  readonly kind: 'delayed' | 'refused';
+  readonly status: number | null;
+  /** Without credentials. */
+  readonly error: string;
+  /** From Retry-After. */
+  readonly waitMs?: number;
+}
+
+export type TokenResult = (({ readonly kind: 'success'; readonly accessToken: string } & Lifetime) | Failure) & {
+  /** It may have replaced the old one even if the rest of the response is useless. */
+  readonly refreshToken?: string;
+};
+
+export interface ResponseContext {
+  /** A person has consented to the grant, so only a person can renew it. */
+  readonly hasConsent: boolean;
+  readonly secrets: readonly string[];
+  readonly nowWallMs: number;
+  readonly retryAfterCapMs: number;
+}
+
+/** Errors that say the grant is dead: the standard's, GitHub's and Slack's. */
+const deadGrant = new Set(['invalid_grant', 'bad_refresh_token', 'invalid_refresh_token']);
+/** Errors that pass, whatever their status. */
+const passing = new Set(['temporarily_unavailable', 'server_error', 'internal_error', 'slow_down', 'ratelimited']);
+const longestWords = 300;
+const longestLifeSeconds = 365 * 86_400;
+
+export function delayed(error: string, status: number | null = null): Failure {
+  return { kind: 'delayed', status, error };
+}
+
+export function readTokenResponse(result: CallResult, context: ResponseContext): TokenResult {
+  const redact = (text: string) => redactText(text, longEnough(context.secrets));
+  if (result.kind === 'permit_expired') return delayed('The token request could not be sent in time');
+  if (result.kind !== 'answered') return delayed(`The token request failed: ${redact(result.error)}`);
+  const { answer } = result;
+  const { status } = answer;
+  const fields = fieldsOf(answer);
+  const text = (name: string) => (typeof fields[name] === 'string' && fields[name] !== '' ? fields[name] : undefined);
+  const [accessToken, refreshToken] = [text('access_token'), text('refresh_token')];
+  const isOk = status >= 200 && status <= 299;
+  if (isOk && (accessToken !== undefined || !fields.error)) {
+    const rotated = refreshToken === undefined ? {} : { refreshToken };
+    // The body may have tokens under other names, so the error has nothing of it.
+    if (accessToken === undefined || !/^[\x20-\x7e]+$/.test(accessToken)) {
+      return { ...delayed(`The token endpoint answered ${status} without a usable access_token`, status), ...rotated };
+    }
+    return { kind: 'success', accessToken, ...lifetimeOf(fields.expires_in), ...rotated };
+  }
+  const code = text('error') ?? '';
+  const words = code === '' ? wordsOf(answer, fields) : [code, text('error_description')].filter(Boolean).join(': ');
+  const hidden = longEnough([accessToken ?? '', refreshToken ?? '']);
+  const message = firstCharacters(redactText(redact(words), hidden), longestWords);
+  const said = `${status}${words === '' ? '' : ` (${message})`}`;
+  if (status >= 500 || [408, 425, 429].includes(status) || passing.has(code) || (code === '' && !answer.complete)) {
+    const wait = parseRetryAfter(waitsInHeaders(answer.headers), {
+      responseDate: answer.headers.date,
+      nowMs: context.nowWallMs,
+      capMs: context.retryAfterCapMs,
+    });
+    return {
+      ...delayed(`The token endpoint answered ${said}`, status),
+      ...(wait.kind === 'delay' && { waitMs: wait.ms }),
+    };
+  }
+  const error =
+    deadGrant.has(code) && context.hasConsent
+      ? `The account needs new consent: the token endpoint answered ${said}. PUT credentials with a new refresh_token`
+      : `The token endpoint refused the credentials with ${said}. Correct them with PUT`;
+  return { kind: 'refused', status, error };
+}
+
+/** Some providers answer with a form. */
+function fieldsOf({ body }: UpstreamAnswer): Readonly<Record<string, unknown>> {
+  const text = body.toString('utf8').trim();
+  if (/^\w+=\S*$/.test(text)) return Object.fromEntries(new URLSearchParams(text));
+  const json = parseJson(text);
+  return typeof json === 'object' && json !== null ? (json as Record<string, unknown>) : {};
+}
+
+/** For a response without the `error` of the standard. Only members that are messages count, because others may be credentials. */
+function wordsOf(
+  { status }: UpstreamAnswer,
+  { error, message, detail, title }: Readonly<Record<string, unknown>>,
+): string {
+  if (status >= 300 && status <= 399) return 'redirects are not followed';
+  const nested = (error as { message?: unknown } | null | undefined)?.message;
+  return [nested, message, detail, title].find((each): each is string => typeof each === 'string')?.trim() ?? '';
+}
+
+/** A call needs time to arrive, and providers round the end down to a second. So the last part of a token's life is not used. */
+function lifetimeOf(expiresIn: unknown): Lifetime {
+  const seconds = typeof expiresIn === 'number' || typeof expiresIn === 'string' ? Number(expiresIn) : Number.NaN;
+  if (!(seconds > 0)) return { usableForMs: null, refreshAfterMs: null };
+  const lifeMs = Math.min(seconds, longestLifeSeconds) * 1000;
+  const usableForMs = lifeMs - Math.min(lifeMs / 2, 1_000 + lifeMs / 10, 30_000);
+  return { usableForMs, refreshAfterMs: usableForMs - Math.min(usableForMs / 4, 300_000) };
+}

@@ -1,0 +1,70 @@
+/** Leases wanted tokens, and writes how their fetches ended. The statements are in sql/token.sql. */
+import { v7 as newId } from 'uuid';
+import { type Database, promptMs } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import type { StoredUpstream } from '../claim-jobs.ts';
+import type { Failure, Lifetime } from './token-response.ts';
+
+/** The right to fetch one token. Sealed values are in base64. */
+export interface TokenLease {
+  readonly id: string;
+  /** When it began, in microseconds by the database's clock. */
+  readonly atUs: number;
+  /** The token call must end within this time after that. The lease lasts longer. */
+  readonly timeoutMs: number;
+  readonly upstream: StoredUpstream;
+  readonly partitionKey: string;
+  readonly credentials: string;
+  readonly credentialsVersion: number;
+  /** null: no refresh token was rotated. */
+  readonly grants: string | null;
+  readonly rotations: number;
+  /** Fetches in a row that failed. */
+  readonly failures: number;
+}
+
+export interface TokenLeases {
+  readonly leases: readonly TokenLease[];
+  /** When the next token is wanted; null: none is. */
+  readonly nextInMs: number | null;
+}
+
+/** How a fetch ended. Sealed values are in base64. */
+export type FetchEnd = (
+  | ({ readonly kind: 'success'; readonly accessToken: string } & Lifetime)
+  | (Failure & { readonly delayMs: number })
+) & { readonly newGrants?: string };
+
+export interface Room {
+  readonly most: number;
+  readonly ofOneUpstream: number;
+  /** The fetches that this worker has in progress, by upstream. */
+  readonly busy: Readonly<Record<string, number>>;
+}
+
+export async function leaseTokens(database: Database, { most, ofOneUpstream, busy }: Room): Promise<TokenLeases> {
+  const [row] = await database.query<{ result: TokenLeases }>(
+    `select ${fn}.lease_tokens($1::uuid, $2::int, $3::int, $4::jsonb) as result`,
+    [newId(), most, ofOneUpstream, JSON.stringify(busy)],
+    'lease-tokens',
+    { withinMs: promptMs },
+  );
+  return row!.result;
+}
+
+/** May be repeated after an error. */
+export async function endFetch(database: Database, lease: TokenLease, end: FetchEnd): Promise<void> {
+  const { id, atUs, partitionKey, credentialsVersion, rotations } = lease;
+  const upstream = lease.upstream.name;
+  const [row] = await database.query<{ revived: boolean }>(
+    `select ${fn}.end_fetch($1::jsonb) as revived`,
+    [JSON.stringify({ ...end, id, atUs, upstream, partitionKey, credentialsVersion, rotations })],
+    'end-fetch',
+    { withinMs: promptMs, before: 'token.before_write', after: 'token.after_write' },
+  );
+  if (!row!.revived) return;
+  await database.query(`select ${fn}.resume_lanes(${fn}.stopped_lanes($1::text, nullif($2::text, '')))`, [
+    upstream,
+    partitionKey,
+  ]);
+}

@@ -1,0 +1,39 @@
+/** What the responses of token endpoints mean. */
+import t from 'tap';
+import { readTokenResponse } from '../../../src/engine/tokens/token-response.ts';
+
+const context = { hasConsent: true, secrets: ['the-refresh-token'], nowWallMs: 0, retryAfterCapMs: 60_000 };
+
+function read(status: number, content: object | string, headers: Record<string, string> = {}) {
+  const excerpt = typeof content === 'string' ? content : JSON.stringify(content);
+  const answer = { status, headers, body: Buffer.from(excerpt), excerpt, complete: true, truncated: false, sha256: '' };
+  return readTokenResponse({ kind: 'answered', answer, sentAfterMs: 0 }, context);
+}
+
+t.test('a token is refreshed before it is given up, and given up before it expires', async (t) => {
+  const times = (expires_in: unknown) => read(200, { access_token: 'a', expires_in });
+  t.match(times(10), { usableForMs: 8_000, refreshAfterMs: 6_000 });
+  t.match(times('3600'), { usableForMs: 3_570_000, refreshAfterMs: 3_270_000 });
+  t.match(times(1), { usableForMs: 500, refreshAfterMs: 375 });
+  for (const none of [undefined, null, 0, '0', -1, 'never', {}]) {
+    t.strictSame(times(none), { kind: 'success', accessToken: 'a', usableForMs: null, refreshAfterMs: null });
+  }
+  t.match(read(200, 'access_token=a%2Bb&refresh_token=r'), { accessToken: 'a+b', refreshToken: 'r' }, 'as a form');
+});
+
+t.test('an error means the same with the status 200, and repeats no credential', async (t) => {
+  for (const status of [200, 400]) {
+    const result = read(status, { error: 'invalid_grant', error_description: 'the-refresh-token\u0000 is unknown' });
+    t.match(result, { kind: 'refused', error: /needs new consent.*invalid_grant: \*{8}\ufffd is unknown/ });
+    t.match(read(status, { error: 'invalid_client' }), { kind: 'refused', error: /^The token endpoint refused/ });
+    t.match(read(status, { error: 'temporarily_unavailable' }), { kind: 'delayed' });
+  }
+  t.match(read(302, ''), { kind: 'refused', error: /redirects are not followed/ });
+});
+
+t.test('a 5xx, a 429 and a response without a token only delay', async (t) => {
+  t.match(read(500, { error: 'invalid_grant' }), { kind: 'delayed' });
+  t.match(read(429, '', { 'retry-after': '7' }), { kind: 'delayed', waitMs: 7_000 });
+  t.match(read(200, '<html>'), { kind: 'delayed' });
+  t.match(read(200, { access_token: 'a\nb', refresh_token: 'r' }), { kind: 'delayed', refreshToken: 'r' });
+});

@@ -217,11 +217,13 @@ $$;
 create function fn.window_levels(p_now timestamptz)
 returns table ("limit" text, per int, capacity bigint, remaining bigint, windows bigint, paused bigint, opens_at timestamptz)
 language sql stable as $$
-  select r.name::text, r.per_seconds, nullif(fn.window_largest_cost(r), 2147483647),
+  select r.name::text, r.per_seconds, nullif(coalesce(x.capacity, fn.window_largest_cost(r)), 2147483647),
          coalesce(x.room, case when r."limit" is not null then fn.window_largest_cost(r) end), x.windows, x.paused, x.opens_at
     from (select * from sluice.rate_limits y where y.deleted_at is null order by y.name limit 1000) r
    cross join lateral (
-     select min(fn.window_room(w, own)) filter (where own."limit" is not null) as room, count(*) as windows, count(*) filter (where w.paused) as paused,
+     select min(fn.window_room(w, own)) filter (where own."limit" is not null) as room,
+            (array_agg(fn.window_largest_cost(own) order by fn.window_room(w, own)) filter (where own."limit" > 0))[1] as capacity,
+            count(*) as windows, count(*) filter (where w.paused) as paused,
             min(fn.opens_at(w, own, fn.us_of(p_now), 1)) filter (where fn.window_room(w, own) < 1) as opens_at
        from (select y from sluice.rate_windows y where y.limit_name = r.name limit 1000) s
       cross join lateral fn.sized(r, (s.y).partition_key) own cross join lateral fn.window_roll(s.y, own, fn.us_of(p_now)) w) x

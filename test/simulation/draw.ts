@@ -43,6 +43,34 @@ export function drawScenario(seed: number): Scenario {
   return { seed, ...draw(dice) };
 }
 
+/** The disorder of a seed, in which the first limit has partitions, and accounts size the limits and change their sizes. */
+export function drawWithAccounts(seed: number): Scenario {
+  const dice = new Dice(seed);
+  const { upstreams, limits, events, ...rest } = drawDisorder(dice);
+  const { scope: _, ...first } = limits.l0!;
+  const keys = ['x', 'x', 'y'];
+  const sizings = dice.several(1, 5, (): Event => {
+    const limit = dice.pick([0, dice.int(1, 3), dice.int(1, 20), dice.int(1, 20)]);
+    const burst = dice.int(1, 12);
+    const names = ['l0', dice.pick(Object.keys(limits))];
+    return {
+      atMs: dice.pick([0, dice.int(0, 3000), dice.int(0, 20_000)]),
+      kind: 'size',
+      upstream: dice.pick(upstreams),
+      partitionKey: dice.pick(keys),
+      sizes: Object.fromEntries(
+        names.map((name) => [name, dice.pick([{ limit }, { limit }, { limit, burst }, { burst }])]),
+      ),
+      ...dice.maybe(limit === 0 ? 1 : 0.2, { forMs: dice.int(1, 6000) }),
+    };
+  });
+  const keyed = events.map((event) =>
+    event.kind === 'submit' ? { partitionKey: dice.pick(keys), ...event, count: 2 * event.count } : event,
+  );
+  const l0 = { ...first, by_partition: true };
+  return { ...rest, seed, upstreams, limits: { ...limits, l0 }, events: [...sizings, ...keyed] };
+}
+
 type Drawn = Omit<Scenario, 'seed'>;
 
 function drawDisorder(dice: Dice): Drawn {

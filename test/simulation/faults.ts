@@ -3,7 +3,7 @@
  * runs seeds until one fails. An argument selects the faults whose names contain it.
  */
 import { createFunctions, fn } from '../../src/db/functions.ts';
-import { drawScenario } from './draw.ts';
+import { drawScenario, drawWithAccounts } from './draw.ts';
 import { withSimulation } from './simulation.ts';
 
 interface Fault {
@@ -14,6 +14,7 @@ interface Fault {
   readonly wrong: string;
   /** Only backlogs show it. */
   readonly inContests?: true;
+  readonly withAccounts?: true;
 }
 
 const faults: readonly Fault[] = [
@@ -48,6 +49,27 @@ const faults: readonly Fault[] = [
     wrong: 'c.memory',
   },
   { name: 'a job overtakes a FIFO head that waits', of: 'judge_order', right: 'if found then', wrong: 'if false then' },
+  {
+    name: 'a claim ignores the sizes of accounts',
+    of: 'partition_rules',
+    right: 'm.has_sizes',
+    wrong: 'false',
+    withAccounts: true,
+  },
+  {
+    name: 'the larger of two accounts counts',
+    of: 'sized',
+    right: 'least(own."limit"',
+    wrong: 'greatest(own."limit"',
+    withAccounts: true,
+  },
+  {
+    name: 'a new size of an account wakes no lane',
+    of: 'outlast_sizes',
+    right: "l.closed_by is distinct from 'empty'",
+    wrong: 'false',
+    withAccounts: true,
+  },
 ];
 const mostSeeds = 300;
 
@@ -65,7 +87,7 @@ await withSimulation(async (simulation) => {
   for (const fault of faults.filter(({ name }) => name.includes(process.argv[2] ?? ''))) {
     let verdict: string | undefined;
     for (let nth = 1; nth <= mostSeeds && verdict === undefined; nth += 1) {
-      const scenario = drawScenario(fault.inContests ? 10 * nth : nth);
+      const scenario = fault.withAccounts ? drawWithAccounts(nth) : drawScenario(fault.inContests ? 10 * nth : nth);
       if (scenario.contest !== undefined && !fault.inContests) continue;
       await database.query(replacement(fault, fault.wrong));
       const failure = await simulation.run(scenario);

@@ -8,7 +8,9 @@ import {
   laneOf,
   refillMs,
   type Scenario,
+  type Sizing,
   type Submission,
+  sizedFor,
 } from './scenario.ts';
 
 export type Promised =
@@ -62,6 +64,10 @@ export class Invariants {
   readonly paused = new Set<string>();
   readonly #scenario: Scenario;
   readonly #ledgers = new Map<string, Ledger>();
+  /** By partition key and upstream. */
+  readonly #accounts = new Map<string, Map<string, Sizing>>();
+  /** Of the partition keys that have had an account, as `limit/key`. */
+  readonly #accountLedgers = new Map<string, Ledger>();
   /** Also those that were replaced. */
   readonly #definitions: [string, Limit][] = [];
 
@@ -72,6 +78,23 @@ export class Invariants {
   define(name: string, limit: Limit): void {
     this.#ledgers.set(name, new Ledger(limit, this.#ledgers.get(name)));
     this.#definitions.push([name, limit]);
+    for (const key of this.#accounts.keys()) this.#resize(name, key);
+  }
+
+  size(account: Sizing): void {
+    const { upstream, partitionKey: key, sizes } = account;
+    const accounts = this.#accounts.get(key) ?? new Map<string, Sizing>();
+    const names = new Set(Object.keys({ ...accounts.get(upstream)?.sizes, ...sizes }));
+    this.#accounts.set(key, accounts.set(upstream, account));
+    for (const name of names) if (this.#ledgers.has(name)) this.#resize(name, key);
+  }
+
+  #resize(name: string, key: string): void {
+    const ledger = this.#ledgers.get(name)!;
+    const limit = sizedFor(name, ledger.limit, [...this.#accounts.get(key)!.values()]);
+    const earlier = this.#accountLedgers.get(`${name}/${key}`) ?? ledger;
+    this.#accountLedgers.set(`${name}/${key}`, new Ledger(limit, earlier));
+    if (limit.limit !== 0) this.#definitions.push([name, limit]);
   }
 
   get longestRefillMs(): number {
@@ -92,7 +115,8 @@ export class Invariants {
     }
     this.running.add(job);
     const entries = new Map<string, Entry>();
-    for (const [name, ledger] of this.#ledgers) {
+    for (const [name, common] of this.#ledgers) {
+      const ledger = (common.limit.by_partition && this.#accountLedgers.get(`${name}/${of.partitionKey}`)) || common;
       const { limit } = ledger;
       if (!covers(limit, of)) continue;
       const windowOf = ({ partitionKey = '' }: Submission) => (limit.by_partition ? partitionKey : '');

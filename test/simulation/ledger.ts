@@ -33,7 +33,7 @@ export class Ledger {
     const entries = [...(this.#windows.get(window) ?? []), entry];
     this.#windows.set(window, entries);
     const { limit, per, algorithm } = this.limit;
-    if (limit === null) return true;
+    if (!limit) return limit === null;
     const periodUs = per * 1e6;
     const since = (us: number) => entries.reduce((sum, { atUs, cost }) => sum + (atUs >= us ? cost : 0), 0);
     // A bucket gets a refund when the response arrives, even if it has been full since the charge.

@@ -1,9 +1,9 @@
 /**
  * Runs the simulation for a range of seeds: `--from 1 --seeds 10000`. `--shrink` makes each failure small and prints its
- * steps. `--scenario JSON` runs a scenario that was printed.
+ * steps. `--scenario JSON` runs a scenario that was printed. `--accounts` draws scenarios in which accounts size the limits.
  */
 import { parseArgs } from 'node:util';
-import { drawScenario } from './draw.ts';
+import { drawScenario, drawWithAccounts } from './draw.ts';
 import { shrink } from './shrink.ts';
 import { describe, withSimulation } from './simulation.ts';
 
@@ -12,17 +12,19 @@ const { values } = parseArgs({
     from: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '1000' },
     shrink: { type: 'boolean', default: false },
+    accounts: { type: 'boolean', default: false },
     scenario: { type: 'string' },
   },
 });
 const [from, seeds] = [Number(values.from), values.scenario === undefined ? Number(values.seeds) : 1];
 if (!Number.isInteger(from) || !Number.isInteger(seeds)) throw new Error('--from and --seeds must be whole numbers');
+const draw = values.accounts ? drawWithAccounts : drawScenario;
 
 await withSimulation(async (simulation) => {
   const startMs = performance.now();
   let passed = 0;
   for (let done = 1; done <= seeds; done += 1) {
-    const failure = await simulation.run(values.scenario ? JSON.parse(values.scenario) : drawScenario(from + done - 1));
+    const failure = await simulation.run(values.scenario ? JSON.parse(values.scenario) : draw(from + done - 1));
     if (failure === null) passed += 1;
     else if (values.shrink) {
       const small = await shrink(simulation, failure);

@@ -40,6 +40,18 @@ export interface Limit {
   readonly queues?: readonly string[];
 }
 
+/** What an account says about limits, by their names. */
+export type Sizes = Readonly<Record<string, { readonly limit?: number; readonly burst?: number }>>;
+
+export interface Sizing {
+  readonly kind: 'size';
+  readonly upstream: string;
+  readonly partitionKey: string;
+  readonly sizes: Sizes;
+  /** The account is deleted after this time. Absent: it stays. */
+  readonly forMs?: number;
+}
+
 export type Outcome = 'success' | 'failure' | 'retry' | 'throttle' | 'bare_throttle' | 'never_left' | 'hold' | 'stop';
 
 /** Equal jobs in one lane. */
@@ -67,6 +79,7 @@ export interface Submission {
 
 export type Action =
   | Submission
+  | Sizing
   | { readonly kind: 'cancel'; readonly submission: number; readonly count: number }
   | {
       readonly kind: 'pause';
@@ -93,9 +106,20 @@ export function capacityOf({ algorithm, limit, burst, per }: Limit): number {
   return algorithm === 'token_bucket' ? (burst ?? Math.ceil(limit / per)) : limit;
 }
 
+/** The limit as it applies to the accounts of one partition key. */
+export function sizedFor(name: string, limit: Limit, accounts: readonly Sizing[]): Limit {
+  const own = accounts
+    .filter(({ upstream, sizes }) => name in sizes && (limit.upstreams?.includes(upstream) || limit.queues?.length))
+    .map(({ sizes }) => ({ ...limit, ...sizes[name] }));
+  if (!limit.by_partition || own.length === 0) return limit;
+  const least = Math.min(...own.map((each) => each.limit ?? Number.POSITIVE_INFINITY));
+  if (least === Number.POSITIVE_INFINITY) return limit;
+  return { ...limit, limit: least, burst: Math.min(...own.map((each) => each.burst ?? capacityOf(each))) };
+}
+
 /** How long a used-up limit needs to have all its room again. */
 export function refillMs(limit: Limit): number {
-  if (limit.limit === null) return 0;
+  if (!limit.limit) return 0;
   if (limit.algorithm === 'calendar_window') return 3_600_000;
   return limit.per * 1000 * (limit.algorithm === 'token_bucket' ? capacityOf(limit) / limit.limit : 1);
 }

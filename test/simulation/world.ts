@@ -6,13 +6,14 @@ import type { ClaimedJob } from '../../src/engine/job.ts';
 import { registerWorker } from '../../src/engine/leases.ts';
 import type { SettleRow } from '../../src/engine/settle-jobs.ts';
 import { resumeLanesOfUpstream } from '../../src/engine/stopped-lanes.ts';
+import { outlastSizes } from '../../src/engine/windows/account-sizes.ts';
 import { setWindowPaused, withLimitLock } from '../../src/engine/windows/steer-rate-windows.ts';
 import { putDefinition, setPaused } from '../../src/features/definitions/manage-definitions.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { type Claims, heldUnknown, neverLeft, stoppedLane, throttledFor } from '../support/claims.ts';
 import { definitionDependencies } from '../support/definitions.ts';
 import { type Call, Invariants, type Job, nameOf, Violation } from './invariants.ts';
-import type { Action, Limit, Outcome, Scenario, Submission } from './scenario.ts';
+import type { Action, Limit, Outcome, Scenario, Sizing, Submission } from './scenario.ts';
 import { countStalls, resetHints, waitsBehindSavedRoom } from './scheduler.ts';
 import { Worker } from './worker.ts';
 
@@ -211,6 +212,9 @@ export class World {
         return this.#setPaused(action, true);
       case 'change':
         return this.#putLimit(action.name, action.to);
+      case 'size':
+        if (action.forMs !== undefined) this.#after(action.forMs, () => this.#putAccount({ ...action, sizes: {} }));
+        return this.#putAccount(action);
       case 'crash':
         return this.#crash(action.worker % this.#workers.length);
     }
@@ -253,6 +257,18 @@ export class World {
     const { per, ...withoutPeriod } = limit;
     await putDefinition(this.#definitions, 'rate_limits', name, limit.calendar ? withoutPeriod : limit);
     this.#invariants.define(name, limit);
+    this.#notify();
+  }
+
+  async #putAccount(account: Sizing): Promise<void> {
+    const { upstream, partitionKey, sizes } = account;
+    await this.#store.database.query(
+      `insert into sluice.accounts (upstream, partition_key, limits) values ($1, $2, nullif($3::jsonb, '{}'))
+           on conflict (upstream, partition_key) do update set limits = excluded.limits`,
+      [upstream, partitionKey, JSON.stringify(sizes)],
+    );
+    await outlastSizes(this.#store.database, Object.keys(this.#scenario.limits), partitionKey);
+    this.#invariants.size(account);
     this.#notify();
   }
 

@@ -134,7 +134,8 @@ export interface FullestInterval {
 
 /**
  * Uses the send times that workers recorded with attempts and reconcile calls, and not the counter of the window. If a
- * worker died before it could record the time, the call counts from its admission. null: there were no starts.
+ * worker died before it could record the time, the call counts from its admission. Among partitions, the one that came
+ * nearest to its own size counts. null: there were no starts.
  */
 export async function fullestInterval(
   database: Database,
@@ -147,13 +148,13 @@ export async function fullestInterval(
     readonly partitionKey: string | null;
     readonly perSeconds: number;
     readonly since: Date;
-    /** Leaves out calls that were admitted before this time; null: none. */
+    /** Leaves out calls that were admitted before this time, or before an account with a size last changed; null: none. */
     readonly admittedSince: Date | null;
   },
 ): Promise<FullestInterval | null> {
   const [fullest] = await database.query<FullestInterval>(
     `select t.partition_key as "partitionKey", t.at, t.starts::bigint from (
-       select s.partition_key, s.at,
+       select distinct on (s.partition_key) s.partition_key, s.at,
               sum(s.cost) over (partition by s.partition_key order by s.at
                                 range between current row and make_interval(secs => $5::float8) following) as starts
          from (select case when $3::boolean then j.partition_key else '' end as partition_key, c.at,
@@ -165,9 +166,15 @@ export async function fullestInterval(
                         where q.started_at >= $6::timestamptz - interval '1 minute' and q.sent_at is not null) c
                  join sluice.jobs j on j.id = c.job_id
                 where c.at >= $6::timestamptz and ($7::timestamptz is null or c.started_at >= $7)
+                  and ($7::timestamptz is null or not $3::boolean or not exists (
+                        select from sluice.accounts o
+                         where o.partition_key = j.partition_key and o.limits ? $8 and o.limits is not null and o.updated_at > c.started_at))
                   and (j.upstream = any ($1::text[]) or j.queue = any ($2::text[]))
-                  and ($4::text is null or j.partition_key = $4)) s) t
-      order by t.starts desc, t.at limit 1`,
+                  and ($4::text is null or j.partition_key = $4)) s
+        order by s.partition_key, starts desc, s.at) t
+       join sluice.rate_limits r on r.name = $8 cross join ${fn}.sized(r, t.partition_key) own
+      order by t.starts / (greatest(1, own."limit") + case when own.algorithm = 'token_bucket' then ${fn}.bucket_size(own) else 0 end)
+                 * (own."limit" is not null)::int desc, t.starts desc, t.at limit 1`,
     [
       question.upstreams,
       question.queues,

@@ -5,6 +5,7 @@
  * The estimate does not include jobs that are submitted later, future failures and cooldowns, or changes of a pace.
  * Times are microseconds since 1970 on the database's clock.
  */
+import type { WindowSize } from '../../engine/windows/account-sizes.ts';
 import { lastStartUs, type PaceInForce } from '../../engine/windows/pace-in-force.ts';
 import {
   emptyWindow,
@@ -59,7 +60,14 @@ export interface BatchLane extends Omit<BusyLane, 'count' | 'cost'> {
 export interface EtaLimit {
   readonly rule: WindowRule & { readonly max_in_flight: number | null; readonly by_partition: boolean };
   /** By partition key. A limit without partitions uses the empty key. No entry: nothing was admitted. */
-  readonly windows: ReadonlyMap<string, { readonly state: WindowState | null; readonly paused: boolean }>;
+  readonly windows: ReadonlyMap<string, EtaWindow>;
+}
+
+export interface EtaWindow {
+  readonly state: WindowState | null;
+  readonly paused: boolean;
+  /** Absent: that of the limit. */
+  readonly size?: WindowSize;
 }
 
 export interface EtaCooldown {
@@ -203,8 +211,9 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, lanesUnder: Map<string, Bus
   for (const name of lane.limits) {
     const limit = limits.get(name);
     if (limit === undefined) continue;
-    const { rule, windows } = limit;
-    const key = rule.by_partition ? lane.partitionKey : '';
+    const key = limit.rule.by_partition ? lane.partitionKey : '';
+    const window = limit.windows.get(key);
+    const rule = { ...limit.rule, ...window?.size };
     const sharing =
       lanesUnder.get(`${name} ${key}`) ??
       busy
@@ -212,7 +221,6 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, lanesUnder: Map<string, Bus
         .map((each) => ({ ...each, ...workUnder(name, each, each) }));
     lanesUnder.set(`${name} ${key}`, sharing);
     const shared = (own: Work) => sharedWork(sharing, lane.id, own);
-    const window = windows.get(key);
     if (window?.paused || rule.limit === 0) return null;
     if (rule.limit !== null) {
       limited = true;

@@ -7,10 +7,11 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { rateLimitJson } from '../../engine/definitions/stored-definitions.ts';
-import type { WindowState } from '../../engine/windows/rate-window.ts';
+import { windowSizeJson } from '../../engine/windows/account-sizes.ts';
 import { readPacesOver } from '../../engine/windows/read-paces.ts';
 import { windowStateJson } from '../../engine/windows/read-rate-windows.ts';
-import type { BatchLane, BusyLane, CostFactors, EtaFacts, EtaLimit, ScheduledWork, Work } from './eta.ts';
+import type { WindowName } from '../../engine/windows/steer-rate-windows.ts';
+import type { BatchLane, BusyLane, CostFactors, EtaFacts, EtaLimit, EtaWindow, ScheduledWork, Work } from './eta.ts';
 
 /** The items of a batch that are read, and its lanes. */
 const mostItems = 200;
@@ -312,28 +313,22 @@ function bothScheduled(a: ScheduledWork | null, b: ScheduledWork | null): Schedu
   };
 }
 
-type Windows = Map<string, Map<string, { readonly state: WindowState; readonly paused: boolean }>>;
+/** By limit and partition key. */
+type Windows = Map<string, Map<string, EtaWindow>>;
 
-async function readWindows(
-  database: Database,
-  names: ReadonlyArray<{ readonly limit: string; readonly partitionKey: string }>,
-): Promise<Windows> {
-  const rows = await database.query<{
-    readonly limit_name: string;
-    readonly partition_key: string;
-    readonly state: WindowState;
-    readonly paused: boolean;
-  }>(
-    `select w.limit_name, w.partition_key, ${windowStateJson} as state, w.paused
+async function readWindows(database: Database, names: readonly WindowName[]): Promise<Windows> {
+  const rows = await database.query<WindowName & EtaWindow>(
+    `select n.limit_name as limit, n.partition_key as "partitionKey", ${windowStateJson} as state,
+            coalesce(w.paused, false) as paused, ${windowSizeJson('r', 'n.partition_key')} as size
        from (select distinct x.* from unnest($1::text[], $2::text[]) x(limit_name, partition_key)) n
-       join sluice.rate_windows w on w.limit_name = n.limit_name and w.partition_key = n.partition_key`,
+       join sluice.rate_limits r on r.name = n.limit_name
+       left join sluice.rate_windows w on w.limit_name = n.limit_name and w.partition_key = n.partition_key`,
     [names.map(({ limit }) => limit), names.map(({ partitionKey }) => partitionKey)],
     'eta-windows',
   );
   const windows: Windows = new Map();
-  for (const { limit_name, partition_key, state, paused } of rows) {
-    const ofLimit = windows.get(limit_name) ?? new Map<string, { state: WindowState; paused: boolean }>();
-    windows.set(limit_name, ofLimit.set(partition_key, { state, paused }));
+  for (const { limit, partitionKey, ...window } of rows) {
+    windows.set(limit, (windows.get(limit) ?? new Map<string, EtaWindow>()).set(partitionKey, window));
   }
   return windows;
 }

@@ -9,6 +9,7 @@ import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
 import { readStored, type Stored } from '../../engine/definitions/stored-definitions.ts';
+import { readWindowSizes } from '../../engine/windows/account-sizes.ts';
 import {
   emptyWindow,
   permitMs,
@@ -198,13 +199,14 @@ export async function auditRateWindow(
     admittedSince: asked === null ? updatedAt : null,
   });
   const key = found !== null && rule.by_partition && found.partitionKey !== '' ? found.partitionKey : partitionKey;
+  const [size] = await readWindowSizes(database, [{ limit, partitionKey: key ?? '' }]);
   return {
     limit,
     partitionKey: key,
     per: rule.per,
     maxStarts: found?.starts ?? 0,
     at: found?.at ?? null,
-    bound: windowBound(rule, await longestPermitMs(database, limit)),
+    bound: windowBound({ ...rule, ...size }, await longestPermitMs(database, limit)),
     since,
   };
 }

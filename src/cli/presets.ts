@@ -1,6 +1,6 @@
 /** `sluice presets [NAME]`: lists the presets, or prints one as a configuration file. Needs no database and no running service. */
 import { Command } from 'commander';
-import { findPreset, listPresets, type Preset, presetNames } from '../features/definitions/presets.ts';
+import { findPreset, forAccounts, listPresets, type Preset, presetNames } from '../features/definitions/presets.ts';
 import { didYouMean } from '../system/near-name.ts';
 import { print, printData } from '../system/terminal.ts';
 import { table } from './demo/table.ts';
@@ -10,8 +10,11 @@ export function presetsCommand(): Command {
   return new Command('presets')
     .description('list the definitions for well-known APIs, or print one as a configuration file')
     .argument('[name]', 'the preset to print; its secrets, caveats and sources go to stderr')
+    .option('--accounts', 'print it for many customers, each with an account that has its credentials')
     .addHelpText('after', '\nExample:\n  sluice presets stripe > sluice.json')
-    .action((name: string | undefined) => (name === undefined ? printList() : printPreset(name)));
+    .action((name: string | undefined, { accounts = false }: { readonly accounts?: boolean }) =>
+      name === undefined ? printList() : printPreset(name, accounts),
+    );
 }
 
 function printList(): void {
@@ -24,26 +27,46 @@ function printList(): void {
   print(['', '`sluice presets NAME` prints the definitions of one, with its caveats and sources.'], 'stderr');
 }
 
-function printPreset(name: string): void {
-  const preset = findPreset(name);
-  if (preset === undefined) {
+function printPreset(name: string, withAccounts: boolean): void {
+  const found = findPreset(name);
+  if (found === undefined) {
     throw new StartError([
       `there is no preset "${name}"${didYouMean(name, presetNames())}; \`sluice presets\` lists them`,
     ]);
   }
+  if (withAccounts && found.account === undefined) {
+    const names = listPresets().flatMap((each) => (each.account === undefined ? [] : [each.name]));
+    throw new StartError([`the preset "${name}" has no form with accounts; these have one: ${names.join(', ')}`]);
+  }
+  const preset = withAccounts ? forAccounts(found) : found;
   printData(JSON.stringify(preset.definitions, null, 2));
   print(notesOf(preset), 'stderr');
 }
 
-function notesOf({ title, quota, secrets, definitions, caveats, unconfirmed, sources }: Preset): string[] {
+function notesOf(preset: Preset): string[] {
+  const { title, quota, definitions, caveats, unconfirmed, sources } = preset;
   const list = (heading: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ['', heading, ...lines.map((line) => `  - ${line}`)];
   return [
     `${title}: ${quota}. Check your plan's current figures.`,
     `Upstreams: ${Object.keys(definitions.upstreams).join(', ')}`,
-    `Set ${secrets.join(', ')} and SLUICE_SECRETS=${secrets.join()} where the service runs.`,
+    ...credentialNotes(preset),
     ...list('Caveats', caveats),
     ...list('Not confirmed', unconfirmed),
     ...list('Sources', sources),
+  ];
+}
+
+function credentialNotes({ name, secrets, account, definitions }: Preset): string[] {
+  const setSecrets = `Set ${secrets.join(', ')} and SLUICE_SECRETS=${secrets.join()} where the service runs.`;
+  if (account === undefined) return [setSecrets];
+  if (secrets.length > 0)
+    return [setSecrets, `For an account for each ${account.each}: sluice presets ${name} --accounts`];
+  const [upstream] = Object.keys(definitions.upstreams);
+  return [
+    '',
+    `For each ${account.each}, choose a KEY and give it to its items as partition_key. Then send a body like this one:`,
+    `PUT /admin/upstreams/${upstream}/accounts/KEY`,
+    ...JSON.stringify(account.example, null, 2).split('\n'),
   ];
 }

@@ -19,6 +19,15 @@ const fileSchema = z.strictObject({
   /** What the sources do not confirm. */
   unconfirmed: z.array(z.string()),
   sources: z.array(z.string()).min(1),
+  /** Absent: the preset is for one set of credentials. */
+  account: z
+    .strictObject({
+      /** What the provider calls a customer with its own credentials and quota. */
+      each: z.string(),
+      /** The body of a PUT of an account. */
+      example: z.record(z.string(), z.unknown()),
+    })
+    .optional(),
   /** A configuration file. Its first upstream takes the ordinary calls. */
   definitions: z.strictObject({
     upstreams: z.record(z.string(), z.custom<z.input<typeof upstreamSchema>>()),
@@ -47,6 +56,15 @@ export function listPresets(): Preset[] {
 /** The name may come from a user: it becomes a path only if it is the name of a preset. */
 export function findPreset(name: string): Preset | undefined {
   return presetNames().includes(name) ? readPreset(name) : undefined;
+}
+
+/** The preset for customers with their own credentials. Its upstreams have no secrets, and take only the items of accounts. */
+export function forAccounts(preset: Preset): Preset {
+  const upstreams = Object.entries(preset.definitions.upstreams).map(([name, upstream]) => {
+    const headers = Object.entries(upstream.headers ?? {}).filter(([, value]) => value.search(secretPattern) < 0);
+    return [name, { ...upstream, headers: Object.fromEntries(headers), accounts: 'required' }];
+  });
+  return { ...preset, secrets: [], definitions: { ...preset.definitions, upstreams: Object.fromEntries(upstreams) } };
 }
 
 function readPreset(name: string): Preset {

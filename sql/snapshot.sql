@@ -36,6 +36,7 @@ begin
     'paces', (select coalesce(jsonb_agg(p), '[]') from fn.paced_upstreams(p_now) p),
     'unsent', (select coalesce(jsonb_agg(u), '[]') from fn.unsent_calls(p_now) u),
     'stops', (select coalesce(jsonb_agg(s), '[]') from fn.stopped_upstreams() s),
+    'failing_tokens', (select coalesce(jsonb_agg(t), '[]') from fn.failing_tokens() t),
     'failures', (select coalesce(jsonb_agg(f), '[]') from fn.recent_failures(p_now) f),
     'windows', (select coalesce(jsonb_agg(w), '[]') from fn.window_levels(p_now) w),
     'names', jsonb_build_object('upstreams', array(select u.name::text from sluice.upstreams u order by u.name limit 1000),
@@ -177,17 +178,32 @@ returns table (upstream text, error text, job_id uuid, at timestamptz) language 
    order by j.upstream, a.ended_at desc
 $$;
 
--- Upstreams with stopped lanes: their number, the newest stop, and how many jobs wait in the first 20 of them.
+-- Upstreams with stopped lanes: the number of their partition keys, the newest stop, and how many jobs wait in the first 20 lanes.
+-- Stops of different causes have separate rows: whether the credentials are an account's, and whether the token endpoint refused them.
 create function fn.stopped_upstreams()
-returns table (upstream text, lanes bigint, partition_key text, status int, message text, job_id uuid, at timestamptz, jobs bigint)
+returns table (upstream text, of_account boolean, refused boolean, partitions bigint, partition_keys text[], status int, message text,
+               job_id uuid, at timestamptz, jobs bigint)
 language sql stable as $$
-  select g.upstream::text, count(*), (array_agg(nullif(l.partition_key::text, '') order by s.at desc))[1],
+  select g.upstream::text, a.upstream is not null, t.upstream is not null, count(distinct l.partition_key),
+         (array_agg(l.partition_key::text order by s.at desc))[:20],
          (array_agg(s.status::int order by s.at desc))[1], left((array_agg(s.message order by s.at desc))[1], 200),
          (array_agg(s.job_id order by s.at desc))[1], max(s.at),
          (select coalesce(sum(w.n), 0)::bigint from unnest((array_agg(l.id order by s.at desc))[:20]) x (id)
            cross join lateral fn.lane_work(x.id, null, null, 1000) w)
     from sluice.stops s join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
-   where fn.reported_stop_state(s) = 'stopped' group by g.upstream
+    left join sluice.accounts a on a.upstream = g.upstream and a.partition_key = nullif(l.partition_key, '') and a.credentials is not null
+    left join sluice.tokens t on t.upstream = g.upstream and t.partition_key = coalesce(a.partition_key, '') and t.refused_at is not null
+   where fn.reported_stop_state(s) = 'stopped' group by 1, 2, 3 order by 1, 3 desc, 2
+$$;
+
+-- For each upstream, the wanted tokens whose last fetch has failed, among the 1,000 that are fetched last. The error is that of
+-- the token with the most failures.
+create function fn.failing_tokens()
+returns table (upstream text, partitions bigint, partition_keys text[], failures int, error text) language sql stable as $$
+  select t.upstream::text, count(*), (array_agg(t.partition_key::text order by t.failures desc))[:20], max(t.failures),
+         left((array_agg(t.error order by t.failures desc))[1], 200)
+    from (select * from sluice.tokens x where x.fetch_at is not null order by x.fetch_at desc limit 1000) t
+   where t.failures > 0 and t.refused_at is null group by t.upstream
 $$;
 
 -- Jobs that failed in the last hour by cause, among the 1,000 failed jobs that were accepted last. The job and the message

@@ -2,9 +2,11 @@
  * Follows a batch to its end for `watch` and `submit --wait`. It uses Server-Sent Events, and polls if they do not arrive. It
  * shows the progress and returns the final state.
  */
+
 import type { BatchProgress, Outage, SluiceClient } from '../client/index.ts';
 import { SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { Patience } from '../client/patience.ts';
+import { credentialsPath } from '../engine/credentials/credentials-path.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
 import { failuresOf, shortMessage } from './failure-lines.ts';
 import type { ProgressView } from './progress-view.ts';
@@ -107,11 +109,16 @@ function resultOf(batch: BatchProgress): string[] {
   const line = `batch ${batch_id} ${status}: ${states || 'no jobs'}`;
   if (exitCodeOf(batch) !== exitCodes.held) return [line];
   if (held_by !== null) {
-    const { upstream, status: answered, message, job_id } = held_by;
+    const { upstream, partition_key, status: answered, message, job_id } = held_by;
     const why = `${upstream} answered ${answered}${message === null ? '' : ` (${shortMessage(message)})`} to job ${job_id}`;
     return [
       line,
       `The remaining jobs are stopped: ${why}. Correct the cause, then run: sluice resume ${batch_id} (or POST /v1/batches/${batch_id}/resume)`,
+      ...(partition_key === null
+        ? []
+        : [
+            `If ${shortMessage(partition_key)} is an account, new credentials continue its jobs: PUT ${credentialsPath(upstream, partition_key)}`,
+          ]),
     ];
   }
   return [

@@ -13,6 +13,7 @@ import { parseArgs } from 'node:util';
 import { load } from '../../bench/results.ts';
 import { onStage } from '../../bench/stage.ts';
 import { buildPreviousVersion } from '../releases/previous-version.ts';
+import { accountSizes } from './account-sizes.ts';
 import { answers } from './answers.ts';
 import { apis } from './apis.ts';
 import { attack } from './attack.ts';
@@ -22,7 +23,9 @@ import { databases } from './databases.ts';
 import { distantDatabase } from './distant-database.ts';
 import { failover } from './failover.ts';
 import { fairShares } from './fair-shares.ts';
+import { manyAccounts } from './many-accounts.ts';
 import { manyKeys } from './many-keys.ts';
+import { oauth } from './oauth.ts';
 import { overload } from './overload.ts';
 import { runGrowth } from './run-growth.ts';
 import { runKills } from './run-kills.ts';
@@ -46,6 +49,9 @@ const conditions: Readonly<Record<string, Condition>> = {
   'fair-shares': fairShares,
   'token-quota': tokenQuota,
   'worker-slots': workerSlots,
+  oauth,
+  'many-accounts': manyAccounts,
+  'account-sizes': accountSizes,
   upgrade,
   databases,
   failover,

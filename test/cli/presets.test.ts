@@ -3,8 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
+import { credentialsSchema } from '../../src/engine/credentials/schema.ts';
 import { checkConfigFile } from '../../src/engine/definitions/check-definitions.ts';
-import { listPresets, presetNames } from '../../src/features/definitions/presets.ts';
+import { forAccounts, listPresets, presetNames } from '../../src/features/definitions/presets.ts';
 import { readDocument } from '../support/documents.ts';
 import { startProgram } from '../support/program.ts';
 
@@ -13,6 +14,22 @@ t.test('every preset is a valid configuration file with real addresses', async (
     t.same(checkConfigFile(definitions, { secrets: new Set(secrets) }), [], name);
     for (const { base_url } of Object.values(definitions.upstreams)) t.match(base_url, /^https:\/\/(?!.*example)/);
   }
+});
+
+t.test('with accounts, a preset needs no secret, and its example sizes only limits by partition', async (t) => {
+  for (const { name, account, definitions } of listPresets().map(forAccounts)) {
+    if (account === undefined) continue;
+    t.same(checkConfigFile(definitions, { secrets: new Set() }), [], name);
+    t.equal(credentialsSchema.safeParse(account.example.credentials).error, undefined, name);
+    for (const limit of Object.keys(account.example.limits ?? {})) t.ok(definitions.rate_limits[limit]?.by_partition);
+  }
+});
+
+t.test('--accounts prints a file that requires accounts, and the body of one', async (t) => {
+  const { code, stdout, stderr } = await startProgram(t, ['presets', 'shopify', '--accounts']).ended;
+  t.equal(code, 0);
+  t.equal(JSON.parse(stdout).upstreams.shopify.accounts, 'required');
+  t.match(stderr, /PUT \/admin\/upstreams\/shopify\/accounts\/KEY.*oauth2_refresh_token/s);
 });
 
 t.test('the table of docs/apis.md has the quota and the secrets of every preset', async (t) => {

@@ -80,6 +80,7 @@ function Why({
 const reasons: Record<Explanation['waiting_on'][number]['kind'], string> = {
   window: 'Waits for the rate limit',
   stopped: 'Waits because the upstream refuses all calls:',
+  token: 'Waits for an access token of',
   cooldown: 'Waits for the cooldown of',
   pace: 'Waits for the pace of',
   upstream_paused: 'Waits because someone paused the upstream',

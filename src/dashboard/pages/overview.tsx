@@ -114,6 +114,7 @@ const problemStates = {
   no_workers: 'stopped',
   not_starting: 'held',
   stopped: 'stopped',
+  no_token: 'cooling',
   cannot_connect: 'stopped',
   held: 'held',
   failed: 'failed',
@@ -162,6 +163,7 @@ function details({ kind, upstream, limit, partition_key, job_id }: OverviewProbl
   if (kind === 'failed' || kind === 'held') return link('dead-letters', undefined, { upstream, state: kind });
   if (limit !== null) return link('limits', limit, { partition_key });
   if (job_id !== null) return link('jobs', job_id);
+  if (kind === 'no_token') return link('jobs', undefined, { upstream, state: 'ready' });
   return kind === 'no_workers' || kind === 'not_starting' ? link('workers') : link('limits');
 }
 

@@ -22,6 +22,7 @@ export const explanationSchema = z
             .enum([
               'window',
               'stopped',
+              'token',
               'cooldown',
               'pace',
               'upstream_paused',
@@ -34,7 +35,7 @@ export const explanationSchema = z
               'ended',
             ])
             .describe(
-              '`window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for',
+              '`window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for',
             ),
           name: z
             .string()
@@ -45,7 +46,7 @@ export const explanationSchema = z
           partition_key: z
             .string()
             .nullable()
-            .describe('Set if the window, cooldown, pace or stopped lane applies to one partition'),
+            .describe('Set if the window, cooldown, pace, token or stopped lane applies to one partition'),
           until: instant.nullable().describe('The earliest time at which this is over, as far as one is known'),
           detail: z.string().describe('For people'),
         }),

@@ -4,6 +4,7 @@
  * come first. A job that waits only for a free worker slot is runnable.
  */
 
+import { credentialsPath } from '../../engine/credentials/credentials-path.ts';
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
 import type { Costs } from '../../engine/items/estimate-cost.ts';
 import type { JobState } from '../../engine/job.ts';
@@ -21,6 +22,7 @@ import type { CostFactors } from '../batches/eta.ts';
 export type WaitKind =
   | 'window'
   | 'stopped'
+  | 'token'
   | 'cooldown'
   | 'pace'
   | 'upstream_paused'
@@ -62,6 +64,20 @@ export interface LaneStop {
   readonly at: Date;
 }
 
+/** The OAuth token that the job's lane lacks. */
+export interface MissingToken {
+  /** Of the account whose credentials it belongs to; null: they are the upstream's. */
+  readonly account: string | null;
+  /** The token endpoint has refused the credentials for good. */
+  readonly refused: boolean;
+  /** Why the last fetch failed; null: it did not. */
+  readonly error: string | null;
+  /** Failed fetches in a row. */
+  readonly failures: number;
+  /** null: no fetch has failed. */
+  readonly retryAtUs: number | null;
+}
+
 /** Facts about a job at one moment. */
 export interface WaitFacts {
   readonly nowUs: number;
@@ -79,6 +95,8 @@ export interface WaitFacts {
   readonly partitionKey: string | null;
   /** What has stopped the job's lane; null: it is not stopped. */
   readonly stop: LaneStop | null;
+  /** null: the lane has a token, or needs none. */
+  readonly token: MissingToken | null;
   /** Only for a scheduled job. */
   readonly dueAtUs: number | null;
   /** Only for a running job. */
@@ -174,7 +192,11 @@ function heldWait({ reason }: WaitFacts): Wait {
   return wait('held', reason, { detail: 'a person decides: retry it, cancel it, or put a receipt' });
 }
 
-function stopWaits({ stop, upstream, partitionKey, batchId }: WaitFacts): Wait[] {
+function stopWaits({ stop, token, upstream, partitionKey, batchId }: WaitFacts): Wait[] {
+  if (token?.refused) {
+    const detail = `${upstream} gives no token (${token.error}); send new credentials with PUT ${credentialsPath(upstream, token.account)}`;
+    return [wait('stopped', upstream, { partitionKey, detail })];
+  }
   if (stop === null) return [];
   const { state, jobId, status, message, at } = stop;
   const answer = `job ${jobId} was answered ${status ?? 'with a stop'}${message === null ? '' : ` (${message})`} at ${at.toISOString()}`;
@@ -183,6 +205,17 @@ function stopWaits({ stop, upstream, partitionKey, batchId }: WaitFacts): Wait[]
       ? 'one other job of the lane is sent to check whether all calls fail'
       : `correct the cause, for example the credentials, then POST /v1/batches/${batchId}/resume`;
   return [wait('stopped', upstream, { partitionKey, detail: `${answer}; ${next}` })];
+}
+
+function tokenWaits({ token, upstream, nowUs }: WaitFacts): Wait[] {
+  if (token === null || token.refused) return [];
+  const { account, error, failures, retryAtUs } = token;
+  const detail =
+    error === null
+      ? 'it needs an access token, which a worker fetches when nothing else holds the job'
+      : `it needs an access token, and ${failures === 1 ? 'the last request' : `the last ${failures} requests`} for one failed (${error}); Sluice tries again`;
+  const untilUs = retryAtUs !== null && retryAtUs > nowUs ? retryAtUs : null;
+  return [wait('token', upstream, { partitionKey: account, untilUs, detail })];
 }
 
 function scheduledWaits(facts: WaitFacts): Wait[] {
@@ -216,14 +249,17 @@ function readyWaits(facts: WaitFacts): Wait[] {
     ...rates.flatMap((rate) => (rate.closesLane ? [rate.wait] : [])),
     ...savedWaits(facts),
     ...fifoWaits(facts),
+    ...tokenWaits(facts),
   ];
   const later = rates.flatMap((rate) => (rate.closesLane ? [] : [rate.wait]));
-  if (closed.length > 0 || workers.running < workers.slots) return [...closed, ...later];
+  // Without a worker, nobody fetches the token.
+  const isClosed = closed.some(({ kind }) => kind !== 'token' || workers.live > 0);
+  if (isClosed || workers.running < workers.slots) return [...closed, ...later];
   const detail =
     workers.live === 0
       ? 'no process with the role worker is running'
       : `all ${workers.slots} slots of ${workers.live} worker${workers.live === 1 ? '' : 's'} are taken`;
-  return [wait('slot', null, { detail }), ...later];
+  return [wait('slot', null, { detail }), ...closed, ...later];
 }
 
 function pauses({ restored, queuePaused, upstreamPaused, queue, upstream }: WaitFacts): Wait[] {

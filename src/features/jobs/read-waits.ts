@@ -16,7 +16,7 @@ import { jobRows, type StoredState, stateOfRows } from '../../engine/job-state.t
 import { type WindowSize, windowSizeJson } from '../../engine/windows/account-sizes.ts';
 import { readPacesOver } from '../../engine/windows/read-paces.ts';
 import { windowStateJson } from '../../engine/windows/read-rate-windows.ts';
-import type { CooldownFacts, LaneStop, WaitFacts, WindowFacts } from './explain.ts';
+import type { CooldownFacts, LaneStop, MissingToken, WaitFacts, WindowFacts } from './explain.ts';
 
 /** null: the tenant has no such job. */
 export async function readWait(
@@ -31,6 +31,7 @@ export async function readWait(
     return {
       ...job,
       stop: await readStop(client, jobId, place),
+      token: await readMissingToken(client, place),
       lease: workerId === null ? null : { workerId, expiresAtUs: leaseExpiresAtUs },
       queuePaused: queue?.paused ?? false,
       upstreamPaused: upstream?.paused ?? false,
@@ -102,6 +103,20 @@ async function readStop(client: TransactionClient, jobId: string, { laneId }: Pl
     'read-stop',
   );
   return stop ?? null;
+}
+
+async function readMissingToken(
+  client: TransactionClient,
+  { upstream, partitionKey, nowUs }: Place,
+): Promise<MissingToken | null> {
+  const [token] = await client.query<MissingToken>(
+    `select nullif(t.partition_key, '') as account, t.refused_at is not null as refused, t.error, t.failures,
+            ${fn}.us_of(t.retry_at) as "retryAtUs"
+       from ${fn}.token_of($1, $2) t where t.upstream is not null and not ${fn}.is_usable(t, ${fn}.at_us($3))`,
+    [upstream, partitionKey ?? '', nowUs],
+    'read-missing-token',
+  );
+  return token ?? null;
 }
 
 async function readAhead(client: TransactionClient, { laneId, rank, seq }: Place): Promise<WaitFacts['ahead']> {

@@ -3,6 +3,7 @@
  * Pure: decides by the figures of a snapshot.
  */
 
+import { credentialsPath } from '../../engine/credentials/credentials-path.ts';
 import { type Difference, describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
 import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
 import { describePace } from '../../engine/windows/pace-in-force.ts';
@@ -48,6 +49,7 @@ export const problemKinds = [
   'not_starting',
   'stopped',
   'cannot_connect',
+  'no_token',
   'held',
   'failed',
   'cooling',
@@ -70,8 +72,10 @@ export function findProblems(state: ServiceState, now: Date): Problem[] {
     ...notStarting(state, now),
     ...state.stops.map(stopped),
     ...unreachable,
+    ...state.failing_tokens.filter(isLasting).map(noToken),
     ...held(state),
     ...state.failures.map(failed).sort((a, b) => b.jobs! - a.jobs!),
+    ...state.failing_tokens.filter((each) => !isLasting(each)).map(noToken),
     ...state.cooldowns
       .filter(({ name, probing, answered, reason }) =>
         reason === 'outage' ? !answered && !isExplained(name) : !probing,
@@ -176,19 +180,61 @@ function notStarting(state: ServiceState, now: Date): Problem[] {
   });
 }
 
-function stopped({ upstream, lanes, partition_key, status, message, at, jobs, job_id }: ServiceState['stops'][number]) {
-  const account = lanes > 1 ? ` for ${lanes} accounts` : partition_key === null ? '' : ` for ${partition_key}`;
+/** The accounts that a title names. */
+const mostNamed = 3;
+
+/** @returns `words` for a title, and the partition key if there is only one */
+function accountsOf({ partitions, partition_keys }: { partitions: number; partition_keys: readonly string[] }) {
+  const named = [...new Set(partition_keys)].filter((key) => key !== '').slice(0, mostNamed);
+  if (partitions === 1) return { words: named.length === 0 ? '' : ` for ${named[0]}`, only: named[0] ?? null };
+  const examples = named.length === 0 ? '' : `${named.length < partitions ? ', such as' : ':'} ${named.join(', ')}`;
+  return { words: ` for ${partitions.toLocaleString('en-US')} accounts${examples}`, only: null };
+}
+
+function stopped(stop: ServiceState['stops'][number]): Problem {
+  const { upstream, of_account, refused, status, message, at, jobs, job_id } = stop;
+  const { words, only } = accountsOf(stop);
+  const path =
+    of_account && only === null
+      ? `${credentialsPath(upstream, null)}/accounts/KEY`
+      : credentialsPath(upstream, of_account ? only : null);
+  const put = `PUT new credentials to ${path}. The jobs then continue.`;
   return problem({
     kind: 'stopped',
     needs_action: true,
-    title: `${upstream} refuses all calls${account}${because(status, message)}.`,
-    advice: 'Correct the credentials, then resume the upstream.',
+    title: `${upstream} refuses ${refused ? 'to give a token' : 'all calls'}${words}${because(status, message)}.`,
+    advice: refused
+      ? `Get new consent if the grant was revoked or has expired, and ${put}`
+      : of_account
+        ? put
+        : 'Correct the credentials, then resume the upstream.',
     since: at,
     jobs,
     upstream,
-    partition_key: lanes > 1 ? null : partition_key,
+    partition_key: only,
     job_id,
-    fix: resume('upstreams', upstream, lanes > 1 ? null : partition_key),
+    fix: resume('upstreams', upstream, only),
+  });
+}
+
+/** A token endpoint that fails this often in a row needs a look. */
+function isLasting({ failures }: ServiceState['failing_tokens'][number]): boolean {
+  return failures >= 5;
+}
+
+function noToken(token: ServiceState['failing_tokens'][number]): Problem {
+  const { upstream, failures, error } = token;
+  const { words, only } = accountsOf(token);
+  return problem({
+    kind: 'no_token',
+    needs_action: isLasting(token),
+    title: `Sluice cannot get a token of ${upstream}${words} (${error}).`,
+    advice: isLasting(token)
+      ? `It has tried ${failures} times and keeps trying. Check the provider's status, and PUT new credentials if their token_url is wrong.`
+      : 'No action is needed. Sluice tries again, and jobs without a token wait.',
+    upstream,
+    partition_key: only,
+    fix: resume('upstreams', upstream, only),
   });
 }
 

@@ -59,13 +59,28 @@ export interface ServiceState {
   }>;
   readonly stops: ReadonlyArray<{
     readonly upstream: string;
-    readonly lanes: number;
-    readonly partition_key: string | null;
+    /** The lanes use the credentials of their accounts. */
+    readonly of_account: boolean;
+    /** The token endpoint has refused the credentials. */
+    readonly refused: boolean;
+    readonly partitions: number;
+    /** Of the 20 newest stops. Empty: the lane has none. */
+    readonly partition_keys: readonly string[];
     readonly status: number | null;
     readonly message: string | null;
     readonly job_id: string;
     readonly at: string;
     readonly jobs: number;
+  }>;
+  /** Of each upstream, the OAuth tokens that jobs need and whose last fetch has failed, up to 1,000. */
+  readonly failing_tokens: ReadonlyArray<{
+    readonly upstream: string;
+    readonly partitions: number;
+    /** Of the 20 with the most failures. Empty: the token is the upstream's own. */
+    readonly partition_keys: readonly string[];
+    /** The most in a row. */
+    readonly failures: number;
+    readonly error: string;
   }>;
   /** In the last hour, by cause. */
   readonly failures: ReadonlyArray<{

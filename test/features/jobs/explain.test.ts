@@ -21,6 +21,7 @@ function facts(overrides: Partial<WaitFacts> = {}): WaitFacts {
     calls: 0,
     partitionKey: null,
     stop: null,
+    token: null,
     dueAtUs: null,
     lease: null,
     restored: false,

@@ -1145,10 +1145,11 @@ export interface Explanation {
   position: number | null;
   /** Everything that blocks the job, starting with causes that block its whole lane; empty: the next claim takes the job */
   waiting_on: {
-    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
+    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
     kind:
       | "window"
       | "stopped"
+      | "token"
       | "cooldown"
       | "pace"
       | "upstream_paused"
@@ -1161,7 +1162,7 @@ export interface Explanation {
       | "ended";
     /** Name of the limit, upstream, queue or worker. For a held job, the reason; for an ended job, the state */
     name: string | null;
-    /** Set if the window, cooldown, pace or stopped lane applies to one partition */
+    /** Set if the window, cooldown, pace, token or stopped lane applies to one partition */
     partition_key: string | null;
     /** The earliest time at which this is over, as far as one is known */
     until: string | null;
@@ -1637,13 +1638,14 @@ export interface Overview {
 
 /** Something that is wrong, and what to do about it */
 export interface OverviewProblem {
-  /** `database`: PostgreSQL cannot be used. `no_workers`: no worker is running. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, for example with a 401. `cannot_connect`: connections to an upstream fail for a reason that waiting cannot cure, such as an untrusted certificate. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `cooling`: an upstream asked for a pause. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
+  /** `database`: PostgreSQL cannot be used. `no_workers`: no worker is running. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, for example with a 401, or its token endpoint refuses the credentials. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `cannot_connect`: connections to an upstream fail for a reason that waiting cannot cure, such as an untrusted certificate. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `cooling`: an upstream asked for a pause. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
   kind:
     | "database"
     | "no_workers"
     | "not_starting"
     | "stopped"
     | "cannot_connect"
+    | "no_token"
     | "held"
     | "failed"
     | "cooling"

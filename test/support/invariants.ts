@@ -73,6 +73,10 @@ broken (rule, subject, detail) as (
        when not exists (select 1 from sluice.queues q where q.name = l.queue) then 'its queue is not defined'
        when not exists (select 1 from sluice.upstreams u where u.name = l.upstream) then 'its upstream is not defined'
        when l.closed_by = 'stopped' and exists (select 1 from sluice.stops s where s.lane_id = l.id) then null
+       when l.closed_by = 'token' and exists (
+              select 1 from sluice.tokens t where t.upstream = l.upstream and t.partition_key = l.closed_name and t.fetch_at is not null) then null
+       when l.closed_by = 'window' and exists (
+              select 1 from sluice.accounts a where a.partition_key = l.partition_key and a.limits -> l.closed_name ->> 'limit' = '0') then null
        when l.closed_by = 'fifo' and exists (select 1 from sluice.parked_jobs p where p.lane_id = l.id) then null
        when l.closed_by is not null and l.opens_at = 'infinity' and not exists (
               select 1 from shut_limit s where l.closed_by = 'window' and s.name = l.closed_name

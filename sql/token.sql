@@ -8,31 +8,44 @@
 -- A lane that names the account of another tenant has none. p_tenant null: the account's own.
 create function fn.token_of(p_upstream text, p_partition text, p_tenant text default null) returns sluice.tokens language plpgsql stable as $$
 declare
-  a record;
+  a sluice.accounts;
   t sluice.tokens;
 begin
-  select x.tenant, x.credentials is not null as has_credentials into a from sluice.accounts x
-   where x.upstream = p_upstream and x.partition_key = p_partition and p_partition <> '';
-  if a.tenant <> p_tenant then return t; end if;
-  select * into t from sluice.tokens x
-   where x.upstream = p_upstream and x.partition_key = case when a.has_credentials then p_partition else '' end;
+  select * into a from sluice.accounts x where x.upstream = p_upstream and x.partition_key = p_partition;
+  if p_partition <> '' then
+    if a.tenant <> p_tenant then return t; end if;
+    if a.credentials is null then select * into a from sluice.accounts x where x.upstream = p_upstream and x.partition_key = ''; end if;
+  end if;
+  if fn.is_oauth(a) then select * into t from sluice.tokens x where x.upstream = p_upstream and x.partition_key = a.partition_key; end if;
   return t;
 end $$;
+
+create function fn.is_oauth(a sluice.accounts) returns boolean language sql immutable as $$
+  select coalesce(a.credentials_type like 'oauth2%', false)
+$$;
 
 create function fn.is_usable(t sluice.tokens, p_now timestamptz) returns boolean language sql immutable as $$
   select t.access_token is not null and t.usable_until > p_now
 $$;
 
--- A PUT has changed or removed these credentials. A fetch in progress keeps its lease, so that two never overlap.
-create function fn.credentials_changed(p_upstream text, p_partition text) returns void language plpgsql as $$
+-- A PUT has changed or removed these credentials. A fetch in progress keeps its lease, so that two never overlap. Rotated refresh
+-- tokens are kept for a later PUT, unless their key is lost.
+create function fn.credentials_changed(p_upstream text, p_partition text, p_key_is_lost boolean default false) returns void
+language plpgsql as $$
+declare
+  a sluice.accounts;
 begin
-  insert into sluice.tokens (upstream, partition_key, credentials_version)
-  select a.upstream, a.partition_key, a.credentials_version from sluice.accounts a
-   where a.upstream = p_upstream and a.partition_key = p_partition and a.credentials_type like 'oauth2%'
-      on conflict (upstream, partition_key) do update
-     set credentials_version = excluded.credentials_version, access_token = null, retry_at = null,
-         fetch_at = case when tokens.lease_id is not null then tokens.fetch_at end, trial_until = null, failures = 0, status = null, error = null, refused_at = null;
-  if not found then delete from sluice.tokens t where t.upstream = p_upstream and t.partition_key = p_partition; end if;
+  select * into a from sluice.accounts x where x.upstream = p_upstream and x.partition_key = p_partition;
+  update sluice.tokens t
+     set credentials_version = a.credentials_version, access_token = null, refresh_token = case when not p_key_is_lost then t.refresh_token end,
+         fetch_at = case when t.lease_id is not null then t.fetch_at end, retry_at = null, trial_until = null, failures = 0, status = null,
+         error = null, refused_at = null
+   where t.upstream = p_upstream and t.partition_key = p_partition;
+  if not fn.is_oauth(a) then
+    delete from sluice.tokens t where t.upstream = p_upstream and t.partition_key = p_partition and t.refresh_token is null and t.lease_id is null;
+  elsif not found then
+    insert into sluice.tokens (upstream, partition_key, credentials_version) values (p_upstream, p_partition, a.credentials_version);
+  end if;
 end $$;
 
 -- ---------------------------------------------------------------------------------------------- the gate
@@ -108,6 +121,7 @@ declare
   v_next timestamptz;
   t sluice.tokens;
   u sluice.upstreams;
+  a sluice.accounts;
 begin
   for i in 1 .. p_most loop
     select * into t from sluice.tokens x where x.fetch_at <= v_now and x.upstream <> all (v_full)
@@ -119,16 +133,19 @@ begin
        where x.upstream = t.upstream and x.partition_key = t.partition_key;
       continue;
     end if;
+    select * into a from sluice.accounts x where x.upstream = t.upstream and x.partition_key = t.partition_key;
+    if not fn.is_oauth(a) then
+      update sluice.tokens x set fetch_at = null where x.upstream = t.upstream and x.partition_key = t.partition_key;
+      continue;
+    end if;
     select * into u from sluice.upstreams x where x.name = t.upstream;
     v_until := v_now + (fn.token_timeout_ms(u) + 3000) * interval '1 millisecond';
     update sluice.tokens x set lease_id = p_lease, lease_until = v_until, fetch_at = v_until
      where x.upstream = t.upstream and x.partition_key = t.partition_key;
-    leases := leases || (
-      select json_build_object('id', p_lease, 'upstream', fn.stored_upstream(u), 'partitionKey', t.partition_key, 'failures', t.failures,
-                               'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
-                               'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations,
-                               'timeoutMs', fn.token_timeout_ms(u), 'atUs', fn.us_of(v_now))
-        from sluice.accounts a where a.upstream = t.upstream and a.partition_key = t.partition_key);
+    leases := leases || json_build_object(
+      'id', p_lease, 'atUs', fn.us_of(v_now), 'timeoutMs', fn.token_timeout_ms(u), 'upstream', fn.stored_upstream(u),
+      'partitionKey', t.partition_key, 'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
+      'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations, 'failures', t.failures);
     p_busy := p_busy || jsonb_build_object(t.upstream, coalesce((p_busy ->> t.upstream::text)::int, 0) + 1);
     if (p_busy ->> t.upstream::text)::int >= p_of_upstream then v_full := v_full || t.upstream::text; end if;
   end loop;
@@ -159,7 +176,7 @@ begin
   -- Also after a PUT, which may have changed only the secret of the client.
   if v_rotated is not null then select v_rotated, t.rotations + 1 into t.refresh_token, t.rotations; end if;
   if t.credentials_version <> (p ->> 'credentialsVersion')::int or p ->> 'kind' = 'refused' and not is_newest then
-    null;
+    null;  -- the result says nothing about what is stored now
   elsif p ->> 'kind' = 'success' then
     t.version := t.version + 1;
     t.fetched_at := v_now;
@@ -236,13 +253,13 @@ end $$;
 create function fn.resume_tokens(p_upstream text, p_partitions text[]) returns void language plpgsql as $$
 declare
   t record;
+  v_keys text[] := array(select distinct (fn.token_of(p_upstream, k)).partition_key from unnest(p_partitions) k);
   resumed text[] := '{}';
 begin
   for t in
     select x.partition_key from sluice.tokens x
      where x.upstream = p_upstream and (x.error is not null or x.trial_until is not null)
-       and x.partition_key = any (case when p_partitions is null then array(select y.partition_key from sluice.tokens y where y.upstream = p_upstream)
-                                       else array(select (fn.token_of(p_upstream, k)).partition_key from unnest(p_partitions) k) end)
+       and (p_partitions is null or x.partition_key = any (v_keys))
      order by x.partition_key for no key update
   loop
     update sluice.tokens x

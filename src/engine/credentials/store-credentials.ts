@@ -45,7 +45,7 @@ export async function storeCredentials(
       updatedAt: clockTime,
     })
     .where(atPlace);
-  await client.query(`select ${fn}.credentials_changed($1, $2)`, [upstream, partitionKey]);
+  await client.query(`select ${fn}.credentials_changed($1, $2, $3)`, [upstream, partitionKey, earlier === undefined]);
   return true;
 }
 

@@ -1,11 +1,9 @@
 /** Two workers, one database and a provider that revokes a grant if it sees a refresh token twice. */
 import { randomBytes } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { fn } from '../../../src/db/functions.ts';
-import { inTransaction } from '../../../src/db/transaction.ts';
-import { credentialsSchema } from '../../../src/engine/credentials/schema.ts';
-import { storeCredentials } from '../../../src/engine/credentials/store-credentials.ts';
 import { Vault } from '../../../src/engine/credentials/vault.ts';
+import type { Sender } from '../../../src/engine/outbound/send-request.ts';
 import { resumeUpstreamNow } from '../../../src/engine/stopped-lanes.ts';
 import { newSweepCursor, sweepStalls } from '../../../src/engine/sweep.ts';
 import { Metrics } from '../../../src/system/metrics.ts';
@@ -16,12 +14,21 @@ import { OAuthProvider } from '../../support/oauth-provider.ts';
 import { Gate, startWorker } from '../../support/worker.ts';
 
 const vault = new Vault([randomBytes(32)]);
-const intake = await useIntake(t);
+const intake = await useIntake(t, { app: { vault, secrets: new Set(['SECRET']) } });
 const { database, connectionString } = intake;
 const metrics = new Metrics();
 // The first result of a fetch is written only at the third try, and the worker does not hear of that write.
 const faultPoints = faultPointsOf('token.before_write=57P01,57P01;token.after_write=57P01');
-const options = { connectionString, vault, metrics, faultPoints, readSecret: () => 'secret: from+a variable' };
+/** Awaited before a call to an API is sent. */
+let beforeCall: (() => Promise<void>) | undefined;
+const around = (sender: Sender): Sender => ({
+  async send(request, terms) {
+    if (request.url.pathname !== '/token') await beforeCall?.();
+    return sender.send(request, terms);
+  },
+  close: () => sender.close(),
+});
+const options = { around, connectionString, vault, metrics, faultPoints, readSecret: () => 'secret: from+a variable' };
 const workers = [await startWorker(t, options), await startWorker(t, options)];
 const wake = () => workers.forEach((worker) => void worker.wake());
 const newName = () => randomBytes(6).toString('hex');
@@ -36,19 +43,18 @@ interface Batch {
 async function setUp(t: Test) {
   const provider = await OAuthProvider.start(t);
   const upstream = `api-${newName()}`;
-  await intake.putUpstream(upstream, { base_url: provider.url, allow_private_addresses: true });
+  const definition = { base_url: provider.url, allow_private_addresses: true };
+  await intake.putUpstream(upstream, definition);
   const read = async (id: string) => (await intake.get<Batch>(`/v1/batches/${id}`)).body;
   const stage = {
     provider,
     upstream,
-    /** As a PUT does. @param partitionKey empty: the upstream's own */
-    async put(partitionKey: string, credentials: object) {
-      await inTransaction(database, async (client) => {
-        const insert = 'insert into sluice.accounts (upstream, partition_key) values ($1, $2) on conflict do nothing';
-        await client.query(insert, [upstream, partitionKey]);
-        await storeCredentials(client, vault, { upstream, partitionKey }, credentialsSchema.parse(credentials));
-      });
-      await database.query(`select ${fn}.resume_lanes(${fn}.stopped_lanes($1, $2))`, [upstream, partitionKey]);
+    /** @param partitionKey empty: the upstream's own */
+    async put(partitionKey: string, credentials: object | null) {
+      const url = `/admin/upstreams/${upstream}${partitionKey && `/accounts/${partitionKey}`}`;
+      const payload = { ...(partitionKey === '' && definition), credentials };
+      const { statusCode, body } = await intake.app.app.inject({ method: 'PUT', url, payload });
+      if (statusCode > 201) throw new Error(body);
       wake();
     },
     async submit(partition_key: string, calls: number | string[], queue = 'default') {
@@ -137,6 +143,31 @@ t.test('each revoked token costs one refresh and no attempt, however many calls 
     provider.accessTokens.clear();
   }
   t.same(await attemptsUsed(), [{ attempts_used: 1 }]);
+});
+
+t.test('a call whose token expires after the claim does not leave', async (t) => {
+  const { provider, put, run } = await setUp(t);
+  provider.expiresIn = 1;
+  await put('a', provider.credentials('a'));
+  beforeCall = async () => {
+    beforeCall = undefined;
+    provider.expiresIn = 3_600;
+    await setTimeout(1_000);
+  };
+  await run('a', 1);
+  t.match(provider.calls, { length: 1, 0: { status: 200 } });
+});
+
+t.test('a 401 for credentials that a PUT has replaced since fails no job', async (t) => {
+  const { provider, put, run } = await setUp(t);
+  provider.accessTokens.set('new', Infinity);
+  await put('a', { type: 'header', value: 'Bearer old' });
+  beforeCall = async () => {
+    beforeCall = undefined;
+    await put('a', { type: 'header', value: 'Bearer new' });
+  };
+  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
+  t.match(provider.calls, [{ status: 401 }, { status: 200 }]);
 });
 
 t.test('a second 401 stops the lane after one refresh, and a resume continues it', async (t) => {
@@ -230,6 +261,7 @@ t.test('no PUT brings a replaced refresh token back, not even during its fetch',
   held.open();
   await until(id, 'completed');
   for (const grant of ['b', 'a']) {
+    await put('a', null);
     await put('a', provider.credentials(grant));
     await run('a', 1);
   }
@@ -259,8 +291,7 @@ t.test('a shutdown without a grace still stores the token of a fetch in progress
   await submit('a', 1);
   await held.reached;
   const drained = Promise.all(workers.map((worker) => worker.drain(0)));
-  setTimeout(held.open, 1_500);
-  await drained;
+  await Promise.all([drained, setTimeout(1_500).then(held.open)]);
   t.same(await database.query('select rotations from sluice.tokens where upstream = $1', [upstream]), [
     { rotations: 1 },
   ]);

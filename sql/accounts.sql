@@ -36,13 +36,14 @@ create function fn.publish_account(p_upstream text, p_partition text) returns in
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   v_lanes bigint[] := fn.lanes_of_account(p_upstream, p_partition);
-  v_stopped bigint[];
 begin
   if v_lanes = '{}' then return 0; end if;
   perform fn.pass_upstreams(array[p_upstream]);
-  v_stopped := array(select s.lane_id from sluice.stops s where s.lane_id = any (v_lanes));
-  if v_stopped <> '{}' then perform fn.resume_lanes(v_stopped); end if;
-  perform fn.wake_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is distinct from 'empty'));
+  if exists (select from sluice.stops s where s.lane_id = any (v_lanes)) then
+    perform fn.resume_lanes(v_lanes);
+  else
+    perform fn.wake_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is distinct from 'empty'));
+  end if;
   return (select greatest(40, max(w.permit_ms)) from sluice.lane_groups g
             join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits) and w.partition_key in ('', p_partition)
            where g.upstream = p_upstream);

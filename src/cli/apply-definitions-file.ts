@@ -1,7 +1,8 @@
 /** Applies the config file at the start of the service. */
+
+import { forgetDifferences } from '../engine/definitions/filed-definitions.ts';
 import { applyConfigFile } from '../features/definitions/apply-config-file.ts';
 import type { DefinitionDependencies } from '../features/definitions/change-definitions.ts';
-import { forgetDifferences } from '../features/definitions/filed-definitions.ts';
 import { ProblemError } from '../system/errors.ts';
 import { openDefinitionsFile } from './definitions-file.ts';
 import { StartError } from './start-error.ts';

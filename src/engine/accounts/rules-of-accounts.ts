@@ -50,11 +50,12 @@ function rulesOf(group: LaneGroup, { tenant: owner, contentType, sizes }: Accoun
   return { ...group, contentType: contentType ?? group.contentType, limits };
 }
 
+/** The statement has no EXISTS, because PostgreSQL may answer that with a hash table of all accounts. */
 function readAccountRows(client: Queryable, places: readonly ItemPlace[]): Promise<AccountRow[]> {
   return client.query<AccountRow>(
     `select a.tenant,
             (select h.value from jsonb_each_text(a.headers) h where lower(h.key) = 'content-type') as "contentType",
-            case when exists (select from sluice.accounts x where x.partition_key = k.partition_key and x.limits is not null)
+            case when (select true from sluice.accounts x where x.partition_key = k.partition_key and x.limits is not null limit 1)
                  then (select json_object_agg(r.name, ${windowSizeJson('r', 'k.partition_key')})
                          from sluice.rate_limits r where r.name = any (g.partition_limits)) end as sizes
        from unnest($1::int[], $2::text[]) with ordinality k (group_id, partition_key, place)

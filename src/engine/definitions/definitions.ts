@@ -319,3 +319,8 @@ export const kindWords: Readonly<Record<DefinitionKind, string>> = {
   rate_limits: 'rate limit',
   queues: 'queue',
 };
+
+/** Whether two values of `base_url` lead to the same place. */
+export function isSameAddress(a: string, b: string): boolean {
+  return new URL(a).href.replace(/\/+$/, '') === new URL(b).href.replace(/\/+$/, '');
+}

@@ -3,15 +3,14 @@
  * definition, so accounts can change concurrently. What it costs does not depend on their number.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { fn } from '../../db/functions.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import { accountSchema } from '../../engine/accounts/account.ts';
+import { moveAccount, publishAccount } from '../../engine/accounts/account-jobs.ts';
 import { credentialsIn, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
 import { lockOrCreateAccount, type StoredAccount, updateAccount } from '../../engine/accounts/stored-accounts.ts';
 import type { Place } from '../../engine/credentials/vault.ts';
 import { outlastSizes } from '../../engine/windows/account-sizes.ts';
 import { type DefinitionDependencies, writeCredentials } from '../definitions/change-definitions.ts';
-import { moveAccount } from '../definitions/unfinished-jobs.ts';
 
 export interface AccountChange extends Place {
   /** undefined: created. */
@@ -47,11 +46,8 @@ export async function publishAccounts(
   let waitMs = 0;
   for (const { upstream, partitionKey, before, after } of changes) {
     const [from, to] = [before?.definition, after?.definition];
-    const [row] = await database.query<{ ms: number }>(`select ${fn}.publish_account($1, $2) as ms`, [
-      upstream,
-      partitionKey,
-    ]);
-    if (from?.tenant !== to?.tenant || from?.base_url !== to?.base_url) waitMs = Math.max(waitMs, row!.ms);
+    const permitMs = await publishAccount(database, { upstream, partitionKey });
+    if (from?.tenant !== to?.tenant || from?.base_url !== to?.base_url) waitMs = Math.max(waitMs, permitMs);
     const resized = Object.keys({ ...from?.limits, ...to?.limits }).filter(
       (name) => !isDeepStrictEqual(from?.limits[name], to?.limits[name]),
     );

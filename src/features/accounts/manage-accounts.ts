@@ -1,9 +1,9 @@
 /** Reads and changes accounts for operators. Every function throws ProblemError `not_found` for an unknown upstream. */
 import { eq } from 'drizzle-orm';
-import { fn } from '../../db/functions.ts';
 import { orm } from '../../db/orm.ts';
 import { upstreams } from '../../db/schema.ts';
 import { inTransaction } from '../../db/transaction.ts';
+import { hasUnfinishedJobs } from '../../engine/accounts/account-jobs.ts';
 import { checkAccount, limitsNamedBy } from '../../engine/accounts/check-account.ts';
 import {
   listAccounts,
@@ -13,10 +13,10 @@ import {
   type StoredAccount,
 } from '../../engine/accounts/stored-accounts.ts';
 import type { Place } from '../../engine/credentials/vault.ts';
+import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
 import { highestRevision, readDefinitions } from '../../engine/definitions/stored-definitions.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
 import { faultsInWords } from '../../system/json/schema-faults.ts';
-import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../definitions/filed-definitions.ts';
 import { type DefinitionDependencies, getDefinition } from '../definitions/manage-definitions.ts';
 import { withoutShownCredentials } from '../definitions/shown-credentials.ts';
 import { publishAccounts, writeAccount } from './change-account.ts';
@@ -77,11 +77,7 @@ export async function deleteAccount(deps: DefinitionDependencies, place: Place):
   await getDefinition(deps, 'upstreams', place.upstream);
   const before = await inTransaction(deps.database, async (client) => {
     const stored = found(await lockAccount(client, place, 'update'));
-    const [row] = await client.query<{ used: boolean }>(`select ${fn}.account_has_jobs($1, $2) as used`, [
-      place.upstream,
-      place.partitionKey,
-    ]);
-    if (row!.used) {
+    if (await hasUnfinishedJobs(client, place)) {
       const detail = `unfinished jobs depend on the account ${quoted(place.partitionKey)}; wait for them, or cancel them`;
       throw new ProblemError('in_use', detail);
     }

@@ -7,6 +7,7 @@ import { readAccounts } from '../../engine/accounts/stored-accounts.ts';
 import { checkDefinitions, definitionKinds, type KnownNames } from '../../engine/definitions/check-definitions.ts';
 import type { DefinitionKind } from '../../engine/definitions/definitions.ts';
 import { describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
+import { fieldsOf, filedNameOf, readFiled, releaseOthers } from '../../engine/definitions/filed-definitions.ts';
 import type { Actor } from '../../engine/definitions/pauses.ts';
 import { membersOf } from '../../engine/definitions/sound-fields.ts';
 import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/definitions/stored-definitions.ts';
@@ -25,7 +26,6 @@ import {
   writeCredentials,
 } from './change-definitions.ts';
 import { type AppliedEntry, applyEntry, type Fate, type FileEntry } from './file-entry.ts';
-import { fieldsOf, filedNameOf, readFiled, releaseOthers } from './filed-definitions.ts';
 
 /** The changed and the unchanged definitions of a config file, as JSON pointers. */
 export type FileReport = Readonly<Record<Fate, string[]>>;

@@ -19,7 +19,7 @@ import {
   markIn,
   withMark,
   writeFiled,
-} from './filed-definitions.ts';
+} from '../../engine/definitions/filed-definitions.ts';
 
 export type Fate = 'created' | 'overwritten' | 'kept';
 

@@ -3,6 +3,7 @@
 import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
 import { checkDefinition } from '../../engine/definitions/check-definitions.ts';
 import { type DefinitionKind, kindWords as words } from '../../engine/definitions/definitions.ts';
+import { forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
 import {
   highestRevision,
@@ -28,7 +29,6 @@ import {
   write,
   writeCredentials,
 } from './change-definitions.ts';
-import { forgetAgreedCredentials, reviewDifferences } from './filed-definitions.ts';
 import { withoutShownCredentials } from './shown-credentials.ts';
 import { isInUse } from './unfinished-jobs.ts';
 import { readUpstreamCooldowns, type UpstreamCooldown } from './upstream-cooldowns.ts';

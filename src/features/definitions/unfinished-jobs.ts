@@ -5,9 +5,7 @@ import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { accounts, queues, upstreams } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import type { Place } from '../../engine/credentials/vault.ts';
-import type { Upstream } from '../../engine/definitions/definitions.ts';
-import { readStored } from '../../engine/definitions/stored-definitions.ts';
+import { isSameAddress, type Upstream } from '../../engine/definitions/definitions.ts';
 
 /**
  * Whether an unfinished job uses this upstream or queue, or a submission is about to store one. If not, no such job can be
@@ -62,35 +60,4 @@ export async function moveUpstream(
           select from sluice.accounts a where a.upstream = $1 and a.partition_key = l.partition_key and a.base_url is not null))))`,
     [name, hasOtherHeader],
   );
-}
-
-/**
- * The same for the `base_url` of an account, whose row is locked. null: that of the upstream. Claims at the upstream pause only
- * if the account has unfinished jobs.
- */
-export async function moveAccount(
-  client: TransactionClient,
-  place: Place,
-  from: string | null,
-  to: string | null,
-): Promise<void> {
-  if (from === to) return;
-  const key = [place.upstream, place.partitionKey];
-  const locked = await client.query(`select ${fn}.lock_upstream($1) where ${fn}.account_has_jobs($1, $2)`, key);
-  const { base_url } = (await readStored(client, 'upstreams', place.upstream))!.definition;
-  const hasMoved = !isSameAddress(from ?? base_url, to ?? base_url);
-  // An account that now names the address that it had before still counts the last move of the upstream.
-  await client.query(
-    `update sluice.accounts a
-        set target_changed_at = case when $3 then clock_timestamp() when a.base_url is not null then a.target_changed_at
-                                     else greatest(a.target_changed_at, u.target_changed_at) end
-       from sluice.upstreams u where u.name = a.upstream and a.upstream = $1 and a.partition_key = $2`,
-    [...key, hasMoved],
-  );
-  if (hasMoved && locked.length > 0)
-    await client.query(`select ${fn}.hold_sent_jobs(${fn}.lanes_of_account($1, $2))`, key);
-}
-
-function isSameAddress(a: string, b: string): boolean {
-  return new URL(a).href.replace(/\/+$/, '') === new URL(b).href.replace(/\/+$/, '');
 }

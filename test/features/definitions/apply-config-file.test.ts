@@ -2,8 +2,8 @@
 import t, { type Test } from 'tap';
 import type { DefinitionKind } from '../../../src/engine/definitions/definitions.ts';
 import { compareDefinitions } from '../../../src/engine/definitions/difference.ts';
+import { forgetDifferences } from '../../../src/engine/definitions/filed-definitions.ts';
 import { applyConfigFile } from '../../../src/features/definitions/apply-config-file.ts';
-import { forgetDifferences } from '../../../src/features/definitions/filed-definitions.ts';
 import {
   deleteDefinition,
   getDefinition,

@@ -8,17 +8,12 @@ import type { Queryable } from '../../db/database.ts';
 import { anyOf, orm } from '../../db/orm.ts';
 import { filedDefinitions as filed } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { accountSchema } from '../../engine/accounts/account.ts';
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import type { Place } from '../../engine/credentials/vault.ts';
-import {
-  compareDefinitions,
-  type Difference,
-  type FiledKind,
-  placeOfFiled,
-} from '../../engine/definitions/difference.ts';
-import { membersOf } from '../../engine/definitions/sound-fields.ts';
-import { asRead } from '../../engine/definitions/stored-definitions.ts';
+import { accountSchema } from '../accounts/account.ts';
+import { readCredentialStates } from '../accounts/credential-states.ts';
+import type { Place } from '../credentials/vault.ts';
+import { compareDefinitions, type Difference, type FiledKind, placeOfFiled } from './difference.ts';
+import { membersOf } from './sound-fields.ts';
+import { asRead } from './stored-definitions.ts';
 
 export type Filed = typeof filed.$inferSelect;
 

@@ -35,6 +35,8 @@ export interface RouteOptions {
 const keepAliveTimeoutMs = 4_000;
 /** Routes of old certificates and definitions are closed after this time without a call. */
 const unusedMs = 60_000;
+/** Each account can have an origin of its own. Beyond this number, the oldest route without a call is closed. */
+export const mostRoutes = 1_000;
 
 export class Routes {
   readonly #options: RouteOptions;
@@ -56,6 +58,7 @@ export class Routes {
     if (route === undefined) {
       const context = tls === null ? undefined : secureContextOf(tls);
       if (typeof context === 'string') return `tls of the upstream cannot be used: ${context} (${invalidTlsCode})`;
+      if (this.#routes.size >= mostRoutes) this.#closeOldest();
       route = new Route(request, context, this.#options);
       this.#routes.set(key, route);
     }
@@ -66,6 +69,15 @@ export class Routes {
   /** Closes every socket. */
   async destroy(): Promise<void> {
     await Promise.all([...this.#routes.values()].map((route) => route.destroy()));
+  }
+
+  #closeOldest(): void {
+    for (const [key, route] of this.#routes) {
+      if (route.calls > 0) continue;
+      this.#routes.delete(key);
+      void route.destroy();
+      if (this.#routes.size < mostRoutes) return;
+    }
   }
 
   #closeUnused(nowMs: number): void {
@@ -81,6 +93,8 @@ export class Routes {
 export class Route {
   /** The latest deadline of its calls. */
   usedUntilMs = 0;
+  /** In progress. */
+  calls = 0;
   readonly #origin: URL;
   readonly #options: RouteOptions;
   readonly #proxy: ProxyServer | undefined;
@@ -117,6 +131,14 @@ export class Route {
     begin: (end: (result: CallResult) => void) => Dispatcher.DispatchHandler,
     end: (result: CallResult) => void,
   ): void {
+    this.calls += 1;
+    this.#dispatch(request, begin, (result) => {
+      this.calls -= 1;
+      end(result);
+    });
+  }
+
+  #dispatch(...[request, begin, end]: Parameters<Route['send']>): void {
     const proxy = this.#proxy;
     this.#connectTimeoutMs = request.connectTimeoutMs;
     const options = dispatchOptions(request);
@@ -132,7 +154,7 @@ export class Route {
       if (!mayForward || result.kind !== 'not_sent' || result.code !== proxyRefusedCode)
         return end(ifProcessed(result));
       this.#forwarding ??= this.#openAgent(() => this.#connector().openProxy(proxy));
-      this.send(request, begin, end);
+      this.#dispatch(request, begin, end);
     });
     this.#agent.dispatch(options, call);
   }

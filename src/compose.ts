@@ -20,6 +20,8 @@ import { Notices } from './db/notices.ts';
 import { hasStandby } from './db/standbys.ts';
 import { type WaitOptions, waitUntilReachable } from './db/wait-until-reachable.ts';
 import { withKeyFile } from './engine/credentials/keys.ts';
+import { type Reencrypted, reencrypt } from './engine/credentials/reencrypt.ts';
+import { SecretWatch } from './engine/credentials/secret-watch.ts';
 import { Vault } from './engine/credentials/vault.ts';
 import { wakeGroupsOfOldReplicas } from './engine/definitions/lanes.ts';
 import { noticeRestore } from './engine/definitions/restored.ts';
@@ -87,6 +89,19 @@ export async function migrateDatabase(config: Config, logger: Logger): Promise<v
   const opened: Opened = [];
   try {
     await prepareDatabase(config, logger, new AbortController().signal, opened);
+  } finally {
+    await closeAll(opened, logger);
+  }
+}
+
+/** Seals the stored credentials again under the first key, and disconnects. */
+export async function reencryptDatabase(config: Config, logger: Logger): Promise<Reencrypted> {
+  const opened: Opened = [];
+  try {
+    const { connectionString, pooled } = await prepareDatabase(config, logger, new AbortController().signal, opened);
+    const database = openDatabase({ connectionString, pooled, max: 1, logger });
+    opened.push(() => database.close());
+    return await reencrypt(database, await openVault(config), systemClock);
   } finally {
     await closeAll(opened, logger);
   }
@@ -163,6 +178,15 @@ async function start(
       ? undefined
       : (await import('./engine/trace-calls.ts')).traceCalls(exporting.tracer, database);
 
+  const { readSecret, filesWrittenMs } = config;
+  const onResumed = (): void => {
+    worker?.wake();
+    notifyWorkers();
+  };
+  const secretWatch =
+    config.roles.has('worker') && filesWrittenMs.size > 0
+      ? new SecretWatch({ database, clock, logger, vault, readSecret, filesWrittenMs, onResumed })
+      : undefined;
   const worker = config.roles.has('worker')
     ? new WorkerPool({
         database,
@@ -172,7 +196,8 @@ async function start(
         tokenSender,
         concurrency: config.concurrency,
         leaseSeconds: config.leaseSeconds,
-        readSecret: config.readSecret,
+        readSecret,
+        secretWatch,
         vault,
         faultPoints,
         chores: createChores(config),
@@ -224,6 +249,7 @@ async function start(
   await embedded?.announce(address);
   void snapshots.keepFresh(running.signal);
   void journal.run(running.signal);
+  void secretWatch?.run(running.signal);
 
   const graceMs = config.shutdownSeconds * 1000;
   let drained: Promise<void> | undefined;

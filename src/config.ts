@@ -31,10 +31,12 @@ export interface Config {
   readonly port: number;
   /** Path of the file with definitions; undefined: there is none. */
   readonly configFile: string | undefined;
-  /** Names of environment variables that headers of upstreams may use. */
+  /** Names of environment variables that headers and credentials may use. */
   readonly secrets: ReadonlySet<string>;
   /** The value of one of `secrets`, read now; undefined: not allowed or not set. */
   readonly readSecret: (name: string) => string | undefined;
+  /** For each of `secrets` that comes from a file: when it was last written, in milliseconds since 1970. */
+  readonly filesWrittenMs: ReadonlyMap<string, number>;
   /** For stored credentials. The first one encrypts. */
   readonly encryptionKeys: readonly Buffer[];
   readonly proxies: Proxies;
@@ -198,7 +200,7 @@ export function loadConfig(given: Environment = process.env): Config {
 
   const found = parsed.data;
   const secrets = new Set(found.SLUICE_SECRETS);
-  const readSecret = secretReader(secrets, given, warnings);
+  const { readSecret, filesWrittenMs } = secretReader(secrets, given, warnings);
   const tracing = isTracing(found.OTEL_EXPORTER_OTLP_ENDPOINT, warnings);
   return {
     databaseUrl,
@@ -209,6 +211,7 @@ export function loadConfig(given: Environment = process.env): Config {
     configFile: found.SLUICE_CONFIG ?? findConfigFile(warnings),
     secrets,
     readSecret,
+    filesWrittenMs,
     encryptionKeys: found[keysVariable],
     proxies,
     signsCallbacks: found[callbackSecretName] !== undefined,
@@ -237,7 +240,7 @@ export function loadSecrets(env: Environment = process.env): Pick<Config, 'secre
   const parsed = schema.pick({ SLUICE_SECRETS: true }).safeParse(env);
   if (!parsed.success) throw new ConfigError(parsed.error.issues.map((issue) => describe(issue, env)));
   const secrets = new Set(parsed.data.SLUICE_SECRETS);
-  return { secrets, readSecret: secretReader(secrets, env, []) };
+  return { secrets, readSecret: secretReader(secrets, env, []).readSecret };
 }
 
 /** The part of the environment that the client commands need. */
@@ -315,10 +318,15 @@ function secretReader(
   secrets: ReadonlySet<string>,
   env: Environment,
   warnings: string[],
-): (name: string) => string | undefined {
+): Pick<Config, 'readSecret' | 'filesWrittenMs'> {
   const open = (name: string) => openSecretFile(name, env, { unreadable: warnings, warnings });
   const files = new Map([...secrets, callbackSecretName].map((name) => [name, open(name)]));
-  return (name) => (files.has(name) ? (files.get(name)?.read() ?? env[name]) : undefined);
+  return {
+    readSecret: (name) => (files.has(name) ? (files.get(name)?.read() ?? env[name]) : undefined),
+    filesWrittenMs: new Map(
+      [...files].flatMap(([name, file]) => (file && secrets.has(name) ? [[name, file.writtenMs]] : [])),
+    ),
+  };
 }
 
 function describe(issue: z.core.$ZodIssue, env: Environment): string {

@@ -19,6 +19,7 @@ try {
     version,
     startService: async (...options) => (await import('./compose.ts')).startService(...options),
     migrateDatabase: async (...options) => (await import('./compose.ts')).migrateDatabase(...options),
+    reencryptDatabase: async (...options) => (await import('./compose.ts')).reencryptDatabase(...options),
   }).parseAsync();
 } catch (error) {
   for (const line of await linesOf(error)) print(`sluice: ${line}`, 'stderr');

@@ -3,6 +3,7 @@
 import { Command } from 'commander';
 import { loadConfig } from '../config.ts';
 import { openDatabase } from '../db/database.ts';
+import { copyAccounts } from '../features/retention/copy-accounts.ts';
 import { copyKeys } from '../features/retention/copy-keys.ts';
 import { createLogger } from '../system/logger.ts';
 import { print } from '../system/terminal.ts';
@@ -10,12 +11,12 @@ import { StartError } from './start-error.ts';
 
 export function copyKeysCommand(): Command {
   return new Command('copy-keys')
-    .description('copy the idempotency keys of upstreams to another cell, so that it recognises repeated submissions')
+    .description('copy the idempotency keys and accounts of upstreams to another cell that takes them over')
     .argument('<upstreams...>', 'the upstreams that move')
     .requiredOption('--to <url>', 'the database of the cell that takes over')
     .addHelpText(
       'after',
-      '\nRun it again when the jobs have ended: it then also copies their outcomes.\n\nEnvironment:\n  DATABASE_URL  the database of the cell that has the keys',
+      '\nRun it again when the jobs have ended and the upstreams are paused: it then also copies the outcomes, and moves the\nOAuth refresh tokens. Both cells need the same SLUICE_ENCRYPTION_KEYS.\n\nEnvironment:\n  DATABASE_URL  the database of the cell that has the keys',
     )
     .action(async (upstreams: string[], { to }: { to: string }) => {
       const { databaseUrl, logLevel } = loadConfig();
@@ -25,7 +26,12 @@ export function copyKeysCommand(): Command {
         openDatabase({ connectionString, max: 1, logger }),
       );
       try {
+        const accounts = await copyAccounts(source!, target!, upstreams);
+        if (typeof accounts === 'string') throw new StartError([accounts]);
         print(`${await copyKeys(source!, target!, upstreams)} keys copied`);
+        const { copied, moved, kept } = accounts;
+        if (copied > 0) print(`${copied} accounts and credentials copied, ${moved} refresh tokens moved`);
+        if (kept > 0) print(`${kept} refresh tokens stay in this cell; pause the upstreams here, and run this again`);
       } finally {
         await Promise.all([source!.close(), target!.close()]);
       }

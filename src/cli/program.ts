@@ -13,6 +13,7 @@ import { failureActionCommand } from './failure-action.ts';
 import { failuresCommand } from './failures.ts';
 import { type MigrateDatabase, migrateCommand } from './migrate.ts';
 import { presetsCommand } from './presets.ts';
+import { type ReencryptDatabase, reencryptCommand } from './reencrypt.ts';
 import { resumeCommand } from './resume.ts';
 import { runCommand } from './run.ts';
 import { type StartService, serveCommand } from './serve.ts';
@@ -23,9 +24,10 @@ export interface ProgramOptions {
   readonly version: string;
   readonly startService: StartService;
   readonly migrateDatabase: MigrateDatabase;
+  readonly reencryptDatabase: ReencryptDatabase;
 }
 
-export function createProgram({ version, startService, migrateDatabase }: ProgramOptions): Command {
+export function createProgram({ version, startService, migrateDatabase, reencryptDatabase }: ProgramOptions): Command {
   const program = new Command('sluice')
     .description("Sends your API calls without exceeding the API's rate limit.")
     .version(version)
@@ -40,6 +42,7 @@ export function createProgram({ version, startService, migrateDatabase }: Progra
     .addCommand(watchCommand())
     .addCommand(serveCommand(startService, version))
     .addCommand(migrateCommand(migrateDatabase))
+    .addCommand(reencryptCommand(reencryptDatabase))
     .addCommand(presetsCommand())
     .addCommand(checkCommand())
     .addCommand(cellsCommand())

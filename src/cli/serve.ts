@@ -34,7 +34,9 @@ Environment:
   SLUICE_DATA_DIR            data directory of the embedded PostgreSQL (./.sluice)
   HOST, PORT                 where to listen (127.0.0.1, 3000); PORT=0 picks a free port
   SLUICE_CONFIG              file of upstreams, rate limits and queues (./sluice.json or ./sluice.yaml if present)
-  SLUICE_SECRETS             environment variables that upstream headers may use, separated by commas
+  SLUICE_SECRETS             environment variables that headers and credentials may use, separated by commas
+  SLUICE_ENCRYPTION_KEYS     keys for stored credentials, each 32 bytes in base64, separated by commas; the first
+                             one encrypts (with the embedded PostgreSQL: a key in the data directory)
   SLUICE_ROLES               api, worker or both (api,worker)
   SLUICE_ADMIN_KEY           key with all scopes; required unless HOST is a loopback address
   SLUICE_CALLBACK_SECRET     signs the callbacks of batches (whsec_…); required for callbacks
@@ -52,8 +54,8 @@ Environment:
   OTEL_EXPORTER_OTLP_ENDPOINT  URL of the OpenTelemetry collector that receives traces (none)
   HTTPS_PROXY, HTTP_PROXY    proxy for calls to https and http upstreams (none); NO_PROXY lists the exceptions
 
-To read a value from a file, set DATABASE_URL_FILE, SLUICE_DIRECT_URL_FILE, SLUICE_ADMIN_KEY_FILE or SLUICE_CALLBACK_SECRET_FILE
-to its path. NAME_FILE also works for each name in SLUICE_SECRETS.`;
+To read a value from a file, set DATABASE_URL_FILE, SLUICE_DIRECT_URL_FILE, SLUICE_ADMIN_KEY_FILE, SLUICE_ENCRYPTION_KEYS_FILE
+or SLUICE_CALLBACK_SECRET_FILE to its path. NAME_FILE also works for each name in SLUICE_SECRETS.`;
 
 export function serveCommand(start: StartService, version: string): Command {
   return new Command('serve')

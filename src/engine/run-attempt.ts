@@ -9,6 +9,7 @@ import { type FaultPoints, noFaultPoints } from '../system/fault-points.ts';
 import type { Logger } from '../system/logger.ts';
 import { callbackSecretName, isCallback, signCallback } from './callback.ts';
 import type { SecretSources } from './credentials/credential-header.ts';
+import type { SecretWatch } from './credentials/secret-watch.ts';
 import { refuseUnknownAccount } from './credentials/unknown-account.ts';
 import type { Upstream } from './definitions/definitions.ts';
 import type { ClaimedJob } from './job.ts';
@@ -35,6 +36,8 @@ export interface RunAttemptDependencies extends SecretSources {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly faultPoints?: FaultPoints;
+  /** undefined: no secret comes from a file. */
+  readonly secretWatch?: SecretWatch | undefined;
   /** undefined: tracing is off. */
   readonly tracer?: CallTracer | undefined;
 }
@@ -81,15 +84,19 @@ async function makeAttempt(
   try {
     const refused = refuseUnknownAccount(job, upstream) ?? (asks ? null : refuseLateResend(job, upstream));
     if (refused !== null) return { ...toRow(job, upstream, refused, noCall), permitUnused: true };
+    const watched = deps.secretWatch?.watchCall();
+    const { readSecret } = watched ?? deps;
     const built = asks
-      ? buildReconcileRequest(job, upstream, deps.readSecret, traceparent, deps.vault)
-      : buildOutboundRequest(job, upstream, deps.readSecret, traceparent, deps.vault);
+      ? buildReconcileRequest(job, upstream, readSecret, traceparent, deps.vault)
+      : buildOutboundRequest(job, upstream, readSecret, traceparent, deps.vault);
     const request = 'kind' in built || !isCallback(job) || asks ? built : signed(built, job, deps);
     const sent = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
     const isStream = sent.kind === 'answered' && isEventStream(contentTypeOf(sent.answer));
     const result = isStream ? await withEvents(sent, job, upstream) : sent;
-    const settlement = decide(job, upstream, result, context());
+    const decided = decide(job, upstream, result, context());
     const afterMs = endedAfterMs();
+    const isOutdated = watched !== undefined && (await watched.usedOldValue());
+    const settlement = isOutdated && decided.next.kind === 'stopped' ? withoutStop(decided) : decided;
     const answer = result.kind === 'answered' ? result.answer : null;
     const response = answer === null || asks ? null : await responseToStore(answer, upstream, settlement);
     const row = toRow(job, upstream, settlement, { result, response, endedAfterMs: afterMs });
@@ -100,6 +107,11 @@ async function makeAttempt(
     const settlement = decide(job, upstream, result, context());
     return toRow(job, upstream, settlement, { result, response: null, endedAfterMs: endedAfterMs() });
   }
+}
+
+/** The refusal of a secret that has changed since says nothing about the lane. */
+function withoutStop(settlement: Settlement): Settlement {
+  return { ...settlement, next: { kind: 'ready' }, answeredWithoutThrottle: false };
 }
 
 async function send(

@@ -8,6 +8,8 @@ export class SecretFile {
   readonly #path: string;
   #version = '';
   #value: string | undefined;
+  /** When the file that was read last was written or moved to its place, in milliseconds since 1970; 0: none was read. */
+  writtenMs = 0;
 
   constructor(path: string) {
     this.#path = path;
@@ -16,13 +18,14 @@ export class SecretFile {
   /** Without the line break at the end. undefined: it has never had a value. */
   read(): string | undefined {
     try {
-      const { mtimeMs, ino, size } = statSync(this.#path);
+      const { mtimeMs, ctimeMs, ino, size } = statSync(this.#path);
       const version = `${mtimeMs} ${ino} ${size}`;
       if (version === this.#version) return this.#value;
       const value = readFileSync(this.#path, 'utf8').replace(/\r?\n$/, '');
       if (value === '') return this.#value;
       this.#value = value;
       this.#version = version;
+      this.writtenMs = ctimeMs;
     } catch {
       // The last value stays.
     }

@@ -4,7 +4,12 @@ import { createProgram } from '../../src/cli/program.ts';
 const unused = () => Promise.reject(new Error('not called'));
 
 t.test('every command explains itself', async (t) => {
-  const { commands } = createProgram({ version: '1', startService: unused, migrateDatabase: unused });
+  const { commands } = createProgram({
+    version: '1',
+    startService: unused,
+    migrateDatabase: unused,
+    reencryptDatabase: unused,
+  });
   t.ok(commands.length > 10);
   t.same(
     commands.slice(0, 5).map((command) => command.name()),

@@ -2,6 +2,7 @@
 
 import type { Test } from 'tap';
 import { type Database, openDatabase } from '../../src/db/database.ts';
+import type { SecretWatch } from '../../src/engine/credentials/secret-watch.ts';
 import type { Vault } from '../../src/engine/credentials/vault.ts';
 import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { createSender, type Sender } from '../../src/engine/outbound/send-request.ts';
@@ -29,6 +30,7 @@ export interface WorkerOptions {
   /** Default: no secret is set. */
   readonly readSecret?: (name: string) => string | undefined;
   readonly vault?: Vault;
+  readonly secretWatch?: SecretWatch;
   /** Default: silent. */
   readonly logger?: Logger;
   readonly metrics?: Metrics;
@@ -63,6 +65,7 @@ export async function startWorker(t: Test, options: WorkerOptions): Promise<Work
     leaseSeconds,
     readSecret,
     vault: options.vault,
+    secretWatch: options.secretWatch,
     faultPoints,
     journal,
     tracer: trace?.(database),

@@ -3,7 +3,7 @@ import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
 import { refreshTokensIn } from '../tokens/grants.ts';
 import type { ClaimedAccount } from './claimed-account.ts';
 import { fillCredentials, type NotSent, type ReadSecret } from './fill-secrets.ts';
-import { type Credentials, isOAuth } from './schema.ts';
+import { type Credentials, headerNameOf, isOAuth } from './schema.ts';
 import { basicForms, valueForms } from './secret-forms.ts';
 import { Vault } from './vault.ts';
 
@@ -39,6 +39,7 @@ export function credentialHeader(
   if (typeof text !== 'string') return text;
   const credentials = fillCredentials(JSON.parse(text) as Credentials, readSecret, secrets);
   if ('kind' in credentials) return credentials;
+  const name = headerNameOf(credentials);
 
   if (isOAuth(credentials)) {
     // Another call got a 401 while this job was claimed. The job goes back, and its lane waits for the next token.
@@ -50,14 +51,13 @@ export function credentialHeader(
     const rotated = holder.refreshToken && open(holder.refreshToken);
     secrets.push(...[token, credentials.client_secret, given].filter((each) => typeof each === 'string'));
     if (typeof rotated === 'string') secrets.push(...refreshTokensIn(rotated));
-    const name = credentials.header.toLowerCase();
     return { name, value: name === 'authorization' ? `Bearer ${token}` : token };
   }
   if (credentials.type === 'header') {
     secrets.push(...valueForms(credentials.value));
-    return { name: credentials.name.toLowerCase(), value: credentials.value };
+    return { name, value: credentials.value };
   }
   const pair = `${credentials.username}:${credentials.password}`;
   secrets.push(...basicForms(pair));
-  return { name: 'authorization', value: `Basic ${Buffer.from(pair).toString('base64')}` };
+  return { name, value: `Basic ${Buffer.from(pair).toString('base64')}` };
 }

@@ -59,3 +59,9 @@ export type OAuthCredentials = Extract<Credentials, { token_url: string }>;
 export function isOAuth(credentials: Credentials): credentials is OAuthCredentials {
   return 'token_url' in credentials;
 }
+
+/** The header that carries them, in lower case. */
+export function headerNameOf(credentials: Credentials): string {
+  if (credentials.type === 'basic') return 'authorization';
+  return (isOAuth(credentials) ? credentials.header : credentials.name).toLowerCase();
+}

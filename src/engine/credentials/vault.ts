@@ -28,7 +28,8 @@ export class Vault {
   readonly #keys: readonly { readonly label: Buffer; readonly key: Buffer }[];
 
   constructor(keys: readonly Buffer[]) {
-    this.#keys = keys.map((key) => ({ key, label: labelOf(key) }));
+    const distinct = keys.filter((key, at) => keys.findIndex((other) => other.equals(key)) === at);
+    this.#keys = distinct.map((key) => ({ key, label: labelOf(key) }));
   }
 
   get hasKey(): boolean {
@@ -66,6 +67,8 @@ export class Vault {
 
   /** Why a value did not open, and what to do. */
   whyClosed(sealed: Buffer): string {
+    if (sealed.length === 0)
+      return 'the refresh token is in another cell; `sluice copy-keys` moves it while the upstream is paused there';
     const problem = 'the stored credentials cannot be decrypted';
     if (!this.hasKey) return `${problem}: ${keysVariable} is not set in this process`;
     if (this.#keysOf(sealed).length > 0) return `${problem}: they are damaged; PUT them again`;

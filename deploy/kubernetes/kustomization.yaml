@@ -23,6 +23,8 @@ configMapGenerator:
       - SLUICE_LEASE_SECONDS=60
       # If you have several cells (docs/scaling.md): the number of this one.
       # - SLUICE_CELL=1
+      # To store credentials (docs/encryption.md): add the key `encryption-keys` to the secret `sluice`, and this line here.
+      # - SLUICE_ENCRYPTION_KEYS_FILE=/run/secrets/sluice/encryption-keys
       # For ${STRIPE_KEY} in the headers of an upstream: add the key `stripe-key` to the secret `sluice`, and these lines here.
       # - SLUICE_SECRETS=STRIPE_KEY
       # - STRIPE_KEY_FILE=/run/secrets/sluice/stripe-key

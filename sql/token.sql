@@ -1,7 +1,7 @@
 -- OAuth tokens. A lane without a usable token is closed, and its claim notes that a token is wanted. So an idle account is never
 -- refreshed. A worker fetches the token under a lease (src/engine/tokens), stores it and wakes the lanes.
 --
--- A claim closes a lane only while it holds the row of the token, and whoever stores a token holds that row before it looks for
+-- A claim closes a lane only while it holds the row of the token, and the worker that stores a token holds that row before it looks for
 -- closed lanes. So no wake-up is lost.
 
 -- The token for the lanes of a partition key: that of the account's credentials, or else of the upstream's. All null: they are not OAuth.

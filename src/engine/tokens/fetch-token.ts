@@ -21,6 +21,8 @@ export interface FetchDependencies {
   readonly faultPoints?: FaultPoints;
 }
 
+/** A token must leave time for its write and for a claim. */
+const leastUseMs = 100;
 const backoff = { base_ms: 500, cap_ms: 60_000 };
 
 /** @param elapsedMs the time since before the lease was asked for */
@@ -72,10 +74,14 @@ export async function fetchToken(
   const isRotated = hasConsent && refreshToken !== undefined && refreshToken !== refreshTokenToSend(grants, given);
   const rotated = isRotated ? { newGrants: seal(JSON.stringify(withRotated(grants, given, refreshToken))) } : {};
   if (read.kind !== 'success') return { ...failed(lease, read), ...rotated };
-  if (read.usableForMs !== null && read.usableForMs <= elapsedMs()) {
+  const token = { ...read, accessToken: seal(read.accessToken), ...rotated };
+  const tookMs = elapsedMs();
+  if (read.usableForMs === null || read.usableForMs - tookMs >= leastUseMs) return token;
+  if (lease.failures === 0) {
     return { ...failed(lease, delayed('The token endpoint took longer than its token may be used')), ...rotated };
   }
-  return { ...read, accessToken: seal(read.accessToken), ...rotated };
+  // An endpoint that is always this slow would hold its jobs for ever. Its tokens can only work if they begin with the response.
+  return { ...token, usableForMs: read.usableForMs + tookMs, refreshAfterMs: tookMs };
 }
 
 export function failed({ failures }: TokenLease, failure: Failure): FetchEnd {

@@ -16,7 +16,7 @@ const pollMs = 5_000;
 /** The pause if another transaction holds a wanted token. */
 const busyMs = 20;
 const mostFetches = 64;
-/** So that a token endpoint that hangs leaves room for those of other upstreams. */
+/** So that a token endpoint that hangs leaves room for other upstreams. */
 const ofOneUpstream = 16;
 /** Well below the time that sql/token.sql gives the holder of an expired lease. */
 const rewriteMs = 250;

@@ -57,7 +57,7 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
   const isOk = status >= 200 && status <= 299;
   if (isOk && (accessToken !== undefined || !fields.error)) {
     const rotated = refreshToken === undefined ? {} : { refreshToken };
-    // The body may have tokens under other names, so the error has nothing of it.
+    // The body may have tokens under other names, so the error does not quote the body.
     if (accessToken === undefined || !/^[\x20-\x7e]+$/.test(accessToken)) {
       return { ...delayed(`The token endpoint answered ${status} without a usable access_token`, status), ...rotated };
     }

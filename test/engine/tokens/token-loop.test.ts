@@ -10,7 +10,7 @@ import { Metrics } from '../../../src/system/metrics.ts';
 import { eventually } from '../../support/eventually.ts';
 import { faultPointsOf } from '../../support/fault-points.ts';
 import { useIntake } from '../../support/intake.ts';
-import { OAuthProvider } from '../../support/oauth-provider.ts';
+import { OAuthProvider, type Reply } from '../../support/oauth-provider.ts';
 import { Gate, startWorker } from '../../support/worker.ts';
 
 const vault = new Vault([randomBytes(32)]);
@@ -156,6 +156,15 @@ t.test('a call whose token expires after the claim does not leave', async (t) =>
   };
   await run('a', 1);
   t.match(provider.calls, { length: 1, 0: { status: 200 } });
+});
+
+t.test('an endpoint that always takes longer than its tokens last does not hold the jobs for ever', async (t) => {
+  const { provider, put, run } = await setUp(t);
+  provider.accessTokens.set('slow', Infinity);
+  provider.script.push(...Array<Reply>(20).fill({ status: 200, body: { access_token: 'slow', expires_in: 1 } }));
+  provider.beforeReply = () => setTimeout(500);
+  await put('a', provider.credentials('a'));
+  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
 });
 
 t.test('a 401 for credentials that a PUT has replaced since fails no job', async (t) => {

@@ -20,10 +20,10 @@ const metrics = new Metrics();
 // The first result of a fetch is written only at the third try, and the worker does not hear of that write.
 const faultPoints = faultPointsOf('token.before_write=57P01,57P01;token.after_write=57P01');
 /** Awaited before a call to an API is sent. */
-let beforeCall: (() => Promise<void>) | undefined;
+let beforeCall: ((path: string) => Promise<void>) | undefined;
 const around = (sender: Sender): Sender => ({
   async send(request, terms) {
-    if (request.url.pathname !== '/token') await beforeCall?.();
+    if (request.url.pathname !== '/token') await beforeCall?.(request.url.pathname);
     return sender.send(request, terms);
   },
   close: () => sender.close(),
@@ -193,10 +193,17 @@ t.test('a second 401 stops the lane after one refresh, and a resume continues it
 });
 
 t.test('a job that gets a 401 with every token fails alone, after one refresh', async (t) => {
-  const { provider, put, run } = await setUp(t);
+  const { provider, put, run, upstream } = await setUp(t);
   provider.refuses = (path) => path === '/forbidden';
+  // Other jobs show first that the token works.
+  const onTrial = 'select from sluice.tokens where upstream = $1 and trial_until is not null';
+  const isProven = async () => (await database.query(onTrial, [upstream])).length === 0;
+  beforeCall = async (path) => void (path === '/forbidden' && (await eventually('an accepted call', isProven)));
+  t.teardown(() => {
+    beforeCall = undefined;
+  });
   await put('a', provider.credentials('a'));
-  t.match(await run('a', ['/forbidden', ...Array<string>(100).fill('/ok')]), { jobs: { succeeded: 100, failed: 1 } });
+  t.match(await run('a', ['/forbidden', ...Array<string>(200).fill('/ok')]), { jobs: { succeeded: 200, failed: 1 } });
   t.equal(provider.tokenRequests.length, 2);
 });
 

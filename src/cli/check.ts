@@ -13,7 +13,7 @@ export function checkCommand(): Command {
     .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .addHelpText(
       'after',
-      '\nEnvironment:\n  SLUICE_SECRETS  names of environment variables that headers may use; each one used must be set',
+      '\nEnvironment:\n  SLUICE_SECRETS  names of environment variables that definitions may use; each one used must be set',
     )
     .action(async (file: string) => {
       const { definitions, warnings, faultLines, lineAbout } = await openDefinitionsFile(file);

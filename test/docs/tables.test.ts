@@ -45,6 +45,7 @@ const defaults: Readonly<Record<string, (config: Config) => string>> = {
   PORT: ({ port }) => String(port),
   SLUICE_CONFIG: ({ configFile }) => configFile ?? './sluice.json if present',
   SLUICE_SECRETS: ({ secrets }) => (secrets.size === 0 ? 'none' : [...secrets].join()),
+  SLUICE_ENCRYPTION_KEYS: ({ encryptionKeys }) => (encryptionKeys.length === 0 ? 'none' : 'set'),
   SLUICE_ROLES: ({ roles }) => [...roles].join(),
   SLUICE_ADMIN_KEY: ({ adminKey }) => adminKey ?? 'none',
   SLUICE_CONCURRENCY: ({ concurrency }) => String(concurrency),

@@ -15,7 +15,7 @@ export function reencryptCommand(reencrypt: ReencryptDatabase): Command {
     .description(`encrypt the stored credentials and tokens again with the first key of ${keysVariable}`)
     .addHelpText(
       'after',
-      '\nThe service can keep running. Exits with 0 if no stored value needs another key, else with 1.\n\nEnvironment: as for `sluice serve`',
+      '\nThe service can keep running, unless it uses the embedded PostgreSQL.\nExits with 0 if no stored value needs another key, else with 1.\n\nEnvironment: as for `sluice serve`',
     )
     .action(async () => {
       const config = loadConfig();

@@ -94,7 +94,7 @@ export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
   readonly counted: boolean;
   /** The account that its partition key names, which may be that of another tenant. */
   readonly account?: ClaimedAccount | undefined;
-  /** Whose credentials the call carries: those of the account, or else those of the upstream. */
+  /** Whose credentials the call carries: the account's, or else the upstream's. */
   readonly holder?: ClaimedAccount | undefined;
   /** Which access token the call carries, and until when by the database's clock (null: for ever). */
   readonly token?: { readonly version: number; readonly usableUntilMs: number | null } | undefined;

@@ -1,4 +1,4 @@
-/** What a claim returns of accounts (`fn.accounts_of` in sql/lease.sql), and which of it applies to a job. */
+/** What a claim returns of accounts (`fn.accounts_of` in sql/lease.sql), and which row applies to a job. */
 import type { ClaimedJob } from '../job.ts';
 
 /** A row of `accounts` with its token. Sealed values are in base64. */

@@ -1,6 +1,6 @@
 /**
  * Seals the stored credentials and tokens again under the first key. It holds few rows at a time, and skips those that others hold,
- * so it can run beside PUTs and refreshes. It changes no version, so nothing is fetched or resumed because of it.
+ * so it can run beside PUTs and refreshes. It changes no version, so it causes no fetch and resumes no lane.
  */
 import type { Database } from '../../db/database.ts';
 import { inTransaction } from '../../db/transaction.ts';

@@ -42,6 +42,10 @@ async function sealColumn(database: Database, vault: Vault, { table, column }: S
   let last: Place = { upstream: '', partitionKey: '' };
   while (true) {
     const page = await inTransaction(database, async (client) => {
+      // The planner cannot know how many rows have an old key, and may read the whole table for each page.
+      await client.query(
+        `select set_config('enable_' || plan, 'off', true) from unnest('{seqscan,sort,hashjoin,mergejoin}'::text[]) plan`,
+      );
       const rows = await client.query<Place & { sealed: Buffer }>(
         `select upstream, partition_key as "partitionKey", ${column} as sealed from sluice.${table}
           where (upstream, partition_key) > ($1, $2) and substring(${column} for ${labelBytes}) = any ($3)

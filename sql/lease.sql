@@ -38,7 +38,7 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
     from unnest(p_leases) x cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
 $$;
 
--- The accounts that the jobs name at this upstream, and its own credentials: ClaimedAccount (src/engine/credentials/claimed-account.ts).
+-- The accounts that the jobs name at this upstream, and its own credentials: ClaimedAccount (src/engine/job.ts).
 create function fn.accounts_of(p_upstream text, p_leases fn.leased[]) returns json language plpgsql stable as $$
 begin
   return (

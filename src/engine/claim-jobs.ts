@@ -5,8 +5,8 @@
 import { v7 as newId } from 'uuid';
 import { type Database, queryAlone, withClient } from '../db/database.ts';
 import { fn } from '../db/functions.ts';
-import { assignAccounts, type ClaimedAccount } from './credentials/claimed-account.ts';
-import type { ClaimedJob } from './job.ts';
+import { assignAccounts } from './credentials/claimed-account.ts';
+import type { ClaimedAccount, ClaimedJob } from './job.ts';
 
 export interface ClaimRequest {
   readonly workerId: string;

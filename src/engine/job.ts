@@ -1,6 +1,5 @@
 /** A claimed job, and the names of all job states. The legal transitions are in `state-machine.ts`. */
 
-import type { ClaimedAccount } from './credentials/claimed-account.ts';
 import type { Costs } from './items/estimate-cost.ts';
 
 export type JobState = 'scheduled' | 'ready' | 'running' | 'succeeded' | 'failed' | 'held' | 'cancelled' | 'expired';
@@ -54,6 +53,20 @@ export const firstLedger: Ledger = {
   outcomeUnknown: false,
   reconcileFailures: 0,
 };
+
+/** A row of `accounts` with its token. Sealed values are in base64. */
+export interface ClaimedAccount {
+  /** Empty: the credentials of the upstream itself. */
+  readonly partitionKey: string;
+  readonly tenant: string;
+  readonly baseUrl?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly credentials?: string;
+  readonly accessToken?: string;
+  readonly refreshToken?: string;
+  readonly tokenVersion?: number;
+  readonly usableUntilMs?: number;
+}
 
 /** A job that is leased to this process, with its request. */
 export interface ClaimedJob extends Ledger, BodyKind, CallOptions {

@@ -1,19 +1,5 @@
-/** What a claim returns of accounts (`fn.accounts_of` in sql/lease.sql), and which row applies to a job. */
-import type { ClaimedJob } from '../job.ts';
-
-/** A row of `accounts` with its token. Sealed values are in base64. */
-export interface ClaimedAccount {
-  /** Empty: the credentials of the upstream itself. */
-  readonly partitionKey: string;
-  readonly tenant: string;
-  readonly baseUrl?: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly credentials?: string;
-  readonly accessToken?: string;
-  readonly refreshToken?: string;
-  readonly tokenVersion?: number;
-  readonly usableUntilMs?: number;
-}
+/** Decides which of the accounts that a claim returns (`fn.accounts_of` in sql/lease.sql) applies to each job. */
+import type { ClaimedAccount, ClaimedJob } from '../job.ts';
 
 /** Gives each job of the upstream its account, and the row whose credentials it uses. Changes the jobs. */
 export function assignAccounts(jobs: readonly ClaimedJob[], upstream: string, rows: readonly ClaimedAccount[]): void {

@@ -1,7 +1,7 @@
 /** Opens the credentials of a claimed job, and makes the header of its call. Nothing that was opened is kept. */
+import type { ClaimedAccount } from '../job.ts';
 import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
 import { refreshTokensIn } from '../tokens/grants.ts';
-import type { ClaimedAccount } from './claimed-account.ts';
 import { fillCredentials, type NotSent, type ReadSecret } from './fill-secrets.ts';
 import { type Credentials, headerNameOf, isOAuth } from './schema.ts';
 import { basicForms, valueForms } from './secret-forms.ts';

@@ -486,6 +486,10 @@ export const batches = sluice.table(
     createdAt: instant('created_at').notNull().default(clock),
     /** Retention has seen that no key of its items is kept any more. */
     keysGone: boolean('keys_gone').notNull().default(false),
+    /** For people, such as the name of its file; null: it has none. */
+    name: text('name'),
+    /** The first few upstreams of its items; null: an earlier release stored the batch. */
+    upstreams: text('upstreams').array(),
   },
   (t) => [
     uniqueIndex('batches_request_key').on(t.tenant, t.requestKey).where(sql`${t.requestKey} is not null`),
@@ -495,6 +499,21 @@ export const batches = sluice.table(
     index('batches_newest').on(t.tenant, t.id),
     index('batches_cancelled').on(t.cancelledAt).where(sql`${t.cancelledAt} is not null`),
   ],
+);
+
+/** The file from which a batch was made, in parts, so that its table can be downloaded with the answers. */
+export const batchFiles = sluice.table(
+  'batch_files',
+  {
+    batchId: uuid('batch_id')
+      .notNull()
+      .references(() => batches.id, { onDelete: 'cascade' }),
+    part: integer('part').notNull(),
+    bytes: bytea('bytes').notNull(),
+    /** How the file was read and what is added to it; only in part 0. */
+    settings: jsonb('settings'),
+  },
+  (t) => [primaryKey({ name: 'batch_files_pkey', columns: [t.batchId, t.part] })],
 );
 
 /**

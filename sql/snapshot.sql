@@ -179,6 +179,7 @@ returns table (upstream text, error text, job_id uuid, at timestamptz) language 
 $$;
 
 -- Upstreams with stopped lanes: the number of their partition keys, the newest stop, and how many jobs wait in the first 20 lanes.
+-- Only the newest 1,000 stops of each group count, because one wrong secret of a client can stop all its accounts.
 -- Stops of different causes have separate rows: whether the credentials are an account's, and whether the token endpoint refused them.
 create function fn.stopped_upstreams()
 returns table (upstream text, of_account boolean, refused boolean, partitions bigint, partition_keys text[], status int, message text,
@@ -186,14 +187,17 @@ returns table (upstream text, of_account boolean, refused boolean, partitions bi
 language sql stable as $$
   select g.upstream::text, a.upstream is not null, t.upstream is not null, count(distinct l.partition_key),
          (array_agg(l.partition_key::text order by s.at desc))[:20],
-         (array_agg(s.status::int order by s.at desc))[1], left((array_agg(s.message order by s.at desc))[1], 200),
+         (array_agg(s.status::int order by s.at desc))[1], left((array_agg(s.message order by s.at desc))[1], case when count(t.upstream) > 0 then 600 else 200 end),
          (array_agg(s.job_id order by s.at desc))[1], max(s.at),
          (select coalesce(sum(w.n), 0)::bigint from unnest((array_agg(l.id order by s.at desc))[:20]) x (id)
            cross join lateral fn.lane_work(x.id, null, null, 1000) w)
-    from sluice.stops s join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
+    from (select x.lane_id, row_number() over (partition by y.group_id order by x.at desc) as place
+            from sluice.stops x join sluice.lanes y on y.id = x.lane_id) newest
+   cross join lateral (select * from sluice.stops x where x.lane_id = newest.lane_id offset 0) s
+    join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
     left join sluice.accounts a on a.upstream = g.upstream and a.partition_key = nullif(l.partition_key, '') and a.credentials is not null
     left join sluice.tokens t on t.upstream = g.upstream and t.partition_key = coalesce(a.partition_key, '') and t.refused_at is not null
-   where fn.reported_stop_state(s) = 'stopped' group by 1, 2, 3 order by 1, 3 desc, 2
+   where newest.place <= 1000 and fn.reported_stop_state(s) = 'stopped' group by 1, 2, 3 order by 1, 3 desc, 2
 $$;
 
 -- For each upstream, the wanted tokens whose last fetch has failed, among the 1,000 that are fetched last. The error is that of

@@ -34,6 +34,7 @@ interface Side extends Fleet {
 
 export async function manyAccounts(scene: Scene): Promise<void> {
   const sides = [await prepare(scene, few), await prepare(scene, many)] as const;
+  await compare(scene, 'a PUT of a new account', sides, timeCreation);
   await compare(scene, 'a PUT of new credentials and a new size', sides, timePut);
   await compare(scene, `a claim for ${slots} slots`, sides, timeClaim);
   await callAll(scene, sides[1]);
@@ -85,6 +86,15 @@ async function compare(
   const [fewMs, manyMs] = times.map((each) => spread(each).median) as [number, number];
   const figures = `medians of ${rounds}: ${fewMs.toFixed(1)} ms with ${few} accounts, ${manyMs.toFixed(1)} ms with ${inWords(many)}`;
   scene.check(manyMs <= 2 * fewMs, `${what} takes at most twice as long`, figures);
+}
+
+async function timeCreation({ client }: Side): Promise<number> {
+  const body = { credentials: newCredentials(), limits: { each: { limit: 2000 } } };
+  const startMs = clock.monotonicMs();
+  await client.call('PUT', '/admin/upstreams/api/accounts/new', { body });
+  const tookMs = clock.monotonicMs() - startMs;
+  await client.call('DELETE', '/admin/upstreams/api/accounts/new');
+  return tookMs;
 }
 
 async function timePut({ client, accounts }: Side, round: number): Promise<number> {

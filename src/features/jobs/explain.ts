@@ -194,7 +194,7 @@ function heldWait({ reason }: WaitFacts): Wait {
 
 function stopWaits({ stop, token, upstream, partitionKey, batchId }: WaitFacts): Wait[] {
   if (token?.refused) {
-    const detail = `${upstream} gives no token (${token.error}); send new credentials with PUT ${credentialsPath(upstream, token.account)}`;
+    const detail = `${upstream} gives no token. ${token.error} (PUT ${credentialsPath(upstream, token.account)})`;
     return [wait('stopped', upstream, { partitionKey, detail })];
   }
   if (stop === null) return [];

@@ -66,7 +66,7 @@ export const summaryColumns = `
   worker.lease_expires_at as "leaseExpiresAt",
   case when parked.job_id is not null then parked.due_at
        when ready.eligible_at is not null and lane.closed_by = 'token' and coalesce(lane_group.closed_by, 'rest') = 'rest'
-         then greatest(clock_timestamp(), (${fn}.token_of(job.upstream, job.partition_key)).retry_at)
+         then greatest(clock_timestamp(), (${fn}.token_of(job.upstream, job.partition_key, job.tenant)).retry_at)
        else nullif(greatest(ready.eligible_at,
                             case when lane.closed_by is not null and lane.opens_at > clock_timestamp() then lane.opens_at end,
                             case when lane_group.opens_at > clock_timestamp() then lane_group.opens_at end,

@@ -31,7 +31,7 @@ export async function readWait(
     return {
       ...job,
       stop: await readStop(client, jobId, place),
-      token: await readMissingToken(client, place),
+      token: await readMissingToken(client, tenant, place),
       lease: workerId === null ? null : { workerId, expiresAtUs: leaseExpiresAtUs },
       queuePaused: queue?.paused ?? false,
       upstreamPaused: upstream?.paused ?? false,
@@ -107,13 +107,14 @@ async function readStop(client: TransactionClient, jobId: string, { laneId }: Pl
 
 async function readMissingToken(
   client: TransactionClient,
+  tenant: string,
   { upstream, partitionKey, nowUs }: Place,
 ): Promise<MissingToken | null> {
   const [token] = await client.query<MissingToken>(
     `select nullif(t.partition_key, '') as account, t.refused_at is not null as refused, t.error, t.failures,
             ${fn}.us_of(t.retry_at) as "retryAtUs"
-       from ${fn}.token_of($1, $2) t where t.upstream is not null and not ${fn}.is_usable(t, ${fn}.at_us($3))`,
-    [upstream, partitionKey ?? '', nowUs],
+       from ${fn}.token_of($1, $2, $4) t where t.upstream is not null and not ${fn}.is_usable(t, ${fn}.at_us($3))`,
+    [upstream, partitionKey ?? '', nowUs, tenant],
     'read-missing-token',
   );
   return token ?? null;

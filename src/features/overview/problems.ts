@@ -182,13 +182,18 @@ function notStarting(state: ServiceState, now: Date): Problem[] {
 
 /** The accounts that a title names. */
 const mostNamed = 3;
+/** The snapshot stops counting here. */
+const mostCounted = 1_000;
 
 /** @returns `words` for a title, and the partition key if there is only one */
 function accountsOf({ partitions, partition_keys }: { partitions: number; partition_keys: readonly string[] }) {
   const named = [...new Set(partition_keys)].filter((key) => key !== '').slice(0, mostNamed);
   if (partitions === 1) return { words: named.length === 0 ? '' : ` for ${named[0]}`, only: named[0] ?? null };
   const examples = named.length === 0 ? '' : `${named.length < partitions ? ', such as' : ':'} ${named.join(', ')}`;
-  return { words: ` for ${partitions.toLocaleString('en-US')} accounts${examples}`, only: null };
+  return {
+    words: ` for ${partitions.toLocaleString('en-US')}${partitions < mostCounted ? '' : ' or more'} accounts${examples}`,
+    only: null,
+  };
 }
 
 function stopped(stop: ServiceState['stops'][number]): Problem {
@@ -198,15 +203,17 @@ function stopped(stop: ServiceState['stops'][number]): Problem {
     of_account && only === null
       ? `${credentialsPath(upstream, null)}/accounts/KEY`
       : credentialsPath(upstream, of_account ? only : null);
-  const put = `PUT new credentials to ${path}. The jobs then continue.`;
   return problem({
     kind: 'stopped',
     needs_action: true,
-    title: `${upstream} refuses ${refused ? 'to give a token' : 'all calls'}${words}${because(status, message)}.`,
+    title: refused
+      ? `${upstream} gives no token${words}.`
+      : `${upstream} refuses all calls${words}${because(status, message)}.`,
+    // The message of a refused token says what to do.
     advice: refused
-      ? `Get new consent if the grant was revoked or has expired, and ${put}`
+      ? `${message} (PUT ${path}).`
       : of_account
-        ? put
+        ? `PUT new credentials to ${path}. The jobs then continue.`
         : 'Correct the credentials, then resume the upstream.',
     since: at,
     jobs,
@@ -228,7 +235,7 @@ function noToken(token: ServiceState['failing_tokens'][number]): Problem {
   return problem({
     kind: 'no_token',
     needs_action: isLasting(token),
-    title: `Sluice cannot get a token of ${upstream}${words} (${error}).`,
+    title: `Sluice gets no token from ${upstream}${words}. ${error}.`,
     advice: isLasting(token)
       ? `It has tried ${failures} times and keeps trying. Check the provider's status, and PUT new credentials if their token_url is wrong.`
       : 'No action is needed. Sluice tries again, and jobs without a token wait.',

@@ -32,8 +32,8 @@ async function setup(t: Test) {
 }
 
 const failing = (failures: number) =>
-  `failures = ${failures}, error = 'it answered 503', retry_at = now() + interval '1 hour'`;
-const refused = `refused_at = now(), status = 400, error = 'invalid_grant'`;
+  `failures = ${failures}, error = 'It answered 503', retry_at = now() + interval '1 hour'`;
+const refused = `refused_at = now(), status = 400, error = 'The account needs new consent'`;
 
 t.test('a job that waits for its first token is no problem, and has a time at which it may run', async (t) => {
   const { account, read } = await setup(t);
@@ -46,11 +46,11 @@ t.test('a job that waits for its first token is no problem, and has a time at wh
 t.test('a token endpoint that fails is a notice, and needs action if it keeps failing', async (t) => {
   const { account, read } = await setup(t);
   const job = await account('a', failing(2));
-  const detail = 'the last 2 requests for one failed (it answered 503)';
+  const detail = 'the last 2 requests for one failed (It answered 503)';
   t.match((await read(`${job}/explain`)).waiting_on, [{ kind: 'token', until: String, detail }]);
   t.match((await read('/admin/overview')).problems, [{ kind: 'no_token', needs_action: false, partition_key: 'a' }]);
   await account('b', failing(5));
-  const title = 'Sluice cannot get a token of api for 2 accounts: b, a (it answered 503).';
+  const title = 'Sluice gets no token from api for 2 accounts: b, a. It answered 503.';
   t.match((await read('/admin/overview')).problems, [{ kind: 'no_token', needs_action: true, title }]);
 });
 
@@ -61,6 +61,6 @@ t.test('a refused grant names the account and the request that repairs it', asyn
   t.match((await read(`${job}/explain`)).waiting_on, [{ kind: 'stopped', detail: `PUT ${path}` }]);
   t.match((await read('/admin/overview')).problems, [{ kind: 'stopped', partition_key: 'a/b', advice: path }]);
   for (const key of ['c', 'd', 'e']) await account(key, refused);
-  const title = 'api refuses to give a token for 4 accounts, such as e, d, c (400: invalid_grant).';
+  const title = 'api gives no token for 4 accounts, such as e, d, c.';
   t.match((await read('/admin/overview')).problems, [{ title, advice: 'new consent', jobs: 4 }]);
 });

@@ -252,7 +252,7 @@ function readyWaits(facts: WaitFacts): Wait[] {
     ...tokenWaits(facts),
   ];
   const later = rates.flatMap((rate) => (rate.closesLane ? [] : [rate.wait]));
-  // Without a worker, nobody fetches the token.
+  // Only a worker fetches tokens, so a lack of workers comes first.
   const isClosed = closed.some(({ kind }) => kind !== 'token' || workers.live > 0);
   if (isClosed || workers.running < workers.slots) return [...closed, ...later];
   const detail =

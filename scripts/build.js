@@ -92,7 +92,10 @@ async function bundleDashboard(source, target) {
   await build({
     entryPoints: { dashboard: join(source, 'main.tsx'), style: join(source, 'style.css') },
     outdir: target,
+    // What `import()` loads on demand, and what it shares with the first view.
+    chunkNames: 'parts/[name]-[hash]',
     bundle: true,
+    splitting: true,
     minify: true,
     format: 'esm',
     target: 'es2022',

@@ -1,6 +1,6 @@
 /** The dashboard at `/`: a few files that `npm run build` bundles from src/dashboard. */
 import type { FastifyInstance } from 'fastify';
-import { sendPageFile } from './page-files.ts';
+import { sendPageFile, sendScripts } from './page-files.ts';
 
 const files = {
   '/': ['index.html', 'text/html; charset=utf-8'],
@@ -20,4 +20,5 @@ export function dashboardRoutes(app: FastifyInstance, needsKey: boolean): void {
   for (const [url, [name, type]] of Object.entries(files)) {
     sendPageFile(app, url, { name, type, contentSecurityPolicy, change });
   }
+  sendScripts(app, '/assets/parts/', 'parts/', contentSecurityPolicy);
 }

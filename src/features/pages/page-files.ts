@@ -3,13 +3,15 @@
  * data: a page calls the API with the visitor's key.
  *
  * The names of the files stay the same in every version, and browsers ask each time whether a file has changed. So a page that
- * one replica sent also works with the files of another replica during an upgrade.
+ * one replica sent also works with the files of another replica during an upgrade. Only the parts of a script have
+ * a hash in their names, because they fit no other version of it.
  */
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { ProblemError } from '../../system/errors.ts';
 
 const folder = fileURLToPath(new URL('../../../dist/dashboard/', import.meta.url));
 
@@ -21,10 +23,30 @@ export interface PageFile {
   readonly change?: (text: string) => string;
 }
 
-/** The file is read at the first request for it, because most processes never send it. */
+const openRoute = { config: { scope: 'open' }, schema: { hide: true } } as const;
+
 export function sendPageFile(app: FastifyInstance, url: string, file: PageFile): void {
+  app.get(url, openRoute, senderOf(file));
+}
+
+/** Sends the scripts that are in a folder. A request chooses one of them, and never names a path. */
+export function sendScripts(app: FastifyInstance, url: string, under: string, contentSecurityPolicy: string): void {
+  const type = 'text/javascript; charset=utf-8';
+  let senders: Map<string, ReturnType<typeof senderOf>> | undefined;
+  app.get<{ Params: { name: string } }>(`${url}:name`, openRoute, async (request, reply) => {
+    senders ??= new Map(
+      readdirSync(folder + under).map((name) => [name, senderOf({ name: under + name, type, contentSecurityPolicy })]),
+    );
+    const send = senders.get(request.params.name);
+    if (send === undefined) throw new ProblemError('not_found', 'there is no such path');
+    return send(request, reply);
+  });
+}
+
+/** The file is read at the first request for it, because most processes never send it. */
+function senderOf(file: PageFile) {
   let prepared: ReturnType<typeof prepare> | undefined;
-  app.get(url, { config: { scope: 'open' }, schema: { hide: true } }, async (request, reply) => {
+  return async (request: FastifyRequest, reply: FastifyReply) => {
     prepared ??= prepare(file);
     const { plain, zipped, etag } = prepared;
     reply.headers({
@@ -38,7 +60,7 @@ export function sendPageFile(app: FastifyInstance, url: string, file: PageFile):
     if (request.headers['if-none-match'] === etag) return reply.code(304).send();
     if (!/\bgzip\b/.test(request.headers['accept-encoding'] ?? '')) return reply.type(file.type).send(plain);
     return reply.type(file.type).header('content-encoding', 'gzip').send(zipped);
-  });
+  };
 }
 
 function prepare({ name, change = (text) => text }: PageFile) {

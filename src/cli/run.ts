@@ -19,7 +19,7 @@ import { type Report, reportOf } from './run/report.ts';
 import { sendCalls } from './run/send-calls.ts';
 import { type Connection, type Target, targetOf } from './run/target.ts';
 import { clientHelp, exitCodes, runClientCommand, tell, UsageError } from './run-client-command.ts';
-import { defaultsOf } from './submission-options.ts';
+import { batchName, defaultsOf } from './submission-options.ts';
 
 const help = `
 Examples:
@@ -108,7 +108,15 @@ export async function runFile(
       view.say(`Calls that were made with another --header count as conflicts: ${plan.madeWithOtherHeaders}.`);
       view.say('The earlier --header shows their answers. --retry sends the failed ones with this one.');
     }
-    const run = { ...submission, ...connection, plan, output, options, view: naming(view, target) };
+    const run = {
+      ...submission,
+      ...connection,
+      name: batchName(file),
+      plan,
+      output,
+      options,
+      view: naming(view, target),
+    };
     const outcome = await sendCalls(run);
     const report = await reportOf(run, outcome, scope);
     await connection.local?.stop();

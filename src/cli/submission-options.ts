@@ -1,5 +1,6 @@
 /** Shared by `submit` and `run`: options for missing fields, and the key of the submission. */
 import { createHash } from 'node:crypto';
+import { basename } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { LineDefaults } from '../client/index.ts';
 
@@ -40,6 +41,13 @@ export function defaultsOf(options: LineOptions): LineDefaults {
     derive_keys: deriveKeys,
   };
   return Object.fromEntries(Object.entries(defaults).filter(([, value]) => value !== undefined));
+}
+
+/** The name of the batch of a file: its own name, in a form that the API accepts. A pipe has none. */
+export function batchName(file: string): string | undefined {
+  if (file === '-' || file.startsWith('/dev/')) return undefined;
+  const characters = [...basename(file).replace(/[\p{Cc}\p{Cs}]/gu, ' ')];
+  return characters.slice(0, 255).join('').trim() || undefined;
 }
 
 /** The same file with the same options has the same key. A pipe has none. */

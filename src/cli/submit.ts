@@ -23,7 +23,7 @@ import {
   tell,
   UsageError,
 } from './run-client-command.ts';
-import { defaultsOf, type LineOptions, lineOptions, submissionKey } from './submission-options.ts';
+import { batchName, defaultsOf, type LineOptions, lineOptions, submissionKey } from './submission-options.ts';
 
 type Input = Calls | ItemPipe;
 
@@ -99,6 +99,7 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       const submission = client.submitLines(input.lines, {
         defaults,
         idempotencyKey,
+        name: input.sha256 === null ? undefined : batchName(file),
         signal,
         onBreak: (error, ms) => view.say(`${error.message}; retrying in ${(ms / 1000).toFixed(1)} s`),
       });

@@ -344,6 +344,8 @@ export interface BatchInput {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   queue?: string;
+  /** What people call the batch, such as the name of its file */
+  name?: string | null;
   /** Your own id, stored with the batch and its jobs */
   correlation_id?: string | null;
   /** true: an item without a key gets `sluice-` and the hex of its fingerprint. Default: false */
@@ -524,6 +526,10 @@ export interface BatchProgress {
    * @format uuid
    */
   batch_id: string;
+  /** As given with the batch, such as the name of its file; null: none was */
+  name: string | null;
+  /** The upstreams of its jobs */
+  upstreams: string[];
   /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
@@ -633,6 +639,10 @@ export interface BatchSummary {
    * @format uuid
    */
   batch_id: string;
+  /** As given with the batch, such as the name of its file; null: none was */
+  name: string | null;
+  /** The upstreams of its jobs */
+  upstreams: string[];
   /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
@@ -3699,6 +3709,8 @@ export interface SubmitBatchParams {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   queue?: string;
+  /** For streams (`application/x-ndjson`): what people call the batch. A stream that is sent again keeps its first name */
+  name?: string;
   /** For streams (`application/x-ndjson`): your own id, stored with the batch and its jobs */
   correlation_id?: string;
   /** For streams (`application/x-ndjson`): true: a line without a key gets `sluice-` and the hex of its fingerprint */

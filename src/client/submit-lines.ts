@@ -10,19 +10,23 @@ import { decodeLines, encodeLines, type LineSource } from './ndjson.ts';
 import type { PatienceOptions } from './patience.ts';
 import { headerKey } from './request-key.ts';
 import { pause, waitMs } from './retries.ts';
-import type { CallOptions, Query, Transport } from './transport.ts';
+import type { CallOptions, Transport } from './transport.ts';
 
 /** The verdict on one line. */
 export type LineVerdict = Extract<StreamAnswer, { verdict: unknown }>;
 
 /** Fields for lines that do not have them. They are sent as query parameters. */
-export type LineDefaults = Omit<SubmitBatchParams, 'dry_run' | 'derive_keys'> & { readonly derive_keys?: boolean };
+export type LineDefaults = Omit<SubmitBatchParams, 'dry_run' | 'derive_keys' | 'name'> & {
+  readonly derive_keys?: boolean;
+};
 
 /** `patienceMs`: how long to repeat a broken stream. Default: as many attempts as for any other call. */
 export interface SubmitLinesOptions extends CallOptions, PatienceOptions {
   /** The idempotency key of the submission. The same lines with the same key are the same batch. Default: random. */
   readonly idempotencyKey?: string | undefined;
   readonly defaults?: LineDefaults;
+  /** What people call the batch, such as the name of its file. It does not decide whether two submissions are the same. */
+  readonly name?: string | undefined;
   /** Called with the id of the batch as soon as it is known. */
   readonly onBatch?: (batchId: string) => void;
   /** Called before each wait after a broken stream. */
@@ -35,6 +39,7 @@ export type Lines = LineSource | (() => LineSource);
 const optionNames = {
   idempotencyKey: true,
   defaults: true,
+  name: true,
   onBatch: true,
   onBreak: true,
   onOutage: true,
@@ -73,6 +78,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   readonly #transport: Transport;
   readonly #lines: Lines;
   readonly #options: SubmitLinesOptions;
+  #name: string | undefined;
   #batchId: string | undefined;
   #summary: BatchProgress | undefined;
   /** The index of the next verdict. */
@@ -88,6 +94,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     this.#transport = transport;
     this.#lines = lines;
     this.#options = options;
+    this.#name = options.name;
   }
 
   /** undefined until the service responds. */
@@ -116,6 +123,10 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
       try {
         yield* this.#once();
       } catch (error) {
+        if (this.#name !== undefined && this.#isRepeatable && knowsNoNames(error)) {
+          this.#name = undefined;
+          continue;
+        }
         if (!this.#goesOnAfter(error)) throw error;
         failures = this.#next > before ? 1 : failures + 1;
         if (failures === 1) {
@@ -136,8 +147,12 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     }
   }
 
+  get #isRepeatable(): boolean {
+    return typeof this.#lines === 'function' || Array.isArray(this.#lines);
+  }
+
   #goesOnAfter(error: unknown): error is SluiceError | SluiceConnectionError {
-    if (typeof this.#lines !== 'function' && !Array.isArray(this.#lines)) return false;
+    if (!this.#isRepeatable) return false;
     if (error instanceof SluiceConnectionError) return true;
     if (!(error instanceof SluiceError)) return false;
     return error.code === 'stream_in_progress' || [429, 502, 503, 504].includes(error.status);
@@ -154,7 +169,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     try {
       signal?.throwIfAborted();
       const response = await transport.once('POST', path, {
-        query: queryOf(this.#options.defaults),
+        query: { ...this.#options.defaults, name: this.#name },
         headers: {
           accept: 'application/x-ndjson',
           'content-type': 'application/x-ndjson',
@@ -235,6 +250,8 @@ function waitOf({ code, retryAfterMs }: SluiceError): number | undefined {
   return code === 'stream_in_progress' ? Math.max(retryAfterMs ?? 0, inProgressWaitMs) : retryAfterMs;
 }
 
-function queryOf(defaults: LineDefaults = {}): Query {
-  return defaults;
+/** Whether the service is of a release that refuses the parameter `name`. */
+function knowsNoNames(error: unknown): boolean {
+  if (!(error instanceof SluiceError)) return false;
+  return error.problem.errors.some(({ pointer, code }) => pointer === '/query/name' && code === 'unknown_field');
 }

@@ -488,7 +488,7 @@ export const batches = sluice.table(
     keysGone: boolean('keys_gone').notNull().default(false),
     /** For people, such as the name of its file; null: it has none. */
     name: text('name'),
-    /** The first few upstreams of its items; null: an earlier release stored the batch. */
+    /** The upstreams of its accepted and duplicate items; null: an earlier release stored the batch. */
     upstreams: text('upstreams').array(),
   },
   (t) => [

@@ -16,6 +16,8 @@ import { type Tally, tally } from './tally.ts';
 import type { Connection } from './target.ts';
 
 export interface Run extends Submission, Connection {
+  /** The name of the batch. */
+  readonly name: string | undefined;
   readonly plan: Plan;
   readonly output: Output;
   readonly options: RunOptions;
@@ -88,10 +90,13 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   return { batch, ...sums, ...successes.counts };
 }
 
-async function submit({ client, calls, defaults, local, plan, view, signal }: Run, onBatch: (id: string) => void) {
+async function submit(
+  { client, calls, defaults, local, name, plan, view, signal }: Run,
+  onBatch: (id: string) => void,
+) {
   const { lines, idempotencyKey } = plan;
   const patience = { onOutage: sayOnce(view), patienceMs: usualPatienceMs, signal };
-  const submission = client.submitLines(lines, { defaults, idempotencyKey, onBatch, ...patience });
+  const submission = client.submitLines(lines, { defaults, name, idempotencyKey, onBatch, ...patience });
   const faults = new FaultLines(view, calls.unit);
   for await (const verdict of submission) {
     const stored = verdict.index + 1;

@@ -73,6 +73,8 @@ export interface SubmittedItem {
 }
 
 export interface Submission {
+  /** What people call the batch. */
+  readonly name?: string | undefined;
   readonly correlationId: string | null;
   /** null: no callback. */
   readonly callback: Callback | null;

@@ -10,6 +10,8 @@ import type { Fault } from '../../system/errors.ts';
 
 export interface StoredBatch {
   readonly batchId: string;
+  readonly name: string | null;
+  readonly upstreams: readonly string[];
   readonly correlationId: string | null;
   readonly createdAt: Date;
   /** When a person cancelled the batch, or null. */
@@ -20,9 +22,17 @@ export interface StoredBatch {
   readonly counts: Readonly<Record<'total' | Verdict, number>>;
 }
 
+/** The upstreams of `sluice.batches b`. Earlier releases did not record them, so the first items of their batches are read. */
+export const batchUpstreams = `
+  coalesce(b.upstreams, array(
+    select distinct (select j.upstream from sluice.jobs j where j.id = i.job_id) from sluice.batch_items i
+     where i.batch_id = b.id and i.index between 0 and 9 and i.verdict in ('accepted', 'duplicate')
+       and exists (select 1 from sluice.jobs j where j.id = i.job_id)))`;
+
 /** The columns of `StoredBatch`, from `sluice.batches b`. */
 export const batchColumns = `
   b.id as "batchId", b.correlation_id as "correlationId", b.created_at as "createdAt", b.cancelled_at as "cancelledAt",
+  b.name, ${batchUpstreams} as upstreams,
   exists (select 1 from sluice.batch_streams s where s.batch_id = b.id) as incomplete,
   json_build_object('total', b.total, 'accepted', b.accepted, 'duplicate', b.duplicate, 'conflict', b.conflict,
                     'rejected', b.rejected) as counts`;

@@ -67,8 +67,16 @@ const heldBySchema = z
     ],
   });
 
+const identity = {
+  batch_id: z.uuid().describe('Id of the batch'),
+  name: z.string().nullable().describe('As given with the batch, such as the name of its file; null: none was'),
+  upstreams: z.array(z.string()).describe('The upstreams of its jobs'),
+};
+
 const summaryExample = {
   batch_id: sample.batchId,
+  name: 'orders.csv',
+  upstreams: ['stripe'],
   status: 'processing',
   created_at: sample.at,
   cancelled_at: null,
@@ -81,7 +89,7 @@ const summaryExample = {
 
 export const batchSummarySchema = z
   .object({
-    batch_id: z.uuid().describe('Id of the batch'),
+    ...identity,
     status: batchStatus,
     created_at: instant.describe('When it was stored'),
     cancelled_at: instant.nullable().describe('When the batch was cancelled'),
@@ -102,7 +110,7 @@ export const batchSummarySchema = z
 
 export const batchProgressSchema = z
   .object({
-    batch_id: z.uuid().describe('Id of the batch'),
+    ...identity,
     status: batchStatus,
     created_at: instant.describe('When it was stored'),
     completed_at: instant.nullable().describe('When the last of its jobs ended'),

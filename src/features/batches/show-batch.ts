@@ -8,6 +8,8 @@ import type { batchProgressSchema, batchSummarySchema, etaSchema } from './schem
 export function showProgress(batch: BatchProgress): z.output<typeof batchProgressSchema> {
   return {
     batch_id: batch.batchId,
+    name: batch.name,
+    upstreams: [...batch.upstreams],
     status: batch.status,
     created_at: batch.createdAt.toISOString(),
     completed_at: batch.completedAt?.toISOString() ?? null,
@@ -25,6 +27,8 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
 export function showSummary(batch: BatchSummary): z.output<typeof batchSummarySchema> {
   return {
     batch_id: batch.batchId,
+    name: batch.name,
+    upstreams: [...batch.upstreams],
     status: batch.status,
     created_at: batch.createdAt.toISOString(),
     cancelled_at: batch.cancelledAt?.toISOString() ?? null,

@@ -96,7 +96,12 @@ function readEnvelope(text: string) {
     throw new ProblemError('invalid_request', `the callback: ${pathFault.message}`, { errors });
   }
   const withItems = (read: readonly SubmittedItem[]): ReadSubmission => ({
-    submission: { callback, correlationId: envelope.correlation_id ?? null, items: withoutMostFaults(read) },
+    submission: {
+      name: envelope.name ?? undefined,
+      callback,
+      correlationId: envelope.correlation_id ?? null,
+      items: withoutMostFaults(read),
+    },
     fingerprint: () =>
       requestFingerprint(
         text,

@@ -131,6 +131,7 @@ export type SentDefaults = z.output<typeof defaultsSchema>;
 /** The batch, with its items unchecked. */
 export const envelopeSchema = z.strictObject({
   queue: definitionName.optional().describe('The queue of items that name none. Default: `default`'),
+  name: name.nullable().optional().describe('What people call the batch, such as the name of its file'),
   correlation_id: name.nullable().optional().describe('Your own id, stored with the batch and its jobs'),
   derive_keys: z
     .boolean()

@@ -31,6 +31,7 @@ export interface StreamDependencies extends SubmitDependencies {
 
 export interface IncomingStream {
   readonly tenant: string;
+  readonly name?: string | undefined;
   readonly correlationId: string | null;
   /** Its fingerprint covers everything except the lines. */
   readonly requestKey: RequestKey | null;
@@ -87,13 +88,14 @@ export async function openStream(deps: StreamDependencies, stream: IncomingStrea
 
 async function begin(
   { database, clock }: StreamDependencies,
-  { tenant, correlationId, requestKey, traceparent }: IncomingStream,
+  { tenant, name, correlationId, requestKey, traceparent }: IncomingStream,
   holder: string,
 ): Promise<Extract<BegunStream, { kind: 'held' | 'ended' }>> {
   const endMs = clock.monotonicMs() + patienceMs;
   while (true) {
     const begun = await beginStream(database, {
       tenant,
+      name,
       correlationId,
       requestKey,
       traceparent,

@@ -12,7 +12,7 @@ import { ProblemError } from '../../../system/errors.ts';
 import { envelopeSchema, itemSchema, type SentDefaults } from '../schemas.ts';
 import type { LineContext } from './read-line.ts';
 
-const { correlation_id: correlationId } = envelopeSchema.shape;
+const { name, correlation_id: correlationId } = envelopeSchema.shape;
 const { upstream, method, path, queue, partition_key: partitionKey, run_at: runAt } = itemSchema.shape;
 const { expires_at: expiresAt, payload_version: payloadVersion } = itemSchema.shape;
 const int32Max = 2_147_483_647;
@@ -21,6 +21,7 @@ const only = 'For streams (`application/x-ndjson`)';
 /** Query parameters of POST /v1/batches that belong to a stream. */
 export const streamParameters = {
   queue: queue.describe(`${only}: the queue of lines that name none. Default: \`default\``),
+  name: text(name).describe(`${only}: what people call the batch. A stream that is sent again keeps its first name`),
   correlation_id: text(correlationId).describe(`${only}: your own id, stored with the batch and its jobs`),
   derive_keys: z
     .enum(['true', 'false'])
@@ -47,17 +48,20 @@ function text<T extends z.ZodType>(field: z.ZodOptional<z.ZodNullable<T>>): z.Zo
 export type StreamParameters = z.output<z.ZodObject<typeof streamParameters>>;
 
 export interface ReadParameters {
+  readonly name: string | undefined;
   readonly correlationId: string | null;
   readonly context: LineContext;
   /** Hex SHA-256: two streams under one Idempotency-Key must agree in it. */
   readonly fingerprint: string;
 }
 
-export function readParameters(query: StreamParameters): ReadParameters {
+/** The name is not part of the fingerprint, so that a file can be renamed between two attempts. */
+export function readParameters({ name, ...query }: StreamParameters): ReadParameters {
   const { queue = defaultQueue, correlation_id: correlationId = null, derive_keys: deriveKeys, ...others } = query;
   const defaults = Object.fromEntries(Object.entries(others).filter(([, value]) => value !== undefined));
   const form = JSON.stringify(Object.entries(query).sort(([a], [b]) => (a < b ? -1 : 1)));
   return {
+    name,
     correlationId,
     context: { queue, deriveKeys: deriveKeys === 'true', defaults: defaults as SentDefaults },
     // No JSON batch has this form.

@@ -48,13 +48,14 @@ export async function answerStream(
   reply: FastifyReply,
   answer: StreamAnswer,
 ): Promise<FastifyReply> {
-  const { correlationId, context, fingerprint } = readParameters(answer.query);
+  const { name, correlationId, context, fingerprint } = readParameters(answer.query);
   const stop = new AbortController();
   const close = () => stop.abort(answer.closing.reason);
   const memory = new MemoryShare(deps.memory, request.principal.tenant);
   const { batchId, stored, run } = await openStream(deps, {
     memory,
     tenant: request.principal.tenant,
+    name,
     correlationId,
     requestKey: answer.key === null ? null : { key: answer.key, fingerprint },
     traceparent: answer.traceparent,

@@ -41,7 +41,7 @@ export async function appendToBatch(database: Database, chunk: ChunkToAppend): P
   const place = { batchId, tenant, correlationId, first, lines };
   try {
     const stored = await inIntake(database, (client) =>
-      storeItems(client, place, items, async (verdicts) => {
+      storeItems(client, place, items, async (verdicts, upstreams) => {
         const counts = countVerdicts(verdicts);
         const [row] = await client.query<{ cancelled: boolean; grown: boolean }>(
           growText,
@@ -55,6 +55,7 @@ export async function appendToBatch(database: Database, chunk: ChunkToAppend): P
             counts.duplicate,
             counts.conflict,
             counts.rejected,
+            upstreams,
           ],
           'grow-batch',
         );
@@ -87,7 +88,9 @@ const growText = `
   grown as (
     update sluice.batches b
        set total = b.total + $5::int, accepted = b.accepted + $6::int, duplicate = b.duplicate + $7::int,
-           conflict = b.conflict + $8::int, rejected = b.rejected + $9::int
+           conflict = b.conflict + $8::int, rejected = b.rejected + $9::int,
+           upstreams = case when b.upstreams is not null
+                       then b.upstreams || array(select u from unnest($10::text[]) u where u <> all (b.upstreams)) end
      where b.id = $1 and b.total = $4::int and (select count(*) from held) = 1
     returning b.cancelled_at)
   select exists (select 1 from grown where cancelled_at is not null) as cancelled, exists (select 1 from grown) as grown`;

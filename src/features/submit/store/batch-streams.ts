@@ -16,6 +16,7 @@ import { newId } from './ascending-ids.ts';
 
 export interface StreamToBegin {
   readonly tenant: string;
+  readonly name?: string | undefined;
   readonly correlationId: string | null;
   readonly requestKey: RequestKey | null;
   /** The trace context of the request. undefined: it had none. */
@@ -37,13 +38,13 @@ export type BegunStream =
 
 /** Creates the batch of a stream, or takes over the batch with its request key. */
 export function beginStream(database: Database, stream: StreamToBegin): Promise<BegunStream> {
-  const { tenant, correlationId, requestKey, traceparent, holder, holdSeconds } = stream;
+  const { tenant, name, correlationId, requestKey, traceparent, holder, holdSeconds } = stream;
   return inTransaction(database, async (client): Promise<BegunStream> => {
     const [made] = await client.query<{ id: string }>(
       `with made as (
          insert into sluice.batches (id, tenant, correlation_id, request_key, request_fingerprint,
-                                     total, accepted, duplicate, conflict, rejected, traceparent)
-         values ($1, $2, $3, $4, decode($5, 'hex'), 0, 0, 0, 0, 0, $8)
+                                     total, accepted, duplicate, conflict, rejected, traceparent, name, upstreams)
+         values ($1, $2, $3, $4, decode($5, 'hex'), 0, 0, 0, 0, 0, $8, $9, '{}')
              on conflict (tenant, request_key) where request_key is not null do nothing
          returning id)
        insert into sluice.batch_streams (batch_id, holder, held_until)
@@ -58,6 +59,7 @@ export function beginStream(database: Database, stream: StreamToBegin): Promise<
         holder,
         holdSeconds,
         traceparent ?? null,
+        name ?? null,
       ],
       'begin-stream',
     );

@@ -17,6 +17,7 @@ import type { Fault } from '../../../system/errors.ts';
 
 export interface BatchToInsert {
   readonly tenant: string;
+  readonly name?: string | undefined;
   readonly correlationId: string | null;
   readonly requestKey: RequestKey | null;
   /** null: no callback. */

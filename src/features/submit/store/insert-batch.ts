@@ -62,8 +62,8 @@ async function insertAll(client: TransactionClient, batch: BatchToInsert): Promi
   const batchId = newId();
   const place = { batchId, tenant, correlationId, first: 0, lines: null };
   let createdAt: Date | undefined;
-  const verdicts = await storeItems(client, place, items, async (decided) => {
-    createdAt = await insertBatchRow(client, batchId, batch, decided);
+  const verdicts = await storeItems(client, place, items, async (decided, upstreams) => {
+    createdAt = await insertBatchRow(client, batchId, batch, decided, upstreams);
     if (callback !== null) await insertCallback(client, batchId, callback);
   });
   return { batchId, createdAt: createdAt!, correlationId, items: verdicts };
@@ -72,14 +72,14 @@ async function insertAll(client: TransactionClient, batch: BatchToInsert): Promi
 /**
  * Checks the items, takes their keys, makes their jobs and stores their rows: everything that is the same for a new batch
  * and for one that grows. Runs under `inIntake`.
- * @param writeBatchRow creates the row of the batch, or adds these verdicts to its counts. It must send that statement
- * before its first `await`, because the statement that needs the row is sent behind it
+ * @param writeBatchRow creates the row of the batch, or adds these verdicts and upstreams to it. It must send that
+ * statement before its first `await`, because the statement that needs the row is sent behind it
  */
 export async function storeItems(
   client: TransactionClient,
   place: RowsPlace,
   submitted: readonly SubmittedItem[],
-  writeBatchRow: (verdicts: readonly KeyVerdict[]) => Promise<void>,
+  writeBatchRow: (verdicts: readonly KeyVerdict[], upstreams: readonly string[]) => Promise<void>,
 ): Promise<ItemVerdict[]> {
   const { tenant, first } = place;
   const { items: checked, groups } = await checkItems(
@@ -97,7 +97,7 @@ export async function storeItems(
   const rows = items.map((item, at) => toRow(item, { at, first }, items, taken, laneIds[at]!));
   // If both fail, the error of the first statement arrives first.
   const [, scheduled] = await Promise.all([
-    writeBatchRow(taken.verdicts),
+    writeBatchRow(taken.verdicts, upstreamsOf(items, taken.verdicts)),
     insertBatchRows(client, place, rows, { opensLanes: !replaces }),
   ]);
   const held = replaces ? await replaceJobs(client, replacing, rows) : none;
@@ -105,6 +105,16 @@ export async function storeItems(
 }
 
 const none: ReadonlySet<string> = new Set();
+
+/** The upstreams of the items that have a job, in the order of their first use. */
+function upstreamsOf(items: readonly SubmittedItem[], verdicts: readonly KeyVerdict[]): string[] {
+  const upstreams = new Set<string>();
+  verdicts.forEach(({ verdict }, at) => {
+    const job = items[at]!.job;
+    if (job !== null && (verdict === 'accepted' || verdict === 'duplicate')) upstreams.add(job.upstream);
+  });
+  return [...upstreams];
+}
 
 /** The number of items by verdict. */
 export function countVerdicts(verdicts: readonly KeyVerdict[]): Record<Verdict, number> {
@@ -116,14 +126,15 @@ export function countVerdicts(verdicts: readonly KeyVerdict[]): Record<Verdict, 
 async function insertBatchRow(
   client: TransactionClient,
   batchId: string,
-  { tenant, correlationId, requestKey, traceparent }: BatchToInsert,
+  { tenant, name, correlationId, requestKey, traceparent }: BatchToInsert,
   verdicts: readonly KeyVerdict[],
+  upstreams: readonly string[],
 ): Promise<Date> {
   const counts = countVerdicts(verdicts);
   const [row] = await client.query<{ created_at: Date }>(
     `insert into sluice.batches (id, tenant, correlation_id, request_key, request_fingerprint,
-                                 total, accepted, duplicate, conflict, rejected, traceparent)
-     values ($1, $2, $3, $4, decode($5, 'hex'), $6, $7, $8, $9, $10, $11)
+                                 total, accepted, duplicate, conflict, rejected, traceparent, name, upstreams)
+     values ($1, $2, $3, $4, decode($5, 'hex'), $6, $7, $8, $9, $10, $11, $12, $13)
      returning created_at`,
     [
       batchId,
@@ -137,6 +148,8 @@ async function insertBatchRow(
       counts.conflict,
       counts.rejected,
       traceparent ?? null,
+      name ?? null,
+      upstreams,
     ],
     'insert-batch',
   );

@@ -40,4 +40,4 @@ CREATE TABLE "sluice"."tokens" (
 ALTER TABLE "sluice"."accounts" ADD CONSTRAINT "accounts_upstream_upstreams_name_fk" FOREIGN KEY ("upstream") REFERENCES "sluice"."upstreams"("name") ON DELETE cascade ON UPDATE no action;--> statement-breakpoint
 ALTER TABLE "sluice"."tokens" ADD CONSTRAINT "tokens_account" FOREIGN KEY ("upstream","partition_key") REFERENCES "sluice"."accounts"("upstream","partition_key") ON DELETE cascade ON UPDATE no action;--> statement-breakpoint
 CREATE INDEX "accounts_with_limits" ON "sluice"."accounts" USING btree ("partition_key") WHERE "sluice"."accounts"."limits" is not null;--> statement-breakpoint
-CREATE INDEX "tokens_wanted" ON "sluice"."tokens" USING btree ("fetch_at") WHERE "sluice"."tokens"."fetch_at" is not null;
+CREATE INDEX "tokens_wanted" ON "sluice"."tokens" USING btree ("upstream","fetch_at") WHERE "sluice"."tokens"."fetch_at" is not null;

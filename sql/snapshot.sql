@@ -200,13 +200,15 @@ language sql stable as $$
    where newest.place <= 1000 and fn.reported_stop_state(s) = 'stopped' group by 1, 2, 3 order by 1, 3 desc, 2
 $$;
 
--- For each upstream, the wanted tokens whose last fetch has failed, among the 1,000 that are fetched last. The error is that of
+-- For each upstream, the wanted tokens whose last fetch has failed, among its 1,000 that are fetched last. The error is that of
 -- the token with the most failures.
 create function fn.failing_tokens()
 returns table (upstream text, partitions bigint, partition_keys text[], failures int, error text) language sql stable as $$
   select t.upstream::text, count(*), (array_agg(t.partition_key::text order by t.failures desc))[:20], max(t.failures),
          left((array_agg(t.error order by t.failures desc))[1], 200)
-    from (select * from sluice.tokens x where x.fetch_at is not null order by x.fetch_at desc limit 1000) t
+    from fn.wanted_tokens() w
+   cross join lateral (select * from sluice.tokens x where x.upstream = w.upstream and x.fetch_at is not null
+                        order by x.fetch_at desc limit 1000) t
    where t.failures > 0 and t.refused_at is null group by t.upstream
 $$;
 

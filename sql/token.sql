@@ -28,8 +28,8 @@ create function fn.is_usable(t sluice.tokens, p_now timestamptz) returns boolean
   select t.access_token is not null and t.usable_until > p_now
 $$;
 
--- A PUT has changed or removed these credentials. A fetch in progress keeps its lease, so that two never overlap. Rotated refresh
--- tokens are kept for a later PUT, unless their key is lost.
+-- A PUT has changed, repaired or removed these credentials. A fetch in progress keeps its lease, so that two never overlap. Rotated
+-- refresh tokens are kept for a later PUT. p_key_is_lost: no key opens them, so they are dropped.
 create function fn.credentials_changed(p_upstream text, p_partition text, p_key_is_lost boolean default false) returns void
 language plpgsql as $$
 declare
@@ -109,13 +109,23 @@ create function fn.token_timeout_ms(u sluice.upstreams) returns int language sql
   select greatest(10000, least(30000, (u.definition ->> 'timeout_ms')::int))
 $$;
 
+-- The upstreams that have wanted tokens, and when the first one is due. Reads one row of each.
+create function fn.wanted_tokens() returns table (upstream text, first_at timestamptz) language sql stable set enable_sort = off set jit = off as $$
+  with recursive w as (
+    (select x.upstream, x.fetch_at from sluice.tokens x where x.fetch_at is not null order by 1, 2 limit 1)
+    union all
+    select n.* from w cross join lateral (
+      select x.upstream, x.fetch_at from sluice.tokens x where x.fetch_at is not null and x.upstream > w.upstream order by 1, 2 limit 1) n)
+  select w.upstream::text, w.fetch_at from w
+$$;
+
 -- Leases up to p_most wanted tokens. p_busy: fetches of this worker by upstream; it gets at most p_of_upstream for each.
 -- Returns TokenLeases (src/engine/tokens/token-store.ts).
 create function fn.lease_tokens(p_lease uuid, p_most int, p_of_upstream int, p_busy jsonb) returns json language plpgsql
-set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_sort = off
+set jit = off as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
-  v_full text[] := array(select b.key from jsonb_each_text(p_busy) b where b.value::int >= p_of_upstream);
   leases json[] := '{}';
   v_until timestamptz;
   v_next timestamptz;
@@ -123,35 +133,39 @@ declare
   u sluice.upstreams;
   a sluice.accounts;
 begin
-  for i in 1 .. p_most loop
-    select * into t from sluice.tokens x where x.fetch_at <= v_now and x.upstream <> all (v_full)
-     order by x.fetch_at limit 1 for no key update skip locked;
-    exit when not found;
-    if t.lease_until is not null then
-      -- The lease is over. If the database was away, its holder is still trying to write a rotated token, and gets time for that.
-      update sluice.tokens x set lease_until = null, fetch_at = v_now + interval '2 seconds'
+  for u in select x.* from fn.wanted_tokens() w join sluice.upstreams x on x.name = w.upstream where w.first_at <= v_now order by w.first_at loop
+    for i in 1 .. least(p_most - cardinality(leases), p_of_upstream - fn.count_at(p_busy, u.name)) loop
+      select * into t from sluice.tokens x where x.upstream = u.name and x.fetch_at <= v_now
+       order by x.fetch_at limit 1 for no key update skip locked;
+      exit when not found;
+      if t.lease_until is not null then
+        -- The lease is over. If the database was away, its holder is still trying to write a rotated token, and gets time for that.
+        update sluice.tokens x set lease_until = null, fetch_at = v_now + interval '2 seconds'
+         where x.upstream = t.upstream and x.partition_key = t.partition_key;
+        continue;
+      end if;
+      select * into a from sluice.accounts x where x.upstream = t.upstream and x.partition_key = t.partition_key;
+      if not fn.is_oauth(a) then
+        update sluice.tokens x set fetch_at = null where x.upstream = t.upstream and x.partition_key = t.partition_key;
+        continue;
+      end if;
+      v_until := v_now + (fn.token_timeout_ms(u) + 3000) * interval '1 millisecond';
+      update sluice.tokens x set lease_id = p_lease, lease_until = v_until, fetch_at = v_until
        where x.upstream = t.upstream and x.partition_key = t.partition_key;
-      continue;
-    end if;
-    select * into a from sluice.accounts x where x.upstream = t.upstream and x.partition_key = t.partition_key;
-    if not fn.is_oauth(a) then
-      update sluice.tokens x set fetch_at = null where x.upstream = t.upstream and x.partition_key = t.partition_key;
-      continue;
-    end if;
-    select * into u from sluice.upstreams x where x.name = t.upstream;
-    v_until := v_now + (fn.token_timeout_ms(u) + 3000) * interval '1 millisecond';
-    update sluice.tokens x set lease_id = p_lease, lease_until = v_until, fetch_at = v_until
-     where x.upstream = t.upstream and x.partition_key = t.partition_key;
-    leases := leases || json_build_object(
-      'id', p_lease, 'atUs', fn.us_of(v_now), 'timeoutMs', fn.token_timeout_ms(u), 'upstream', fn.stored_upstream(u),
-      'partitionKey', t.partition_key, 'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
-      'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations, 'failures', t.failures);
-    p_busy := p_busy || jsonb_build_object(t.upstream, coalesce((p_busy ->> t.upstream::text)::int, 0) + 1);
-    if (p_busy ->> t.upstream::text)::int >= p_of_upstream then v_full := v_full || t.upstream::text; end if;
+      leases := leases || json_build_object(
+        'id', p_lease, 'atUs', fn.us_of(v_now), 'timeoutMs', fn.token_timeout_ms(u), 'upstream', fn.stored_upstream(u),
+        'partitionKey', t.partition_key, 'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
+        'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations, 'failures', t.failures);
+      p_busy := p_busy || jsonb_build_object(u.name, fn.count_at(p_busy, u.name) + 1);
+    end loop;
   end loop;
-  select x.fetch_at into v_next from sluice.tokens x where x.fetch_at is not null and x.upstream <> all (v_full) order by x.fetch_at limit 1;
+  select min(w.first_at) into v_next from fn.wanted_tokens() w where fn.count_at(p_busy, w.upstream) < p_of_upstream;
   return json_build_object('leases', leases, 'nextInMs', (fn.us_of(v_next) - fn.clock_us()) / 1000.0);
 end $$;
+
+create function fn.count_at(p_counts jsonb, p_name text) returns int language sql immutable as $$
+  select coalesce((p_counts ->> p_name)::int, 0)
+$$;
 
 -- Writes how a fetch has ended: FetchEnd (src/engine/tokens/token-store.ts). Writing it twice is harmless. Returns whether a late
 -- refresh token has replaced one that the provider refused.
@@ -252,22 +266,23 @@ end $$;
 -- A token on trial is dropped, because it may have stopped the lanes. p_partitions null: all.
 create function fn.resume_tokens(p_upstream text, p_partitions text[]) returns void language plpgsql as $$
 declare
-  t record;
-  v_keys text[] := array(select distinct (fn.token_of(p_upstream, k)).partition_key from unnest(p_partitions) k);
+  v_keys text[];
+  v_key text;
   resumed text[] := '{}';
 begin
-  for t in
-    select x.partition_key from sluice.tokens x
-     where x.upstream = p_upstream and (x.error is not null or x.trial_until is not null)
-       and (p_partitions is null or x.partition_key = any (v_keys))
-     order by x.partition_key for no key update
-  loop
+  if p_partitions is null then
+    v_keys := array(select x.partition_key from sluice.tokens x
+                     where x.upstream = p_upstream and (x.error is not null or x.trial_until is not null) order by 1);
+  else
+    v_keys := array(select distinct (fn.token_of(p_upstream, k)).partition_key from unnest(p_partitions) k order by 1);
+  end if;
+  foreach v_key in array v_keys loop
     update sluice.tokens x
        set refused_at = null, retry_at = null, failures = 0, status = null, error = null, trial_until = null,
            access_token = case when x.trial_until is null then x.access_token end,
            fetch_at = case when x.lease_id is not null then x.fetch_at end
-     where x.upstream = p_upstream and x.partition_key = t.partition_key;
-    resumed := resumed || t.partition_key::text;
+     where x.upstream = p_upstream and x.partition_key = v_key and (x.error is not null or x.trial_until is not null);
+    if found then resumed := resumed || v_key; end if;
   end loop;
   perform fn.wake_token_lanes(p_upstream, k) from unnest(resumed) k;
 end $$;

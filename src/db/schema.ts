@@ -212,7 +212,7 @@ export const tokens = sluice.table(
       columns: [t.upstream, t.partitionKey],
       foreignColumns: [accounts.upstream, accounts.partitionKey],
     }).onDelete('cascade'),
-    index('tokens_wanted').on(t.fetchAt).where(sql`${t.fetchAt} is not null`),
+    index('tokens_wanted').on(t.upstream, t.fetchAt).where(sql`${t.fetchAt} is not null`),
   ],
 );
 

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { and, eq, sql } from 'drizzle-orm';
 import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
-import { accounts } from '../../db/schema.ts';
+import { accounts, tokens } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { Credentials } from './schema.ts';
@@ -35,7 +35,18 @@ export async function storeCredentials(
   const text = credentials === null ? null : JSON.stringify(credentials);
   // Credentials that no key opens count as different, so that a PUT can repair them.
   const earlier = row?.sealed == null ? null : openCredentials(vault, row.sealed, place);
-  if (isDeepStrictEqual(earlier, text === null ? null : JSON.parse(text))) return false;
+  const [token] = await orm(client)
+    .select({ access: tokens.accessToken, grants: tokens.refreshToken, refusedAt: tokens.refusedAt })
+    .from(tokens)
+    .where(and(eq(tokens.upstream, upstream), eq(tokens.partitionKey, partitionKey)));
+  const isLost = (sealed: Buffer | null | undefined) => sealed != null && vault.open(sealed, place) === undefined;
+  const resetToken = (dropsGrants: boolean) =>
+    client.query(`select ${fn}.credentials_changed($1, $2, $3)`, [upstream, partitionKey, dropsGrants]);
+  if (isDeepStrictEqual(earlier, text === null ? null : JSON.parse(text))) {
+    // A refusal may have stopped no lane yet, so resuming the lanes would not end it.
+    if (token?.refusedAt != null || isLost(token?.access)) await resetToken(false);
+    return false;
+  }
   await orm(client)
     .update(accounts)
     .set({
@@ -45,8 +56,14 @@ export async function storeCredentials(
       updatedAt: clockTime,
     })
     .where(atPlace);
-  await client.query(`select ${fn}.credentials_changed($1, $2, $3)`, [upstream, partitionKey, earlier === undefined]);
+  // Without the rotated tokens, the same refresh token would be sent again, although the provider may have replaced it.
+  const given = refreshTokenOf(credentials);
+  await resetToken(isLost(token?.grants) && (given === undefined || given !== refreshTokenOf(earlier)));
   return true;
+}
+
+function refreshTokenOf(credentials: Credentials | null | undefined): string | undefined {
+  return credentials?.type === 'oauth2_refresh_token' ? credentials.refresh_token : undefined;
 }
 
 /** As the PUT gave them, with each `${NAME}` still in them; undefined: no key opens them. */

@@ -66,13 +66,13 @@ export class Vault {
   }
 
   /** Why a value did not open, and what to do. */
-  whyClosed(sealed: Buffer): string {
+  whyClosed(sealed: Buffer, remedy = 'PUT them again'): string {
     if (sealed.length === 0)
       return 'the refresh token is in another cell; `sluice copy-keys` moves it while the upstream is paused there';
     const problem = 'the stored credentials cannot be decrypted';
     if (!this.hasKey) return `${problem}: ${keysVariable} is not set in this process`;
-    if (this.#keysOf(sealed).length > 0) return `${problem}: they are damaged; PUT them again`;
-    return `${problem}: ${keysVariable} of this process lacks their key (id ${keyIdOf(sealed)}); add it, or PUT them again`;
+    if (this.#keysOf(sealed).length > 0) return `${problem}: they are damaged; ${remedy}`;
+    return `${problem}: ${keysVariable} of this process lacks their key (id ${keyIdOf(sealed)}); add it, or ${remedy}`;
   }
 
   #keysOf(sealed: Buffer) {

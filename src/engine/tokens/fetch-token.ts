@@ -47,7 +47,7 @@ export async function fetchToken(
     const sealedGrants = Buffer.from(lease.grants, 'base64');
     const text = vault.open(sealedGrants, place);
     // Without them, the token of the PUT may be one that was replaced.
-    if (text === undefined) return cannot(vault.whyClosed(sealedGrants));
+    if (text === undefined) return cannot(vault.whyClosed(sealedGrants, 'PUT them with a new refresh_token'));
     grants = JSON.parse(text) as Grants;
   }
   const sent = hasConsent ? { ...given, refresh_token: refreshTokenToSend(grants, given) } : given;

@@ -73,6 +73,12 @@ async function setUp(t: Test) {
     /** @param change an assignment of SQL */
     changeToken: (change: string) =>
       database.query(`update sluice.tokens set ${change} where upstream = $1`, [upstream]),
+    /** Seals a stored value under a key that no process has. */
+    loseKey: (table: 'accounts' | 'tokens', column: string) =>
+      database.query(`update sluice.${table} set ${column} = $2 where upstream = $1`, [
+        upstream,
+        new Vault([randomBytes(32)]).seal('[]', { upstream, partitionKey: 'a' }),
+      ]),
     /** Holds the responses of the token endpoint to the first request of this grant. */
     hold(grant: string) {
       const gate = new Gate();
@@ -238,6 +244,22 @@ t.test('a refused client is tried again after a resume', async (t) => {
   t.match(await until(id, 'completed'), { jobs: { succeeded: 2 } });
 });
 
+t.test('a PUT of the same credentials ends a refusal that has stopped no lane', async (t) => {
+  const { provider, put, run, changeToken, hold, upstream } = await setUp(t);
+  await put('a', provider.credentials('a'));
+  await run('a', 1);
+  await changeToken('refresh_at = now()');
+  provider.script.push({ status: 401, body: { error: 'invalid_client' } });
+  const held = hold('a');
+  await run('a', 1);
+  await held.reached;
+  held.open();
+  const refused = 'select from sluice.tokens where upstream = $1 and refused_at is not null';
+  await eventually('the refusal', async () => (await database.query(refused, [upstream])).length > 0);
+  await put('a', provider.credentials('a'));
+  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
+});
+
 t.test('a 503 and a 429 of the token endpoint only delay, the 429 until its Retry-After', async (t) => {
   const { provider, put, submit, until, upstream, attemptsUsed } = await setUp(t);
   provider.script.push({ status: 503 }, { status: 429, headers: { 'retry-after': '120' } });
@@ -282,6 +304,40 @@ t.test('no PUT brings a replaced refresh token back, not even during its fetch',
     await run('a', 1);
   }
   t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-1', 'refresh-b-0', 'refresh-b-1']);
+});
+
+t.test('a PUT that repairs credentials under a lost key keeps the rotated token that still opens', async (t) => {
+  const { provider, put, run, loseKey } = await setUp(t);
+  await put('a', provider.credentials('a'));
+  await run('a', 1);
+  await loseKey('accounts', 'credentials');
+  await put('a', provider.credentials('a'));
+  await run('a', 1);
+  t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-1']);
+});
+
+t.test('a PUT of the same credentials replaces an access token under a lost key', async (t) => {
+  const { provider, put, run, loseKey } = await setUp(t);
+  await put('a', provider.credentials('a'));
+  await run('a', 1);
+  await loseKey('tokens', 'access_token');
+  await put('a', provider.credentials('a'));
+  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
+  t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-1']);
+});
+
+t.test('a rotated token under a lost key is given up for new consent, and for no other PUT', async (t) => {
+  const { provider, put, run, submit, until, loseKey, upstream } = await setUp(t);
+  await put('a', provider.credentials('a'));
+  await run('a', 1);
+  await loseKey('tokens', 'refresh_token');
+  await put('a', provider.credentials('a', { client_secret: 'another-secret' }));
+  const id = await submit('a', 1);
+  const failed = `select from sluice.tokens where upstream = $1 and error like '%lacks their key%'`;
+  await eventually('a failed fetch', async () => (await database.query(failed, [upstream])).length > 0);
+  await put('a', provider.credentials('new'));
+  await until(id, 'completed');
+  t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-new-0']);
 });
 
 t.test('a rotated token that arrives after its lease replaces the one that was refused since', async (t) => {

@@ -532,6 +532,8 @@ export interface BatchProgress {
   upstreams: string[];
   /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
+  /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
+  condition: Condition;
   /**
    * When it was stored
    * @format date-time
@@ -645,6 +647,13 @@ export interface BatchSummary {
   upstreams: string[];
   /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
+  /** Its state and the cause; null: unknown, as with `progress` */
+  condition: Condition | null;
+  /**
+   * Its failed and expired jobs, counted up to 1,000
+   * @min 0
+   */
+  failed_jobs: number;
   /**
    * When it was stored
    * @format date-time
@@ -673,6 +682,31 @@ export interface BatchSummary {
   held_by: HeldBy | null;
   /** When the batch is expected to end; null: it has ended, or the time is unknown */
   eta: Eta | null;
+}
+
+/** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
+export interface Condition {
+  /** The first that applies. `paused`: by a person, or after a restore. `stopped`: the API refuses all calls or gives no token. `outage`: many calls in a row have failed. `cooling`: closed until a time. `waiting`: for a worker, a token or a start time. `exhausted`: the quota is used up for more than 2 s. `slowed`: calls are spread after refusals. `probing`: calls start again after a cooldown. `held`: the remaining jobs need a decision. `open`: nothing is in the way of an upstream or a limit. The others are the `status` of a batch, and `completed_with_failures`. More states may be added */
+  state:
+    | "paused"
+    | "stopped"
+    | "outage"
+    | "cooling"
+    | "waiting"
+    | "exhausted"
+    | "slowed"
+    | "probing"
+    | "held"
+    | "open"
+    | "incomplete"
+    | "processing"
+    | "completed_with_failures"
+    | "completed"
+    | "cancelled";
+  /** Why, in a sentence that names the accounts if it concerns only some; null: nothing is in the way */
+  cause: string | null;
+  /** When it ends by itself; null: it does not, or the time is unknown */
+  until: string | null;
 }
 
 /** A pause in calls after a 429 or 503 */
@@ -1606,6 +1640,8 @@ export interface Overview {
     upstream: string;
     /** `stopped`, `cooling` and `slowed` may concern a part of its partitions only */
     state: "open" | "slowed" | "probing" | "cooling" | "stopped" | "paused";
+    /** Its state and the cause, read now; null: PostgreSQL cannot be used */
+    condition: Condition | null;
     /** When a cooldown ends; null: there is none */
     until: string | null;
     /**
@@ -1630,6 +1666,8 @@ export interface Overview {
     limit: string;
     /** State of its fullest window */
     state: "open" | "exhausted" | "cooling" | "paused";
+    /** Its state and the cause, read now; null: PostgreSQL cannot be used */
+    condition: Condition | null;
     /** Its period in seconds */
     per: number;
     /** Most starts per period; null: no limit on starts */
@@ -2025,6 +2063,8 @@ export interface RateWindow {
   partition_key: string | null;
   /** exhausted: no room now; cooling: it, or every upstream it covers, is closed until a time; probing: the rate is coming back after that; paused: by an operator, or limit 0 */
   state: "open" | "exhausted" | "cooling" | "probing" | "paused";
+  /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
+  condition: Condition;
   /** How starts are counted. docs/limits.md compares the algorithms */
   algorithm:
     | "sliding_window"
@@ -2782,6 +2822,8 @@ export interface Upstream {
    * @format date-time
    */
   updated_at: string;
+  /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
+  condition: Condition;
   /** Who has paused it, and why; null: it is not paused, or unknown */
   pause: {
     /**

@@ -1,6 +1,8 @@
 /** States as a shape and a word, so that they read without colour. Red and amber only where a person may have to act. */
 
+import type { Condition } from '../client/api-types.ts';
 import { words } from './format.ts';
+import { Left } from './time.tsx';
 
 type Tone = 'ok' | 'calm' | 'warn' | 'bad';
 
@@ -29,6 +31,9 @@ const states = {
   incomplete: ['glass', 'calm'],
   processing: ['turning', 'ok'],
   completed: ['tick', 'ok'],
+  completed_with_failures: ['triangle', 'bad'],
+  waiting: ['clock', 'calm'],
+  outage: ['cross', 'warn'],
   open: ['tick', 'ok'],
   exhausted: ['glass', 'calm'],
   slowed: ['clock', 'calm'],
@@ -62,6 +67,26 @@ export function State({ is, word = words(is) }: { readonly is: StateName; readon
     <span class="state">
       <Shape is={shape} tone={tone} />
       {word}
+    </span>
+  );
+}
+
+/** The condition of an upstream, a limit or a batch, as the API has computed it. No page derives a state by itself. */
+export function StateOf({ state: condition }: { readonly state: Condition | null | undefined }) {
+  // A replica of another version may give no condition, or a new state.
+  if (condition == null) return <span class="soft">unknown</span>;
+  const { state, cause, until } = condition;
+  return (
+    <span class="condition">
+      <State
+        is={state in states ? state : 'unknown'}
+        word={state === 'exhausted' ? 'waiting for quota' : words(state)}
+      />
+      {cause !== null && (
+        <span class="under">
+          <span class="cause">{cause}</span> {until !== null && <Left time={until} />}
+        </span>
+      )}
     </span>
   );
 }

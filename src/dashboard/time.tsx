@@ -44,3 +44,13 @@ export function Until({ time }: { readonly time: string }) {
     </span>
   );
 }
+
+/** The countdown alone: `4 min left.` */
+export function Left({ time }: { readonly time: string }) {
+  const leftMs = Date.parse(time) - nowMs.value;
+  return leftMs < 1000 ? null : (
+    <time dateTime={time} title={time}>
+      {age(leftMs)} left.
+    </time>
+  );
+}

@@ -3,6 +3,8 @@
 import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
+import { type Condition, endedCondition } from '../../engine/conditions/condition.ts';
+import { readBatchCondition } from '../../engine/conditions/read-conditions.ts';
 import type { JobState, Verdict } from '../../engine/job.ts';
 import { isEnded } from '../../engine/state-machine.ts';
 import { readBlownFuse, readStoppedLane, type StoppedLane } from '../../engine/stopped-lanes.ts';
@@ -21,6 +23,7 @@ export type BatchStatus = 'incomplete' | 'processing' | 'completed' | 'cancelled
 
 export interface BatchProgress extends StoredBatch {
   readonly status: BatchStatus;
+  readonly condition: Condition;
   /** The stopped lane in which jobs of the batch wait; null: none. */
   readonly heldBy: StoppedLane | null;
   /** Jobs of the batch by state. Deleted jobs are not counted. */
@@ -71,6 +74,10 @@ export async function getBatch(
   return {
     ...batch,
     status,
+    condition:
+      status === 'completed' || status === 'cancelled'
+        ? endedCondition(status, jobs.failed + jobs.expired)
+        : await readBatchCondition(database, { tenant, batchId, status, jobs, heldBy }),
     heldBy,
     jobs,
     answers,

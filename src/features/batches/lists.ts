@@ -1,5 +1,7 @@
 /** The batches of a tenant, newest first, in pages of limited cost. */
 
+import { type Condition, endedCondition } from '../../engine/conditions/condition.ts';
+import { countFailedJobs } from '../../engine/conditions/read-conditions.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type BatchDependencies, type BatchProgress, type BatchStatus, batchStatus, getBatch } from './batches.ts';
@@ -7,6 +9,10 @@ import { type ListedBatch, listBatches as readPageOfBatches } from './list-batch
 
 export interface BatchSummary extends ListedBatch {
   readonly status: BatchStatus;
+  /** null: unknown, as with `progress`. */
+  readonly condition: Condition | null;
+  /** Failed and expired, up to 1,000. */
+  readonly failedJobs: number;
   /** The progress. null: the batch is unfinished, and the page had no time left to count it. */
   readonly progress: Pick<BatchProgress, 'progress' | 'eta' | 'heldBy'> | null;
 }
@@ -22,14 +28,21 @@ export async function listBatches(
   { before, limit }: { readonly before: string | null; readonly limit: number },
 ): Promise<{ readonly items: readonly BatchSummary[]; readonly next: string | null }> {
   const { items, next } = await readPageOfBatches(deps.database, { tenant, before, limit });
+  const failed = await countFailedJobs(
+    deps.database,
+    items.map(({ batchId }) => batchId),
+  );
   const endMs = deps.clock.monotonicMs() + progressMs;
   const summaries: BatchSummary[] = [];
-  for (const batch of items) {
+  for (const [at, batch] of items.entries()) {
     const status = batchStatus({ ...batch, cancelled: batch.cancelledAt !== null });
     const isDone = !batch.hasUnfinished && status !== 'incomplete';
     const late = deps.clock.monotonicMs() >= endMs;
-    const progress = isDone ? finished : late ? null : await getBatch(deps, tenant, batch.batchId).catch(nullIfGone);
-    summaries.push({ ...batch, status, progress });
+    const read = isDone || late ? null : await getBatch(deps, tenant, batch.batchId).catch(nullIfGone);
+    const failedJobs = failed[at]!;
+    const hasEnded = status === 'completed' || status === 'cancelled';
+    const condition = read?.condition ?? (hasEnded ? endedCondition(status, failedJobs) : null);
+    summaries.push({ ...batch, status, condition, failedJobs, progress: isDone ? finished : read });
   }
   return { items: summaries, next };
 }

@@ -1,5 +1,7 @@
 /** A batch and its items, as the API returns them. */
+
 import { z } from 'zod';
+import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { integerParameter } from '../../http/list-schemas.ts';
 import { faultSchema, problemSchema } from '../../http/problem-details.ts';
 import { count, instant, jobMessage, jobState, jobsByState, keySource, sample } from '../../http/schemas.ts';
@@ -78,6 +80,7 @@ const summaryExample = {
   name: 'orders.csv',
   upstreams: ['stripe'],
   status: 'processing',
+  condition: sampleCondition('processing'),
   created_at: sample.at,
   cancelled_at: null,
   correlation_id: 'import-7',
@@ -91,6 +94,8 @@ export const batchSummarySchema = z
   .object({
     ...identity,
     status: batchStatus,
+    condition: conditionSchema.nullable().describe('Its state and the cause; null: unknown, as with `progress`'),
+    failed_jobs: count.describe('Its failed and expired jobs, counted up to 1,000'),
     created_at: instant.describe('When it was stored'),
     cancelled_at: instant.nullable().describe('When the batch was cancelled'),
     correlation_id: z.string().nullable().describe('As given with the batch; null: none was'),
@@ -106,12 +111,17 @@ export const batchSummarySchema = z
       .describe('The stopped lane in which jobs of the batch wait; null: none, or unknown'),
     eta: etaSchema.nullable().describe('When the batch is expected to end; null: it has ended, or the time is unknown'),
   })
-  .meta({ id: 'BatchSummary', description: 'A batch, without its job counts', examples: [summaryExample] });
+  .meta({
+    id: 'BatchSummary',
+    description: 'A batch, without its job counts',
+    examples: [{ ...summaryExample, failed_jobs: 0 }],
+  });
 
 export const batchProgressSchema = z
   .object({
     ...identity,
     status: batchStatus,
+    condition: conditionSchema,
     created_at: instant.describe('When it was stored'),
     completed_at: instant.nullable().describe('When the last of its jobs ended'),
     cancelled_at: instant.nullable().describe('When the batch was cancelled'),

@@ -2,9 +2,11 @@
  * Upstreams, rate limits and queues: read, put, delete, pause. The three kinds have the same routes; what differs is in
  * `kinds`. Bodies are checked by the use case, whose faults have codes of their own.
  */
+
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
+import { readUpstreamConditions } from '../../engine/conditions/read-conditions.ts';
 import { type DefinitionKind, definitionName } from '../../engine/definitions/definitions.ts';
 import type { Stored } from '../../engine/definitions/stored-definitions.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
@@ -274,6 +276,7 @@ async function show(
   const names = items.map((item) => item.name);
   const cooldowns = await listCooldowns(deps, names);
   const paces = await listPaces(deps, names);
+  const conditions = await readUpstreamConditions(deps.database, names);
   const credentials = await showCredentials(deps.database, names.map(placeOfUpstream));
   const hideId = await hideForeignIds(
     deps,
@@ -283,6 +286,7 @@ async function show(
   return pausable.map((upstream, place) => ({
     ...upstream,
     credentials: credentials[place],
+    condition: conditions[place],
     cooldowns: cooldowns
       .filter((cooldown) => cooldown.upstream === upstream.name)
       .map(({ partitionKey, state, until, reason, status, header, jobId, at }) => ({

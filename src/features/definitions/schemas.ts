@@ -9,6 +9,7 @@ import {
   upstreamSchema,
 } from '../../engine/definitions/definitions.ts';
 import type { Pause } from '../../engine/definitions/pauses.ts';
+import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { sample } from '../../http/schemas.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from './shown-credentials.ts';
 
@@ -136,6 +137,7 @@ export const storedSchemas = {
       ...upstreamSchema.shape,
       credentials: shownCredentialsSchema,
       ...added,
+      condition: conditionSchema,
       pause: pauseSchema,
       cooldowns: z
         .array(cooldownSchema)
@@ -175,6 +177,7 @@ export const storedSchemas = {
           credentials: null,
           revision: 0,
           updated_at: sample.at,
+          condition: sampleCondition('open'),
           pause: null,
           cooldowns: [],
           paces: [],
@@ -211,4 +214,11 @@ export const storedSchemas = {
 } as const satisfies Record<DefinitionKind, z.ZodType>;
 
 /** Read-only fields of a response. PUT ignores them, so a client can send back the result of a GET. */
-export const addedMembers: ReadonlySet<string> = new Set(['revision', 'updated_at', 'pause', 'cooldowns', 'paces']);
+export const addedMembers: ReadonlySet<string> = new Set([
+  'revision',
+  'updated_at',
+  'condition',
+  'pause',
+  'cooldowns',
+  'paces',
+]);

@@ -3,10 +3,23 @@
  * Pure: decides by the figures of a snapshot.
  */
 
+import {
+  accountsOf,
+  because,
+  coolingCause,
+  heldCause,
+  noTokenCause,
+  noWorkersCause,
+  numberOfJobs as numberOf,
+  outageCause,
+  restoredCause,
+  slowedCause,
+  stopCause,
+  timeOfDay,
+} from '../../engine/conditions/causes.ts';
 import { credentialsPath } from '../../engine/credentials/credentials-path.ts';
 import { type Difference, describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
 import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
-import { describePace } from '../../engine/windows/pace-in-force.ts';
 import { countJobs, countWorkers, instant, slowedPaces } from './glance.ts';
 import type { ServiceState } from './service-state.ts';
 
@@ -66,6 +79,7 @@ const longWaitMs = 60_000;
 export function findProblems(state: ServiceState, now: Date): Problem[] {
   const unreachable = state.unsent.flatMap(cannotConnect);
   const isExplained = (name: string) => unreachable.some(({ upstream }) => upstream === name);
+  const busy = new Set([...state.waiting, ...state.running].map(({ upstream }) => upstream));
   return [
     ...(state.restored ? [restored] : []),
     ...withoutWorkers(state, now),
@@ -83,7 +97,9 @@ export function findProblems(state: ServiceState, now: Date): Problem[] {
       .map((each) => cooling(each, now)),
     ...state.paused.map(paused),
     ...state.windows.filter((window) => window.paused > 0).map(pausedWindow),
-    ...slowedPaces(state).map(slowed),
+    ...slowedPaces(state)
+      .filter(({ upstream }) => busy.has(upstream))
+      .map(slowed),
   ];
 }
 
@@ -144,7 +160,7 @@ export function differenceProblem(difference: Difference): Problem {
 const restored = problem({
   kind: 'paused',
   needs_action: true,
-  title: 'The database was restored from a backup, so all calls are paused.',
+  title: restoredCause,
   advice: 'Check which calls would be repeated, then resume.',
   fix: { label: 'Resume', method: 'POST', path: '/admin/resume', body: {} },
 });
@@ -157,7 +173,7 @@ function withoutWorkers(state: ServiceState, now: Date): Problem[] {
     problem({
       kind: 'no_workers',
       needs_action: true,
-      title: 'No worker is running, so no call is made.',
+      title: noWorkersCause,
       advice: `Start a worker with "sluice serve".${last}`,
       since,
       jobs: countJobs(state).ready,
@@ -180,25 +196,9 @@ function notStarting(state: ServiceState, now: Date): Problem[] {
   });
 }
 
-/** The accounts that a title names. */
-const mostNamed = 3;
-/** The snapshot stops counting here. */
-const mostCounted = 1_000;
-
-/** @returns `words` for a title, and the partition key if there is only one */
-function accountsOf({ partitions, partition_keys }: { partitions: number; partition_keys: readonly string[] }) {
-  const named = [...new Set(partition_keys)].filter((key) => key !== '').slice(0, mostNamed);
-  if (partitions === 1) return { words: named.length === 0 ? '' : ` for ${named[0]}`, only: named[0] ?? null };
-  const examples = named.length === 0 ? '' : `${named.length < partitions ? ', such as' : ':'} ${named.join(', ')}`;
-  return {
-    words: ` for ${partitions.toLocaleString('en-US')}${partitions < mostCounted ? '' : ' or more'} accounts${examples}`,
-    only: null,
-  };
-}
-
 function stopped(stop: ServiceState['stops'][number]): Problem {
-  const { upstream, of_account, refused, status, message, at, jobs, job_id } = stop;
-  const { words, only } = accountsOf(stop);
+  const { upstream, of_account, refused, message, at, jobs, job_id } = stop;
+  const { only } = accountsOf(stop);
   const path =
     of_account && only === null
       ? `${credentialsPath(upstream, null)}/accounts/KEY`
@@ -206,9 +206,7 @@ function stopped(stop: ServiceState['stops'][number]): Problem {
   return problem({
     kind: 'stopped',
     needs_action: true,
-    title: refused
-      ? `${upstream} gives no token${words}.`
-      : `${upstream} refuses all calls${words}${because(status, message)}.`,
+    title: stopCause(stop),
     // The message of a refused token says what to do.
     advice: refused
       ? `${message} (PUT ${path}).`
@@ -230,12 +228,12 @@ function isLasting({ failures }: ServiceState['failing_tokens'][number]): boolea
 }
 
 function noToken(token: ServiceState['failing_tokens'][number]): Problem {
-  const { upstream, failures, error } = token;
-  const { words, only } = accountsOf(token);
+  const { upstream, failures } = token;
+  const { only } = accountsOf(token);
   return problem({
     kind: 'no_token',
     needs_action: isLasting(token),
-    title: `Sluice gets no token from ${upstream}${words}. ${error}.`,
+    title: noTokenCause(token),
     advice: isLasting(token)
       ? `It has tried ${failures} times and keeps trying. Check the provider's status, and PUT new credentials if their token_url is wrong.`
       : 'No action is needed. Sluice tries again, and jobs without a token wait.',
@@ -267,7 +265,7 @@ function held({ jobs: { held: count } }: ServiceState): Problem[] {
     problem({
       kind: 'held',
       needs_action: true,
-      title: `${numberOf(count)} ${count === 1 ? 'needs' : 'need'} your decision.`,
+      title: heldCause(count),
       advice: 'Look at the held jobs, and retry or cancel each.',
       jobs: count,
     }),
@@ -310,18 +308,12 @@ function failed({
 }
 
 function cooling(cooldown: ServiceState['cooldowns'][number], now: Date): Problem {
-  const { kind, name, partition_key, partitions, status, header, reason, job_id, until } = cooldown;
-  const part = partition_key === null ? '' : partitions > 1 ? ` for ${partitions} accounts` : ` for ${partition_key}`;
-  // The header of a quota includes its name.
-  const said = header === null ? '' : `, ${reason === 'quota_used' ? '' : 'Retry-After '}${header}`;
-  const evidence = status === null ? reason : `${status}${said}`;
+  const { kind, name, partition_key, partitions, reason, job_id, until } = cooldown;
   const isDown = reason === 'outage';
   return problem({
     kind: 'cooling',
     needs_action: false,
-    title: isDown
-      ? `${name} is down${part}: many calls in a row have failed.`
-      : `${name} is cooling${part} until ${timeOfDay(until, now)} (${evidence}).`,
+    title: isDown ? outageCause(cooldown) : coolingCause(cooldown, now),
     advice: isDown
       ? 'Sluice tries single calls until it is back.'
       : 'No action is needed. Calls continue automatically.',
@@ -359,11 +351,10 @@ function pausedWindow({ limit, windows, paused: count }: ServiceState['windows']
 
 function slowed(pace: ServiceState['paces'][number]): Problem {
   const { upstream, partition_key, partitions, since } = pace;
-  const part = partition_key === null ? '' : partitions > 1 ? ' for the slowest account' : ` for ${partition_key}`;
   return problem({
     kind: 'slowed',
     needs_action: false,
-    title: `Calls to ${upstream}${part} are ${describePace(pace)}.`,
+    title: slowedCause(pace),
     advice: 'No action is needed. Sluice raises the rate again when the API accepts more.',
     since,
     upstream,
@@ -380,22 +371,7 @@ function resume(kind: 'upstreams' | 'queues' | 'rate-windows', name: string, par
   };
 }
 
-function because(first: number | string | null, second: string | null): string {
-  const known = [first, second].filter((text) => text !== null);
-  return known.length === 0 ? '' : ` (${known.join(': ')})`;
-}
-
-function numberOf(count: number): string {
-  return `${count.toLocaleString('en-US')} ${count === 1 ? 'job' : 'jobs'}`;
-}
-
 function duration(ms: number): string {
   const minutes = Math.floor(ms / 60_000);
   return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`;
-}
-
-/** With the day if it is another one. */
-function timeOfDay(at: string, now: Date): string {
-  const [day, time] = new Date(at).toISOString().split('T') as [string, string];
-  return `${now.toISOString().startsWith(day) ? '' : `${day} `}${time.slice(0, 5)} UTC`;
 }

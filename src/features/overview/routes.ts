@@ -2,14 +2,16 @@
  * `GET /admin/overview`: what the person on call reads first. Answers from the stored snapshot, also while PostgreSQL
  * is unavailable.
  */
+
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import type { Database } from '../../db/database.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
-import { countJobs, countWorkers, glanceAtQueues, glanceAtUpstreams, glanceAtWindows, mostShown } from './glance.ts';
+import { countJobs, countWorkers, glanceAtQueues, mostShown } from './glance.ts';
 import { databaseProblem, differenceProblem, findProblems, statusOf, summarize } from './problems.ts';
 import { overviewSchema } from './schemas.ts';
 import type { Snapshots } from './snapshots.ts';
+import { withConditions } from './with-conditions.ts';
 
 const mostProblems = 5;
 
@@ -33,7 +35,12 @@ export function adminOverviewRoutes(
     async (request) => {
       const { snapshot, error, diskFull } = await deps.snapshots.latest();
       if (snapshot === undefined) throw error;
-      const problems = findProblems(snapshot, new Date(snapshot.takenAt.getTime() + snapshot.ageMs));
+      const found = findProblems(snapshot, new Date(snapshot.takenAt.getTime() + snapshot.ageMs));
+      const { problems, upstreams, windows } = await withConditions(
+        error === null ? deps.database : null,
+        snapshot,
+        found,
+      );
       problems.push(...snapshot.differences.map(differenceProblem));
       if (error !== null || diskFull) {
         problems.unshift(
@@ -52,8 +59,8 @@ export function adminOverviewRoutes(
         jobs: countJobs(snapshot),
         workers: countWorkers(snapshot),
         queues: glanceAtQueues(snapshot, snapshot.takenAt).slice(0, mostShown),
-        upstreams: glanceAtUpstreams(snapshot),
-        windows: glanceAtWindows(snapshot),
+        upstreams,
+        windows,
       };
     },
   );

@@ -1,6 +1,7 @@
 /** The state of the service at a glance, as the admin API shows it. */
 
 import { z } from 'zod';
+import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { count, instant, jobsByState, sample } from '../../http/schemas.ts';
 import { problemKinds } from './problems.ts';
 
@@ -75,6 +76,9 @@ export const overviewSchema = z
           state: z
             .enum(['open', 'slowed', 'probing', 'cooling', 'stopped', 'paused'])
             .describe('`stopped`, `cooling` and `slowed` may concern a part of its partitions only'),
+          condition: conditionSchema
+            .nullable()
+            .describe('Its state and the cause, read now; null: PostgreSQL cannot be used'),
           until: instant.nullable().describe('When a cooldown ends; null: there is none'),
           waiting_jobs: count.describe('Jobs that are due'),
           running_jobs: count.describe('Calls under way'),
@@ -87,6 +91,9 @@ export const overviewSchema = z
         z.object({
           limit: z.string().describe('Name of the rate limit'),
           state: z.enum(['open', 'exhausted', 'cooling', 'paused']).describe('State of its fullest window'),
+          condition: conditionSchema
+            .nullable()
+            .describe('Its state and the cause, read now; null: PostgreSQL cannot be used'),
           per: z.number().int().describe('Its period in seconds'),
           capacity: count.nullable().describe('Most starts per period; null: no limit on starts'),
           remaining: count.nullable().describe('Starts that are left now, in its fullest window'),
@@ -139,6 +146,11 @@ export const overviewSchema = z
           {
             upstream: 'stripe',
             state: 'cooling',
+            condition: {
+              state: 'cooling',
+              cause: 'stripe is cooling until 00:05 UTC (429, Retry-After 300).',
+              until: '2026-12-01T00:05:00.000Z',
+            },
             until: '2026-12-01T00:05:00.000Z',
             waiting_jobs: 812,
             running_jobs: 0,
@@ -146,7 +158,16 @@ export const overviewSchema = z
           },
         ],
         windows: [
-          { limit: 'stripe', state: 'open', per: 60, capacity: 100, remaining: 63, opens_at: null, windows: 1 },
+          {
+            limit: 'stripe',
+            state: 'open',
+            condition: sampleCondition('open'),
+            per: 60,
+            capacity: 100,
+            remaining: 63,
+            opens_at: null,
+            windows: 1,
+          },
         ],
       },
     ],

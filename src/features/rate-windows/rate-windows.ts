@@ -6,6 +6,8 @@
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
+import type { Condition } from '../../engine/conditions/condition.ts';
+import { readLimitConditions } from '../../engine/conditions/read-conditions.ts';
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
 import { readStored, type Stored } from '../../engine/definitions/stored-definitions.ts';
@@ -53,6 +55,7 @@ export interface RateWindowView {
   /** null: the only window of its limit, or the window of jobs without a partition key. */
   readonly partitionKey: string | null;
   readonly state: 'open' | 'exhausted' | 'cooling' | 'probing' | 'paused';
+  readonly condition: Condition;
   readonly algorithm: RateLimit['algorithm'];
   /** null: no start limit. */
   readonly capacity: number | null;
@@ -115,12 +118,14 @@ async function view(database: Database, names: readonly WindowName[]): Promise<R
     database,
     windows.map(({ limit, partitionKey }) => ({ kind: 'limit', name: limit, partitionKey })),
   );
-  return windows.map((window, at) =>
-    toView(window, { ...limits.get(window.limit)!, ...window.size }, window.paused ? pauses[at]! : null),
-  );
+  const conditions = await readLimitConditions(database, windows);
+  return windows.map((window, at) => ({
+    ...toView(window, { ...limits.get(window.limit)!, ...window.size }, window.paused ? pauses[at]! : null),
+    condition: conditions[at]!,
+  }));
 }
 
-function toView(window: StoredWindow, rule: RateLimit, pause: Pause | null): RateWindowView {
+function toView(window: StoredWindow, rule: RateLimit, pause: Pause | null): Omit<RateWindowView, 'condition'> {
   const { nowUs, cooldown } = window;
   const state = rollWindow(window.state ?? emptyWindow(rule, nowUs), rule, nowUs);
   const room = windowRoom(state, rule);

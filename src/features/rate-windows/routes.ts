@@ -257,6 +257,7 @@ function showView(view: RateWindowView, hideId: HideForeignId): Shown {
     limit: view.limit,
     partition_key: view.partitionKey,
     state: view.state,
+    condition: view.condition,
     algorithm: view.algorithm,
     capacity: view.capacity,
     per: view.per,

@@ -1,6 +1,8 @@
 /** Rate windows as the admin API shows them, and the request bodies of the manual controls. */
+
 import { z } from 'zod';
 import { algorithmNames } from '../../engine/windows/rate-window.ts';
+import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { pauseReason, pauseSchema } from '../definitions/schemas.ts';
 
 const partitionKey = z.string().min(1).max(255);
@@ -26,6 +28,7 @@ export const rateWindowSchema = z
       .describe(
         'exhausted: no room now; cooling: it, or every upstream it covers, is closed until a time; probing: the rate is coming back after that; paused: by an operator, or limit 0',
       ),
+    condition: conditionSchema,
     algorithm: z.enum(algorithmNames).describe('How starts are counted. docs/limits.md compares the algorithms'),
     capacity: z.number().int().nullable().describe('The limit, or the size of the bucket; null: no start limit'),
     per: z.number().int().describe('Seconds'),
@@ -56,6 +59,7 @@ export const rateWindowSchema = z
         limit: 'stripe',
         partition_key: null,
         state: 'open',
+        condition: sampleCondition('open'),
         algorithm: 'sliding_window',
         capacity: 100,
         per: 60,

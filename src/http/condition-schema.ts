@@ -1,0 +1,31 @@
+/** The condition of an upstream, a limit or a batch, as every route returns it. */
+import { z } from 'zod';
+import { conditionStates } from '../engine/conditions/condition.ts';
+import { instant } from './schemas.ts';
+
+export const sampleCondition = (state: 'open' | 'processing') => ({ state, cause: null, until: null });
+
+export const conditionSchema = z
+  .object({
+    state: z
+      .enum(conditionStates)
+      .describe(
+        'The first that applies. `paused`: by a person, or after a restore. `stopped`: the API refuses all calls or gives no token. `outage`: many calls in a row have failed. `cooling`: closed until a time. `waiting`: for a worker, a token or a start time. `exhausted`: the quota is used up for more than 2 s. `slowed`: calls are spread after refusals. `probing`: calls start again after a cooldown. `held`: the remaining jobs need a decision. `open`: nothing is in the way of an upstream or a limit. The others are the `status` of a batch, and `completed_with_failures`. More states may be added',
+      ),
+    cause: z
+      .string()
+      .nullable()
+      .describe('Why, in a sentence that names the accounts if it concerns only some; null: nothing is in the way'),
+    until: instant.nullable().describe('When it ends by itself; null: it does not, or the time is unknown'),
+  })
+  .meta({
+    id: 'Condition',
+    description: 'The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule',
+    examples: [
+      {
+        state: 'cooling',
+        cause: 'stripe is cooling until 00:05 UTC (429, Retry-After 300).',
+        until: '2026-12-01T00:05:00.000Z',
+      },
+    ],
+  });

@@ -79,11 +79,18 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
       ...(wait.kind === 'delay' && { waitMs: wait.ms }),
     };
   }
+  if (code === '' && (isRedirect(status) || status === 404 || status === 405)) {
+    return { kind: 'refused', status, error: `The token endpoint answered ${said}. Correct token_url with PUT` };
+  }
   const error =
     deadGrant.has(code) && context.hasConsent
       ? `The account needs new consent: the token endpoint answered ${said}. PUT credentials with a new refresh_token`
       : `The token endpoint refused the credentials with ${said}. Correct them with PUT`;
   return { kind: 'refused', status, error };
+}
+
+function isRedirect(status: number): boolean {
+  return status >= 300 && status <= 399;
 }
 
 /** Some providers answer with a form. */
@@ -99,7 +106,7 @@ function wordsOf(
   { status }: UpstreamAnswer,
   { error, message, detail, title }: Readonly<Record<string, unknown>>,
 ): string {
-  if (status >= 300 && status <= 399) return 'redirects are not followed';
+  if (isRedirect(status)) return 'redirects are not followed';
   const nested = (error as { message?: unknown } | null | undefined)?.message;
   return [nested, message, detail, title].find((each): each is string => typeof each === 'string')?.trim() ?? '';
 }

@@ -31,6 +31,11 @@ t.test('an error means the same with the status 200, and repeats no credential',
   t.match(read(302, ''), { kind: 'refused', error: /redirects are not followed/ });
 });
 
+t.test('a status that says that there is no token endpoint blames token_url', async (t) => {
+  for (const status of [302, 404, 405]) t.match(read(status, ''), { kind: 'refused', error: /Correct token_url/ });
+  t.match(read(404, { error: 'invalid_client' }), { error: /refused the credentials/ });
+});
+
 t.test('a 5xx, a 429 and a response without a token only delay', async (t) => {
   t.match(read(500, { error: 'invalid_grant' }), { kind: 'delayed' });
   t.match(read(429, '', { 'retry-after': '7' }), { kind: 'delayed', waitMs: 7_000 });

@@ -1686,7 +1686,7 @@ export interface Overview {
 
 /** Something that is wrong, and what to do about it */
 export interface OverviewProblem {
-  /** `database`: PostgreSQL cannot be used. `no_workers`: no worker is running. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, for example with a 401, or its token endpoint refuses the credentials. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `cannot_connect`: connections to an upstream fail for a reason that waiting cannot cure, such as an untrusted certificate. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `cooling`: an upstream asked for a pause. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
+  /** `database`: PostgreSQL cannot be used. `no_workers`: no worker is running. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, for example with a 401, or its token endpoint refuses the credentials. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `cannot_connect`: connections to an upstream fail for a reason that waiting cannot cure, such as an untrusted certificate or a missing secret. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `cooling`: an upstream asked for a pause. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
   kind:
     | "database"
     | "no_workers"

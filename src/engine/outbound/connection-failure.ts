@@ -1,6 +1,7 @@
 /**
  * Failures to connect that waiting cannot cure, each with its cause and its remedy. They are recognised by the code in the
  * error text of an attempt, so stored attempts can be read too. The codes come from Node, OpenSSL and `src/engine/outbound`.
+ * Missing secrets and keys have no code there, and are recognised by their words.
  */
 
 export const invalidTlsCode = 'invalid_tls';
@@ -18,6 +19,16 @@ const refusedCertificate = /ERR_SSL_\S*ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA|ACCES
 
 /** The first that matches counts. */
 const failures: ReadonlyArray<readonly [code: RegExp, cause: string, advice: string]> = [
+  [
+    /^the stored credentials cannot be decrypted/,
+    'a worker cannot read the credentials',
+    'Give every worker the key in SLUICE_ENCRYPTION_KEYS, or PUT the credentials again.',
+  ],
+  [
+    /^the environment variable \w+.* is not set in this process/,
+    'a worker lacks a secret',
+    'Set the variable and restart the workers, or create the file that its _FILE variable names.',
+  ],
   [
     new RegExp(proxyCredentialsCode),
     'the proxy asks for valid credentials',

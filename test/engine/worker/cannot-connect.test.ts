@@ -1,11 +1,13 @@
 /** Real calls that cannot connect, as the overview shows them. */
 import { createServer } from 'node:https';
 import t, { type Test } from 'tap';
+import { Vault } from '../../../src/engine/credentials/vault.ts';
 import type { Problem } from '../../../src/features/overview/problems.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';
+import { newKey, recordingServer, useVault } from '../../support/vault-api.ts';
 import { startWorker } from '../../support/worker.ts';
 
 const authority = createAuthority();
@@ -64,3 +66,18 @@ t.test('a server that drops connections is down, which needs no action', async (
   await outage();
   t.match(await problems((all) => all.length > 0), [{ kind: 'cooling', needs_action: false, title: /is down/ }]);
 });
+
+for (const [lack, options, title] of [
+  ['the encryption key', { vault: new Vault([newKey()]) }, /cannot read the credentials .*lacks their key/],
+  ['a secret', { readSecret: () => undefined }, /lacks a secret .*API_KEY/],
+] as const) {
+  t.test(`jobs that wait because the worker lacks ${lack} need action`, async (t) => {
+    const api = await useVault(t, (await recordingServer(t)).url);
+    await api.putApi({ credentials: { type: 'header', value: `\${API_KEY}` } });
+    await api.work(options);
+    await api.reach('scheduled', await api.add([null]));
+    await api.database.query('delete from sluice.snapshots');
+    const { body } = await api.get<{ problems: Problem[] }>('/admin/overview');
+    t.match(body.problems, [{ kind: 'cannot_connect', needs_action: true, upstream: 'api', title }]);
+  });
+}

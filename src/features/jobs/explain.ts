@@ -194,7 +194,7 @@ function heldWait({ reason }: WaitFacts): Wait {
 
 function stopWaits({ stop, token, upstream, partitionKey, batchId }: WaitFacts): Wait[] {
   if (token?.refused) {
-    const detail = `${upstream} gives no token. ${token.error} (PUT ${credentialsPath(upstream, token.account)})`;
+    const detail = `${upstream} gives no token. ${token.error} (PUT ${credentialsPath(upstream, token.account)}, with its other fields)`;
     return [wait('stopped', upstream, { partitionKey, detail })];
   }
   if (stop === null) return [];
@@ -213,7 +213,7 @@ function tokenWaits({ token, upstream, nowUs }: WaitFacts): Wait[] {
   const detail =
     error === null
       ? 'it needs an access token, which a worker fetches when nothing else holds the job'
-      : `it needs an access token, and ${failures === 1 ? 'the last request' : `the last ${failures} requests`} for one failed (${error}); Sluice tries again`;
+      : `it needs an access token, and ${failures === 1 ? 'the last request' : `the last ${failures} requests`} for one failed (${error}); it waits for the next request`;
   const untilUs = retryAtUs !== null && retryAtUs > nowUs ? retryAtUs : null;
   return [wait('token', upstream, { partitionKey: account, untilUs, detail })];
 }
@@ -230,7 +230,7 @@ function scheduledWaits(facts: WaitFacts): Wait[] {
 }
 
 function whyLater({ calls, reason }: WaitFacts): string {
-  if (reason !== null) return `${reason}: it is tried again then`;
+  if (reason !== null) return `${reason}: it waits for its next try`;
   return calls === 0
     ? 'its run_at is in the future'
     : `call ${calls} failed with a temporary error; this is its backoff`;

@@ -209,9 +209,9 @@ function stopped(stop: ServiceState['stops'][number]): Problem {
     title: stopCause(stop),
     // The message of a refused token says what to do.
     advice: refused
-      ? `${message} (PUT ${path}).`
+      ? `${message} (PUT ${path}, with its other fields).`
       : of_account
-        ? `PUT new credentials to ${path}. The jobs then continue.`
+        ? `PUT new credentials to ${path}, with its other fields. The jobs then continue.`
         : 'Correct the credentials, then resume the upstream.',
     since: at,
     jobs,

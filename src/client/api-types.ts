@@ -1750,6 +1750,29 @@ export interface Pace {
   status: number | null;
 }
 
+/** Definitions for a well-known API */
+export interface Preset {
+  /** Its name in `sluice presets` */
+  name: string;
+  /** The name of the API */
+  title: string;
+  /** The limits, in a few words */
+  quota: string;
+  /** What a user must know or change */
+  caveats: string[];
+  /** What the sources do not confirm */
+  unconfirmed: string[];
+  /** Where the figures come from */
+  sources: string[];
+  /** A configuration file. Its headers name their secrets as `${NAME}` */
+  definitions: {
+    /** By name. The first one takes the ordinary calls */
+    upstreams: Partial<Record<string, Partial<Record<string, unknown>>>>;
+    /** By name */
+    rate_limits: Partial<Record<string, Partial<Record<string, unknown>>>>;
+  };
+}
+
 /** What was refused or went wrong (RFC 9457) */
 export interface Problem {
   /** URI that names the kind of problem */
@@ -3366,6 +3389,12 @@ export interface ResumeUpstreamParams {
 }
 
 export type ResumeUpstreamData = Upstream;
+
+/** The presets */
+export interface GetPresetsData {
+  /** The presets */
+  items: Preset[];
+}
 
 export interface ListAccountsParams {
   /** `next_cursor` of the page before */

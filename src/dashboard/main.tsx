@@ -3,6 +3,7 @@ import { render } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
 import { apiKey, enterKey, needsKey } from './api.ts';
 import { Failure, Said, said } from './notice.tsx';
+import { onDemand } from './on-demand.tsx';
 import { Batch } from './pages/batch.tsx';
 import { Batches } from './pages/batches.tsx';
 import { DeadLetters } from './pages/dead-letters.tsx';
@@ -23,6 +24,8 @@ const pages = [
   ['dead-letters', 'Dead letters'],
   ['workers', 'Workers'],
 ] as const;
+
+const FirstRun = onDemand(async () => (await import('./forms/first-run.tsx')).FirstRun);
 
 function App() {
   const { page, id } = route.value;
@@ -84,6 +87,8 @@ function Page({ page, id, query }: Route) {
   switch (page) {
     case '':
       return <Overview />;
+    case 'start':
+      return <FirstRun />;
     case 'batches':
       return id === undefined ? <Batches /> : <Batch id={id} filter={query} />;
     case 'limits':

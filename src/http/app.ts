@@ -14,6 +14,7 @@ import { adminAccountRoutes } from '../features/accounts/routes.ts';
 import { answerRoutes } from '../features/answers/routes.ts';
 import { batchOperationRoutes } from '../features/batches/operation-routes.ts';
 import { batchReadRoutes } from '../features/batches/routes.ts';
+import { adminPresetRoutes } from '../features/definitions/preset-routes.ts';
 import { adminDefinitionRoutes } from '../features/definitions/routes.ts';
 import { batchFailureRoutes } from '../features/failures/batch-routes.ts';
 import { adminDeadLetterRoutes } from '../features/failures/dead-letter-routes.ts';
@@ -145,6 +146,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
     referenceRoutes(scope);
     dashboardRoutes(scope, deps.adminKey !== undefined);
     adminDefinitionRoutes(scope, deps);
+    adminPresetRoutes(scope);
     adminAccountRoutes(scope, deps);
     adminRateWindowRoutes(scope, deps);
     adminDeadLetterRoutes(scope, deps);

@@ -1,0 +1,39 @@
+/** Where the admin API keeps definitions, and the requests that several forms share. */
+import { call } from '../api.ts';
+import { InvalidInput } from './form.tsx';
+import { type Definition, merge } from './merge.ts';
+
+export const upstreams = '/admin/upstreams';
+export const rateLimits = '/admin/rate-limits';
+
+export function pathOf(collection: string, name: string): string {
+  return `${collection}/${encodeURIComponent(name)}`;
+}
+
+export function accountsOf(upstream: string): string {
+  return `${pathOf(upstreams, upstream)}/accounts`;
+}
+
+/** Throws InvalidInput for a name that a browser cannot send in a path. The service checks all other names. */
+export function checkName(name: string, pointer: string): void {
+  if (name === '') throw new InvalidInput({ pointer, message: 'is required' });
+  if (/^\.\.?$/.test(name)) throw new InvalidInput({ pointer, message: 'must not be “.” or “..”' });
+}
+
+export async function namesIn(collection: string): Promise<string[]> {
+  const names: string[] = [];
+  let cursor: string | undefined;
+  do {
+    const page = await call<{ items: Array<{ name: string }>; next_cursor: string | null }>('GET', collection, {
+      query: { cursor, limit: 1000 },
+    });
+    names.push(...page.items.map(({ name }) => name));
+    cursor = page.next_cursor ?? undefined;
+  } while (cursor !== undefined);
+  return names;
+}
+
+/** Stores the differences between `shown` and `edited`. A PUT replaces the whole definition, so this reads the rest first. */
+export async function saveEdits(path: string, shown: Definition, edited: Definition): Promise<void> {
+  await call('PUT', path, { body: merge(shown, edited, await call('GET', path)) });
+}

@@ -1,0 +1,23 @@
+/** Applies a user's edits to the newest version of a definition, so that changes made by others in the meantime stay. */
+
+export type Definition = Readonly<Record<string, unknown>>;
+
+export function isObject(value: unknown): value is Definition {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** `newest`, with all that differs between `shown` and `edited`. Objects merge by member; a list is one value. */
+export function merge(shown: unknown, edited: unknown, newest: unknown): unknown {
+  if (JSON.stringify(shown) === JSON.stringify(edited)) return newest;
+  if (!isObject(shown) || !isObject(edited) || !isObject(newest)) return edited;
+  const members = Object.keys({ ...newest, ...edited }).map((name) => [
+    name,
+    merge(own(shown, name), own(edited, name), own(newest, name)),
+  ]);
+  return Object.fromEntries(members.filter(([, value]) => value !== undefined));
+}
+
+/** A header can have the name `constructor`. */
+function own(object: Definition, name: string): unknown {
+  return Object.hasOwn(object, name) ? object[name] : undefined;
+}

@@ -1,0 +1,41 @@
+/** The presets of the package, for the dashboard's first run. Reading them stores nothing. */
+import type { FastifyInstance } from 'fastify';
+import type { ZodTypeProvider } from 'fastify-type-provider-zod';
+import { z } from 'zod';
+import { listPresets } from './presets.ts';
+
+const definitionsByName = z.record(z.string(), z.record(z.string(), z.unknown()));
+
+const presetSchema = z
+  .object({
+    name: z.string().describe('Its name in `sluice presets`'),
+    title: z.string().describe('The name of the API'),
+    quota: z.string().describe('The limits, in a few words'),
+    caveats: z.array(z.string()).describe('What a user must know or change'),
+    unconfirmed: z.array(z.string()).describe('What the sources do not confirm'),
+    sources: z.array(z.string()).describe('Where the figures come from'),
+    definitions: z
+      .object({
+        upstreams: definitionsByName.describe('By name. The first one takes the ordinary calls'),
+        rate_limits: definitionsByName.describe('By name'),
+      })
+      .describe('A configuration file. Its headers name their secrets as `${NAME}`'),
+  })
+  .meta({ id: 'Preset', description: 'Definitions for a well-known API' });
+
+export function adminPresetRoutes(app: FastifyInstance): void {
+  app.withTypeProvider<ZodTypeProvider>().get(
+    '/admin/presets',
+    {
+      config: { scope: 'admin' },
+      schema: {
+        operationId: 'getPresets',
+        summary: 'Read the presets',
+        description: 'All presets of the package, by name. To use one, PUT its upstreams and rate limits.',
+        tags: ['definitions'],
+        response: { 200: z.object({ items: z.array(presetSchema).describe('The presets') }).describe('The presets') },
+      },
+    },
+    async () => ({ items: listPresets() }),
+  );
+}

@@ -19,6 +19,7 @@ import { tick } from './time.tsx';
 
 const pages = [
   ['', 'Overview'],
+  ['run', 'Run a table'],
   ['batches', 'Batches'],
   ['limits', 'Limits'],
   ['dead-letters', 'Dead letters'],

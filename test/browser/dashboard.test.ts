@@ -95,7 +95,7 @@ t.test('a person on call finds and fixes what is wrong, by keyboard on a small s
     await sees('9 of 12 jobs, 75 %');
     await inspect(t, 'a batch');
     upstream.release('slow');
-    await sees('completed: 12 of 12 jobs, 100 %');
+    await sees('12 of 12 jobs, 100 %');
     t.equal((await client.batch(slow.batch_id)).status, 'completed');
     const [file] = await Promise.all([page.waitForEvent('download'), press('Download answers')]);
     const lines = readFileSync(await file.path(), 'utf8')

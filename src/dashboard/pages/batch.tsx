@@ -8,7 +8,7 @@ import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { Problem } from '../problem.tsx';
 import { link } from '../route.ts';
-import { State, type StateName } from '../state.tsx';
+import { State, type StateName, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, At, Until } from '../time.tsx';
 import { FailureGroups } from './failure-groups.tsx';
@@ -24,14 +24,14 @@ export function Batch({ id, filter }: { readonly id: string; readonly filter: Re
         {(batch) => (
           <>
             <div class="heading">
-              <h1>{batch.correlation_id ?? `Batch ${shortId(id)}`}</h1>
+              <h1>{batch.name ?? batch.correlation_id ?? `Batch ${shortId(id)}`}</h1>
               <div class="buttons">
                 <Download path={path} batch={batch} />
                 <Cancel path={path} batch={batch} />
               </div>
             </div>
-            {batch.held_by !== null && <Stopped path={path} {...batch.held_by} />}
             <Progress batch={batch} />
+            {batch.held_by !== null && <Stopped path={path} {...batch.held_by} />}
           </>
         )}
       </Loaded>
@@ -55,7 +55,7 @@ export function Batch({ id, filter }: { readonly id: string; readonly filter: Re
 }
 
 function Progress({ batch }: { readonly batch: BatchProgress }) {
-  const { batch_id, status, progress, jobs, counts, eta, created_at, completed_at } = batch;
+  const { batch_id, condition, upstreams, progress, jobs, counts, eta, created_at, completed_at } = batch;
   const total = Object.values(jobs).reduce((sum, n) => sum + n, 0);
   const ended = jobs.succeeded + jobs.failed + jobs.cancelled + jobs.expired;
   const states = (Object.keys(jobs) as StateName[]).filter((state) => jobs[state as keyof typeof jobs] > 0);
@@ -63,10 +63,11 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
     <>
       <div class="lead">
         <p>
-          <State is={status} />: {count(ended)} of {counted(total, 'job')}, {percent(progress)}
+          <StateOf state={condition} />
         </p>
         <progress class="thick" value={progress} aria-label="Progress of the batch" />
         <p>
+          {count(ended)} of {counted(total, 'job')}, {percent(progress)}.{' '}
           {eta !== null && (
             <>
               Ends at about <Until time={eta.at} />
@@ -75,11 +76,12 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
                   , limited by <a href={link('limits')}>{eta.limited_by}</a>
                 </>
               )}
+              .
             </>
           )}
           {completed_at !== null && (
             <>
-              Ended at <At time={completed_at} />
+              Ended at <At time={completed_at} />.
             </>
           )}
         </p>
@@ -101,6 +103,23 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
             <dd>{count(counts.rejected + counts.conflict)}</dd>
           </div>
         )}
+        {upstreams != null && upstreams.length > 0 && (
+          <div>
+            <dt>sent to</dt>
+            <dd>
+              {upstreams.map((name, at) => (
+                <span key={name}>
+                  {at > 0 && ', '}
+                  <a href={link('upstreams', name)}>{name}</a>
+                </span>
+              ))}
+            </dd>
+          </div>
+        )}
+        <div>
+          <dt>id</dt>
+          <dd>{shortId(batch_id)}</dd>
+        </div>
         <div>
           <dt>submitted</dt>
           <dd>
@@ -112,7 +131,7 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
   );
 }
 
-function Stopped({ path, upstream, partition_key, status, message, job_id, at }: HeldBy & { readonly path: string }) {
+function Stopped({ path, upstream, job_id, at }: HeldBy & { readonly path: string }) {
   const resume = async () => {
     await call('POST', `${path}/resume`);
     return `Resumed ${upstream}. One call is tried first.`;
@@ -120,17 +139,16 @@ function Stopped({ path, upstream, partition_key, status, message, job_id, at }:
   return (
     <Problem
       state="stopped"
-      title={`${upstream} refuses all calls${partition_key === null ? '' : ` for ${partition_key}`}`}
+      title="Correct the credentials, then resume."
       action={
         <Action main run={resume}>
           Resume
         </Action>
       }
     >
-      <p>Correct the credentials, then resume.</p>
-      <p class="under">
-        It answered {status}
-        {message !== null && ` “${message}”`} at <At time={at} /> to <a href={link('jobs', job_id)}>this job</a>.
+      <p>
+        <a href={link('jobs', job_id)}>This job</a> was refused at <At time={at} />. The credentials are on the page of{' '}
+        <a href={link('upstreams', upstream)}>{upstream}</a>.
       </p>
     </Problem>
   );

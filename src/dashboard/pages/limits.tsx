@@ -5,14 +5,19 @@ import { call } from '../api.ts';
 import { count, counted, duration, shortCount } from '../format.ts';
 import { List } from '../list.tsx';
 import { link } from '../route.ts';
-import { State } from '../state.tsx';
+import { State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
-import { Ago, Until } from '../time.tsx';
+import { Ago } from '../time.tsx';
 
 export function Limits() {
   return (
     <>
-      <h1>Limits</h1>
+      <div class="heading">
+        <h1>Limits</h1>
+        <a class="button" href={link('new', 'limit')}>
+          New limit
+        </a>
+      </div>
       <section>
         <List
           path="/admin/rate-windows"
@@ -23,13 +28,18 @@ export function Limits() {
         />
       </section>
       <section>
-        <h2>Upstreams</h2>
+        <div class="heading">
+          <h2>Upstreams</h2>
+          <a class="button" href={link('new', 'upstream')}>
+            New upstream
+          </a>
+        </div>
         <List
           path="/admin/upstreams"
           caption="Upstreams"
           columns={upstreamColumns}
           keyOf={(upstream) => upstream.name}
-          empty="There is no upstream yet. Add the API that you want to call with PUT /admin/upstreams/{name}."
+          empty="There is no upstream yet. An upstream is an API that Sluice calls."
         />
       </section>
       <section>
@@ -68,17 +78,27 @@ export const windowColumns: Column<RateWindow>[] = [
       </>
     ),
   ],
-  ['State', (window) => <State is={window.state} />],
+  [
+    'State',
+    (window) => (
+      <>
+        <StateOf state={window.condition} />
+        <PausedBy pause={window.pause} />
+      </>
+    ),
+  ],
   ['Used', (window) => <Usage window={window} />, 'bar'],
   ['Waiting', (window) => shortCount(window.waiting_jobs), 'number wide'],
-  ['Opens', (window) => opening(window), 'wide'],
+  [
+    'Control',
+    ({ limit }) => (
+      <a class="button" href={link('limits', limit, { edit: '' })}>
+        Edit
+      </a>
+    ),
+    'control wide',
+  ],
 ];
-
-/** When a closed window reopens; a dash if there is no such time. */
-function opening({ state, cooldown_until: cooldownEnd, resets_at: nextRoom }: RateWindow) {
-  const at = cooldownEnd ?? (state === 'exhausted' ? nextRoom : null);
-  return at === null ? '–' : <Until time={at} />;
-}
 
 /** The pace of the whole upstream, or else the slowest one. */
 function Paces({ paces }: Pick<Upstream, 'paces'>) {
@@ -97,43 +117,34 @@ function Paces({ paces }: Pick<Upstream, 'paces'>) {
   );
 }
 
+const endedByResume = new Set(['stopped', 'outage', 'cooling', 'probing']);
+
 const upstreamColumns: Column<Upstream>[] = [
   [
     'Upstream',
     (upstream) => (
       <>
-        {upstream.name}
+        <a href={link('upstreams', upstream.name)}>{upstream.name}</a>
         <span class="under">{upstream.base_url}</span>
       </>
     ),
   ],
   [
     'State',
-    ({ paused, pause, cooldowns, paces }) => (
+    ({ condition, pause, paces }) => (
       <>
-        <State
-          is={
-            paused
-              ? 'paused'
-              : (cooldowns[0]?.state ?? (paces.some(({ status }) => status !== null) ? 'slowed' : 'open'))
-          }
-        />
+        <StateOf state={condition} />
         <PausedBy pause={pause} />
-        {!paused && cooldowns[0] !== undefined && (
-          <span class="under">
-            until <Until time={cooldowns[0].until} />
-          </span>
-        )}
-        <Paces paces={paces} />
+        {condition.state === 'open' && <Paces paces={paces} />}
       </>
     ),
   ],
   [
     'Control',
-    ({ name, paused, cooldowns }) => (
-      <PauseButton kind="upstreams" name={name} closed={paused || cooldowns.length > 0} />
+    ({ name, paused, condition }) => (
+      <PauseButton kind="upstreams" name={name} closed={paused || endedByResume.has(condition.state)} />
     ),
-    'number',
+    'control',
   ],
 ];
 
@@ -156,7 +167,7 @@ const queueColumns: Column<Queue>[] = [
       </>
     ),
   ],
-  ['Control', ({ name, paused }) => <PauseButton kind="queues" name={name} closed={paused} />, 'number'],
+  ['Control', ({ name, paused }) => <PauseButton kind="queues" name={name} closed={paused} />, 'control'],
 ];
 
 /** Who has closed it, so that others know whom to ask. (A replica of an older version does not say.) */

@@ -2,7 +2,12 @@
  * The first page: is anything wrong, what waits and until when, what can be done. The service itself finds the problems, puts the
  * most urgent first and names the request that fixes each.
  */
-import type { ListBatchesData, Overview as OverviewData, OverviewProblem } from '../../client/api-types.ts';
+import type {
+  ListBatchesData,
+  ListUpstreamsData,
+  Overview as OverviewData,
+  OverviewProblem,
+} from '../../client/api-types.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { counted, duration, shortCount } from '../format.ts';
@@ -10,9 +15,9 @@ import { Failure, Loaded, problemText } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { Problem } from '../problem.tsx';
 import { link } from '../route.ts';
-import { Shape, State } from '../state.tsx';
+import { Shape, StateOf } from '../state.tsx';
 import { type Column, Table } from '../table.tsx';
-import { Ago, Until } from '../time.tsx';
+import { Ago } from '../time.tsx';
 import { batchColumns } from './batches.tsx';
 import { GroupAction } from './failure-groups.tsx';
 
@@ -28,8 +33,11 @@ const headlines = {
 export function Overview() {
   const overview = usePolled<OverviewData>('/admin/overview');
   const batches = usePolled<ListBatchesData>('/v1/batches', { limit: 5 });
+  const defined = usePolled<ListUpstreamsData>('/admin/upstreams', { limit: 1 });
   // The last known state could say that all is well.
   if (overview.error !== undefined) return <Unknown error={overview.error} />;
+  if (defined.data === undefined && defined.error === undefined) return <Loaded from={{}}>{() => null}</Loaded>;
+  if (defined.data?.items.length === 0 && overview.data !== undefined) return <Empty {...overview.data} />;
   return (
     <Loaded from={overview}>
       {(data) => (
@@ -62,7 +70,12 @@ export function Overview() {
             </section>
           </div>
           <section>
-            <h2>Latest batches</h2>
+            <div class="heading">
+              <h2>Latest batches</h2>
+              <a class="button" href={link('run')}>
+                Run a table
+              </a>
+            </div>
             <Loaded from={batches}>
               {({ items }) => (
                 <Table
@@ -78,6 +91,26 @@ export function Overview() {
         </>
       )}
     </Loaded>
+  );
+}
+
+/** Without an upstream, nothing can be wrong with calls, and nothing can be sent. */
+function Empty({ problems }: OverviewData) {
+  return (
+    <>
+      <header class="headline">
+        <h1>No API is set up yet</h1>
+        <p>Name the API that you want to call, give its quota, and send a test call.</p>
+        <div class="buttons">
+          <a class="button main" href={link('start')}>
+            Set up an API
+          </a>
+        </div>
+      </header>
+      {problems.map((problem) => (
+        <Found key={problem.title} problem={problem} />
+      ))}
+    </>
   );
 }
 
@@ -114,7 +147,7 @@ const problemStates = {
   no_workers: 'stopped',
   not_starting: 'held',
   stopped: 'stopped',
-  no_token: 'cooling',
+  no_token: 'waiting',
   cannot_connect: 'stopped',
   held: 'held',
   failed: 'failed',
@@ -125,9 +158,11 @@ const problemStates = {
 } as const;
 
 function Found({ problem }: { readonly problem: OverviewProblem }) {
-  const { kind, title, advice, since } = problem;
+  const { kind, title, advice, since, until } = problem;
+  // Only an outage is a cooldown without an end.
+  const state = kind === 'cooling' && until === null ? 'outage' : problemStates[kind];
   return (
-    <Problem state={problemStates[kind]} title={title} action={<Fix problem={problem} />}>
+    <Problem state={state} title={title} action={<Fix problem={problem} />}>
       <p>
         {advice} {kind !== 'database' && kind !== 'config_differs' && <a href={details(problem)}>Details</a>}
         {since !== null && (
@@ -163,44 +198,29 @@ function details({ kind, upstream, limit, partition_key, job_id }: OverviewProbl
   if (kind === 'failed' || kind === 'held') return link('dead-letters', undefined, { upstream, state: kind });
   if (limit !== null) return link('limits', limit, { partition_key });
   if (job_id !== null) return link('jobs', job_id);
-  if (kind === 'no_token') return link('jobs', undefined, { upstream, state: 'ready' });
-  return kind === 'no_workers' || kind === 'not_starting' ? link('workers') : link('limits');
+  if (kind === 'no_workers' || kind === 'not_starting') return link('workers');
+  return upstream === null ? link('limits') : link('upstreams', upstream);
 }
 
-const upstreamColumns: Column<Upstream>[] = [
-  ['Upstream', ({ upstream }) => <a href={link('jobs', undefined, { upstream })}>{upstream}</a>],
+export const upstreamColumns: Column<Upstream>[] = [
+  ['Upstream', ({ upstream }) => <a href={link('upstreams', upstream)}>{upstream}</a>],
+  ['State', ({ condition }) => <StateOf state={condition} />],
   [
-    'State',
-    ({ state, until }) => (
-      <>
-        <State is={state} />
-        {until !== null && (
-          <span class="under">
-            until <Until time={until} />
-          </span>
-        )}
-      </>
-    ),
+    'Waiting',
+    ({ upstream, waiting_jobs }) =>
+      waiting_jobs === 0 ? (
+        0
+      ) : (
+        <a href={link('jobs', undefined, { upstream, state: 'ready' })}>{shortCount(waiting_jobs)}</a>
+      ),
+    'number',
   ],
-  ['Waiting', ({ waiting_jobs }) => shortCount(waiting_jobs), 'number'],
   ['Running', ({ running_jobs }) => shortCount(running_jobs), 'number wide'],
 ];
 
-const windowColumns: Column<Window>[] = [
+export const windowColumns: Column<Window>[] = [
   ['Limit', ({ limit }) => <a href={link('limits', limit)}>{limit}</a>],
-  [
-    'State',
-    ({ state, opens_at }) => (
-      <>
-        <State is={state} />
-        {opens_at !== null && (
-          <span class="under">
-            until <Until time={opens_at} />
-          </span>
-        )}
-      </>
-    ),
-  ],
+  ['State', ({ condition }) => <StateOf state={condition} />],
   ['Used', (window) => <Level {...window} />, 'bar'],
 ];
 

@@ -1,11 +1,13 @@
 /** Worker processes: how busy they are, and their longest calls. */
-import type { ListWorkersData, Worker } from '../../client/api-types.ts';
+
+import type { ListWorkersData, Overview, Worker } from '../../client/api-types.ts';
 import { duration } from '../format.ts';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
 import { type Column, Table } from '../table.tsx';
 import { Ago, nowMs } from '../time.tsx';
+import { upstreamColumns, windowColumns } from './overview.tsx';
 
 type Call = Worker['jobs'][number];
 
@@ -41,7 +43,35 @@ export function Workers() {
           </>
         )}
       </Loaded>
+      <HeldBack />
     </>
+  );
+}
+
+/** Why slots stay free although jobs wait. */
+function HeldBack() {
+  const { data } = usePolled<Overview>('/admin/overview');
+  if (data === undefined || data.jobs.ready === 0) return null;
+  const isClosed = ({ condition }: Overview['upstreams' | 'windows'][number]) => condition?.state !== 'open';
+  const upstreams = data.upstreams.filter(isClosed);
+  const windows = data.windows.filter(isClosed);
+  if (upstreams.length + windows.length === 0) return null;
+  return (
+    <section>
+      <h2>What holds jobs back</h2>
+      {upstreams.length > 0 && (
+        <Table
+          caption="Upstreams"
+          columns={upstreamColumns}
+          items={upstreams}
+          keyOf={({ upstream }) => upstream}
+          empty=""
+        />
+      )}
+      {windows.length > 0 && (
+        <Table caption="Rate limits" columns={windowColumns} items={windows} keyOf={({ limit }) => limit} empty="" />
+      )}
+    </section>
   );
 }
 

@@ -146,7 +146,8 @@ t.test('the overview has a notice for a pace after a refusal, and none for an ev
 });
 
 t.test('a paced upstream is down only until a call has a response again', async (t) => {
-  const { read, pace, database } = await setup(t);
+  const { read, pace, database, submit } = await setup(t);
+  await submit(itemsOf(1));
   await pace(18, { status: 503 });
   await database.query(
     `insert into sluice.cooldowns (kind, name, partition_key, until, ramp, in_row, reason, at)
@@ -158,7 +159,8 @@ t.test('a paced upstream is down only until a call has a response again', async 
 });
 
 t.test('many paced partitions make one series, one notice and a bounded list', async (t) => {
-  const { read, metric, database } = await setup(t);
+  const { read, metric, database, submit } = await setup(t);
+  await submit(itemsOf(1));
   t.same(await metric('sluice_pace_per_second'), []);
   await database.query(
     `insert into sluice.paces (upstream, partition_key, per_second, since, status, until, control)

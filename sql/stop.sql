@@ -10,7 +10,7 @@ declare
   s sluice.stops;
   j sluice.jobs;
 begin
-  if fn.had_older_account(e, o.upstream) then return; end if;
+  if fn.account_changed_since(e.lane_id, e.admitted_at) then return; end if;
   select * into s from sluice.stops x where x.lane_id = e.lane_id for update;
   if not found then
     insert into sluice.stops (lane_id, state, job_id, status, message, at)
@@ -27,12 +27,16 @@ begin
   end if;
 end $$;
 
--- Whether a PUT has changed the account of this call, or the credentials of its upstream, since the call was admitted.
-create function fn.had_older_account(e fn.ended, p_upstream text) returns boolean language plpgsql stable as $$
+-- Whether a PUT has changed the account of this lane, or the credentials of its upstream.
+create function fn.account_changed_since(p_lane bigint, p_since timestamptz) returns boolean language plpgsql stable as $$
+declare
+  v_upstream text;
+  v_partition text;
 begin
+  select g.upstream, l.partition_key into v_upstream, v_partition
+    from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id where l.id = p_lane;
   return exists (select from sluice.accounts a
-                  where a.upstream = p_upstream and a.updated_at > e.admitted_at
-                    and a.partition_key in ('', (select l.partition_key from sluice.lanes l where l.id = e.lane_id)));
+                  where a.upstream = v_upstream and a.partition_key in ('', v_partition) and a.updated_at > p_since);
 end $$;
 
 -- Whether this job is later than the stop, and has other headers than the refused job.
@@ -61,8 +65,11 @@ begin
   delete from sluice.stops x where x.lane_id = e.lane_id and x.state = 'asking' and x.job_id <> e.job_id and x.at <= e.admitted_at
   returning * into s;
   if not found then return; end if;
-  failed := fn.end_jobs(fn.take_ready(array[s.job_id]), 'failed', 'rejected_by_upstream', fn.at_us(fn.clock_us()));
-  update sluice.done_jobs d set status = s.status, message = s.message, evidence = 'response' where d.job_id = any (failed);
+  -- A PUT resumes lanes only after its commit. If the other job had the new credentials, it says nothing about the first.
+  if not fn.account_changed_since(e.lane_id, s.at) then
+    failed := fn.end_jobs(fn.take_ready(array[s.job_id]), 'failed', 'rejected_by_upstream', fn.at_us(fn.clock_us()));
+    update sluice.done_jobs d set status = s.status, message = s.message, evidence = 'response' where d.job_id = any (failed);
+  end if;
   perform fn.wake_lanes(array[e.lane_id]);
 end $$;
 

@@ -2,6 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
+import { inTransaction } from '../../../src/db/transaction.ts';
+import { storeCredentials } from '../../../src/engine/credentials/store-credentials.ts';
 import { Vault } from '../../../src/engine/credentials/vault.ts';
 import type { Sender } from '../../../src/engine/outbound/send-request.ts';
 import { resumeUpstreamNow } from '../../../src/engine/stopped-lanes.ts';
@@ -183,6 +185,20 @@ t.test('a 401 for credentials that a PUT has replaced since fails no job', async
   };
   t.match(await run('a', 1), { jobs: { succeeded: 1 } });
   t.match(provider.calls, [{ status: 401 }, { status: 200 }]);
+});
+
+t.test('a refused job does not fail if another succeeds before a PUT has resumed the lane', async (t) => {
+  const { provider, put, submit, until, run, upstream } = await setUp(t);
+  provider.accessTokens.set('new', Infinity);
+  await put('a', { type: 'header', value: 'Bearer old' });
+  const id = await submit('a', 1);
+  await until(id, 'held');
+  const credentials = { type: 'header', name: 'authorization', value: 'Bearer new' } as const;
+  await inTransaction(database, (client) =>
+    storeCredentials(client, vault, { upstream, partitionKey: 'a' }, credentials),
+  );
+  await run('a', 1);
+  t.match(await until(id, 'completed'), { jobs: { succeeded: 1 } });
 });
 
 t.test('a second 401 stops the lane after one refresh, and a resume continues it', async (t) => {

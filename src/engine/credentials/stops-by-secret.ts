@@ -4,23 +4,24 @@ import { fn } from '../../db/functions.ts';
 import { secretPattern } from '../../system/request/request-rules.ts';
 import { headerNameOf } from './schema.ts';
 import { openCredentials } from './store-credentials.ts';
-import type { Vault } from './vault.ts';
+import type { Place, Vault } from './vault.ts';
 
 const pageLanes = 500;
 
 type Texts = Readonly<Record<string, string>> | null;
 
-interface Stop {
-  readonly laneId: string;
-  readonly upstream: string;
+/** Of a call or a token request. Its place is the row whose credentials it has used. */
+interface Refusal extends Place {
   /** Since the refused call began. */
   readonly ageMs: number;
   readonly tls: Texts;
   readonly headers: Texts;
   readonly accountHeaders: Texts;
-  /** The row whose credentials the lane uses. */
-  readonly partitionKey: string;
   readonly sealed: Buffer | null;
+}
+
+interface Stop extends Refusal {
+  readonly laneId: string;
 }
 
 /**
@@ -32,15 +33,35 @@ export async function resumeLanesOfSecrets(
   vault: Vault,
   changedAgoMs: (name: string) => number,
 ): Promise<number> {
+  const isOutdated = (refusal: Refusal) => secretsOf(refusal, vault).some((name) => changedAgoMs(name) < refusal.ageMs);
+  // A refused token may have stopped no lane yet. The tokens come first, because such a stop can begin meanwhile.
+  for (let after: Place | undefined = { upstream: '', partitionKey: '' }; after !== undefined; ) {
+    const refusals = await readRefusedTokens(database, after);
+    for (const { upstream, partitionKey } of refusals.filter(isOutdated)) {
+      await database.query(`select ${fn}.resume_tokens($1, $2)`, [upstream, [partitionKey]]);
+    }
+    after = refusals[pageLanes - 1];
+  }
   let resumed = 0;
   for (let after = '0'; ; ) {
     const stops = await readStops(database, after);
-    const lanes = stops.filter((stop) => secretsOf(stop, vault).some((name) => changedAgoMs(name) < stop.ageMs));
+    const lanes = stops.filter(isOutdated);
     if (lanes.length > 0) await database.query(`select ${fn}.resume_lanes($1)`, [lanes.map(({ laneId }) => laneId)]);
     resumed += lanes.length;
     if (stops.length < pageLanes) return resumed;
     after = stops.at(-1)!.laneId;
   }
+}
+
+function readRefusedTokens(database: Database, after: Place): Promise<Refusal[]> {
+  return database.query<Refusal>(
+    `select t.upstream, t.partition_key as "partitionKey", a.credentials as sealed, u.definition -> 'tls' as tls,
+            null as headers, null as "accountHeaders", date_part('epoch', clock_timestamp() - t.refused_at) * 1000 as "ageMs"
+       from sluice.tokens t join sluice.accounts a using (upstream, partition_key) join sluice.upstreams u on u.name = t.upstream
+      where t.refused_at is not null and (t.upstream, t.partition_key) > ($1, $2)
+      order by t.upstream, t.partition_key limit ${pageLanes}`,
+    [after.upstream, after.partitionKey],
+  );
 }
 
 function readStops(database: Database, after: string): Promise<Stop[]> {
@@ -62,7 +83,7 @@ function readStops(database: Database, after: string): Promise<Stop[]> {
 }
 
 /** A header that the account or the credentials replace is not sent, so its secrets do not count. */
-function secretsOf(stop: Stop, vault: Vault): string[] {
+function secretsOf(stop: Refusal, vault: Vault): string[] {
   const credentials = stop.sealed === null ? undefined : openCredentials(vault, stop.sealed, stop);
   const entries = [stop.headers, stop.accountHeaders].flatMap((headers) => Object.entries(headers ?? {}));
   const headers = new Map(entries.map(([name, template]) => [name.toLowerCase(), template]));

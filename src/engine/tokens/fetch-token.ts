@@ -1,4 +1,5 @@
 /** One fetch of a token: opens the credentials, makes the call, and seals its result. It uses no database. */
+import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../system/fault-points.ts';
 import { fillCredentials, type ReadSecret } from '../credentials/fill-secrets.ts';
@@ -73,6 +74,10 @@ export async function fetchToken(
   });
   const isRotated = hasConsent && refreshToken !== undefined && refreshToken !== refreshTokenToSend(grants, given);
   const rotated = isRotated ? { newGrants: seal(JSON.stringify(withRotated(grants, given, refreshToken))) } : {};
+  // The refusal of a secret that has changed since says nothing about its new value.
+  if (read.kind === 'refused' && !isDeepStrictEqual(given, fillCredentials(stored, readSecret, []))) {
+    return failed(lease, delayed('A secret has changed during the token request', read.status));
+  }
   if (read.kind !== 'success') return { ...failed(lease, read), ...rotated };
   const token = { ...read, accessToken: seal(read.accessToken), ...rotated };
   const tookMs = elapsedMs();

@@ -7,6 +7,7 @@ import { SecretWatch } from '../../../src/engine/credentials/secret-watch.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
 import { createLogger } from '../../../src/system/logger.ts';
 import { eventually } from '../../support/eventually.ts';
+import { OAuthProvider } from '../../support/oauth-provider.ts';
 import { recordingServer, useVault } from '../../support/vault-api.ts';
 
 /** The upstream accepts only `renewed`. The account `own` has another secret, and `sealed` has the same one in credentials. */
@@ -93,4 +94,37 @@ t.test('a refused job does not fail because the next job is the first to use the
   api.renew();
   await api.reach('succeeded', [...ids, ...(await api.add([null]))]);
   t.same(await api.stopsOf(), []);
+});
+
+/** The account `oauth` has the secret of its client in the file, and its first token request is refused. */
+async function setupClient(t: Test) {
+  const api = await setup(t);
+  const provider = await OAuthProvider.start(t);
+  provider.script.push({ status: 401, body: { error: 'invalid_client' } });
+  const credentials = provider.credentials('a', { client_secret: `\${API_KEY}` });
+  await api.putAccount('oauth', { base_url: provider.url, credentials });
+  return { ...api, provider };
+}
+
+t.test('a secret that is renewed during a token request stops no lane', async (t) => {
+  const api = await setupClient(t);
+  api.provider.beforeReply = async () => api.renew();
+  await api.start(false);
+  await api.reach('succeeded', await api.add(['oauth']));
+  t.equal(api.provider.tokenRequests.length, 2);
+});
+
+t.test('a renewed secret ends a refusal that has stopped no lane', async (t) => {
+  const api = await setupClient(t);
+  // As if a job had asked for the next token, and ended.
+  await api.database.query('update sluice.tokens set fetch_at = now()');
+  const stop = await api.start();
+  const refused = async () =>
+    (await api.database.query('select from sluice.tokens where refused_at is not null')).length;
+  await eventually('the refusal', async () => (await refused()) === 1);
+  api.renew();
+  await eventually('the end of the refusal', async () => (await refused()) === 0);
+  await api.reach('succeeded', await api.add(['oauth']));
+  await stop();
+  t.equal(api.provider.tokenRequests.length, 2);
 });

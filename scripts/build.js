@@ -89,8 +89,7 @@ function ownPlaces(source) {
 
 async function bundleDashboard(source, target) {
   const { build } = await import('esbuild');
-  await build({
-    entryPoints: { dashboard: join(source, 'main.tsx'), style: join(source, 'style.css') },
+  const options = {
     outdir: target,
     // What `import()` loads on demand, and what it shares with the first view.
     chunkNames: 'parts/[name]-[hash]',
@@ -101,7 +100,10 @@ async function bundleDashboard(source, target) {
     target: 'es2022',
     tsconfig: join(source, 'tsconfig.json'),
     logLevel: 'warning',
-  });
+  };
+  await build({ ...options, entryPoints: { dashboard: join(source, 'main.tsx'), style: join(source, 'style.css') } });
+  // On its own, so that it does not split the files of the first view.
+  await build({ ...options, entryPoints: { 'parts/table-worker': join(source, 'run', 'worker', 'main.ts') } });
   for (const file of ['index.html', 'icon.svg', 'reference.html', 'reference.js']) {
     copyFileSync(join(source, file), join(target, file));
   }

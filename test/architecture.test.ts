@@ -50,7 +50,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   // What a user's program imports: of the service it knows the OpenAPI document, and no code.
   client: [],
   // Runs in a browser, and is a client like any other.
-  dashboard: ['client'],
+  dashboard: ['client', 'files'],
   // Runs in a browser too.
   files: ['client'],
   simulator: [],
@@ -177,6 +177,7 @@ t.test('every file of the code is used by the program', async (t) => {
     'src/client/index.ts',
     // Bundled for the browser.
     'src/dashboard/main.tsx',
+    'src/dashboard/run/worker/main.ts',
     // A process of its own in the demo.
     'src/simulator/main.ts',
     // The table that tests hold the stores and the rules against; the moves themselves are SQL.

@@ -145,7 +145,7 @@ function withoutNoise(document: Record<string, unknown>): Record<string, unknown
 /** A body that may be null may be left out. @fastify/swagger marks every body as required. */
 function withOptionalBodies(document: Converted): Converted {
   for (const { requestBody } of Object.values<Converted>(document.paths).flatMap(Object.values)) {
-    const { anyOf = [] } = requestBody?.content['application/json'].schema ?? {};
+    const { anyOf = [] } = requestBody?.content['application/json']?.schema ?? {};
     if (anyOf.some(({ type }: Converted) => type === 'null')) requestBody.required = false;
   }
   return document;

@@ -9,10 +9,10 @@ import { appendFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { finished } from 'node:stream/promises';
 import { textLines } from '../client/ndjson.ts';
+import { HashIndex, hashOf } from '../files/submission/hash-index.ts';
 import { parseJson } from '../system/json/json-pointer.ts';
 import { dataFor, isTerminal } from '../system/terminal.ts';
 import type { AnswerForm } from './answer-form.ts';
-import { HashIndex, hashOf } from './run/hash-index.ts';
 import { asWriteError, isPlainFile, replaceFile, statOf } from './run/replace-file.ts';
 import { UsageError } from './run-client-command.ts';
 

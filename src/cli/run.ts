@@ -7,14 +7,15 @@ import { Command } from 'commander';
 import type { LineDefaults } from '../client/index.ts';
 import type { Calls } from '../files/calls/calls.ts';
 import { FileError } from '../files/file-error.ts';
+import { dryRunLines } from '../files/submission/dry-run.ts';
+import { planSubmission } from '../files/submission/plan-submission.ts';
 import { print } from '../system/terminal.ts';
-import { dryRunLines } from './dry-run.ts';
 import { openCalls } from './open-calls.ts';
 import { openProgressView, type ProgressView } from './progress-view.ts';
 import { againNote } from './run/again-note.ts';
 import { checkOptions, type RunOptions, runOptions } from './run/options.ts';
 import { checkOutput, openOutput } from './run/output.ts';
-import { planSubmission } from './run/plan-submission.ts';
+import { chooseOwnKeys } from './run/own-keys.ts';
 import { type Report, reportOf } from './run/report.ts';
 import { sendCalls } from './run/send-calls.ts';
 import { type Connection, type Target, targetOf } from './run/target.ts';
@@ -102,7 +103,7 @@ export async function runFile(
   try {
     connection = await target.connect(view, signal);
     const submission = { client: connection.client, calls, defaults, signal };
-    const plan = await planSubmission(submission, { ...options, path }, note);
+    const plan = await planSubmission(submission, await chooseOwnKeys(submission), { ...options, path }, note);
     if (plan.continuesAgain) view.say('An earlier run with --again did not finish. This run continues it.');
     if (plan.madeWithOtherHeaders > 0) {
       view.say(`Calls that were made with another --header count as conflicts: ${plan.madeWithOtherHeaders}.`);
@@ -125,7 +126,7 @@ export async function runFile(
     return report;
   } catch (error) {
     // The input is read again for the submission and for the output, and may have changed.
-    throw error instanceof FileError ? new UsageError(error.message, { cause: error }) : error;
+    throw error instanceof FileError ? new UsageError(error.message.split('\n'), { cause: error }) : error;
   } finally {
     await connection?.local?.stop();
     await output.close();

@@ -1,8 +1,8 @@
-/** Shared by `submit` and `run`: options for missing fields, and the key of the submission. */
-import { createHash } from 'node:crypto';
+/** Shared by `submit` and `run`: options for missing fields. */
 import { basename } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { LineDefaults } from '../client/index.ts';
+import { nameOfBatch } from '../files/submission/submission.ts';
 
 export interface LineOptions {
   readonly key?: string;
@@ -43,19 +43,8 @@ export function defaultsOf(options: LineOptions): LineDefaults {
   return Object.fromEntries(Object.entries(defaults).filter(([, value]) => value !== undefined));
 }
 
-/** The name of the batch of a file: its own name, in a form that the API accepts. A pipe has none. */
+/** The name of the batch of a file. A pipe has none. */
 export function batchName(file: string): string | undefined {
   if (file === '-' || file.startsWith('/dev/')) return undefined;
-  const characters = [...basename(file).replace(/[\p{Cc}\p{Cs}]/gu, ' ')];
-  return characters.slice(0, 255).join('').trim() || undefined;
-}
-
-/** The same file with the same options has the same key. A pipe has none. */
-export function submissionKey(
-  { sha256 }: { readonly sha256: string | null },
-  defaults: LineDefaults,
-): string | undefined {
-  if (sha256 === null) return undefined;
-  const form = JSON.stringify([sha256, Object.entries(defaults).sort(([a], [b]) => (a < b ? -1 : 1))]);
-  return `submit-${createHash('sha256').update(form).digest('hex')}`;
+  return nameOfBatch(basename(file));
 }

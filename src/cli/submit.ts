@@ -6,8 +6,9 @@
 import { Command } from 'commander';
 import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict } from '../client/index.ts';
 import type { Calls } from '../files/calls/calls.ts';
+import { dryRunLines, expectedSeconds } from '../files/submission/dry-run.ts';
+import { submissionKey } from '../files/submission/submission.ts';
 import { print, printData } from '../system/terminal.ts';
-import { dryRunLines, expectedSeconds } from './dry-run.ts';
 import { FaultLines } from './fault-lines.ts';
 import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
 import type { ItemPipe } from './item-pipe.ts';
@@ -23,7 +24,7 @@ import {
   tell,
   UsageError,
 } from './run-client-command.ts';
-import { batchName, defaultsOf, type LineOptions, lineOptions, submissionKey } from './submission-options.ts';
+import { batchName, defaultsOf, type LineOptions, lineOptions } from './submission-options.ts';
 
 type Input = Calls | ItemPipe;
 

@@ -337,6 +337,25 @@ export interface BatchAnswer {
   }[];
 }
 
+export interface BatchFile {
+  /** The name of the file */
+  name: string;
+  /** In bytes */
+  size: number;
+  /** Of its bytes, in hex */
+  sha256: string;
+  /** The row with the names of the columns, from 1 */
+  header_row: number | null;
+  /** The sheet of a workbook, by its name or its number */
+  sheet: string | null;
+  /** The separator of a CSV file */
+  delimiter: string | null;
+  /** The encoding of a CSV file */
+  encoding: string | null;
+  /** The columns that a download adds: `name=/json/pointer` or `name=header:location` */
+  add: string[];
+}
+
 /** A batch of calls to make */
 export interface BatchInput {
   /**
@@ -3948,6 +3967,71 @@ export interface DismissBatchParams {
 }
 
 export type DismissBatchData = Dismissed;
+
+export interface GetBatchFileInfoParams {
+  /** Id of the batch, from the response to its submission */
+  batchId: string;
+}
+
+/** The file, if there is one */
+export interface GetBatchFileInfoData {
+  /** null: the batch has no file */
+  file: BatchFile | null;
+}
+
+export interface GetBatchFileParams {
+  /** Id of the batch, from the response to its submission */
+  batchId: string;
+}
+
+/** @format binary */
+export type GetBatchFileData = File;
+
+/** @format binary */
+export type PutBatchFilePayload = File;
+
+export interface PutBatchFileParams {
+  /**
+   * The name of the file
+   * @minLength 1
+   * @maxLength 510
+   */
+  name: string;
+  /**
+   * The row with the names of the columns, from 1
+   * @min 1
+   * @max 999999999
+   */
+  header_row?: number;
+  /**
+   * The sheet of a workbook, by its name or its number
+   * @minLength 1
+   * @maxLength 255
+   */
+  sheet?: string;
+  /**
+   * The separator of a CSV file
+   * @minLength 1
+   * @maxLength 3
+   */
+  delimiter?: string;
+  /**
+   * The encoding of a CSV file
+   * @minLength 1
+   * @maxLength 40
+   */
+  encoding?: string;
+  /** The columns that a download adds: `name=/json/pointer` or `name=header:location`. Can be repeated */
+  add?: string | string[];
+  /** Id of the batch, from the response to its submission */
+  batchId: string;
+}
+
+/** The file is stored */
+export interface PutBatchFileData {
+  /** null: the batch has no file */
+  file: BatchFile | null;
+}
 
 export interface GetJobParams {
   /** Id of the job, from the verdict on its item */

@@ -6,6 +6,7 @@ import { AdminClient } from './admin.ts';
 import { type Answer, type AnswerOptions, type AnswerText, answerOptionNames, readAnswers } from './answers.ts';
 import type {
   BatchAnswer,
+  BatchFile,
   BatchInput,
   BatchItem,
   BatchProgress,
@@ -26,6 +27,7 @@ import type {
   LookUpReceiptsData,
   Me,
   Problem,
+  PutBatchFileParams,
   Receipt,
   RetryBatchPayload,
 } from './api-types.ts';
@@ -39,6 +41,9 @@ import { headerKey } from './request-key.ts';
 import { type RunOptions, run, runLines } from './run.ts';
 import { LineSubmission, type Lines, type SubmitLinesOptions } from './submit-lines.ts';
 import { type ApiAnswer, type ApiRequest, type CallOptions, type ClientOptions, Transport } from './transport.ts';
+
+/** The name of a table, how to read it, and the columns that a download adds. */
+export type FileSettings = Omit<PutBatchFileParams, 'batchId'>;
 
 export interface SubmitOptions extends CallOptions {
   /**
@@ -239,6 +244,36 @@ export class SluiceClient {
 
   cancelBatch(batchId: string, options: CallOptions = {}): Promise<BatchProgress> {
     return this.call('POST', `${batchPath(batchId)}/cancel`, { ...options, repeatable: true });
+  }
+
+  /** Keeps the table from which a batch was made, so that the dashboard can download it with the answers. */
+  async putBatchFile(
+    batchId: string,
+    file: Blob,
+    settings: FileSettings,
+    options: CallOptions = {},
+  ): Promise<BatchFile> {
+    const request = {
+      ...options,
+      body: file,
+      query: settings,
+      headers: { 'content-type': 'application/octet-stream' },
+    };
+    return (await this.call<{ file: BatchFile }>('PUT', `${batchPath(batchId)}/file`, request)).file;
+  }
+
+  /** null: the batch has no file. */
+  async getBatchFileInfo(batchId: string, options: CallOptions = {}): Promise<BatchFile | null> {
+    return (await this.call<{ file: BatchFile | null }>('GET', `${batchPath(batchId)}/file/info`, options)).file;
+  }
+
+  /** The file as it was stored, without the answers. */
+  getBatchFile(batchId: string, options: CallOptions = {}): Promise<Blob> {
+    const path = `${batchPath(batchId)}/file`;
+    const transport = this.#transport;
+    return transport.tries('GET', path, { ...options, headers: { accept: '*/*' } }, async (response) =>
+      (await transport.checked('GET', path, response, options.signal)).blob(),
+    );
   }
 
   /** Ends a stream that will not be resumed. */

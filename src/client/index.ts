@@ -13,6 +13,7 @@ export {
   type AnswerTableOptions,
   type BatchEvent,
   type FailureOptions,
+  type FileSettings,
   type GetBatchOptions,
   type ItemFilter,
   SluiceClient,

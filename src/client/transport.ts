@@ -25,11 +25,11 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Query parameters. Undefined ones are omitted. */
-export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
+/** Query parameters. Undefined ones are omitted, and a list repeats its parameter. */
+export type Query = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>;
 
 export interface ApiRequest extends CallOptions {
-  /** Sent as JSON. A text is sent unchanged. */
+  /** Sent as JSON. A text or a Blob is sent unchanged. */
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly query?: Query | undefined;
@@ -107,7 +107,7 @@ export class Transport {
       // Following a redirect would turn a POST into a GET, or lose its body.
       redirect: 'manual',
       ...(stream !== undefined ? { body: stream, duplex: 'half' } : {}),
-      ...(body !== undefined ? { body: typeof body === 'string' ? body : jsonText(body) } : {}),
+      ...(body !== undefined ? { body: typeof body === 'string' || body instanceof Blob ? body : jsonText(body) } : {}),
       ...(signal == null ? {} : { signal }),
     } as RequestInit;
     try {
@@ -185,7 +185,9 @@ function checkBaseUrl(baseUrl: string | URL): string {
 
 function queryText(query: Query = {}): string {
   const parameters = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) if (value !== undefined) parameters.set(name, String(value));
+  for (const [name, values] of Object.entries(query)) {
+    for (const value of [values].flat()) if (value !== undefined) parameters.append(name, String(value));
+  }
   const text = parameters.toString();
   return text === '' ? '' : `?${text}`;
 }

@@ -18,7 +18,7 @@ export const needsKey = signal(apiKey.value === undefined && 'needsKey' in docum
 export const clockAheadMs = signal(0);
 
 /** The service may be behind a proxy that adds a path. */
-const baseUrl = `${location.origin}${location.pathname}`;
+export const baseUrl = `${location.origin}${location.pathname}`;
 const transport = computed(
   () => new Transport({ baseUrl, apiKey: apiKey.value, attempts: 1, fetch: (...call) => fetch(...call) }),
 );
@@ -56,7 +56,11 @@ export async function call<T>(method: string, path: string, { signal, ...request
 export async function download(path: string, name: string, accept: string): Promise<void> {
   const response = await transport.value.once('GET', path, { headers: { accept } });
   await transport.value.checked('GET', path, response);
-  const url = URL.createObjectURL(await response.blob());
+  save(await response.blob(), name);
+}
+
+export function save(content: Blob, name: string): void {
+  const url = URL.createObjectURL(content);
   Object.assign(document.createElement('a'), { href: url, download: name }).click();
   // By then, the browser has read the data.
   void systemClock.sleep(longestAnswerMs).then(() => URL.revokeObjectURL(url));

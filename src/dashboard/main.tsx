@@ -17,6 +17,8 @@ import { link, type Route, route } from './route.ts';
 import { Search } from './search.tsx';
 import { tick } from './time.tsx';
 
+const Run = onDemand(async () => (await import('./run/run.tsx')).Run);
+
 const pages = [
   ['', 'Overview'],
   ['run', 'Run a table'],
@@ -98,6 +100,8 @@ function Page({ page, id, query }: Route) {
       return id === undefined ? <Jobs filter={query} /> : <Job id={id} />;
     case 'dead-letters':
       return <DeadLetters filter={query} />;
+    case 'run':
+      return <Run upstream={query.upstream} />;
     case 'workers':
       return <Workers />;
     default:

@@ -1,9 +1,11 @@
 /** What went wrong, in words that say what to do next; and the one line that reports the result of an action. */
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { SluiceConnectionError, SluiceError } from '../client/errors.ts';
 import type { Polled } from './poll.ts';
+import { problemText } from './problem-text.ts';
 import { Shape } from './state.tsx';
+
+export { problemText };
 
 /** The result of the last action. */
 export const said = signal<{ readonly text: string; readonly failed: boolean } | null>(null);
@@ -15,17 +17,6 @@ export function Failure({ children }: { readonly children: ComponentChildren }) 
       <div>{children}</div>
     </div>
   );
-}
-
-export function problemText(error: Error): string {
-  if (error instanceof SluiceError) {
-    const { detail, errors } = error.problem;
-    return [detail, ...errors.map(({ message }) => message).filter((message) => !detail.includes(message))].join('; ');
-  }
-  if (error instanceof SluiceConnectionError || error.name === 'TimeoutError') {
-    return 'Sluice does not answer. Check that the service runs and that this machine can reach it.';
-  }
-  return error.message;
 }
 
 /** The content of a page as soon as it has data; while later requests fail, the last data stays, with a note above it. */

@@ -12,6 +12,7 @@ import { meRoutes } from '../features/access/me-route.ts';
 import { adminApiKeyRoutes } from '../features/access/routes.ts';
 import { adminAccountRoutes } from '../features/accounts/routes.ts';
 import { answerRoutes } from '../features/answers/routes.ts';
+import { batchFileRoutes } from '../features/batch-files/routes.ts';
 import { batchOperationRoutes } from '../features/batches/operation-routes.ts';
 import { batchReadRoutes } from '../features/batches/routes.ts';
 import { adminPresetRoutes } from '../features/definitions/preset-routes.ts';
@@ -158,6 +159,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
     batchReadRoutes(scope, { ...deps, threads });
     batchOperationRoutes(scope, deps);
     batchFailureRoutes(scope, deps);
+    batchFileRoutes(scope, deps);
     jobRoutes(scope, deps);
     answerRoutes(scope, deps);
     jobOperationRoutes(scope, deps);

@@ -33,6 +33,7 @@ import { runPace } from './run-pace.ts';
 import { type Condition, Scene } from './scene.ts';
 import { smallHeap } from './small-heap.ts';
 import { speed } from './speed.ts';
+import { tableUpload } from './table-upload.ts';
 import { tokenQuota } from './token-quota.ts';
 import { upgrade } from './upgrade.ts';
 import { workerSlots } from './worker-slots.ts';
@@ -60,6 +61,7 @@ const conditions: Readonly<Record<string, Condition>> = {
   'run-kills': runKills,
   'run-growth': runGrowth,
   'run-pace': runPace,
+  'table-upload': tableUpload,
 };
 
 const { values, positionals } = parseArgs({

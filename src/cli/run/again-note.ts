@@ -3,13 +3,11 @@
  * it, the repeated command could not tell an interrupted run from a finished one, and would send everything a third time.
  */
 import { readFile, rm } from 'node:fs/promises';
+import type { Generations } from '../../files/submission/plan-submission.ts';
 import { sha256 } from '../../system/sha256.ts';
 import { isPlainFile, replaceFile } from './replace-file.ts';
 
-export interface AgainNote {
-  /** undefined: no unfinished run has these calls. */
-  read(): Promise<Uint32Array | undefined>;
-  write(generations: Uint32Array): Promise<void>;
+export interface AgainNote extends Generations {
   remove(): Promise<void>;
 }
 

@@ -5,15 +5,16 @@ import { pipeline } from 'node:stream/promises';
 import { textLines } from '../../client/ndjson.ts';
 import type { Calls } from '../../files/calls/calls.ts';
 import { type AddedColumn, addedCells, columnNames } from '../../files/result/added-cells.ts';
+import { EmptyColumns } from '../../files/result/empty-columns.ts';
 import type { EntryText } from '../../files/result/entries.ts';
+import { withoutSuffixes } from '../../files/submission/item-keys.ts';
 import type { Table } from '../../files/table/table.ts';
 import { writeTable } from '../../files/table/write-table.ts';
 import { isTerminal, visible } from '../../system/terminal.ts';
 import { AnswerFile } from '../answer-file.ts';
 import { openaiForm, plainForm } from '../answer-form.ts';
+import { shortMessage } from '../failure-lines.ts';
 import { UsageError } from '../run-client-command.ts';
-import { EmptyColumns } from './empty-columns.ts';
-import { withoutSuffixes } from './item-keys.ts';
 import { asWriteError, checkWritable, isPlainFile, replaceFile, statOf } from './replace-file.ts';
 
 export interface Output {
@@ -77,7 +78,7 @@ function tableOutput(out: string, table: Table, added: readonly AddedColumn[], s
           throw asWriteError(out, error);
         });
       }
-      for (const line of empty.lines()) say(line);
+      for (const line of empty.lines(shortMessage)) say(line);
     },
     close: async () => undefined,
   };

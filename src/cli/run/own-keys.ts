@@ -2,30 +2,12 @@
  * Chooses the key of each line so that each upstream has its own answers. Keys are unique in a tenant, but two kinds of keys do not
  * depend on the upstream: those that users give, and those that earlier releases made for batch lines.
  */
-import type { LineDefaults, Receipt, SluiceClient } from '../../client/index.ts';
-import type { Calls } from '../../files/calls/calls.ts';
-import { inLookups, receiptsOf } from './generation.ts';
-import { HashIndex, hashOf } from './hash-index.ts';
-import { type KeyedItem, keyedItems, keyFor } from './item-keys.ts';
-
-export interface Submission {
-  readonly client: SluiceClient;
-  readonly calls: Calls;
-  readonly defaults: LineDefaults;
-  readonly signal: AbortSignal;
-}
-
-export interface OwnItem extends KeyedItem {
-  /** Whether `key` differs from the key in `text`. */
-  readonly hasOtherKey?: boolean;
-  readonly replaces?: unknown;
-}
-
-export interface OwnKeys {
-  items(): AsyncIterable<OwnItem>;
-  /** `former`: all lines are those that an earlier release sent for this file. */
-  readonly changed: 'none' | 'some' | 'former';
-}
+import type { Receipt } from '../../client/index.ts';
+import { inLookups, receiptsOf } from '../../files/submission/generation.ts';
+import { HashIndex, hashOf } from '../../files/submission/hash-index.ts';
+import { type KeyedItem, keyFor } from '../../files/submission/item-keys.ts';
+import type { OwnKeys, Submission } from '../../files/submission/submission.ts';
+import { keyedItems } from './keyed-items.ts';
 
 export async function chooseOwnKeys(submission: Submission): Promise<OwnKeys> {
   const { calls, defaults } = submission;

@@ -5,13 +5,13 @@
 import type { BatchProgress } from '../../client/index.ts';
 import { patiently, usualPatienceMs } from '../../client/patience.ts';
 import { type EntryText, entriesOf } from '../../files/result/entries.ts';
+import type { Plan } from '../../files/submission/plan-submission.ts';
+import type { Submission } from '../../files/submission/submission.ts';
 import { FaultLines } from '../fault-lines.ts';
 import { followBatch, sayOnce } from '../follow-batch.ts';
 import type { ProgressView } from '../progress-view.ts';
 import type { RunOptions } from './options.ts';
 import type { Output } from './output.ts';
-import type { Submission } from './own-keys.ts';
-import type { Plan } from './plan-submission.ts';
 import { type Tally, tally } from './tally.ts';
 import type { Connection } from './target.ts';
 

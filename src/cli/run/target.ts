@@ -3,8 +3,8 @@ import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../cl
 import { loadClientConfig } from '../../config.ts';
 import type { Calls } from '../../files/calls/calls.ts';
 import { hasPlaceholder } from '../../files/calls/template.ts';
+import { expectedSeconds } from '../../files/submission/dry-run.ts';
 import { systemClock } from '../../system/clock.ts';
-import { expectedSeconds } from '../dry-run.ts';
 import { planLocal } from '../local/plan.ts';
 import type { Local } from '../local/start-local.ts';
 import type { ProgressView } from '../progress-view.ts';

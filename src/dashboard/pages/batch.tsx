@@ -8,6 +8,7 @@ import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { Problem } from '../problem.tsx';
 import { link } from '../route.ts';
+import { DownloadTable } from '../run/download-table.tsx';
 import { State, type StateName, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, At, Until } from '../time.tsx';
@@ -26,6 +27,7 @@ export function Batch({ id, filter }: { readonly id: string; readonly filter: Re
             <div class="heading">
               <h1>{batch.name ?? batch.correlation_id ?? `Batch ${shortId(id)}`}</h1>
               <div class="buttons">
+                <DownloadTable batch={batch} />
                 <Download path={path} batch={batch} />
                 <Cancel path={path} batch={batch} />
               </div>

@@ -1,11 +1,9 @@
 /** Idempotency: which keys are legal, when two requests are the same, and which verdict each item of a batch gets. */
 
 import { canonicalJson, exactCanonicalJson } from '../../system/json/canonical-json.ts';
+import { maxKeyLength } from '../../system/request/request-rules.ts';
 import { sha256 } from '../../system/sha256.ts';
 import type { JobState, Method, Verdict } from '../job.ts';
-
-/** Longest key, in Unicode code points. */
-export const maxKeyLength = 255;
 
 /** The error in a key; null: it is legal. Keys are compared code point by code point, without normalisation. */
 export function keyFault(key: string): string | null {

@@ -4,6 +4,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { prefersCsv } from '../../http/accept.ts';
+import { harmlessDownload } from '../../http/harmless-download.ts';
 import { problemLine } from '../../http/problem-line.ts';
 import { batchParameter, jobParameter } from '../../http/schemas.ts';
 import { sendStream, untilGone } from '../../http/send-stream.ts';
@@ -48,10 +49,7 @@ export function answerRoutes(app: FastifyInstance, deps: Pick<AnswerDependencies
         'content-type': answer.contentType === '' ? 'application/octet-stream' : answer.contentType,
         'sluice-answer-status': String(answer.status),
         'sluice-answer-complete': String(answer.complete),
-        // Whatever the upstream sent, a browser saves it and runs nothing.
-        'content-disposition': 'attachment',
-        'x-content-type-options': 'nosniff',
-        'content-security-policy': "sandbox; default-src 'none'",
+        ...harmlessDownload,
       });
       return reply.send(answer.body as never);
     },

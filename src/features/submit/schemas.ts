@@ -4,11 +4,11 @@
  */
 import { z } from 'zod';
 import { definitionName, maxTimeoutMs } from '../../engine/definitions/definitions.ts';
-import { keyFault, maxKeyLength } from '../../engine/items/idempotency.ts';
+import { keyFault } from '../../engine/items/idempotency.ts';
 import { maxItems } from '../../engine/items/submission.ts';
 import { faultSchema, problemSchema } from '../../http/problem-details.ts';
 import { instant, jobState, keySource, sample } from '../../http/schemas.ts';
-import { maxFieldLength } from '../../system/request/request-rules.ts';
+import { maxFieldLength, maxKeyLength } from '../../system/request/request-rules.ts';
 import { batchProgressSchema, countsSchema, etaSchema, verdict } from '../batches/schemas.ts';
 
 const int32Max = 2_147_483_647;

@@ -3,6 +3,8 @@ import { hasParentSegment } from './path-segments.ts';
 
 /** The longest path, and the longest value of a header, in characters. */
 export const maxFieldLength = 8192;
+/** The most code points in an idempotency key. */
+export const maxKeyLength = 255;
 
 /** A secret in the template of a header: `${NAME}`. */
 export const secretPattern = /\$\{([A-Za-z_][A-Za-z0-9_]*)\}/g;

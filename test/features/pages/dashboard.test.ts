@@ -1,10 +1,11 @@
 /** The files of the dashboard, as a browser gets them. What the page does is in test/browser. */
+import { posix } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 
 /** For the page and its first data; the data is a few kilobytes. */
-const mostBytes = 50_000;
+const mostBytes = 55_000;
 
 t.test('the page and its assets are open, small, and may run nothing but their own script', async (t) => {
   const { app } = await createTestApp(t, unreachableDatabase(t), { adminKey: 'secret' });
@@ -17,8 +18,15 @@ t.test('the page and its assets are open, small, and may run nothing but their o
   t.same(assets.sort(), ['/assets/dashboard.js', '/assets/icon.svg', '/assets/style.css']);
 
   let bytes = 0;
-  for (const url of ['/', ...assets]) {
+  const firstView = new Set(['/', ...assets]);
+  for (const url of firstView) {
     const file = await get(url);
+    const text = gunzipSync(file.rawPayload).toString();
+    // `import()` has a parenthesis, and loads later.
+    for (const [, part] of text.matchAll(/\b(?:from|import)\s*"(\.[^"]+)"/g)) {
+      firstView.add(posix.join(posix.dirname(url), part!));
+    }
+    t.notMatch(text, 'Say which, for example', `${url} has no table reader`);
     bytes += file.rawPayload.length;
     t.match(file, {
       statusCode: 200,
@@ -35,6 +43,18 @@ t.test('the page and its assets are open, small, and may run nothing but their o
   }
   t.ok(bytes < mostBytes, `${bytes} bytes`);
   t.comment(`the page takes ${bytes} bytes with gzip`);
+});
+
+t.test('the table reader is a part with the same policy, and no other file is a part', async (t) => {
+  const { app } = await createTestApp(t, unreachableDatabase(t), { adminKey: 'secret' });
+  const policy = (await app.inject({ url: '/' })).headers['content-security-policy'];
+  t.match(await app.inject({ url: '/assets/parts/table-worker.js' }), {
+    statusCode: 200,
+    headers: { 'content-security-policy': policy },
+  });
+  for (const name of ['none.js', '..%2Fdashboard.js']) {
+    t.equal((await app.inject({ url: `/assets/parts/${name}` })).statusCode, 404, name);
+  }
 });
 
 t.test('without a key the page asks for none', async (t) => {

@@ -14,7 +14,7 @@ export interface Part {
 const maxParts = 10_000;
 /** The largest single read is the list of parts. */
 const maxReadBytes = 16 * mebi;
-/** A worker would need a script of its own, which the dashboard's content security policy forbids. */
+/** zip.js starts its workers from a Blob, which the dashboard's content security policy forbids. */
 const settings = { useWebWorkers: false };
 
 export async function openArchive(bytes: Bytes): Promise<Part[]> {

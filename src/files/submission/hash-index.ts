@@ -2,11 +2,11 @@
  * A map from texts to numbers that keeps 52 bits of each text, so that a million rows need some tens of megabytes outside the
  * heap. Among a million texts, two have the same hash in one of 9,000 cases.
  */
-import { sha256 } from '../../system/sha256.ts';
+import { digestOf } from '../calls/digest.ts';
 
 /** Never 0, which marks a free slot. */
 export function hashOf(text: string): number {
-  return Number.parseInt(sha256(text).slice(0, 13), 16) + 1;
+  return Number.parseInt(digestOf(text).slice(0, 13), 16) + 1;
 }
 
 export class HashIndex {

@@ -5,7 +5,7 @@
 import type { JobSummary } from '../../client/index.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
 import { type KeyedItem, withoutSuffixes } from './item-keys.ts';
-import type { Submission } from './own-keys.ts';
+import type { Submission } from './submission.ts';
 
 export type EarlierCall = Pick<JobSummary, 'idempotency_key' | 'state'>;
 

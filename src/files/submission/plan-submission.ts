@@ -3,14 +3,13 @@
  * newest call, or a new key if it must be sent anew. The result also records what was sent before this run.
  */
 import type { Lines, Receipt } from '../../client/index.ts';
-import { submissionKey } from '../submission-options.ts';
-import type { AgainNote } from './again-note.ts';
 import { withOtherHeaders } from './changed-headers.ts';
 import { type EarlierCall, findEditedRows } from './edited-rows.ts';
 import { findNewest, inLookups, receiptsOf } from './generation.ts';
 import { keyIn, withKey } from './item-keys.ts';
-import { chooseOwnKeys, type Submission } from './own-keys.ts';
 import { refuseSentBefore } from './sent-before.ts';
+import type { OwnKeys, Submission } from './submission.ts';
+import { submissionKey } from './submission.ts';
 
 export interface PlanOptions {
   readonly again?: boolean | undefined;
@@ -22,6 +21,13 @@ export interface PlanOptions {
   readonly key?: string | undefined;
 }
 
+/** Keeps the generation of each row while a run sends all rows anew, so that it can continue. */
+export interface Generations {
+  /** undefined: no unfinished run has these calls. */
+  read(): Promise<Uint32Array | undefined>;
+  write(generations: Uint32Array): Promise<void>;
+}
+
 export interface Plan {
   readonly lines: Lines;
   /** undefined: a new batch. */
@@ -30,6 +36,8 @@ export interface Plan {
   readonly attempts: Uint32Array;
   /** By row: whether its job had succeeded. */
   readonly succeeded: Uint8Array;
+  /** The number of rows that have a job already. */
+  readonly knownRows: number;
   /** The states that jobs had. */
   readonly states: ReadonlySet<Receipt['state']>;
   /** Whether an interrupted run with `--again` continues. */
@@ -40,10 +48,14 @@ export interface Plan {
 
 const unfinished: ReadonlyArray<Receipt['state']> = ['scheduled', 'ready', 'running'];
 
-export async function planSubmission(submission: Submission, options: PlanOptions, note: AgainNote): Promise<Plan> {
+export async function planSubmission(
+  submission: Submission,
+  own: OwnKeys,
+  options: PlanOptions,
+  note?: Generations,
+): Promise<Plan> {
   const { client, calls, defaults, signal } = submission;
-  const own = await chooseOwnKeys(submission);
-  const noted = await note.read();
+  const noted = await note?.read();
   const isAgain = options.again === true || noted !== undefined;
   const edited =
     options.keyColumn === undefined
@@ -53,7 +65,7 @@ export async function planSubmission(submission: Submission, options: PlanOption
   const generations = new Uint32Array(calls.total);
   const before = { attempts: new Uint32Array(calls.total), succeeded: new Uint8Array(calls.total) };
   const states = new Set<Receipt['state']>();
-  let madeWithOtherHeaders = 0;
+  let [knownRows, madeWithOtherHeaders] = [0, 0];
   for await (const all of inLookups(own.items())) {
     const group = all.filter(({ key }) => key !== null);
     const newest = await findNewest(
@@ -79,13 +91,14 @@ export async function planSubmission(submission: Submission, options: PlanOption
       else {
         before.attempts[index] = receipt.attempts;
         before.succeeded[index] = receipt.state === 'succeeded' ? 1 : 0;
+        knownRows += 1;
         states.add(receipt.state);
         if (changed.has(index)) madeWithOtherHeaders += 1;
       }
     }
   }
   if (!isAgain && states.size === 0) await refuseSentBefore(submission);
-  if (isAgain && noted === undefined) await note.write(generations);
+  if (isAgain && noted === undefined) await note?.write(generations);
 
   async function* changedLines() {
     for await (const { index, text, key, hasOtherKey, replaces: given } of own.items()) {
@@ -103,6 +116,7 @@ export async function planSubmission(submission: Submission, options: PlanOption
     lines: isNew || own.changed === 'former' ? changedLines : calls.lines,
     idempotencyKey: isNew ? undefined : (options.key ?? submissionKey({ sha256 }, defaults)),
     ...before,
+    knownRows,
     states,
     continuesAgain: noted !== undefined,
     madeWithOtherHeaders,

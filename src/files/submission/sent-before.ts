@@ -2,15 +2,16 @@
  * Two mistakes give every row of a table a new key, and would repeat its POST: another `--key-column`, and a result table as the
  * next input. If no row is known, this looks up the keys that the first rows would have had before such a change.
  */
-import type { CallOptions } from '../../files/calls/calls.ts';
-import { RowProblem } from '../../files/calls/problems.ts';
-import { RowItems } from '../../files/calls/row-items.ts';
-import { tableRows } from '../../files/calls/row-sources.ts';
-import { columnKey, type Row, type Table } from '../../files/table/table.ts';
+
 import { quoted } from '../../system/errors.ts';
-import { UsageError } from '../run-client-command.ts';
+import type { CallOptions } from '../calls/calls.ts';
+import { RowProblem } from '../calls/problems.ts';
+import { RowItems } from '../calls/row-items.ts';
+import { tableRows } from '../calls/row-sources.ts';
+import { FileError } from '../file-error.ts';
+import { columnKey, type Row, type Table } from '../table/table.ts';
 import { inLookups, receiptsOf } from './generation.ts';
-import type { Submission } from './own-keys.ts';
+import type { Submission } from './submission.ts';
 
 const mostRows = 20;
 const mostKeyColumns = 50;
@@ -21,7 +22,7 @@ interface FormerKey {
   readonly message: string;
 }
 
-/** Throws a UsageError if the POST of one of the first rows may have taken effect under another key. */
+/** Throws a FileError if the POST of one of the first rows may have taken effect under another key. */
 export async function refuseSentBefore({ client, calls, signal }: Submission): Promise<void> {
   const { table, options } = calls;
   if (table === undefined || options === undefined || (options.method ?? 'POST') !== 'POST') return;
@@ -29,7 +30,7 @@ export async function refuseSentBefore({ client, calls, signal }: Submission): P
     const keys = group.map(({ key }) => key);
     const receipts = await receiptsOf(client, keys, signal);
     const at = receipts.findIndex((each) => ['succeeded', 'held', 'running'].includes(each?.state ?? ''));
-    if (at !== -1) throw new UsageError([group[at]!.message, 'Nothing was sent. To send all rows anew, add --again']);
+    if (at !== -1) throw new FileError(`${group[at]!.message}\nNothing was sent. To send all rows anew, add --again`);
   }
 }
 

@@ -1,9 +1,9 @@
 /** The text of `--dry-run`: the first requests, the number of calls, and the expected time. Credentials are masked. */
-import type { DryRunAnswer } from '../client/api-types.ts';
-import { type LineDefaults, type SluiceClient, SluiceConnectionError, SluiceError } from '../client/index.ts';
-import type { Calls } from '../files/calls/calls.ts';
-import { type Members, membersOf } from '../files/json/json-object.ts';
-import { secretPattern } from '../system/request/request-rules.ts';
+import type { DryRunAnswer } from '../../client/api-types.ts';
+import { type LineDefaults, type SluiceClient, SluiceConnectionError, SluiceError } from '../../client/index.ts';
+import { secretPattern } from '../../system/request/request-rules.ts';
+import type { Calls } from '../calls/calls.ts';
+import { type Members, membersOf } from '../json/json-object.ts';
 
 export interface DryRunOptions {
   /** The origin, or the name of the upstream. */
@@ -25,7 +25,7 @@ const maxLength = 2_000;
 const [sampleItems, sampleLength] = [10_000, 5_000_000];
 const credentialName = /auth|token|key|secret|pass|cookie|credential|signature|session/i;
 
-export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
+export async function firstRequestLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
   const lines: string[] = [];
   let index = 0;
   for await (const item of calls.items()) {
@@ -36,6 +36,11 @@ export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise
     if (++index === maxShown) break;
   }
   if (calls.total > index) lines.push(`… and ${calls.total - index} more`);
+  return lines;
+}
+
+export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
+  const lines = await firstRequestLines(calls, options);
   const { distinct, total, unit } = calls;
   const count = `${distinct} ${distinct === 1 ? 'call' : 'calls'}${distinct === total ? '' : ` for ${total} ${unit}s`}`;
   const seconds = options.seconds ?? (options.perSecond === undefined ? undefined : distinct / options.perSecond);

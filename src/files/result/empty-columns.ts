@@ -1,7 +1,6 @@
 /** Finds the columns of `--add` that no successful answer fills, which usually means a wrong pointer. */
-import type { AddedColumn } from '../../files/result/added-cells.ts';
-import type { Entry } from '../../files/result/entries.ts';
-import { shortMessage } from '../failure-lines.ts';
+import type { AddedColumn } from './added-cells.ts';
+import type { Entry } from './entries.ts';
 
 export class EmptyColumns {
   readonly #added: readonly AddedColumn[];
@@ -19,7 +18,7 @@ export class EmptyColumns {
   }
 
   /** They name members and no values, which may be secrets. */
-  lines(): string[] {
+  lines(shortened: (names: string) => string): string[] {
     if (this.#example === undefined) return [];
     const { body, headers } = this.#example;
     const members = typeof body === 'object' && body !== null ? Object.keys(body).map((name) => `/${name}`) : [];
@@ -27,7 +26,7 @@ export class EmptyColumns {
       .filter((_, at) => !this.#filled.has(at))
       .map((column) => {
         const names = 'path' in column ? members : Object.keys(headers).map((name) => `header:${name}`);
-        const found = names.length === 0 ? '' : ` The first answer has ${shortMessage(names.join(', '))}.`;
+        const found = names.length === 0 ? '' : ` The first answer has ${shortened(names.join(', '))}.`;
         return `The column "${column.name}" is empty in every row.${found} A run with another --add sends nothing twice.`;
       });
   }

@@ -5,7 +5,7 @@
 import { type Receipt, SluiceError } from '../../client/index.ts';
 import { patiently } from '../../client/patience.ts';
 import { withKey } from './item-keys.ts';
-import type { Submission } from './own-keys.ts';
+import type { Submission } from './submission.ts';
 
 export interface KnownItem {
   readonly index: number;

@@ -1,0 +1,109 @@
+/** The controls of the form, each bound to one setting. A control that an error names is marked. */
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { change, failure, isSending, settings } from './draft.ts';
+import { labels } from './option-words.ts';
+import type { Settings } from './tasks.ts';
+
+type TextName = Exclude<keyof Settings, 'mergeEqual'>;
+
+interface ControlProps {
+  readonly name: TextName;
+  readonly hint?: ComponentChildren;
+}
+
+export function idOf(name: keyof Settings): string {
+  return `run-${name}`;
+}
+
+function marks(name: keyof Settings) {
+  return { id: idOf(name), disabled: isSending(), 'aria-invalid': failure.value?.controls.includes(name) === true };
+}
+
+function bound({ name, hint }: ControlProps) {
+  return {
+    ...marks(name),
+    value: settings.value[name],
+    'aria-describedby': hint === undefined ? undefined : `${idOf(name)}-hint`,
+    onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
+      change({ [name]: currentTarget.value }),
+  };
+}
+
+function Labelled({ name, hint, children }: ControlProps & { readonly children: ComponentChildren }) {
+  return (
+    <div class={`control ${idOf(name)}`}>
+      <label for={idOf(name)}>{labels[name]}</label>
+      {children}
+      {hint !== undefined && (
+        <p class="under" id={`${idOf(name)}-hint`}>
+          {hint}
+        </p>
+      )}
+    </div>
+  );
+}
+
+export function Text(
+  props: ControlProps & { readonly example?: string; readonly lines?: number; readonly required?: true },
+) {
+  const { example, lines, required = false } = props;
+  const own = { ...bound(props), placeholder: example, required, spellcheck: false, autocapitalize: 'off' } as const;
+  return (
+    <Labelled {...props}>
+      {lines === undefined ? <input {...own} autocomplete="off" /> : <textarea {...own} rows={lines} />}
+    </Labelled>
+  );
+}
+
+export function Choice(
+  props: ControlProps & {
+    readonly among: ReadonlyArray<readonly [value: string, text: string]>;
+    readonly required?: true;
+  },
+) {
+  return (
+    <Labelled {...props}>
+      <select {...bound(props)} required={props.required === true}>
+        {props.among.map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </Labelled>
+  );
+}
+
+/** Controls that few need. They start unfolded if one is set, for example from the last table. */
+export function Folded({
+  title,
+  names,
+  children,
+}: {
+  readonly title: string;
+  readonly names: ReadonlyArray<keyof Settings>;
+  readonly children: ComponentChildren;
+}) {
+  const [isOpen] = useState(() => names.some((name) => settings.value[name]));
+  return (
+    <details open={isOpen}>
+      <summary>{title}</summary>
+      {children}
+    </details>
+  );
+}
+
+export function MergeEqual() {
+  return (
+    <label class="tick">
+      <input
+        {...marks('mergeEqual')}
+        type="checkbox"
+        checked={settings.value.mergeEqual}
+        onInput={({ currentTarget }) => change({ mergeEqual: currentTarget.checked })}
+      />
+      <span>{labels.mergeEqual}: one call for rows with the same POST</span>
+    </label>
+  );
+}

@@ -1,0 +1,103 @@
+/** The table that the visitor prepares, and the work on it. It outlives the page, so an upload goes on while they look elsewhere. */
+import { signal } from '@preact/signals';
+import { inWorker } from './in-worker.ts';
+import { inPageWords, type Worded } from './option-words.ts';
+import type { Glance, Preview, Sent, Settings, Step, Tasks } from './tasks.ts';
+
+type Task = 'glance' | 'preview' | 'send';
+
+/** These belong to one file, and decide how it is read. */
+const reading = { delimiter: '', sheet: '', encoding: '', headerRow: '' } as const;
+
+export const file = signal<File | undefined>(undefined);
+export const settings = signal<Settings>({
+  upstream: '',
+  method: 'POST',
+  path: '',
+  body: '',
+  add: '',
+  headers: '',
+  account: '',
+  decimal: '',
+  keyColumn: '',
+  mergeEqual: false,
+  ...reading,
+});
+export const glance = signal<Glance | undefined>(undefined);
+export const preview = signal<Preview | undefined>(undefined);
+export const sent = signal<Sent | undefined>(undefined);
+export const working = signal<(Step & { readonly task: Task }) | undefined>(undefined);
+export const failure = signal<(Worded & { readonly task: Task }) | undefined>(undefined);
+
+let current = new AbortController();
+
+addEventListener('beforeunload', (event) => {
+  if (isSending()) event.preventDefault();
+});
+
+export function isSending(): boolean {
+  return working.value?.task === 'send';
+}
+
+export function choose(chosen: File): void {
+  if (isSending()) return;
+  const isSame = chosen.name === file.value?.name;
+  file.value = chosen;
+  glance.value = undefined;
+  change(isSame ? settings.value : reading);
+}
+
+/** A preview is valid only for the settings with which it was made. */
+export function change(changed: Partial<Settings>): void {
+  if (isSending()) return;
+  settings.value = { ...settings.value, ...changed };
+  preview.value = sent.value = undefined;
+  if (working.value?.task === 'preview') stop();
+  if (!Object.keys(changed).some((name) => name in reading)) return;
+  void work('glance', 'Reading the file', (result) => {
+    glance.value = result;
+  });
+}
+
+export function check(): Promise<void> {
+  if (isSending()) return Promise.resolve();
+  preview.value = sent.value = undefined;
+  return work('preview', 'Checking the rows', (result) => {
+    glance.value = result.glance;
+    preview.value = result;
+  });
+}
+
+export function send(): Promise<void> {
+  if (isSending()) return Promise.resolve();
+  return work('send', 'Checking the rows', (result) => {
+    sent.value = result;
+    preview.value = undefined;
+  });
+}
+
+function stop(): void {
+  current.abort();
+  current = new AbortController();
+  working.value = undefined;
+}
+
+/** Ends the task before it. */
+async function work<T extends Task>(task: T, doing: string, use: (result: ReturnType<Tasks[T]>) => void) {
+  if (file.value === undefined) return;
+  stop();
+  const { signal } = current;
+  const onStep = (step: Step) => {
+    working.value = { ...step, task };
+  };
+  onStep({ doing });
+  failure.value = undefined;
+  try {
+    use(await inWorker(task, { file: file.value, settings: settings.value } as never, onStep, signal));
+  } catch (error) {
+    if (signal.aborted) return;
+    if (task === 'glance') glance.value = undefined;
+    failure.value = { ...inPageWords((error as Error).message), task };
+  }
+  working.value = undefined;
+}

@@ -1,0 +1,125 @@
+/** Runs a table: one call for each row of a file, as `sluice run --upstream` makes it. */
+import { useEffect } from 'preact/hooks';
+import { Loaded } from '../notice.tsx';
+import { usePolled } from '../poll.ts';
+import { link } from '../route.ts';
+import { Choice, Folded, MergeEqual, Text } from './controls.tsx';
+import { change, check, file, glance, isSending, preview, sent, settings } from './draft.ts';
+import { FileStep } from './file-step.tsx';
+import { SendStep, SentStep } from './send-step.tsx';
+import { Status } from './status.tsx';
+
+const methods = ['POST', 'GET', 'PUT', 'PATCH', 'DELETE'];
+const marks = [
+  ['', 'automatic'],
+  ['.', 'point: 1,234.5'],
+  [',', 'comma: 1.234,5'],
+] as const;
+
+export function Run({ upstream }: { readonly upstream: string | undefined }) {
+  const upstreams = usePolled<{ items: Array<{ name: string }> }>('/admin/upstreams', { limit: 1_000 });
+  const names = upstreams.data?.items.map(({ name }) => name) ?? [];
+  const wanted = upstream ?? (names.length === 1 ? names[0] : undefined);
+  useEffect(() => {
+    if (wanted !== undefined && wanted !== settings.value.upstream) change({ upstream: wanted });
+  }, [wanted]);
+  return (
+    <div class="run">
+      <div class="headline">
+        <h1>Run a table</h1>
+        <p>One call for each row, and the same table back with the answers.</p>
+      </div>
+      <Loaded from={upstreams}>
+        {() =>
+          names.length === 0 ? (
+            <p class="empty">
+              There is no upstream to call yet. <a href={link('start')}>Add the first one</a>.
+            </p>
+          ) : (
+            <>
+              <FileStep />
+              {file.value !== undefined && (
+                <CallStep upstreams={[...new Set([...names, settings.value.upstream || names[0]!])]} />
+              )}
+              {preview.value !== undefined && <SendStep {...preview.value} />}
+              {sent.value !== undefined && <SentStep {...sent.value} />}
+            </>
+          )
+        }
+      </Loaded>
+    </div>
+  );
+}
+
+function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
+  const columns = glance.value?.columns ?? [];
+  const [first = 'id', second = first] = columns;
+  const { keyColumn } = settings.value;
+  const keyColumns = [...new Set([...columns, keyColumn])].filter((column) => column !== '');
+  const asChoices = (values: readonly string[]) => values.map((value) => [value, value] as const);
+  return (
+    <section>
+      <h2>2. The call for each row</h2>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void check();
+        }}
+      >
+        <div class="row">
+          <Choice name="upstream" required among={[['', 'Choose …'], ...asChoices(upstreams)]} />
+          <Choice name="method" among={asChoices(methods)} />
+          <Text name="path" required example={`/items/{${first}}`} hint="A column in braces stands for its cell." />
+        </div>
+        <Text
+          name="body"
+          lines={3}
+          example={`{"name": ${JSON.stringify(`{${second}}`)}}`}
+          hint={
+            <>
+              JSON. A cell is text, unless you write <code>"{'{amount:number}'}"</code>, <code>:boolean</code> or{' '}
+              <code>:json</code>. Without a body, a POST, PUT or PATCH sends all columns that the path does not use.
+            </>
+          }
+        />
+        <Text
+          name="add"
+          lines={2}
+          example="new_id=/id"
+          hint={
+            <>
+              One on each line: <code>new_id=/data/id</code> for a member of the answer,{' '}
+              <code>url=header:location</code> for a header. The columns state, status and message are always added.
+            </>
+          }
+        />
+        <Folded title="More settings" names={['keyColumn', 'decimal', 'account', 'mergeEqual', 'headers']}>
+          <div class="row">
+            <Choice
+              name="keyColumn"
+              among={[['', 'none'], ...asChoices(keyColumns)]}
+              hint="Identifies a row, also after you correct it"
+            />
+            <Choice name="decimal" among={marks} hint="For cells with :number" />
+            <Text name="account" hint="The partition key of all calls" />
+          </div>
+          <MergeEqual />
+          <Text
+            name="headers"
+            lines={2}
+            example="Name: value"
+            hint="One on each line. They are stored with each call, so put credentials into the upstream."
+          />
+        </Folded>
+        <button
+          type="submit"
+          class={preview.value === undefined && sent.value === undefined ? 'main' : ''}
+          aria-disabled={isSending()}
+        >
+          Preview the calls
+        </button>
+        <Status of="preview" />
+      </form>
+    </section>
+  );
+}

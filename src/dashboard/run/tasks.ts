@@ -1,0 +1,84 @@
+/** What the page asks of its worker, and what it gets back. Types only, so that the page does not load the table reader. */
+import type { BatchFile } from '../../client/api-types.ts';
+import type { LineDefaults } from '../../client/index.ts';
+import type { Dialect, Row } from '../../files/table/table.ts';
+
+/** The form, as it was typed. An empty text leaves the choice to the reader. */
+export interface Settings {
+  readonly upstream: string;
+  readonly method: NonNullable<LineDefaults['method']>;
+  readonly path: string;
+  readonly body: string;
+  /** One on each line. */
+  readonly add: string;
+  readonly headers: string;
+  readonly account: string;
+  readonly delimiter: string;
+  readonly sheet: string;
+  readonly encoding: string;
+  readonly headerRow: string;
+  readonly decimal: '' | '.' | ',';
+  readonly keyColumn: string;
+  readonly mergeEqual: boolean;
+}
+
+export interface Upload {
+  readonly file: File;
+  readonly settings: Settings;
+}
+
+/** The beginning of a table. */
+export interface Glance {
+  readonly columns: readonly string[];
+  readonly headerRow: number;
+  readonly dialect: Dialect;
+  readonly rows: readonly Row[];
+}
+
+export interface Preview {
+  readonly glance: Glance;
+  readonly requests: readonly string[];
+  readonly rows: number;
+  readonly calls: number;
+  /** Rows that have a job already. */
+  readonly knownRows: number;
+  readonly seconds: number | undefined;
+}
+
+export interface Sent {
+  readonly batchId: string;
+  readonly newCalls: number;
+  /** Rows that have the call of an earlier upload, or of an equal row. */
+  readonly knownRows: number;
+  readonly refusedRows: number;
+  readonly firstRefusals: readonly string[];
+}
+
+export interface Tasks {
+  glance(upload: Upload): Glance;
+  preview(upload: Upload): Preview;
+  send(upload: Upload): Sent;
+  download(from: { readonly batchId: string; readonly file: BatchFile }): {
+    readonly table: Blob;
+    readonly name: string;
+    readonly notes: readonly string[];
+  };
+}
+
+export interface Step {
+  readonly doing: string;
+  /** From 0 to 1. undefined: unknown. */
+  readonly share?: number;
+}
+
+export interface Order<Name extends keyof Tasks = keyof Tasks> {
+  readonly name: Name;
+  readonly input: Parameters<Tasks[Name]>[0];
+  readonly baseUrl: string;
+  readonly apiKey: string | undefined;
+}
+
+export type Report =
+  | { readonly step: Step }
+  | { readonly result: unknown }
+  | { readonly failure: string; readonly status?: number };

@@ -1,0 +1,27 @@
+/** The worker that reads and writes tables for the dashboard, with the code of the command line. It does one task. */
+import { SluiceClient, SluiceError } from '../../../client/index.ts';
+import { problemText } from '../../problem-text.ts';
+import type { Order, Report } from '../tasks.ts';
+import { download } from './download.ts';
+import { glance, preview } from './preview.ts';
+import { send } from './send.ts';
+import { type Context, stepsTo } from './steps.ts';
+import { fetchWithUploads } from './upload-fetch.ts';
+
+const tasks = { glance, preview, send, download };
+const report = (message: Report) => postMessage(message);
+
+addEventListener('message', async ({ data: { name, input, baseUrl, apiKey } }: MessageEvent<Order>) => {
+  const step = stepsTo((step) => report({ step }));
+  const fetch = fetchWithUploads((share) => step('Uploading the rows', share));
+  // The page ends the worker instead of aborting its calls.
+  const { signal } = new AbortController();
+  const context: Context = { client: new SluiceClient({ baseUrl, apiKey, fetch }), step, signal };
+  try {
+    report({ result: await tasks[name](input as never, context) });
+  } catch (error) {
+    const isUnreadable = ['NotReadableError', 'NotFoundError'].includes((error as Error).name);
+    const failure = isUnreadable ? 'The file has changed or is gone. Choose it again.' : problemText(error as Error);
+    report({ failure, ...(error instanceof SluiceError && { status: error.status }) });
+  }
+});

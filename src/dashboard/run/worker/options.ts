@@ -1,0 +1,56 @@
+/** Turns the form into the options of the command line. Each function throws a FileError for a field that is wrong. */
+import type { LineDefaults } from '../../../client/index.ts';
+import type { PlanOptions } from '../../../files/calls/plan-calls.ts';
+import { FileError } from '../../../files/file-error.ts';
+import { type AddedColumn, addedColumn } from '../../../files/result/added-cells.ts';
+import type { TableOptions } from '../../../files/table/table.ts';
+import { quoted } from '../../../system/errors.ts';
+import type { Settings } from '../tasks.ts';
+
+export function tableOptions({ sheet, delimiter, encoding, headerRow }: Settings): TableOptions {
+  if (!/^([1-9]\d{0,8})?$/.test(headerRow.trim())) throw new FileError('--header-row must be a whole number from 1');
+  return {
+    sheet: sheet || undefined,
+    delimiter: delimiter || undefined,
+    encoding: encoding.trim() || undefined,
+    headerRow: Number(headerRow) || undefined,
+  };
+}
+
+export function planOptions(settings: Settings): PlanOptions {
+  const { upstream, method, path, body, headers, keyColumn, mergeEqual, decimal } = settings;
+  return {
+    ...tableOptions(settings),
+    scope: upstream,
+    method,
+    path: path.trim(),
+    body: body.trim() || undefined,
+    headers: linesOf(headers),
+    keyColumn: keyColumn || undefined,
+    mergeEqual,
+    decimal: decimal || undefined,
+  };
+}
+
+export function lineDefaults({ upstream, account }: Settings): LineDefaults {
+  return { upstream, ...(account !== '' && { partition_key: account }) };
+}
+
+export function addedColumns(lines: readonly string[]): AddedColumn[] {
+  const added: AddedColumn[] = [];
+  for (const line of lines) {
+    try {
+      added.push(addedColumn(line, added));
+    } catch (cause) {
+      throw new FileError(`--add has ${quoted(line)}. ${(cause as SyntaxError).message}`, { cause });
+    }
+  }
+  return added;
+}
+
+export function linesOf(text: string): string[] {
+  return text
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => line !== '');
+}

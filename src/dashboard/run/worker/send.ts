@@ -1,0 +1,81 @@
+/** Submits the rows of a table as one batch, and stores the file with it. The same file and settings continue the same batch. */
+import { type Lines, SluiceError } from '../../../client/index.ts';
+import { blobBytes } from '../../../files/bytes.ts';
+import { digestOf, digestOfAll } from '../../../files/calls/digest.ts';
+import { refusedEntry } from '../../../files/result/entries.ts';
+import { nameOfBatch } from '../../../files/submission/submission.ts';
+import type { Table } from '../../../files/table/table.ts';
+import type { Sent, Upload } from '../tasks.ts';
+import { linesOf, tableOptions } from './options.ts';
+import { prepare } from './preview.ts';
+import type { Context } from './steps.ts';
+
+const shownRefusals = 5;
+/** A stream that a closed page has left holds its batch for 10 seconds. */
+const patienceMs = 30_000;
+
+export async function send(upload: Upload, context: Context): Promise<Sent> {
+  const { client, step } = context;
+  const { calls, table, defaults, plan } = await prepare(upload, context);
+  const lines: Lines = async function* () {
+    let made = 0;
+    for await (const line of typeof plan.lines === 'function' ? plan.lines() : plan.lines) {
+      step('Writing the requests', made++ / calls.total);
+      yield line;
+    }
+  };
+
+  const submit = async (idempotencyKey: string): Promise<Sent & { readonly hasOldRefusals: boolean }> => {
+    // The file goes as soon as the batch has an id, because the page may be closed before the last row is stored.
+    let stored: Promise<unknown> | undefined;
+    const onBatch = (id: string) => {
+      stored = storeFile(id, upload, table, context);
+      stored.catch(() => undefined);
+    };
+    const name = nameOfBatch(upload.file.name);
+    const submission = client.submitLines(lines, { defaults, name, idempotencyKey, onBatch, patienceMs });
+    const sent = { newCalls: 0, knownRows: 0, refusedRows: 0, firstRefusals: [] as string[], hasOldRefusals: false };
+    for await (const line of submission) {
+      step('Storing the rows', (line.index + 1) / calls.total);
+      if (line.verdict === 'accepted' && line.replayed !== true) sent.newCalls += 1;
+      else if (line.verdict === 'accepted' || line.verdict === 'duplicate') sent.knownRows += 1;
+      else {
+        sent.hasOldRefusals ||= line.replayed === true;
+        if (sent.refusedRows++ >= shownRefusals) continue;
+        sent.firstRefusals.push(`row ${calls.numberOf(line.index)}: ${refusedEntry(line).answer.message}`);
+      }
+    }
+    step('Storing the file');
+    await stored;
+    return { ...sent, batchId: submission.batchId! };
+  };
+
+  // A new batch is always safe, because the keys of the rows prevent second calls.
+  const anew = () => submit(`table-${digestOf(String(crypto.getRandomValues(new Uint32Array(8))))}`);
+  if (plan.idempotencyKey === undefined) return anew();
+  try {
+    // Another file with the same calls gets a batch of its own, because a batch has one file.
+    const sent = await submit(
+      `table-${digestOf(plan.idempotencyKey + (await digestOfAll(blobBytes(upload.file).read())))}`,
+    );
+    // A batch repeats its first verdicts, although their cause may be gone.
+    return sent.hasOldRefusals && sent.newCalls === 0 ? await anew() : sent;
+  } catch (error) {
+    // The batch was closed or cancelled before it had all rows.
+    if (error instanceof SluiceError && ['conflict', 'resume_mismatch'].includes(error.code)) return anew();
+    throw error;
+  }
+}
+
+/** The header and the separator are stored as they were found, because the templates have helped to find them. */
+function storeFile(batchId: string, { file, settings }: Upload, { dialect, headerRow }: Table, { client }: Context) {
+  const { sheet, encoding } = tableOptions(settings);
+  return client.putBatchFile(batchId, file, {
+    name: nameOfBatch(file.name) ?? 'table',
+    header_row: headerRow,
+    add: linesOf(settings.add),
+    ...(dialect.kind === 'csv' && { delimiter: dialect.delimiter }),
+    ...(sheet !== undefined && { sheet }),
+    ...(encoding !== undefined && { encoding }),
+  });
+}

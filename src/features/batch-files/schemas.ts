@@ -1,0 +1,46 @@
+/** The shapes of a batch's file in the API. */
+import { z } from 'zod';
+import { integerParameter } from '../../http/list-schemas.ts';
+import { storableTextSchema } from '../../system/storable-text.ts';
+
+const text = (most: number) => storableTextSchema.min(1).max(most);
+const added = text(1_000);
+
+const described = {
+  name: 'The name of the file',
+  header_row: 'The row with the names of the columns, from 1',
+  sheet: 'The sheet of a workbook, by its name or its number',
+  delimiter: 'The separator of a CSV file',
+  encoding: 'The encoding of a CSV file',
+  add: 'The columns that a download adds: `name=/json/pointer` or `name=header:location`',
+};
+
+export const fileParameters = z.strictObject({
+  name: text(510).describe(described.name),
+  header_row: integerParameter(1, 999_999_999).optional().describe(described.header_row),
+  sheet: text(255).optional().describe(described.sheet),
+  delimiter: text(3).optional().describe(described.delimiter),
+  encoding: text(40).optional().describe(described.encoding),
+  add: z
+    .union([added, z.array(added).max(200)])
+    .optional()
+    .describe(`${described.add}. Can be repeated`),
+});
+
+const fileSchema = z
+  .object({
+    name: z.string().describe(described.name),
+    size: z.int().describe('In bytes'),
+    sha256: z.string().describe('Of its bytes, in hex'),
+    header_row: z.int().nullable().describe(described.header_row),
+    sheet: z.string().nullable().describe(described.sheet),
+    delimiter: z.string().nullable().describe(described.delimiter),
+    encoding: z.string().nullable().describe(described.encoding),
+    add: z.array(z.string()).describe(described.add),
+  })
+  .meta({ id: 'BatchFile' });
+
+export const fileInfoSchema = z.object({ file: fileSchema.nullable().describe('null: the batch has no file') });
+
+export type BatchFile = z.output<typeof fileSchema>;
+export type FileSettings = Omit<BatchFile, 'size' | 'sha256'>;

@@ -14,6 +14,13 @@ begin
     if not exists (select from sluice.workers w where w.lease_expires_at > p_now) then
       return next jsonb_build_object('is', 'no_workers');
     end if;
+    -- An account may have a host and credentials of its own.
+    return query
+      select jsonb_build_object('is', 'unsent', 'upstream', u.upstream, 'error', u.error, 'account', (
+               select a.partition_key from sluice.jobs j
+                 join sluice.accounts a on a.upstream = j.upstream and a.partition_key = nullif(j.partition_key, '')
+                where j.id = u.job_id))
+        from fn.unsent_calls(p_now) u;
     return;
   end if;
   return query select jsonb_build_object('is', 'paused', 'kind', p_kind, 'name', p_name, 'partitions', 1, 'partition_keys', '[]'::jsonb)

@@ -148,7 +148,7 @@ const problemStates = {
   not_starting: 'held',
   stopped: 'stopped',
   no_token: 'waiting',
-  cannot_connect: 'stopped',
+  cannot_connect: 'outage',
   held: 'held',
   failed: 'failed',
   cooling: 'cooling',

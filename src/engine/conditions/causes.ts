@@ -31,6 +31,11 @@ export function outageCause(cooldown: Cooldown): string {
   return `${cooldown.name} is down${partOf(cooldown)}: many calls in a row have failed.`;
 }
 
+/** @param why the cause of a failure that waiting cannot cure */
+export function cannotConnectCause(upstream: string, why: string): string {
+  return `Sluice cannot connect to ${upstream}: ${why}.`;
+}
+
 export function coolingCause(cooldown: Cooldown, now: Date): string {
   return `${cooldown.name} is cooling${partOf(cooldown)} until ${timeOfDay(cooldown.until, now)} (${evidenceOf(cooldown)}).`;
 }

@@ -1,5 +1,6 @@
 /** The one rule for the condition of an upstream, a limit and a batch: the gravest obstacle in its way decides. Pure. */
 import type { JobState } from '../job.ts';
+import { lastingFailure } from '../outbound/connection-failure.ts';
 import * as say from './causes.ts';
 import type { Obstacle } from './obstacle.ts';
 
@@ -82,6 +83,10 @@ function conditionOf(obstacle: Obstacle, now: Date): Condition | undefined {
       return condition('paused', say.pausedCause(obstacle));
     case 'stop':
       return condition('stopped', `${say.stopCause(obstacle)}${obstacle.refused ? ` ${obstacle.message}.` : ''}`);
+    case 'unsent': {
+      const failure = lastingFailure(obstacle.error);
+      return failure && condition('outage', say.cannotConnectCause(obstacle.upstream, failure.cause));
+    }
     case 'no_token':
       return condition('waiting', say.noTokenCause(obstacle));
     case 'no_workers':

@@ -51,9 +51,18 @@ export interface FullWindows extends Partitions {
   readonly until: string;
 }
 
+/** The newest call to an upstream that could not be sent. */
+export interface Unsent {
+  readonly upstream: string;
+  readonly error: string;
+  /** null: the call used no account. */
+  readonly account: string | null;
+}
+
 /** `busy`: jobs of the upstream or limit are due or running. */
 export type Obstacle =
   | { readonly is: 'restored' | 'no_workers' }
+  | ({ readonly is: 'unsent' } & Unsent)
   | ({ readonly is: 'paused' } & Paused)
   | ({ readonly is: 'stop' } & Stop)
   | ({ readonly is: 'no_token' } & FailingToken)

@@ -68,9 +68,9 @@ export async function readBatchCondition(database: Database, batch: UnfinishedBa
     [batchId, heldBy?.upstream ?? null, heldBy?.partitionKey ?? ''],
     'subjects-of-batch',
   );
-  const { of, service, now } = await readObstacles(database, subjects, tenant);
+  const { of, restored, noWorkers, now } = await readObstacles(database, subjects, tenant);
   const obstacles = subjects.flatMap(of).filter((each) => each.is !== 'stop' || each.upstream === heldBy?.upstream);
-  return unfinishedCondition(status, jobs, [...service, ...obstacles], now);
+  return unfinishedCondition(status, jobs, [...restored, ...noWorkers, ...obstacles], now);
 }
 
 /** The failed and expired jobs of these batches, in the same order, up to 1,000 each. */
@@ -98,6 +98,20 @@ async function readObstacles(database: Database, subjects: readonly Subject[], t
   );
   const { now, obstacles: service } = rows[0]!;
   const found = new Map([...distinct.keys()].map((name, at) => [name, rows[at + 1]!.obstacles]));
-  const restored = service.filter(({ is }) => is === 'restored');
-  return { now, service, restored, of: (subject: Subject) => found.get(nameOf(subject))! };
+  const only = (kind: Obstacle['is']) => service.filter(({ is }) => is === kind);
+  const unsentOf = ({ kind, name, keys }: Subject) =>
+    service.filter(
+      (each) =>
+        each.is === 'unsent' &&
+        kind === 'upstream' &&
+        each.upstream === name &&
+        (keys === null || each.account === null || keys.includes(each.account)),
+    );
+  return {
+    now,
+    restored: only('restored'),
+    noWorkers: only('no_workers'),
+    // A failure to connect comes first, because it explains an outage.
+    of: (subject: Subject) => [...unsentOf(subject), ...found.get(nameOf(subject))!],
+  };
 }

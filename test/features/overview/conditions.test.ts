@@ -96,6 +96,16 @@ t.test('an obstacle of an upstream is also the condition of its limit and its ba
   await everywhere('stopped', /^api refuses all calls \(401.*\)\.$/);
 });
 
+t.test('an untrusted certificate is the cause everywhere, before it counts as an outage', async (t) => {
+  const s = await setup(t);
+  const id = await s.submit(1);
+  const next = { kind: 'scheduled', delayMs: 60_000, reason: null } as const;
+  await s.answer(1, { next, outcome: 'not_sent', status: null, error: 'DEPTH_ZERO_SELF_SIGNED_CERT' });
+  const condition = await s.upstream();
+  t.match(condition, { state: 'outage', cause: /^Sluice cannot connect to api: .*certificate/ });
+  t.same([await s.limit(), await s.batch(id)], [condition, condition]);
+});
+
 t.test('an upstream is slowed only while it has calls to make', async (t) => {
   const s = await setup(t);
   const id = await s.submit(1);

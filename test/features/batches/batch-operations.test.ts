@@ -161,7 +161,15 @@ t.test('batches are listed newest first, each with the status that its own page 
   );
   for (const [i, id] of ids.entries()) t.equal(await status(id), expected[i]);
   const { batch_id, status: _, created_at, cancelled_at, correlation_id, counts, ...rest } = body.items[4];
-  t.same(rest, { progress: 1, held_by: null, eta: null });
+  t.same(rest, {
+    name: null,
+    upstreams: ['api'],
+    condition: { state: 'cancelled', cause: null, until: null },
+    failed_jobs: 0,
+    progress: 1,
+    held_by: null,
+    eta: null,
+  });
   const shared = (await get<Json>(`/v1/batches/${duplicate}`)).body;
   t.equal(body.items[1].progress, shared.progress, 'as on its own page');
   t.equal(shared.progress, 0.5);

@@ -62,6 +62,9 @@ t.test('a batch counts its jobs by state, those of its duplicates too, each once
     jobs: { scheduled: 1, ready: 2, running: 1, succeeded: 1, failed: 1, held: 1, cancelled: 1, expired: 1 },
     answers: { kept: 4, incomplete: 0 },
     progress: 4 / 9,
+    name: null,
+    upstreams: ['api'],
+    condition: { state: 'waiting', cause: 'No worker is running, so no call is made.', until: null },
     held_by: null,
     eta: null,
   });

@@ -44,6 +44,7 @@ t.test(
       limit: 'three',
       partition_key: null,
       state: 'open',
+      condition: { state: 'open', cause: null, until: null },
       algorithm: 'sliding_window',
       capacity: 3,
       per: 60,

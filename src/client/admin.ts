@@ -19,6 +19,7 @@ import type {
   RateLimitDefinitionInput,
   RateWindow,
   RateWindowAudit,
+  RateWindowPeriods,
   RedriveInput,
   Redriven,
   Stats,
@@ -72,6 +73,17 @@ export class AdminClient {
     { since, partitionKey, signal }: WindowOptions & { readonly since?: string } = {},
   ): Promise<RateWindowAudit> {
     return this.#call('GET', `${windowPath(limit)}/audit`, { query: { since, partition_key: partitionKey }, signal });
+  }
+
+  /** The starts in each of the last periods, from the stored send times. */
+  getRateWindowPeriods(
+    limit: string,
+    { periods, partitionKey, signal }: WindowOptions & { readonly periods?: number } = {},
+  ): Promise<RateWindowPeriods> {
+    return this.#call('GET', `${windowPath(limit)}/periods`, {
+      query: { periods, partition_key: partitionKey },
+      signal,
+    });
   }
 
   pauseRateWindow(limit: string, options: PauseOptions = {}): Promise<RateWindow> {

@@ -2201,6 +2201,68 @@ export interface RateWindowAudit {
   since: string;
 }
 
+/** What was sent under a limit, period by period */
+export interface RateWindowPeriods {
+  /** Name of the rate limit */
+  limit: string;
+  /** The key of the window; null: none */
+  partition_key: string | null;
+  /** The period in seconds */
+  per: number;
+  /** The period of a calendar window */
+  calendar: "hour" | "day" | "month" | null;
+  /** The `limit` of the definition or of the account; null: none */
+  quota: number | null;
+  /** The most that one period may have: `quota`, and for a token bucket also its burst. null: there is no limit, or one for each process */
+  bound: number | null;
+  /** Oldest first. A change of the limit splits its period in two */
+  periods: {
+    /**
+     * Its beginning
+     * @format date-time
+     */
+    from: string;
+    /**
+     * Its end, which may be in the future
+     * @format date-time
+     */
+    to: string;
+    /**
+     * The cost of the calls that were sent in it. Calls in flight are not included
+     * @min 0
+     */
+    starts: number;
+    /**
+     * By how much responses reported a higher cost than the estimate in `starts`
+     * @min 0
+     */
+    underestimated: number;
+    /** Its calls were admitted before the last change, so `bound` does not apply */
+    before_change: boolean;
+    /**
+     * Its calls that the upstream throttled
+     * @min 0
+     */
+    throttles: number;
+    /** A throttle asked for a wait that reaches into it */
+    cooling: boolean;
+  }[];
+  /** The service made too many calls to read them all, so earlier ones are left out */
+  shortened: boolean;
+  /** The lowest pace in force on an upstream of the limit; null: none */
+  pace: {
+    /** The upstream that has it */
+    upstream: string;
+    /** Calls per second */
+    per_second: number;
+    /**
+     * Since when calls are spread
+     * @format date-time
+     */
+    since: string;
+  } | null;
+}
+
 /** The outcome for an idempotency key; kept as long as the key */
 export interface Receipt {
   /** The key that identifies the call */
@@ -3523,6 +3585,25 @@ export interface AuditRateWindowParams {
 
 export type AuditRateWindowData = RateWindowAudit;
 
+export interface GetRateWindowPeriodsParams {
+  /**
+   * Selects one window of a partitioned limit
+   * @minLength 1
+   * @maxLength 255
+   */
+  partition_key?: string;
+  /**
+   * About how many periods
+   * @min 1
+   * @max 60
+   */
+  periods?: number;
+  /** Name of a rate limit */
+  limit: string;
+}
+
+export type GetRateWindowPeriodsData = RateWindowPeriods;
+
 export type PauseRateWindowPayload = {
   /** Selects one window of a partitioned limit */
   partition_key?: string | null;
@@ -3608,6 +3689,12 @@ export interface ListDeadLettersParams {
    * @format uuid
    */
   batch_id?: string;
+  /**
+   * Only jobs whose last response had this HTTP status
+   * @min 100
+   * @max 999
+   */
+  status?: number;
 }
 
 /** A page of jobs */
@@ -3783,6 +3870,12 @@ export interface ListBatchesParams {
    * @max 1000
    */
   limit?: number;
+  /** Only batches whose name or correlation id contains this text, in any case, or with this id. The last 8 digits of an id suffice, with or without `#` */
+  search?: string;
+  /** Only batches with jobs of this upstream */
+  upstream?: string;
+  /** Only batches in this state. `unfinished`: `incomplete` or `processing`. `with_failures`: `failed_jobs` is not 0 */
+  state?: "unfinished" | "with_failures" | "completed" | "cancelled";
 }
 
 /** A page of batches */
@@ -4049,6 +4142,11 @@ export interface ListJobsParams {
    * @max 1000
    */
   limit?: number;
+  /**
+   * Only jobs whose id ends with these 8 digits, with or without `#`
+   * @pattern ^#?[0-9a-fA-F]{8}$
+   */
+  short_id?: string;
   /** Only jobs in this state */
   state?:
     | "scheduled"

@@ -22,6 +22,7 @@ import type {
   Job,
   JobEvent,
   JobSummary,
+  ListBatchesParams,
   ListBatchItemsParams,
   ListJobsParams,
   LookUpReceiptsData,
@@ -72,6 +73,9 @@ export interface StoredResponse {
   readonly contentType: string;
   readonly body: Uint8Array;
 }
+
+/** Filters for batches. */
+export type BatchListOptions = CallOptions & Omit<ListBatchesParams, 'cursor' | 'limit'>;
 
 /** Filters for items. */
 export type ItemFilter = Omit<ListBatchItemsParams, 'batchId' | 'cursor' | 'limit'>;
@@ -183,8 +187,8 @@ export class SluiceClient {
   }
 
   /** Newest first. */
-  listBatches(options: CallOptions = {}): AsyncGenerator<BatchSummary> {
-    return itemsOf(this.#transport, '/v1/batches', {}, options);
+  listBatches({ search, upstream, state, ...options }: BatchListOptions = {}): AsyncGenerator<BatchSummary> {
+    return itemsOf(this.#transport, '/v1/batches', { search, upstream, state }, options);
   }
 
   /** Items in order, page by page. */

@@ -30,6 +30,7 @@ export const expensiveRoutes: ReadonlySet<string> = new Set([
   'POST /v1/receipts/lookup',
   'GET /admin/dead-letter',
   'GET /admin/rate-windows/:limit/audit',
+  'GET /admin/rate-windows/:limit/periods',
 ]);
 
 /** Must be called before the routes are registered. @param limits undefined: nothing is refused */

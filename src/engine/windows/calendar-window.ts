@@ -51,7 +51,7 @@ export const calendarWindow = {
 } satisfies WindowAlgorithm<CalendarRule>;
 
 /** The end of the `count`th hour, day or month. The period that contains `atUs` is the first. */
-function boundaryUs({ calendar, timezone: zone = 'UTC' }: CalendarRule, atUs: number, count: number): number {
+export function boundaryUs({ calendar, timezone: zone = 'UTC' }: CalendarRule, atUs: number, count: number): number {
   const offsetUs = zoneOffsetUs(zone, atUs);
   // The hour that is repeated when clocks are set back is an hour of its own.
   if (calendar === 'hour') return (Math.floor((atUs + offsetUs) / usPerHour) + count) * usPerHour - offsetUs;

@@ -159,11 +159,7 @@ export async function fullestInterval(
                                 range between current row and make_interval(secs => $5::float8) following) as starts
          from (select case when $3::boolean then j.partition_key else '' end as partition_key, c.at,
                       coalesce((c.costs ->> $8)::bigint, (j.costs ->> $8)::bigint, j.cost) as cost
-                 from (select a.job_id, a.started_at, coalesce(a.sent_at, a.started_at) as at, a.costs from sluice.attempts a
-                        where a.started_at >= $6::timestamptz - interval '1 minute' and (a.sent_at is not null or a.outcome = 'unknown')
-                       union all
-                       select q.job_id, q.started_at, q.sent_at, null from sluice.reconciliations q
-                        where q.started_at >= $6::timestamptz - interval '1 minute' and q.sent_at is not null) c
+                 from ${sentCalls('$6::timestamptz', `'infinity'`)} c
                  join sluice.jobs j on j.id = c.job_id
                 where c.at >= $6::timestamptz and ($7::timestamptz is null or c.started_at >= $7)
                   and ($7::timestamptz is null or not $3::boolean or not exists (
@@ -187,4 +183,19 @@ export async function fullestInterval(
     ],
   );
   return fullest ?? null;
+}
+
+/**
+ * SQL for the calls that may have been sent in a span, and some earlier ones. `at`: the send time. `started_at`: the admission.
+ * `cools_until`: the end of the wait that a throttle asked for.
+ */
+export function sentCalls(from: string, to: string): string {
+  const admitted = `started_at >= ${from} - interval '1 minute' and started_at < ${to}`;
+  return `(
+    select job_id, started_at, coalesce(sent_at, started_at) as at, costs,
+           case when outcome = 'throttled'
+                then ended_at + least(coalesce(retry_after_ms, 0), 1e10) * interval '1 millisecond' end as cools_until
+      from sluice.attempts where ${admitted} and (sent_at is not null or outcome = 'unknown')
+    union all
+    select job_id, started_at, sent_at, null, null from sluice.reconciliations where ${admitted} and sent_at is not null)`;
 }

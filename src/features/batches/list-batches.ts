@@ -7,6 +7,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
+import { type ActivityBudget, type BatchWalk, findBatches } from './list-matches.ts';
 import { batchColumns, type StoredBatch } from './read-batches.ts';
 
 export interface ListedBatch extends StoredBatch {
@@ -23,39 +24,17 @@ export interface BatchPage {
   readonly next: string | null;
 }
 
-export interface BatchWalk {
-  readonly tenant: string;
-  /** Lists batches older than this one; null: starts with the newest. */
-  readonly before: string | null;
-  readonly limit: number;
-}
-
-export interface ActivityBudget {
-  /** Up to this number of unfinished jobs in all, they are read instead of the items. This takes some 100 ms. */
-  readonly mostUnfinished: number;
-  /** Otherwise, the items that one page reads. This takes as long. */
-  readonly mostItems: number;
-}
-
 const usualBudget: ActivityBudget = { mostUnfinished: 20_000, mostItems: 100_000 };
 
 /** One page of batches. */
-export async function listBatches(
-  database: Database,
-  { tenant, before, limit }: BatchWalk,
-  { mostUnfinished, mostItems }: ActivityBudget = usualBudget,
-): Promise<BatchPage> {
-  const rows = await database.query<ListedBatch & { readonly paged: number }>(
-    `with page as materialized (
-       select b.* from sluice.batches b
-        where b.tenant = $1 and ($2::uuid is null or b.id < $2) order by b.id desc limit $3)
-     select ${batchColumns}, a.unfinished as "hasUnfinished", a.own_active as "hasOwnActive",
-            (select count(*)::int from page) as paged
-       from ${fn}.batch_activity(array(select p.id from page p order by p.id desc), $4, $5) a
-       join page b on b.id = a.id
+export async function listBatches(database: Database, walk: BatchWalk, budget = usualBudget): Promise<BatchPage> {
+  const { ids, next } = await findBatches(database, walk, budget);
+  if (ids.length === 0) return { items: [], next };
+  const items = await database.query<ListedBatch>(
+    `select ${batchColumns}, a.unfinished as "hasUnfinished", a.own_active as "hasOwnActive"
+       from ${fn}.batch_activity($1::uuid[], $2, $3) a join sluice.batches b on b.id = a.id
       order by b.id desc`,
-    [tenant, before, limit + 1, mostUnfinished, mostItems],
+    [ids, budget.mostUnfinished, budget.mostItems],
   );
-  const items = rows.slice(0, limit).map(({ paged: _, ...batch }) => batch);
-  return { items, next: items.length < (rows[0]?.paged ?? 0) ? items.at(-1)!.batchId : null };
+  return { items, next: items.length < ids.length ? (items.at(-1)?.batchId ?? ids.at(-1)!) : next };
 }

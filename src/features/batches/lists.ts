@@ -6,6 +6,7 @@ import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type BatchDependencies, type BatchProgress, type BatchStatus, batchStatus, getBatch } from './batches.ts';
 import { type ListedBatch, listBatches as readPageOfBatches } from './list-batches.ts';
+import type { BatchWalk } from './list-matches.ts';
 
 export interface BatchSummary extends ListedBatch {
   readonly status: BatchStatus;
@@ -25,9 +26,9 @@ const finished = { progress: 1, eta: null, heldBy: null } as const;
 export async function listBatches(
   deps: BatchDependencies & { readonly clock: Clock },
   tenant: string,
-  { before, limit }: { readonly before: string | null; readonly limit: number },
+  walk: Omit<BatchWalk, 'tenant'>,
 ): Promise<{ readonly items: readonly BatchSummary[]; readonly next: string | null }> {
-  const { items, next } = await readPageOfBatches(deps.database, { tenant, before, limit });
+  const { items, next } = await readPageOfBatches(deps.database, { tenant, ...walk });
   const failed = await countFailedJobs(
     deps.database,
     items.map(({ batchId }) => batchId),

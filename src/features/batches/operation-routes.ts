@@ -11,11 +11,28 @@ import { resumeBatch } from '../definitions/resume.ts';
 import { closeBatch } from '../submit/close-batch.ts';
 import type { BatchDependencies } from './batches.ts';
 import { cancelBatch } from './cancel.ts';
+import { listedStates } from './list-matches.ts';
 import { listBatches } from './lists.ts';
 import { batchProgressSchema, batchSummarySchema } from './schemas.ts';
 import { showProgress, showSummary } from './show-batch.ts';
 
 const tags = ['batches'];
+
+const batchFilters = {
+  search: z
+    .string()
+    .optional()
+    .describe(
+      'Only batches whose name or correlation id contains this text, in any case, or with this id. The last 8 digits of an id suffice, with or without `#`',
+    ),
+  upstream: z.string().optional().describe('Only batches with jobs of this upstream'),
+  state: z
+    .enum(listedStates)
+    .optional()
+    .describe(
+      'Only batches in this state. `unfinished`: `incomplete` or `processing`. `with_failures`: `failed_jobs` is not 0',
+    ),
+};
 
 export function batchOperationRoutes(app: FastifyInstance, deps: BatchDependencies & { readonly clock: Clock }): void {
   const typed = app.withTypeProvider<ZodTypeProvider>();
@@ -29,14 +46,14 @@ export function batchOperationRoutes(app: FastifyInstance, deps: BatchDependenci
         summary: 'List batches',
         description: `Newest first. ${shortPages}`,
         tags,
-        querystring: z.strictObject(listParameters),
+        querystring: z.strictObject({ ...listParameters, ...batchFilters }),
         response: { 200: listOf(batchSummarySchema).describe('A page of batches') },
       },
     },
     async (request) => {
-      const { limit } = request.query;
+      const { cursor: _cursor, limit, ...filter } = request.query;
       const before = (await request.openCursor(z.uuid())) ?? null;
-      const { items, next } = await listBatches(deps, request.principal.tenant, { before, limit });
+      const { items, next } = await listBatches(deps, request.principal.tenant, { filter, before, limit });
       return { items: items.map(showSummary), next_cursor: await request.sealCursor(next) };
     },
   );

@@ -15,6 +15,7 @@ import {
   dismissRequestSchema,
   redriveAnswerSchema,
   redriveRequestSchema,
+  statusParameter,
 } from './dead-letter-schemas.ts';
 import { type DeadLetterFilter, listDeadLetters } from './dead-letters.ts';
 import { actOnFailures, type FailureSelection, groupFailures } from './failures.ts';
@@ -36,14 +37,19 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
         summary: 'List dead letters',
         description: `Failed and held jobs of the key's tenant, newest first, without dismissed ones. ${shortPages}`,
         tags,
-        querystring: z.strictObject({ ...listParameters, ...deadLetterFilters }),
+        querystring: z.strictObject({ ...listParameters, ...deadLetterFilters, status: statusParameter }),
         response: { 200: listOf(jobSummarySchema).describe('A page of jobs') },
       },
     },
     async (request) => {
-      const { cursor, limit, ...filters } = request.query;
+      const { cursor, limit, status, ...filters } = request.query;
       const before = (await request.openCursor(z.uuid())) ?? null;
-      const page = await listDeadLetters(deps, request.principal.tenant, filterOf(filters), { before, limit });
+      const page = await listDeadLetters(
+        deps,
+        request.principal.tenant,
+        { ...filterOf(filters), status },
+        { before, limit },
+      );
       return {
         items: page.items.map(showSummary),
         next_cursor: await request.sealCursor(page.next),

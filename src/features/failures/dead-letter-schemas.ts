@@ -1,5 +1,6 @@
 /** Schemas for filtering, redriving and dismissing dead letters. */
 import { z } from 'zod';
+import { integerParameter } from '../../http/list-schemas.ts';
 import { likeJob } from './schemas.ts';
 
 export const deadLetterFilters = {
@@ -10,9 +11,13 @@ export const deadLetterFilters = {
   batch_id: z.uuid().optional().describe('Only jobs that this batch created'),
 };
 
+const byStatus = 'Only jobs whose last response had this HTTP status';
+
+export const statusParameter = integerParameter(100, 999).optional().describe(byStatus);
+
 const filterSchema = z.strictObject({
   ...deadLetterFilters,
-  status: z.number().int().min(100).max(999).optional().describe('Only jobs whose last response had this HTTP status'),
+  status: z.number().int().min(100).max(999).optional().describe(byStatus),
   like_job: likeJob,
 });
 

@@ -20,10 +20,10 @@ export const deadStates: readonly DeadState[] = ['failed', 'held'];
 export function listDeadLetters(
   deps: JobDependencies,
   tenant: string,
-  filter: DeadLetterFilter,
+  { status, ...filter }: DeadLetterFilter & Pick<JobFilter, 'status'>,
   { before, limit }: { readonly before: string | null; readonly limit: number },
 ): ReturnType<typeof listJobs> {
-  return listJobs(deps, { tenant, filter: jobFilterOf(filter), before, limit });
+  return listJobs(deps, { tenant, filter: { ...jobFilterOf(filter), status }, before, limit });
 }
 
 export function jobFilterOf({ state, reason, upstream, queue, batchId }: DeadLetterFilter): JobFilter {

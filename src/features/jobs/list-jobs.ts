@@ -30,6 +30,10 @@ export interface JobFilter {
   readonly batchId: string | null;
   readonly key: string | null;
   readonly correlationId: string | null;
+  /** The last 8 digits of the id, in lower case. */
+  readonly shortId?: string | undefined;
+  /** The HTTP status of the last response. */
+  readonly status?: number | undefined;
   /** Without dismissed jobs. */
   readonly notDismissed?: boolean;
 }
@@ -74,8 +78,15 @@ const usualBounds: WalkBounds = {
   mostForeign: 10_000,
 };
 
+/** A short id has no index, but it is compared before a candidate is looked up. */
+const shortIdBounds: WalkBounds = { ...usualBounds, mostLookedAt: 200_000, largestLook: 50_000 };
+
 /** One page of jobs. */
-export async function listJobs(database: Database, walk: JobWalk, bounds = usualBounds): Promise<JobPage<ListedJob>> {
+export async function listJobs(
+  database: Database,
+  walk: JobWalk,
+  bounds = walk.filter.shortId === undefined ? usualBounds : shortIdBounds,
+): Promise<JobPage<ListedJob>> {
   const { items, next } = await walkJobs<ListedRow>(database, walk, bounds, {
     columns: `job.id, ${summaryColumns}, attempt.truncated, encode(attempt.sha256, 'hex') as sha256`,
     joins: `${summaryJoins('candidate.id')}
@@ -160,16 +171,22 @@ class Values {
   }
 }
 
+/** As `fn.failure_causes`: a held job has its status only in its last call. */
+const lastStatus = `coalesce(done.status, (
+  select a.status from sluice.attempts a where a.job_id = job.id order by a.number desc limit 1))`;
+
 /** $1 tenant, $2 the id to come before, $3 how many candidates, $4 how many are wanted of them. */
 function lookText(lead: Lead, filter: JobFilter, { columns, joins }: View, values: Values): string {
-  const { states, reason, queue, upstream, batchId, key, correlationId, notDismissed } = filter;
+  const { states, reason, queue, upstream, batchId, key, correlationId, shortId, status, notDismissed } = filter;
   const conditions = ['job.tenant = $1', `${stateOfRows} is not null`];
-  const equal = (column: string, value: string | null) => {
+  const equal = (column: string, value: string | number | null = null) => {
     if (value !== null) conditions.push(`${column} = ${values.add(value)}`);
   };
   if (states !== null) conditions.push(`${stateOfRows} = any (${values.add(states)}::text[])`);
   if (notDismissed) conditions.push('coalesce(done.dismissed_at, parked.dismissed_at) is null');
   equal('coalesce(done.reason, parked.reason)', reason);
+  equal('right(candidate.id::text, 8)', shortId);
+  equal(lastStatus, status);
   equal('job.queue', queue);
   equal('job.upstream', upstream);
   equal('job.batch_id', batchId);

@@ -41,7 +41,7 @@ export function jobRoutes(app: FastifyInstance, deps: JobDependencies): void {
       },
     },
     async (request) => {
-      const { state, queue, upstream, batch_id, idempotency_key, correlation_id, limit } = request.query;
+      const { state, queue, upstream, batch_id, idempotency_key, correlation_id, short_id, limit } = request.query;
       const filter = {
         states: state === undefined ? null : [state],
         reason: null,
@@ -50,6 +50,7 @@ export function jobRoutes(app: FastifyInstance, deps: JobDependencies): void {
         batchId: batch_id ?? null,
         key: idempotency_key ?? null,
         correlationId: correlation_id ?? null,
+        shortId: short_id?.slice(-8).toLowerCase(),
       };
       const before = (await request.openCursor(z.uuid())) ?? null;
       const { items, next } = await listJobs(deps, { tenant: request.principal.tenant, filter, before, limit });

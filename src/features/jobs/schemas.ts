@@ -233,6 +233,11 @@ export const jobSummarySchema = jobSchema
 
 /** What a list of jobs can be narrowed to. */
 export const jobFilters = {
+  short_id: z
+    .string()
+    .regex(/^#?[0-9a-fA-F]{8}$/, 'must be the last 8 digits of an id')
+    .optional()
+    .describe('Only jobs whose id ends with these 8 digits, with or without `#`'),
   state: jobState.optional().describe('Only jobs in this state'),
   queue: z.string().optional().describe('Only jobs of this queue'),
   upstream: z.string().optional().describe('Only jobs of this upstream'),

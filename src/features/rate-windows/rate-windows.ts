@@ -290,7 +290,8 @@ async function oneWindow({ database }: RateWindowDependencies, target: WindowTar
   return { limit: target.limit, partitionKey: target.partitionKey ?? '' };
 }
 
-async function rateLimit(database: Database, name: string): Promise<RateLimit> {
+/** Throws ProblemError `not_found`. */
+export async function rateLimit(database: Database, name: string): Promise<RateLimit> {
   return (await storedLimit(database, name)).definition;
 }
 

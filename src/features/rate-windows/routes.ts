@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { showPause } from '../definitions/schemas.ts';
 import { type HideForeignId, hideForeignIds } from '../jobs/hide-foreign-ids.ts';
+import { addHistoryRoute } from './history-route.ts';
 import {
   auditRateWindow,
   coolRateWindow,
@@ -35,6 +36,7 @@ const position = z.tuple([z.string(), z.string()]);
 export function adminRateWindowRoutes(app: FastifyInstance, deps: RateWindowDependencies): void {
   addReads(app, deps);
   addAudit(app, deps);
+  addHistoryRoute(app, deps);
   addControlRoutes(app, deps);
 }
 

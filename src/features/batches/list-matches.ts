@@ -1,0 +1,102 @@
+/**
+ * Finds the batches of one page, newest first. With a filter, a page looks at a limited number of batches, and the next page
+ * continues there. Index used: batches_newest.
+ */
+
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import { batchStatus } from './batches.ts';
+import { batchUpstreams } from './read-batches.ts';
+
+export const listedStates = ['unfinished', 'with_failures', 'completed', 'cancelled'] as const;
+
+export interface BatchFilter {
+  /** A part of the name or the correlation id in any case, or the id, or its last 8 digits. */
+  readonly search?: string | undefined;
+  readonly upstream?: string | undefined;
+  readonly state?: (typeof listedStates)[number] | undefined;
+}
+
+export interface BatchWalk {
+  readonly tenant: string;
+  readonly filter?: BatchFilter;
+  /** Lists batches older than this one; null: starts with the newest. */
+  readonly before: string | null;
+  readonly limit: number;
+}
+
+export interface ActivityBudget {
+  /** Up to this number of unfinished jobs in all, they are read instead of the items. This takes some 100 ms. */
+  readonly mostUnfinished: number;
+  /** Otherwise, the items that one page reads. This takes as long. */
+  readonly mostItems: number;
+  /** The batches that one page looks at, if the filter needs their jobs. */
+  readonly mostLookedAt?: number;
+}
+
+interface Matches {
+  readonly ids: string[];
+  /** Where the next page continues; null: there is none. */
+  readonly next: string | null;
+}
+
+/** A search reads only the row of each batch, so it looks at this many times more. */
+const searchFactor = 25;
+const older = 'b.tenant = $1 and ($2::uuid is null or b.id < $2)';
+
+export async function findBatches(database: Database, walk: BatchWalk, budget: ActivityBudget): Promise<Matches> {
+  const { tenant, before, limit, filter: { search, upstream, state } = {} } = walk;
+  const last = (search ?? upstream ?? state) === undefined ? null : await lastToLookAt(database, walk, budget);
+  const byStatus = state !== undefined && state !== 'with_failures';
+  const rows = await database.query<{ id: string }>(
+    `select b.id from sluice.batches b
+      where ${older} and ($3::uuid is null or b.id >= $3)
+        and ($4::text is null or strpos(lower(b.name), lower($4)) > 0 or strpos(lower(b.correlation_id), lower($4)) > 0
+             or lower(ltrim($4, '#')) in (b.id::text, right(b.id::text, 8)))
+        and ($5::text is null or $5 = any (${batchUpstreams}))
+        ${state === 'with_failures' ? `and ${fn}.count_failed_jobs(b.id, 1) > 0` : ''}
+        ${state === 'cancelled' ? 'and b.cancelled_at is not null' : ''}
+      order by b.id desc limit $6`,
+    [tenant, before, last, search ?? null, upstream ?? null, byStatus ? null : limit + 1],
+  );
+  const found = { ids: rows.map(({ id }) => id), next: last };
+  const { ids, next } = byStatus ? await withStatus(database, found, state, budget) : found;
+  return ids.length > limit ? { ids: ids.slice(0, limit), next: ids[limit - 1]! } : { ids, next };
+}
+
+/** null: the page can look at all that are left. */
+async function lastToLookAt(
+  database: Database,
+  { tenant, before, filter: { upstream, state } = {} }: BatchWalk,
+  { mostItems, mostLookedAt = 2_000 }: ActivityBudget,
+): Promise<string | null> {
+  const most = (upstream ?? state) === undefined ? mostLookedAt * searchFactor : mostLookedAt;
+  // The failures of duplicates are looked up one by one.
+  const [row] = await database.query<{ id: string }>(
+    `select x.id from (
+       select b.id, row_number() over newest as place, sum(b.duplicate) over newest as duplicates from sluice.batches b
+        where ${older} window newest as (order by b.id desc rows unbounded preceding) order by b.id desc limit $3) x
+      where x.place = $3 or x.duplicates >= $4 limit 1`,
+    [tenant, before, most, state === 'with_failures' ? mostItems : null],
+  );
+  return row?.id ?? null;
+}
+
+async function withStatus(
+  database: Database,
+  { ids, next }: Matches,
+  state: BatchFilter['state'],
+  { mostUnfinished, mostItems }: ActivityBudget,
+): Promise<Matches> {
+  const rows = await database.query<{ id: string } & Parameters<typeof batchStatus>[0]>(
+    `select a.id, a.unfinished as "hasUnfinished", a.own_active as "hasOwnActive", b.cancelled_at is not null as cancelled,
+            exists (select 1 from sluice.batch_streams s where s.batch_id = a.id) as incomplete
+       from ${fn}.batch_activity($1::uuid[], $2, $3) a join sluice.batches b on b.id = a.id order by a.id desc`,
+    [ids, mostUnfinished, mostItems],
+  );
+  const wanted: unknown[] = state === 'unfinished' ? ['incomplete', 'processing'] : [state];
+  return {
+    ids: rows.filter((row) => wanted.includes(batchStatus(row))).map(({ id }) => id),
+    next: rows.length < ids.length ? (rows.at(-1)?.id ?? next) : next,
+  };
+}

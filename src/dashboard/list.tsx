@@ -1,11 +1,12 @@
 /** A list of the API as a table, one page at a time. It reads the pages by cursor, so its cost does not depend on the length. */
 import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
 import type { Query } from '../client/transport.ts';
 import { Loaded } from './notice.tsx';
 import { usePolled } from './poll.ts';
 import { Table, type TableProps } from './table.tsx';
 
-interface Page<T> {
+export interface Page<T> {
   readonly items: T[];
   readonly next_cursor: string | null;
 }
@@ -26,14 +27,32 @@ function Pages<T>({ path, query = {}, ...table }: ListProps<T>) {
   /** Cursors of the pages before this one and of this one; the first page has none. */
   const trail = useSignal<readonly string[]>([]);
   const { value } = trail;
+  /** With a narrow filter, the service may answer with empty pages. The page at `from` continues at `to`. */
+  const skip = useSignal<{ readonly from: typeof value; readonly to: string } | undefined>(undefined);
+  const skipped = skip.value?.from === value ? skip.value.to : undefined;
   const cursor = value.at(-1);
+  const polled = usePolled<Page<T>>(path, { ...query, cursor: skipped ?? cursor, limit: pageSize });
+  const onward = polled.data?.items.length === 0 ? polled.data.next_cursor : null;
+  useEffect(() => {
+    if (onward !== null) skip.value = { from: value, to: onward };
+  }, [onward]);
   return (
-    <Loaded from={usePolled<Page<T>>(path, { ...query, cursor, limit: pageSize })}>
+    <Loaded from={onward === null ? polled : {}}>
       {({ items, next_cursor: next }) => (
         <>
           <Table {...table} items={items} />
-          {(cursor !== undefined || next !== null) && (
+          {((skipped ?? cursor) !== undefined || next !== null) && (
             <div class="buttons">
+              {skipped !== undefined && (
+                <button
+                  type="button"
+                  onClick={() => {
+                    skip.value = undefined;
+                  }}
+                >
+                  Search again
+                </button>
+              )}
               <button
                 type="button"
                 disabled={cursor === undefined}

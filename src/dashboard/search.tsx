@@ -1,10 +1,10 @@
-/** Finds a job or batch by id, and jobs by idempotency key or correlation id. `/` moves the focus to the field. */
-import { useEffect, useRef } from 'preact/hooks';
-import type { ListJobsData } from '../client/api-types.ts';
-import { SluiceError } from '../client/errors.ts';
-import { call } from './api.ts';
-import { problemText, said } from './notice.tsx';
+/** The search field, and the page of its results. A single result opens at once. `/` moves the focus to the field. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { find, type Match } from './find.ts';
+import { Loaded, problemText, said } from './notice.tsx';
+import type { Polled } from './poll.ts';
 import { link } from './route.ts';
+import { Table } from './table.tsx';
 
 export function Search() {
   const field = useRef<HTMLInputElement>(null);
@@ -30,8 +30,8 @@ export function Search() {
         <input
           ref={field}
           type="search"
-          aria-label="Find an id, idempotency key or correlation id"
-          placeholder="Find id or key"
+          aria-label="Find a name, id or key"
+          placeholder="Find name, id or key"
           spellcheck={false}
         />
       </form>
@@ -39,41 +39,55 @@ export function Search() {
   );
 }
 
+/** The result of the last search that has not yet been shown on its page. */
+let pending: { readonly text: string; readonly matches: readonly Match[] } | undefined;
+
 async function open(text: string): Promise<void> {
   if (text === '') return;
   try {
-    const found = await find(text);
-    if (found === undefined)
-      said.value = { text: `Nothing has the id, idempotency key or correlation id “${text}”.`, failed: true };
-    else location.hash = found;
+    const matches = await find(text);
+    pending = matches.length > 1 ? { text, matches } : undefined;
+    if (matches.length === 0) said.value = { text: nothing(text), failed: true };
+    else location.hash = pending === undefined ? matches[0]!.address : link('search', text);
   } catch (error) {
     said.value = { text: problemText(error as Error), failed: true };
   }
 }
 
-const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
-
-/** The address of the page that shows it. */
-async function find(text: string): Promise<string | undefined> {
-  if (uuid.test(text)) {
-    const { items } = await call<ListJobsData>('GET', '/v1/jobs', { query: { batch_id: text, limit: 1 } });
-    if (items.length > 0 || (await exists(`/v1/batches/${text}`))) return link('batches', text);
-    if (await exists(`/v1/jobs/${text}`)) return link('jobs', text);
-  }
-  for (const name of ['idempotency_key', 'correlation_id']) {
-    const { items } = await call<ListJobsData>('GET', '/v1/jobs', { query: { [name]: text, limit: 2 } });
-    if (items.length === 1) return link('jobs', items[0]!.job_id);
-    if (items.length > 1) return link('jobs', undefined, { [name]: text });
-  }
-  return undefined;
+function nothing(text: string): string {
+  return `Nothing has the name, id or key “${text}”.`;
 }
 
-async function exists(path: string): Promise<boolean> {
-  try {
-    await call('GET', path);
-    return true;
-  } catch (error) {
-    if (error instanceof SluiceError && error.status === 404) return false;
-    throw error;
-  }
+/** The page for a search with several results. */
+export function Matches({ text }: { readonly text: string }) {
+  const [found, setFound] = useState<Polled<readonly Match[]>>({});
+  useEffect(() => {
+    const finding = pending?.text === text ? Promise.resolve(pending.matches) : find(text);
+    pending = undefined;
+    finding.then(
+      (data) => setFound({ data }),
+      (error: Error) => setFound({ error }),
+    );
+  }, [text]);
+  return (
+    <>
+      <h1>Search for “{text}”</h1>
+      <section class="matches">
+        <Loaded from={found}>
+          {(matches) => (
+            <Table
+              caption="Results"
+              columns={[
+                ['Name', ({ name, address }) => <a href={address}>{name}</a>],
+                ['Kind', ({ kind }) => kind, 'number'],
+              ]}
+              items={matches}
+              keyOf={({ address }) => address}
+              empty={nothing(text)}
+            />
+          )}
+        </Loaded>
+      </section>
+    </>
+  );
 }

@@ -1,36 +1,61 @@
-/** Batches, newest first: how far each is, when it ends and what it waits for. */
+/** Batches, newest first: what each is, how far it is, what it waits for, and how much has failed. */
 import type { BatchSummary } from '../../client/api-types.ts';
-import { counted, percent, shortId } from '../format.ts';
+import { Filters, useNames } from '../filters.tsx';
+import { count, counted, percent, shortId } from '../format.ts';
 import { List } from '../list.tsx';
 import { link } from '../route.ts';
-import { State } from '../state.tsx';
+import { StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, Until } from '../time.tsx';
 
-export function Batches() {
+const states = ['unfinished', 'with_failures', 'completed', 'cancelled'];
+
+export function Batches({ filter }: { readonly filter: Readonly<Record<string, string>> }) {
   return (
     <>
-      <h1>Batches</h1>
-      <section>
+      <div class="heading">
+        <h1>Batches</h1>
+        <a href={link('jobs')}>All jobs</a>
+      </div>
+      <section class="filtered">
+        <Filters
+          of={[
+            { name: 'search', label: 'Name or id' },
+            { name: 'upstream', label: 'Upstream', options: useNames('upstreams') },
+            { name: 'state', label: 'State', options: states, areCodes: true },
+          ]}
+        />
         <List
           path="/v1/batches"
+          query={filter}
           caption="Batches, newest first"
-          columns={batchColumns}
+          columns={[...batchColumns, failures]}
           keyOf={(batch) => batch.batch_id}
-          empty="No batch yet. Submit one with POST /v1/batches or “sluice submit”."
+          empty={
+            Object.keys(filter).length > 0
+              ? 'No batch fits these filters.'
+              : 'No batch yet. Run a table, or submit one with POST /v1/batches or “sluice submit”.'
+          }
         />
       </section>
     </>
   );
 }
 
+/** More upstreams are only counted. */
+const mostUpstreams = 3;
+
 export const batchColumns: Column<BatchSummary>[] = [
   [
     'Batch',
-    ({ batch_id, correlation_id, created_at }) => (
+    ({ batch_id, name, correlation_id, upstreams, created_at }) => (
       <>
-        <a href={link('batches', batch_id)}>{correlation_id ?? shortId(batch_id)}</a>
+        <a href={link('batches', batch_id)}>{name ?? correlation_id ?? shortId(batch_id)}</a>
         <span class="under">
+          {upstreams.length > mostUpstreams ? counted(upstreams.length, 'upstream') : upstreams.join(', ')}
+        </span>
+        <span class="under">
+          {(name ?? correlation_id) !== null && `${shortId(batch_id)}, `}
           <Ago time={created_at} />
         </span>
       </>
@@ -38,10 +63,9 @@ export const batchColumns: Column<BatchSummary>[] = [
   ],
   [
     'State',
-    ({ status, held_by, eta }) => (
+    ({ condition, eta }) => (
       <>
-        <State is={held_by === null ? status : 'stopped'} />
-        {held_by !== null && <span class="under">{held_by.upstream} refuses all calls</span>}
+        <StateOf state={condition} />
         {eta !== null && (
           <span class="under">
             ends <Until time={eta.at} />
@@ -62,4 +86,18 @@ export const batchColumns: Column<BatchSummary>[] = [
     ),
     'bar',
   ],
+];
+
+/** On a narrow screen, the state tells of failures. */
+const failures: Column<BatchSummary> = [
+  'Failed',
+  ({ batch_id, failed_jobs }) =>
+    failed_jobs ? (
+      <a href={link('batches', batch_id)} aria-label={`${count(failed_jobs)} failed`}>
+        {count(failed_jobs)}
+      </a>
+    ) : (
+      '–'
+    ),
+  'number wide',
 ];

@@ -1,30 +1,43 @@
 /** Failed and held jobs of all batches: by cause, and one by one. */
-import { words } from '../format.ts';
+import { useEffect, useState } from 'preact/hooks';
+import type { FailureGroup, FailureGroups as Groups } from '../../client/api-types.ts';
+import { call } from '../api.ts';
+import { Filters, useNames } from '../filters.tsx';
 import { List } from '../list.tsx';
-import { link } from '../route.ts';
 import { FailureGroups } from './failure-groups.tsx';
 import { jobColumns } from './jobs.tsx';
 
+const path = '/admin/dead-letter';
+const ofGroups = ['upstream', 'reason', 'status'] as const;
+
 export function DeadLetters({ filter }: { readonly filter: Readonly<Record<string, string>> }) {
-  const path = '/admin/dead-letter';
-  const named = Object.entries(filter).map(([name, value]) => `${name} ${words(value)}`);
+  const [groups, setGroups] = useState<readonly FailureGroup[]>([]);
+  // The options are read once, so that they do not change under the hand. The groups below show an error.
+  useEffect(() => void call<Groups>('GET', `${path}/groups`).then(({ items }) => setGroups(items), () => undefined), []);
+  const optionsOf = (name: 'reason' | 'status') => groups.map((group) => String(group[name] ?? '')).sort();
+  const fits = (group: FailureGroup) => ofGroups.every((name) => !filter[name] || filter[name] === String(group[name]));
   return (
     <>
       <div class="headline">
         <h1>Dead letters</h1>
         <p>Jobs that failed or need your decision. They stay until you retry or dismiss them.</p>
       </div>
+      <Filters
+        of={[
+          { name: 'upstream', label: 'Upstream', options: useNames('upstreams') },
+          { name: 'reason', label: 'Reason', options: optionsOf('reason'), areCodes: true },
+          { name: 'status', label: 'Status', options: optionsOf('status') },
+        ]}
+      />
       <FailureGroups
         path={`${path}/groups`}
         retryPath={`${path}/redrive`}
         dismissPath={`${path}/dismiss`}
-        empty="There is no dead letter."
+        only={fits}
+        empty={Object.keys(filter).length > 0 ? 'No group fits these filters.' : 'There is no dead letter.'}
       />
       <section>
-        <div class="heading">
-          <h2>{named.length === 0 ? 'Jobs' : `Jobs with ${named.join(', ')}`}</h2>
-          {named.length > 0 && <a href={link('dead-letters')}>All dead letters</a>}
-        </div>
+        <h2>Jobs</h2>
         <List
           path={path}
           query={filter}

@@ -18,15 +18,17 @@ interface GroupsProps {
   readonly dismissPath: string;
   /** The text to show if there are no groups. */
   readonly empty?: string;
+  /** Selects the groups to show. Default: all. */
+  readonly only?: (group: FailureGroup) => boolean;
 }
 
-export function FailureGroups({ path, empty, ...actions }: GroupsProps) {
+export function FailureGroups({ path, empty, only = () => true, ...actions }: GroupsProps) {
   return (
     <Loaded from={usePolled<Groups>(path)}>
       {({ items }) =>
-        items.length === 0
+        !items.some(only)
           ? empty !== undefined && <p class="empty">{empty}</p>
-          : items.map((group) => <Group key={group.job_id} group={group} {...actions} />)
+          : items.filter(only).map((group) => <Group key={group.job_id} group={group} {...actions} />)
       }
     </Loaded>
   );

@@ -1,12 +1,12 @@
 /** One job: why it waits or how it ended, then its calls, then what was sent and answered. */
-import type { Explanation, Job as JobData } from '../../client/api-types.ts';
+import type { Explanation, Job as JobData, Upstream } from '../../client/api-types.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
-import { indentJson, words } from '../format.ts';
+import { indentJson, shortId, words } from '../format.ts';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
-import { State } from '../state.tsx';
+import { State, StateOf } from '../state.tsx';
 import { At, Until } from '../time.tsx';
 import { Timeline } from './timeline.tsx';
 
@@ -17,7 +17,7 @@ export function Job({ id }: { readonly id: string }) {
       {(job) => (
         <>
           <p class="crumb">
-            <a href={link('batches', job.batch_id)}>{job.correlation_id ?? 'Batch'}</a>
+            <a href={link('batches', job.batch_id)}>Batch {job.correlation_id ?? shortId(job.batch_id)}</a>
           </p>
           <div class="heading">
             <h1>{job.idempotency_key}</h1>
@@ -130,7 +130,10 @@ function Request({ job }: { readonly job: JobData }) {
           </code>
         </dd>
         <dt>Upstream</dt>
-        <dd>{upstream}</dd>
+        <dd>
+          <a href={link('upstreams', upstream)}>{upstream}</a>
+          {job.ended_at === null && <UpstreamState name={upstream} />}
+        </dd>
         <dt>Queue</dt>
         <dd>{queue}</dd>
         {partition_key !== null && (
@@ -157,6 +160,16 @@ function Request({ job }: { readonly job: JobData }) {
       {body_base64 !== undefined && <Body text={body_base64} />}
       {(body !== undefined || body_text !== undefined) && <Body text={body_text ?? JSON.stringify(body, null, 2)} />}
     </>
+  );
+}
+
+/** Shows nothing to a key that may not read upstreams. */
+function UpstreamState({ name }: { readonly name: string }) {
+  const { data } = usePolled<Upstream>(`/admin/upstreams/${encodeURIComponent(name)}`);
+  return data === undefined ? null : (
+    <div>
+      <StateOf state={data.condition} />
+    </div>
   );
 }
 

@@ -1,19 +1,27 @@
 /** Jobs that fit a filter, newest first: where the search and the figures of other pages lead. */
 import type { JobSummary } from '../../client/api-types.ts';
-import { words } from '../format.ts';
+import { Filters, useNames } from '../filters.tsx';
+import { shortId, words } from '../format.ts';
 import { List } from '../list.tsx';
 import { link } from '../route.ts';
 import { State } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago } from '../time.tsx';
 
+const states: JobSummary['state'][] = ['scheduled', 'ready', 'running', 'succeeded', 'failed', 'held', 'cancelled', 'expired'];
+
 export function Jobs({ filter }: { readonly filter: Readonly<Record<string, string>> }) {
-  const named = Object.entries(filter).map(([name, value]) => `${words(name)} ${value}`);
   return (
     <>
       <h1>Jobs</h1>
-      <p class="soft">{named.length === 0 ? 'All jobs' : `With ${named.join(', ')}`}, newest first.</p>
       <section>
+        <Filters
+          of={[
+            { name: 'state', label: 'State', options: states },
+            { name: 'upstream', label: 'Upstream', options: useNames('upstreams') },
+            { name: 'queue', label: 'Queue', options: useNames('queues') },
+          ]}
+        />
         <List
           path="/v1/jobs"
           query={filter}
@@ -34,7 +42,7 @@ export const jobColumns: Column<JobSummary>[] = [
       <>
         <a href={link('jobs', job_id)}>{idempotency_key}</a>
         <span class="under">
-          <Ago time={created_at} />
+          {shortId(job_id)}, <Ago time={created_at} />
         </span>
       </>
     ),
@@ -49,5 +57,6 @@ export const jobColumns: Column<JobSummary>[] = [
     ),
   ],
   ['Upstream', ({ upstream }) => upstream, 'wide'],
+  ['Queue', ({ queue }) => queue, 'wide'],
   ['Response', ({ response }) => response?.status ?? '–', 'number'],
 ];

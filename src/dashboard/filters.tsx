@@ -1,0 +1,74 @@
+/** The filters of a list. They live in the address, so that a filtered list can be reloaded and shared. */
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { apiKey } from './api.ts';
+import { type DefinitionKind, definitionNames } from './definition-names.ts';
+import { words } from './format.ts';
+import { link, route } from './route.ts';
+
+export interface Filter {
+  /** The parameter, in the address and in the API. */
+  readonly name: string;
+  readonly label: string;
+  /** Without options, it is a field for text. */
+  readonly options?: readonly string[];
+  /** The options are codes of the API, which are shown as words. */
+  readonly areCodes?: boolean;
+}
+
+/** Other parameters of the address, as links set them, get a field too. */
+export function Filters({ of }: { readonly of: readonly Filter[] }) {
+  const { page, query } = route.value;
+  const others = Object.keys(query).filter((name) => !of.some((filter) => filter.name === name));
+  const all: Filter[] = [...of, ...others.map((name) => ({ name, label: words(name) }))];
+  return (
+    <fieldset class="fields filters">
+      <legend class="hidden">Filters</legend>
+      {all.map((filter) => (
+        <Field key={filter.name} {...filter} value={query[filter.name] ?? ''} />
+      ))}
+      {Object.keys(query).length > 0 && <a href={link(page)}>Show all</a>}
+    </fieldset>
+  );
+}
+
+function Field({ name, label, options, areCodes, value }: Filter & { readonly value: string }) {
+  const input = useRef<HTMLInputElement>(null);
+  // Only when the address changes, because the page is also drawn while a person types.
+  useLayoutEffect(() => {
+    if (input.current !== null) input.current.value = value;
+  }, [value]);
+  const set = ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) => {
+    const { page, query } = route.value;
+    location.hash = link(page, null, { ...query, [name]: currentTarget.value.trim() || undefined });
+  };
+  return options === undefined ? (
+    <label class="text">
+      {label}
+      <input
+        ref={input}
+        type="search"
+        spellcheck={false}
+        onChange={set}
+        onInput={(event) => event.currentTarget.value === '' && set(event)}
+      />
+    </label>
+  ) : (
+    <label>
+      {label}
+      <select value={value} onChange={set}>
+        {[...new Set(['', ...options, value])].map((option) => (
+          <option key={option} value={option}>
+            {option === '' ? 'all' : areCodes ? words(option) : option}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+/** The options for a filter by upstream or queue. If they cannot be read, the list below shows why. */
+export function useNames(kind: DefinitionKind): readonly string[] {
+  const [names, setNames] = useState<readonly string[]>([]);
+  useEffect(() => void definitionNames(kind).then(setNames, () => undefined), [kind, apiKey.value]);
+  return names;
+}

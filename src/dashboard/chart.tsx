@@ -55,7 +55,9 @@ function Figure({ history }: { readonly history: RateWindowPeriods }) {
         <pattern id="hatch" width="6" height="6" patternUnits="userSpaceOnUse" patternTransform="rotate(45)">
           <path class="hatch" d="M1 0v6" />
         </pattern>
-        {periods.map(({ cooling }, at) => cooling && <rect key={at} class="cooling" x={x(at)} width={x(1)} height="100%" />)}
+        {periods.map(
+          ({ cooling }, at) => cooling && <rect key={at} class="cooling" x={x(at)} width={x(1)} height="100%" />,
+        )}
         {ticks.map(([value, label]) => (
           <g key={value}>
             <line class={value === 0 ? 'axis' : 'grid'} x2="100%" y1={y(value)} y2={y(value)} />
@@ -84,7 +86,12 @@ function Figure({ history }: { readonly history: RateWindowPeriods }) {
         {[...new Set([0, Math.round(last / 2), last])].map((at) => (
           <g key={at}>
             <line class="axis tick" x1={x(at)} x2={x(at)} y1="100%" y2="103%" />
-            <text x={at === last && at > 0 ? '100%' : x(at)} y="100%" dy={20} text-anchor={at === 0 ? 'start' : at === last ? 'end' : 'middle'}>
+            <text
+              x={at === last && at > 0 ? '100%' : x(at)}
+              y="100%"
+              dy={20}
+              text-anchor={at === 0 ? 'start' : at === last ? 'end' : 'middle'}
+            >
               {timeLabel(history, periods[at]!.from)}
             </text>
           </g>
@@ -124,7 +131,14 @@ function Bars({ history, top }: { readonly history: RateWindowPeriods; readonly 
       {periods.map(
         ({ from, starts, before_change }, at) =>
           starts > 0 && (
-            <rect key={from} class={before_change ? 'earlier' : 'starts'} x={x(at + 0.15)} width={x(0.7)} y={y(starts)} height={share(starts / top)}>
+            <rect
+              key={from}
+              class={before_change ? 'earlier' : 'starts'}
+              x={x(at + 0.15)}
+              width={x(0.7)}
+              y={y(starts)}
+              height={share(starts / top)}
+            >
               <title>{`${timeLabel(history, from)}: ${counted(starts, 'start')}`}</title>
             </rect>
           ),

@@ -14,7 +14,7 @@ import { Limits } from './pages/limits.tsx';
 import { Overview } from './pages/overview.tsx';
 import { Workers } from './pages/workers.tsx';
 import { link, type Route, route } from './route.ts';
-import { Search } from './search.tsx';
+import { Matches, Search } from './search.tsx';
 import { tick } from './time.tsx';
 
 const Run = onDemand(async () => (await import('./run/run.tsx')).Run);
@@ -93,7 +93,7 @@ function Page({ page, id, query }: Route) {
     case 'start':
       return <FirstRun />;
     case 'batches':
-      return id === undefined ? <Batches /> : <Batch id={id} filter={query} />;
+      return id === undefined ? <Batches filter={query} /> : <Batch id={id} filter={query} />;
     case 'limits':
       return id === undefined ? <Limits /> : <Limit name={id} partitionKey={query.partition_key} />;
     case 'jobs':
@@ -102,6 +102,8 @@ function Page({ page, id, query }: Route) {
       return <DeadLetters filter={query} />;
     case 'run':
       return <Run upstream={query.upstream} />;
+    case 'search':
+      return <Matches text={id ?? ''} />;
     case 'workers':
       return <Workers />;
     default:

@@ -53,7 +53,12 @@ t.test('every route of the document has a method, and no method asks for another
     ...[upstreams, queues].flatMap((kind) => [kind.pause('ID'), kind.resume('ID')]),
     ...[accounts.get('ID', 'ID'), accounts.put('ID', 'ID', none), accounts.delete('ID', 'ID')],
     ...[apiKeys.get('ID'), apiKeys.create(none), apiKeys.delete('ID')],
-    ...[admin.rateWindow('ID'), admin.auditRateWindow('ID'), admin.coolDownRateWindow('ID', none)],
+    ...[
+      admin.rateWindow('ID'),
+      admin.auditRateWindow('ID'),
+      admin.getRateWindowPeriods('ID'),
+      admin.coolDownRateWindow('ID', none),
+    ],
     ...[admin.pauseRateWindow('ID'), admin.resumeRateWindow('ID'), admin.resetRateWindow('ID')],
     ...[admin.redriveDeadLetters(none), admin.dismissDeadLetters(none), admin.deadLetterGroups()],
     ...[admin.overview(), admin.resume(), admin.stats(), client.me()],

@@ -88,16 +88,12 @@ export const batchColumns: Column<BatchSummary>[] = [
   ],
 ];
 
+/** The API stops counting here. */
+const mostFailed = 1_000;
+
 /** On a narrow screen, the state tells of failures. */
 const failures: Column<BatchSummary> = [
   'Failed',
-  ({ batch_id, failed_jobs }) =>
-    failed_jobs ? (
-      <a href={link('batches', batch_id)} aria-label={`${count(failed_jobs)} failed`}>
-        {count(failed_jobs)}
-      </a>
-    ) : (
-      '–'
-    ),
+  ({ failed_jobs: failed }) => (failed ? `${count(failed)}${failed >= mostFailed ? '+' : ''}` : '–'),
   'number wide',
 ];

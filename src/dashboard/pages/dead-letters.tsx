@@ -13,7 +13,14 @@ const ofGroups = ['upstream', 'reason', 'status'] as const;
 export function DeadLetters({ filter }: { readonly filter: Readonly<Record<string, string>> }) {
   const [groups, setGroups] = useState<readonly FailureGroup[]>([]);
   // The options are read once, so that they do not change under the hand. The groups below show an error.
-  useEffect(() => void call<Groups>('GET', `${path}/groups`).then(({ items }) => setGroups(items), () => undefined), []);
+  useEffect(
+    () =>
+      void call<Groups>('GET', `${path}/groups`).then(
+        ({ items }) => setGroups(items),
+        () => undefined,
+      ),
+    [],
+  );
   const optionsOf = (name: 'reason' | 'status') => groups.map((group) => String(group[name] ?? '')).sort();
   const fits = (group: FailureGroup) => ofGroups.every((name) => !filter[name] || filter[name] === String(group[name]));
   return (

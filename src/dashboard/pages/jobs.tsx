@@ -8,7 +8,16 @@ import { State } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago } from '../time.tsx';
 
-const states: JobSummary['state'][] = ['scheduled', 'ready', 'running', 'succeeded', 'failed', 'held', 'cancelled', 'expired'];
+const states: JobSummary['state'][] = [
+  'scheduled',
+  'ready',
+  'running',
+  'succeeded',
+  'failed',
+  'held',
+  'cancelled',
+  'expired',
+];
 
 export function Jobs({ filter }: { readonly filter: Readonly<Record<string, string>> }) {
   return (

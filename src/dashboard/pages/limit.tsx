@@ -9,9 +9,9 @@ import { List } from '../list.tsx';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
-import { State } from '../state.tsx';
-import { At, Until } from '../time.tsx';
-import { PauseButton, PausedBy, Usage, windowColumns } from './limits.tsx';
+import { State, StateOf } from '../state.tsx';
+import { At } from '../time.tsx';
+import { PauseButton, Usage, windowColumns } from './limits.tsx';
 
 export function Limit({ name, partitionKey }: { readonly name: string; readonly partitionKey: string | undefined }) {
   const path = `/admin/rate-windows/${encodeURIComponent(name)}`;
@@ -35,6 +35,10 @@ function Windows({ path, name }: { readonly path: string; readonly name: string 
     <>
       <h1>{name}</h1>
       <section>
+        <h2>The busiest partition key</h2>
+        <Chart window={{ limit: name }} />
+      </section>
+      <section>
         <List
           path={path}
           caption="Windows by partition key"
@@ -48,7 +52,7 @@ function Windows({ path, name }: { readonly path: string; readonly name: string 
 }
 
 function Window({ window }: { readonly window: RateWindow }) {
-  const { limit, partition_key, state, pause, cooldown, waiting_jobs, in_flight, resets_at } = window;
+  const { limit, partition_key, state, condition, cooldown, waiting_jobs, in_flight } = window;
   return (
     <>
       <div class="heading">
@@ -59,15 +63,12 @@ function Window({ window }: { readonly window: RateWindow }) {
       </div>
       <div class="lead">
         <p>
-          <State is={state} />
-          {cooldown === null && state === 'exhausted' && resets_at !== null && (
-            <>
-              {' '}
-              until <Until time={resets_at} />
-            </>
+          <StateOf state={condition} />
+          {cooldown?.job_id != null && (
+            <a class="tiny" href={link('jobs', cooldown.job_id)}>
+              See the job that began the cooldown
+            </a>
           )}
-          <PausedBy pause={pause} />
-          {cooldown !== null && <Cooldown {...cooldown} />}
         </p>
       </div>
       <Chart window={window} />
@@ -87,27 +88,6 @@ function Window({ window }: { readonly window: RateWindow }) {
           <dd>{counted(in_flight, 'call')}</dd>
         </div>
       </dl>
-    </>
-  );
-}
-
-/** Until when it is closed, with the answer of the upstream that closed it, and the job that received it. */
-function Cooldown({ until, reason, status, header, job_id, at }: NonNullable<RateWindow['cooldown']>) {
-  const answer = `The upstream answered ${status}${header === null ? '' : ` with Retry-After ${header}`}`;
-  return (
-    <>
-      {' '}
-      until <Until time={until} />
-      <span class="under">
-        {status === null ? reason : answer} at <At time={at} />
-        {job_id !== null && (
-          <>
-            {' '}
-            to <a href={link('jobs', job_id)}>this job</a>
-          </>
-        )}
-        .
-      </span>
     </>
   );
 }

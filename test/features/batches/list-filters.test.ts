@@ -36,7 +36,7 @@ const good = await batch('Orders 100%.csv', item('a'));
 await end();
 const bad = await batch('contacts.xlsx', item('b', 'crm'));
 await end({
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream' },
+  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
   outcome: 'rejected',
   status: 422,
 });

@@ -28,12 +28,12 @@ const pages = [
   ['workers', 'Workers'],
 ] as const;
 
-const FirstRun = onDemand(async () => (await import('./forms/first-run.tsx')).FirstRun);
+const FormPage = onDemand(async () => (await import('./forms/pages.tsx')).FormPage);
 
 function App() {
-  const { page, id } = route.value;
+  const { page, id, query } = route.value;
   const main = useRef<HTMLElement>(null);
-  const address = `${page}/${id}`;
+  const address = `${page}/${id}/${query.account}/${query.edit}`;
   const first = useRef(address);
   // A new page begins at its heading, for sighted visitors and for screen readers. The focus moves before the page is painted:
   // later, it could leave a button that a fast visitor has reached already.
@@ -91,10 +91,13 @@ function Page({ page, id, query }: Route) {
     case '':
       return <Overview />;
     case 'start':
-      return <FirstRun />;
+    case 'new':
+    case 'upstreams':
+      return <FormPage page={page} id={id} query={query} />;
     case 'batches':
       return id === undefined ? <Batches filter={query} /> : <Batch id={id} filter={query} />;
     case 'limits':
+      if ('edit' in query) return <FormPage page={page} id={id} query={query} />;
       return id === undefined ? <Limits /> : <Limit name={id} partitionKey={query.partition_key} />;
     case 'jobs':
       return id === undefined ? <Jobs filter={query} /> : <Job id={id} />;

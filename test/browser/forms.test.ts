@@ -27,6 +27,8 @@ const { page, press, sees, inspect, errors } = await openBrowser(t, { width: 360
 
 const field = (label: string) => page.getByLabel(label, { exact: true });
 
+const authorizations = () => api.log.requests.map(({ headers }) => headers.authorization);
+
 async function ask(method: string, path: string, body?: object): Promise<Record<string, unknown>> {
   const json = body && { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
   const response = await fetch(url + path, { method, ...json });
@@ -97,9 +99,152 @@ t.test('the first run leads by keyboard past a wrong token to the answer of a te
   t.match(await page.locator('pre').textContent(), markup);
   await check(t, 'third-step');
 
+  t.same(authorizations(), ['Bearer wrong-token', 'Bearer right-token']);
   t.equal(await page.locator('.result').getByText('Run a table').getAttribute('href'), '#/run?upstream=api');
   t.match(await ask('GET', '/admin/upstreams/api'), { idempotency_header: null, credentials: { type: 'header' } });
   t.match((await ask('GET', '/admin/rate-limits')).items, [{ limit: 100, per: 60, upstreams: ['api'] }]);
+});
+
+t.test('a preset gets its token as credentials, and never replaces a definition', async (t) => {
+  await page.reload();
+  await field('API').selectOption('shopify');
+  await field('Token').fill('shop-token');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Address'), 'is an example');
+  await field('API').selectOption('anthropic');
+  t.equal(await field('Token').inputValue(), '', 'the token of one API does not go to another');
+  await field('Address').fill(api.url);
+  await field('Allow private addresses').check();
+  await field('Token').fill('a$&b');
+  await field('Name').fill('api');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Name'), 'exists already');
+  await check(t, 'preset');
+  await field('Name').fill('model');
+  await page.keyboard.press('Enter');
+  await field('model-requests, per minute').fill('50');
+  await check(t, 'preset-quota');
+  await page.keyboard.press('Enter');
+  await field('Path').fill('/me');
+  await page.keyboard.press('Enter');
+  await sees('The API answered 200');
+  t.match(api.log.requests.at(-1)!.headers, { 'x-api-key': 'a$&b', 'anthropic-version': /\d/ });
+  t.match(await ask('GET', '/admin/rate-limits/model-requests'), { limit: 50, burst: 49, upstreams: ['model'] });
+});
+
+t.test('an edit keeps the credentials, the other fields and what others have changed meanwhile', async (t) => {
+  const path = '/admin/upstreams/api';
+  await page.goto(`${url}/#/upstreams/api`);
+  await field('Time limit of a call, in milliseconds').fill('9000');
+  await page.getByText('More settings').click();
+  const json = field('Other fields, as JSON');
+  const others = await json.inputValue();
+  await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 0'));
+  await page.getByText('More settings').click();
+  await field('Address').press('Enter');
+  t.match(await errorAt('Other fields, as JSON'), 'retry.max_attempts');
+  await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 7'));
+
+  await ask('PUT', path, { ...(await ask('GET', path)), retry: { cap_ms: 4000 }, headers: { 'x-team': 'a' } });
+  const before = await ask('POST', `${path}/pause`);
+  await page.locator('.lead').getByText('paused').first().waitFor();
+  await check(t, 'upstream');
+  await field('Address').press('Enter');
+  await sees('Saved api.');
+  const after = await ask('GET', path);
+  const retry = { ...(before.retry as object), max_attempts: 7 };
+  t.strictSame(after, { ...before, timeout_ms: 9000, retry, updated_at: after.updated_at });
+});
+
+t.test('a test call to a paused upstream is cancelled, and says why', async (t) => {
+  await field('Path').press('Enter');
+  await sees('The call was not sent');
+  t.match((await ask('GET', '/v1/jobs')).items, [{ state: 'cancelled' }]);
+  t.match(await ask('GET', '/admin/upstreams/api'), { paused: true });
+});
+
+t.test('an account is created, found by its key, and deleted once no job needs it', async (t) => {
+  const key = `a/b ${markup}`;
+  const path = `/admin/upstreams/api/accounts/${encodeURIComponent(key)}`;
+  await press('New account');
+  await field('Key').fill(key);
+  await field('Credentials').selectOption('oauth2_refresh_token');
+  await field('Token address').fill(`${api.url}/token`);
+  await field('Client id').fill('app');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Refresh token'), 'required');
+  await check(t, 'new-account');
+  await field('Refresh token').fill('first-refresh-token');
+  await page.keyboard.press('Enter');
+  await sees(`Created ${key}.`);
+  t.match(await ask('GET', path), { credentials: { type: 'oauth2_refresh_token' } });
+
+  await press('api');
+  await page.getByRole('row', { name: `${key} OAuth refresh token` }).waitFor();
+  await field('Key of an account').fill(key);
+  await page.keyboard.press('Enter');
+  await page.getByRole('heading', { name: key }).waitFor();
+  await field('Credentials').selectOption('basic');
+  await field('User name').fill('user');
+  await page.keyboard.press('Enter');
+  await sees(`Saved ${key}.`);
+  t.match(await ask('GET', path), { credentials: { type: 'basic' } });
+  t.equal(await field('User name').count(), 0, 'the form has forgotten them');
+  await field('Credentials').selectOption('remove');
+  await field('Tenant').press('Enter');
+  await sees('as the upstream');
+
+  const item = { idempotency_key: 'waits', upstream: 'api', path: '/', partition_key: key };
+  const { batch_id } = await ask('POST', '/v1/batches', { items: [item] });
+  const remove = async () => {
+    await press('Delete the account…');
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete the account' }).press('Enter');
+  };
+  await remove();
+  await sees('unfinished jobs need it');
+  await ask('POST', `/v1/batches/${batch_id}/cancel`);
+  await remove();
+  await sees(`Deleted ${key}.`);
+  t.match(await ask('GET', path), { code: 'not_found' });
+});
+
+t.test('a new upstream has no idempotency header, and a limit can change its algorithm', async (t) => {
+  await page.goto(`${url}/#/new/upstream`);
+  await field('Address').fill('https://api.example.test');
+  for (const [name, error] of [
+    ['api', 'exists already'],
+    ['Not A Name', 'a-z'],
+  ] as const) {
+    await field('Name').fill(name);
+    await page.keyboard.press('Enter');
+    await page.locator('.error').getByText(error).waitFor();
+    t.match(await errorAt('Name'), error);
+  }
+  await field('Name').fill('crm');
+  await page.keyboard.press('Enter');
+  await sees('Created crm.');
+  t.match(await ask('GET', '/admin/upstreams/crm'), { idempotency_header: null });
+
+  await page.goto(`${url}/#/new/limit`);
+  await field('Calls').fill('500');
+  await field('Counted').selectOption('calendar_window');
+  await field('Per').selectOption('day');
+  await field('Name').fill('daily');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('api'), 'upstream');
+  await check(t, 'new-limit');
+  await field('crm').check();
+  await field('Name').press('Enter');
+  await sees('Created daily.');
+  const path = '/admin/rate-limits/daily';
+  t.match(await ask('GET', path), { limit: 500, calendar: 'day', upstreams: ['crm'] });
+
+  await page.goto(`${url}/#/limits/daily?edit`);
+  await field('Counted').selectOption('sliding_window');
+  await field('Per seconds').fill('30');
+  await page.keyboard.press('Enter');
+  await sees('Saved daily.');
+  t.match(await ask('GET', path), { limit: 500, per: 30, algorithm: 'sliding_window', calendar: undefined });
 });
 
 t.test('no script has failed, and the policy has blocked nothing', async (t) => {

@@ -1,4 +1,5 @@
 /** Where the admin API keeps definitions, and the requests that several forms share. */
+import { SluiceError } from '../../client/errors.ts';
 import { call } from '../api.ts';
 import { InvalidInput } from './form.tsx';
 import { type Definition, merge } from './merge.ts';
@@ -20,6 +21,20 @@ export function checkName(name: string, pointer: string): void {
   if (/^\.\.?$/.test(name)) throw new InvalidInput({ pointer, message: 'must not be “.” or “..”' });
 }
 
+export async function exists(path: string): Promise<boolean> {
+  try {
+    await call('GET', path);
+    return true;
+  } catch (error) {
+    if (isNotFound(error)) return false;
+    throw error;
+  }
+}
+
+export function isNotFound(error: unknown): boolean {
+  return error instanceof SluiceError && error.status === 404;
+}
+
 export async function namesIn(collection: string): Promise<string[]> {
   const names: string[] = [];
   let cursor: string | undefined;
@@ -33,7 +48,16 @@ export async function namesIn(collection: string): Promise<string[]> {
   return names;
 }
 
-/** Stores the differences between `shown` and `edited`. A PUT replaces the whole definition, so this reads the rest first. */
-export async function saveEdits(path: string, shown: Definition, edited: Definition): Promise<void> {
-  await call('PUT', path, { body: merge(shown, edited, await call('GET', path)) });
+/**
+ * Stores the differences between `shown` and `edited`. A PUT replaces the whole definition, so this reads the rest first.
+ * @param credentials undefined: the stored ones stay
+ */
+export async function saveEdits(
+  path: string,
+  shown: Definition,
+  edited: Definition,
+  credentials: unknown,
+): Promise<void> {
+  const merged = merge(shown, edited, await call('GET', path)) as Definition;
+  await call('PUT', path, { body: { ...merged, credentials } });
 }

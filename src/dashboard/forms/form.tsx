@@ -4,7 +4,7 @@
  */
 import { type Signal, signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { SluiceError } from '../../client/errors.ts';
 import { Failure, problemText } from '../notice.tsx';
 
@@ -54,7 +54,8 @@ interface FormProps {
 
 export function Form({ form: { issues, busy }, submit, run, otherButtons, children }: FormProps) {
   const element = useRef<HTMLFormElement>(null);
-  useLayoutEffect(() => {
+  // Not a layout effect: the fields show their errors only after this component has rendered.
+  useEffect(() => {
     const first = element.current!.querySelector<HTMLElement>('[role=alert], [aria-invalid=true]');
     for (const details of element.current!.querySelectorAll('details')) {
       if (details.querySelector('[aria-invalid=true]') !== null) details.open = true;
@@ -112,10 +113,16 @@ const fieldOfCode: Partial<Record<string, string>> = { invalid_name: '/name', li
 /** Moves an issue to the closest field that contains its member, and puts the rest of its pointer into the message. */
 function atField({ pointer, message }: Issue, names: readonly string[]): Issue {
   if (pointer === '') return { pointer, message };
+  if (pointer === otherMembers) return { pointer, message: asSentence(message) };
   const [closest] = names.filter((name) => `${pointer}/`.startsWith(`${name}/`)).sort((a, b) => b.length - a.length);
   const inside = pointer.slice((closest ?? '').length + 1).replaceAll('/', '.');
   return {
     pointer: closest ?? (names.includes(otherMembers) ? otherMembers : ''),
-    message: inside === '' ? message.replace(/^(must|is|has) /, 'This $1 ') : `${inside}: ${message}`,
+    message: inside === '' ? asSentence(message) : `${inside}: ${message}`,
   };
+}
+
+/** The service's messages continue the name of their member. */
+function asSentence(message: string): string {
+  return message.replace(/^(must|is|has) /, 'This $1 ');
 }

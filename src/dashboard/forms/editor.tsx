@@ -1,0 +1,184 @@
+/**
+ * The form of one definition. Common members have fields, and the others are edited as JSON. Saving sends only the user's changes
+ * on top of the newest version. The form follows the service until the user types, and then stays as it is.
+ */
+import type { ComponentChildren } from 'preact';
+import { useRef } from 'preact/hooks';
+import type { CredentialsState } from '../../client/api-types.ts';
+import { systemClock } from '../../system/clock.ts';
+import { Action } from '../action.tsx';
+import { call } from '../api.ts';
+import { said } from '../notice.tsx';
+import { refresh } from '../poll.ts';
+import { CredentialFields, typedCredentials } from './credentials.tsx';
+import { checkName, exists, pathOf, saveEdits } from './definitions.ts';
+import { Field } from './field.tsx';
+import { Form, type FormState, forget, InvalidInput, otherMembers, useForm } from './form.tsx';
+import { type Member, memberOf, objectIn, textOf } from './members.ts';
+import type { Definition } from './merge.ts';
+
+export interface Kind {
+  /** `upstream` */
+  readonly word: string;
+  readonly collection: string;
+  /** The member that the path has too. */
+  readonly key: Member;
+  readonly members: readonly Member[];
+  readonly hasCredentials: boolean;
+  /** Says what the JSON can hold. */
+  readonly othersHint: string;
+  /** The address of its page. */
+  readonly link: (name: string) => string;
+}
+
+/** The service sets them, or they have a control of their own. */
+const notEdited = [
+  ...['name', 'upstream', 'partition_key', 'revision', 'updated_at'],
+  ...['condition', 'paused', 'pause', 'cooldowns', 'paces', 'credentials'],
+];
+
+export function Create({ kind, initial }: { readonly kind: Kind; readonly initial: Definition }) {
+  const form = useForm();
+  const { member, ...look } = kind.key;
+  const pointer = `/${member}`;
+  const run = async () => {
+    const name = (form.typed.value[pointer] ?? '').trim();
+    checkName(name, pointer);
+    const body = { ...edited(kind, initial, form), credentials: typedCredentials(form) };
+    const path = pathOf(kind.collection, name);
+    if (await exists(path)) {
+      throw new InvalidInput({ pointer, message: `The ${kind.word} “${name}” exists already.` });
+    }
+    await call('PUT', path, { body });
+    await open(kind.link(name));
+    said.value = { text: `Created ${name}.`, failed: false };
+  };
+  return (
+    <Form form={form} submit="Create" run={run}>
+      <Field form={form} name={pointer} {...look} />
+      <Fields kind={kind} shown={initial} form={form} />
+    </Form>
+  );
+}
+
+export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly name: string; readonly stored: object }) {
+  const form = useForm();
+  const shown = useRef(stored as Definition);
+  if (Object.keys(form.typed.value).length === 0) shown.current = stored as Definition;
+  const run = async () => {
+    said.value = null;
+    await saveEdits(
+      pathOf(kind.collection, name),
+      shown.current,
+      edited(kind, shown.current, form),
+      typedCredentials(form),
+    );
+    forget(form);
+    said.value = { text: `Saved ${name}.`, failed: false };
+    refresh();
+  };
+  return (
+    <Form form={form} submit="Save" run={run}>
+      <Fields kind={kind} shown={shown.current} form={form} />
+    </Form>
+  );
+}
+
+interface DeleteProps {
+  readonly kind: Kind;
+  readonly name: string;
+  /** The address of the page that opens afterwards. */
+  readonly next: string;
+  /** What is lost. */
+  readonly children: ComponentChildren;
+}
+
+export function Delete({ kind, name, next, children }: DeleteProps) {
+  const run = async () => {
+    await call('DELETE', pathOf(kind.collection, name)).catch((error) => {
+      if (error.code !== 'in_use') throw error;
+      throw new Error(
+        `${name} was not deleted, because unfinished jobs need it. Let them finish or cancel them, including held jobs.`,
+      );
+    });
+    await open(next);
+    return `Deleted ${name}.`;
+  };
+  return (
+    <Action run={run} ask={async () => <p>{children}</p>}>
+      {`Delete the ${kind.word}`}
+    </Action>
+  );
+}
+
+function Fields({ kind, shown, form }: { readonly kind: Kind; readonly shown: Definition; readonly form: FormState }) {
+  const current = withFields(kind, shown, form);
+  return (
+    <>
+      {kind.members
+        .filter(({ when }) => when?.(current) ?? true)
+        .map(({ member, ...look }) => (
+          <Field key={member} form={form} name={`/${member}`} initial={textOf(shown[member])} {...look} />
+        ))}
+      {kind.hasCredentials && (
+        <CredentialFields form={form} stored={(shown.credentials ?? null) as CredentialsState | null} />
+      )}
+      <details>
+        <summary>More settings</summary>
+        <Field
+          form={form}
+          name={otherMembers}
+          kind="json"
+          label="Other fields, as JSON"
+          initial={textOf(membersOf(shown, (member) => isOther(kind, member)))}
+          hint={`${kind.othersHint} A field that you remove gets its default.`}
+        />
+      </details>
+    </>
+  );
+}
+
+/** `shown` with all that the user has typed. Throws InvalidInput. */
+function edited(kind: Kind, shown: Definition, form: FormState): Definition {
+  const definition = withFields(kind, shown, form);
+  const text = form.typed.value[otherMembers];
+  if (text === undefined) return definition;
+  const others = objectIn(text, otherMembers);
+  const misplaced = Object.keys(others).find((member) => !isOther(kind, member));
+  if (misplaced !== undefined) {
+    throw new InvalidInput({ pointer: otherMembers, message: `Remove ${misplaced}: it is not set in this JSON.` });
+  }
+  return { ...membersOf(definition, (member) => !isOther(kind, member)), ...others };
+}
+
+function withFields({ members }: Kind, shown: Definition, { typed }: FormState): Definition {
+  const definition = { ...shown };
+  for (const each of members) {
+    const pointer = `/${each.member}`;
+    const text = typed.value[pointer];
+    if (text !== undefined) definition[each.member] = memberOf(each, text, pointer);
+  }
+  // A field that a choice has hidden could not show its error.
+  for (const { member, when } of members) {
+    if (when?.(definition) === false) definition[member] = when(shown) ? undefined : shown[member];
+  }
+  return definition;
+}
+
+function isOther({ members }: Kind, name: string): boolean {
+  return !notEdited.includes(name) && !members.some(({ member }) => member === name);
+}
+
+function membersOf(definition: Definition, test: (member: string) => boolean): Definition {
+  return Object.fromEntries(Object.entries(definition).filter(([member]) => test(member)));
+}
+
+/** Resolves after the other page has opened, because opening a page clears the result of the last action. */
+async function open(address: string): Promise<void> {
+  if (location.hash === address) return;
+  await new Promise((resolve) => {
+    addEventListener('hashchange', resolve, { once: true });
+    location.hash = address;
+  });
+  await systemClock.sleep(1);
+}

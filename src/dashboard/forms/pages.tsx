@@ -1,0 +1,15 @@
+/** Chooses among the pages with forms. They load together, on demand. */
+import type { Route } from '../route.ts';
+import { Account } from './accounts.tsx';
+import { FirstRun } from './first-run.tsx';
+import { EditLimit, NewLimit } from './limit.tsx';
+import { NewUpstream, Upstream } from './upstream.tsx';
+
+export function FormPage({ page, id, query }: Route) {
+  if (page === 'start') return <FirstRun />;
+  if (page === 'new' && id === 'upstream') return <NewUpstream />;
+  if (page === 'new' && id === 'limit') return <NewLimit upstream={query.upstream} />;
+  if (page === 'limits' && id) return <EditLimit name={id} />;
+  if (page !== 'upstreams' || !id) return <p class="empty">There is no such page.</p>;
+  return query.account === undefined ? <Upstream name={id} /> : <Account upstream={id} name={query.account} />;
+}

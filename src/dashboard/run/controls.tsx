@@ -32,7 +32,7 @@ function bound({ name, hint }: ControlProps) {
 
 function Labelled({ name, hint, children }: ControlProps & { readonly children: ComponentChildren }) {
   return (
-    <div class={`control ${idOf(name)}`}>
+    <div class={`run-setting ${idOf(name)}`}>
       <label for={idOf(name)}>{labels[name]}</label>
       {children}
       {hint !== undefined && (

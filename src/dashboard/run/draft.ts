@@ -76,6 +76,11 @@ export function send(): Promise<void> {
   });
 }
 
+/** A result that the visitor has seen is not shown again when they return. */
+export function forgetSent(): void {
+  sent.value = undefined;
+}
+
 function stop(): void {
   current.abort();
   current = new AbortController();

@@ -4,7 +4,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { count, counted, duration } from '../format.ts';
 import { Failure } from '../notice.tsx';
 import { link } from '../route.ts';
-import { isSending, send } from './draft.ts';
+import { forgetSent, isSending, send } from './draft.ts';
 import { Status } from './status.tsx';
 import type { Preview, Sent } from './tasks.ts';
 
@@ -31,6 +31,7 @@ export function SendStep({ requests, rows, calls, knownRows, seconds }: Preview)
 }
 
 export function SentStep({ batchId, newCalls, knownRows, refusedRows, firstRefusals }: Sent) {
+  useEffect(() => forgetSent, []);
   return (
     <Appearing title={newCalls === 0 ? 'Nothing new was sent' : `Sluice is making ${counted(newCalls, 'call')}`}>
       {knownRows > 0 && (

@@ -337,6 +337,7 @@ export interface BatchAnswer {
   }[];
 }
 
+/** The table from which a batch was made, and how to read it */
 export interface BatchFile {
   /** The name of the file */
   name: string;
@@ -4085,11 +4086,11 @@ export type PutBatchFilePayload = File;
 
 export interface PutBatchFileParams {
   /**
-   * The name of the file
+   * The name of the file. Default: `table`
    * @minLength 1
    * @maxLength 510
    */
-  name: string;
+  name?: string;
   /**
    * The row with the names of the columns, from 1
    * @min 1

@@ -58,7 +58,7 @@ export async function findFile(database: Database, tenant: string, batchId: stri
   return (first?.settings as BatchFile | undefined) ?? null;
 }
 
-/** Throws if the file is replaced or deleted meanwhile, so that nobody gets a mixture of two. */
+/** Throws if the file is replaced or deleted meanwhile, so that no client gets a mixture of two. */
 export async function* partsOf(database: Database, batchId: string, file: BatchFile): AsyncGenerator<Buffer> {
   const isSameFile = sql`exists (select from ${batchFiles} head
     where head.batch_id = ${batchId} and head.part = 0 and head.settings ->> 'sha256' = ${file.sha256})`;

@@ -14,7 +14,9 @@ import { fileInfoSchema, fileParameters } from './schemas.ts';
 
 const path = '/v1/batches/:batch_id/file';
 const octets = 'application/octet-stream';
-const content = { [octets]: { schema: z.string().meta({ format: 'binary' }) } };
+const content = {
+  [octets]: { schema: z.string().meta({ format: 'binary', examples: ['id,name\n42,Example Ltd\n'] }) },
+};
 const tags = ['batches'];
 
 interface FileDependencies {
@@ -89,7 +91,7 @@ function addUpload(app: FastifyInstance, deps: FileDependencies): void {
     },
     async ({ principal: { tenant }, params, query, body }) => {
       if (!Buffer.isBuffer(body) || body.length === 0) throw new ProblemError('invalid_request', 'the file is empty');
-      const { name, header_row = null, sheet = null, delimiter = null, encoding = null, add = [] } = query;
+      const { name = 'table', header_row = null, sheet = null, delimiter = null, encoding = null, add = [] } = query;
       const settings = { name, header_row, sheet, delimiter, encoding, add: [add].flat() };
       return { file: await storeFile(forTenant(deps, tenant).database, tenant, params.batch_id, body, settings) };
     },

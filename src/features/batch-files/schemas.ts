@@ -16,7 +16,7 @@ const described = {
 };
 
 export const fileParameters = z.strictObject({
-  name: text(510).describe(described.name),
+  name: text(510).optional().describe(`${described.name}. Default: \`table\``),
   header_row: integerParameter(1, 999_999_999).optional().describe(described.header_row),
   sheet: text(255).optional().describe(described.sheet),
   delimiter: text(3).optional().describe(described.delimiter),
@@ -38,7 +38,7 @@ const fileSchema = z
     encoding: z.string().nullable().describe(described.encoding),
     add: z.array(z.string()).describe(described.add),
   })
-  .meta({ id: 'BatchFile' });
+  .meta({ id: 'BatchFile', description: 'The table from which a batch was made, and how to read it' });
 
 export const fileInfoSchema = z.object({ file: fileSchema.nullable().describe('null: the batch has no file') });
 

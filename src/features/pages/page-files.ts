@@ -4,7 +4,7 @@
  *
  * The names of the files stay the same in every version, and browsers ask each time whether a file has changed. So a page that
  * one replica sent also works with the files of another replica during an upgrade. Only the parts of a script have
- * a hash in their names, because they fit no other version of it.
+ * a hash in their names, because each fits only one version.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';

@@ -82,7 +82,7 @@ t.test('bad input gets its error, and the stored file stays', async (t) => {
   t.match((await put(`${path}?name=a`, Buffer.alloc(largestFileBytes + 1))).json(), { status: 413, detail: /32 MiB/ });
   t.match((await put(`${path}?name=a`, '{}', { type: 'application/json' })).json(), { status: 415, detail: /octet/ });
   t.match((await put(`${path}?name=a`, '')).json(), { status: 400, detail: /empty/ });
-  for (const query of ['', 'name=%00', 'name=a&header_row=0', 'name=a&colour=red']) {
+  for (const query of ['name=', 'name=%00', 'name=a&header_row=0', 'name=a&colour=red']) {
     t.equal((await put(`${path}?${query}`, 'x')).statusCode, 400, query);
   }
   t.equal((await put('/v1/batches/none/file?name=a', 'x')).statusCode, 404);

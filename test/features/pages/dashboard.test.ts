@@ -52,7 +52,7 @@ t.test('the table reader is a part with the same policy, and no other file is a 
     statusCode: 200,
     headers: { 'content-security-policy': policy },
   });
-  for (const name of ['none.js', '..%2Fdashboard.js']) {
+  for (const name of ['none.js', encodeURIComponent('../dashboard.js')]) {
     t.equal((await app.inject({ url: `/assets/parts/${name}` })).statusCode, 404, name);
   }
 });

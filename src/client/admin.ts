@@ -13,6 +13,7 @@ import type {
   ListDeadLettersParams,
   NewApiKey,
   Overview,
+  Preset,
   Queue,
   QueueDefinitionInput,
   RateLimit,
@@ -132,6 +133,11 @@ export class AdminClient {
   /** The state of the service in one sentence, and its problems. */
   overview(options: CallOptions = {}): Promise<Overview> {
     return this.#call('GET', '/admin/overview', options);
+  }
+
+  /** The definitions for well-known APIs that the service's package contains. */
+  async presets(options: CallOptions = {}): Promise<Preset[]> {
+    return (await this.#call<{ items: Preset[] }>('GET', '/admin/presets', options)).items;
   }
 
   /** Allows calls again after the database was restored from a backup. */

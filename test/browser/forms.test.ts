@@ -16,6 +16,7 @@ const { connectionString } = await createTestDatabase(t);
 const api = await useUpstream(t, {
   rules: [
     { path: '/refused', answer: { status: 401, body: JSON.stringify({ message: `Wrong token ${markup}` }) } },
+    { path: '/busy', answer: { status: 429, headers: [['Retry-After', '600']] } },
     { path: '/me', answer: { status: 200, body: JSON.stringify({ user: markup }) } },
   ],
 });
@@ -75,24 +76,27 @@ t.test('the first run leads by keyboard past a wrong token to the answer of a te
   await type('Allow private addresses', ' ');
   await press('Continue');
 
-  await type('Calls', '1.000');
-  await page.keyboard.press('Enter');
-  t.match(await errorAt('Calls'), 'whole number');
-  await check(t, 'second-step');
-  await type('Calls', '100');
-  await page.keyboard.press('Enter');
+  await type('I do not know the quota', ' ');
+  await press('Continue');
 
   await type('Path', '/refused');
   await page.keyboard.press('Enter');
   await sees('The API answered 401');
   await sees(`Wrong token ${markup}`);
   t.match((await ask('GET', '/v1/jobs')).items, [{ state: 'cancelled' }], 'the refused call cannot go out later');
+  t.same((await ask('GET', '/admin/rate-limits')).items, []);
+  t.match(await ask('GET', '/admin/upstreams/api'), { pace: 'auto', rate_headers: 'auto' });
   await press('Correct the address or the token');
   t.equal(await field('Token').inputValue(), '', 'the page has forgotten the token');
   await type('Token', 'right-token');
   await page.keyboard.press('Enter');
-  await field('Calls').waitFor();
-  await press('Continue');
+  await type('I do not know the quota', ' ');
+  await type('Calls', '1.000');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Calls'), 'whole number');
+  await check(t, 'second-step');
+  await type('Calls', '100');
+  await page.keyboard.press('Enter');
   await type('Path', '/me');
   await page.keyboard.press('Enter');
   await sees('The API answered 200');
@@ -120,14 +124,22 @@ t.test('a preset gets its token as credentials, and never replaces a definition'
   await page.keyboard.press('Enter');
   t.match(await errorAt('Name'), 'exists already');
   await check(t, 'preset');
+  await field('Repeat a call whose answer was lost').uncheck();
   await field('Name').fill('model');
   await page.keyboard.press('Enter');
   await field('model-requests, per minute').fill('50');
-  await check(t, 'preset-quota');
   await page.keyboard.press('Enter');
-  await field('Path').fill('/me');
-  await page.keyboard.press('Enter');
-  await sees('The API answered 200');
+  for (const [path, status] of [
+    ['/refused', 401],
+    ['/me', 200],
+    ['/busy', 429],
+  ] as const) {
+    await field('Path').fill(path);
+    await page.keyboard.press('Enter');
+    await sees(`The API answered ${status}`);
+  }
+  t.match((await ask('GET', '/v1/jobs')).items, [{ path: '/busy', state: 'cancelled' }]);
+  t.match(await ask('GET', '/admin/upstreams/model'), { on_unknown: null });
   t.match(api.log.requests.at(-1)!.headers, { 'x-api-key': 'a$&b', 'anthropic-version': /\d/ });
   t.match(await ask('GET', '/admin/rate-limits/model-requests'), { limit: 50, burst: 49, upstreams: ['model'] });
 });

@@ -1,12 +1,20 @@
 /** The first step of the first run: which API, and with which token. It stores the definitions, so the service checks them. */
-import type { Signal } from '@preact/signals';
+import { type Signal, useSignal } from '@preact/signals';
 import type { Preset } from '../../client/api-types.ts';
 import { checkName } from './definitions.ts';
 import { Field } from './field.tsx';
 import { Form, type FormState, forget, InvalidInput } from './form.tsx';
 import { textOf } from './members.ts';
 import type { Definition } from './merge.ts';
-import { mainUpstream, planOfAddress, planOfPreset, secretHeaders, withToken } from './plan.ts';
+import {
+  caveatsOf,
+  mainUpstream,
+  planOfAddress,
+  planOfPreset,
+  resendsWithoutKeys,
+  secretHeaders,
+  withToken,
+} from './plan.ts';
 import { mainName, type Stored, storePlan } from './store-plan.ts';
 
 interface ApiStepProps {
@@ -29,9 +37,15 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
   const isCorrection = stored.value.preset?.name === preset?.name && mainName(stored.value) === name;
   const keepsToken = isCorrection && stored.value.upstreams.get(name)?.credentials != null;
 
+  // The name of the header is stored with the token, and cannot change alone.
+  const hasNewHeader = useSignal(false);
+
   const credentials = (): Definition | undefined => {
     const token = typed(tokenField);
     if (token === '') {
+      if (keepsToken && hasNewHeader.value) {
+        throw new InvalidInput({ pointer: tokenField, message: 'Enter the token again for the other header.' });
+      }
       if (preset === undefined || keepsToken) return undefined;
       throw new InvalidInput({ pointer: tokenField, message: 'is required' });
     }
@@ -63,8 +77,13 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
       credentials: credentials(),
       headers: Object.fromEntries(headers),
     };
-    const plan = preset === undefined ? planOfAddress(choices, typed('/keys') !== '') : planOfPreset(preset, choices);
+    const plan =
+      preset === undefined
+        ? planOfAddress(choices, typed('/keys') !== '')
+        : planOfPreset(preset, choices, typed('/resend', 'on') !== '');
     await storePlan(stored, plan, preset, isCorrection);
+    // The name stays if the user comes back to correct the address.
+    form.typed.value = { ...form.typed.value, '/name': name };
     forget(form, tokenField);
     next();
   };
@@ -83,7 +102,7 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
           form.typed.value = { '/preset': form.typed.value['/preset'] };
         }}
       />
-      {preset !== undefined && <Notes title="Good to know" notes={preset.caveats} />}
+      {preset !== undefined && <Notes title="Good to know" notes={caveatsOf(preset)} />}
       <Field
         form={form}
         name="/base_url"
@@ -121,6 +140,9 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
             label="Header that carries it"
             placeholder="authorization"
             hint="In authorization, Sluice puts “Bearer” before a token of one word."
+            onChange={() => {
+              hasNewHeader.value = true;
+            }}
           />
           <Field
             form={form}
@@ -130,6 +152,16 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
             hint="Tick this only if its documentation says so. Sluice then repeats a POST whose answer was lost. Otherwise, such a call waits for your decision."
           />
         </>
+      )}
+      {presetUpstream !== undefined && resendsWithoutKeys(presetUpstream) && (
+        <Field
+          form={form}
+          name="/resend"
+          kind="tick"
+          initial="on"
+          label="Repeat a call whose answer was lost"
+          hint="The API may then carry it out and bill it twice. Otherwise, such a call waits for your decision."
+        />
       )}
       <Field form={form} name="/name" label="Name" initial={name} hint="Sluice calls this API an upstream." />
     </Form>

@@ -124,5 +124,5 @@ function atField({ pointer, message }: Issue, names: readonly string[]): Issue {
 
 /** The service's messages continue the name of their member. */
 function asSentence(message: string): string {
-  return message.replace(/^(must|is|has) /, 'This $1 ');
+  return message.replace(/^(must|is|has|covers) /, 'This $1 ');
 }

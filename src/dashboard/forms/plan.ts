@@ -46,7 +46,26 @@ export function planOfAddress(choices: Choices, honoursKeys: boolean): Plan {
   return { upstreams: new Map([[choices.name, upstream]]), limits: new Map() };
 }
 
-export function planOfPreset(preset: Preset, choices: Choices): Plan {
+/** Whether the preset repeats a POST whose answer was lost, although its API has no idempotency keys. */
+export function resendsWithoutKeys({ on_unknown, idempotency_header }: Definition): boolean {
+  return on_unknown === 'resend' && idempotency_header === null;
+}
+
+/** The preset's caveats without their sentences about variables, because the token is stored as credentials. */
+export function caveatsOf({ caveats }: Preset): string[] {
+  const variable = /[A-Z]+_[A-Z_]+/;
+  const notes = caveats.map((caveat) =>
+    caveat
+      .replace(new RegExp(` in ${variable.source}`), '')
+      .split(/(?<=\.) /)
+      .filter((sentence) => !variable.test(sentence))
+      .join(' '),
+  );
+  return notes.filter((note) => note !== '');
+}
+
+/** Without `resends`, a POST whose answer is lost is held, unless the API has idempotency keys. */
+export function planOfPreset(preset: Preset, choices: Choices, resends: boolean): Plan {
   const [mainName, main] = mainUpstream(preset);
   const renamed = (name: string) => {
     if (choices.name === mainName) return name;
@@ -58,6 +77,7 @@ export function planOfPreset(preset: Preset, choices: Choices): Plan {
     const definition = {
       ...upstream,
       ...(upstream.base_url === main.base_url ? own : {}),
+      ...(resendsWithoutKeys(upstream) && !resends ? { on_unknown: null } : {}),
       headers: { ...Object.fromEntries(plain), ...choices.headers },
       credentials: choices.credentials,
     };

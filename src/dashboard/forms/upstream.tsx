@@ -102,8 +102,8 @@ export function Upstream({ name }: { readonly name: string }) {
 }
 
 function Heading({ upstream }: { readonly upstream: UpstreamData }) {
-  const { name, condition, paused, cooldowns, credentials } = upstream;
-  const closed = paused || cooldowns.length > 0 || condition.state === 'stopped';
+  const { name, condition, paused, credentials } = upstream;
+  const closed = paused || ['stopped', 'outage', 'cooling', 'probing'].includes(condition.state);
   return (
     <>
       <div class="heading">

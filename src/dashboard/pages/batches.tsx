@@ -77,11 +77,14 @@ export const batchColumns: Column<BatchSummary>[] = [
   ],
   [
     'Done',
-    ({ progress, counts }) => (
+    ({ progress, counts, condition, failed_jobs: failed }) => (
       <>
         {progress !== null && `${percent(progress)} of `}
         {counted(counts.total, 'item')}
         {progress !== null && <progress value={progress} aria-label="Done" />}
+        {failed > 0 && condition?.state !== 'completed_with_failures' && (
+          <span class="under narrow">{failedText(failed)} failed</span>
+        )}
       </>
     ),
     'bar',
@@ -91,9 +94,13 @@ export const batchColumns: Column<BatchSummary>[] = [
 /** The API stops counting here. */
 const mostFailed = 1_000;
 
-/** On a narrow screen, the state tells of failures. */
+function failedText(failed: number): string {
+  return `${count(failed)}${failed >= mostFailed ? '+' : ''}`;
+}
+
+/** A narrow screen has the number in another column. */
 const failures: Column<BatchSummary> = [
   'Failed',
-  ({ failed_jobs: failed }) => (failed ? `${count(failed)}${failed >= mostFailed ? '+' : ''}` : '–'),
+  ({ failed_jobs: failed }) => (failed ? failedText(failed) : '–'),
   'number wide',
 ];

@@ -4,7 +4,7 @@ import type { GetRateWindowData, RateLimit, RateWindow, RateWindowAudit } from '
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { Chart } from '../chart.tsx';
-import { count, counted } from '../format.ts';
+import { count, counted, words } from '../format.ts';
 import { List } from '../list.tsx';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
@@ -92,69 +92,24 @@ function Window({ window }: { readonly window: RateWindow }) {
   );
 }
 
-/** Only the figures that operators change in an incident; everything else stays as it is. */
 function Definition({ name }: { readonly name: string }) {
-  const path = `/admin/rate-limits/${encodeURIComponent(name)}`;
-  const limit = useSignal<string | undefined>(undefined);
-  const per = useSignal<string | undefined>(undefined);
   return (
     <section>
-      <h2>Change the limit</h2>
-      <Loaded from={usePolled<RateLimit>(path)}>
-        {({ name: _name, revision: _revision, updated_at, ...definition }) => (
-          <>
-            <div class="fields">
-              <label>
-                Starts
-                <input
-                  inputMode="numeric"
-                  value={limit.value ?? definition.limit ?? ''}
-                  placeholder="no limit"
-                  onInput={(event) => {
-                    limit.value = event.currentTarget.value;
-                  }}
-                />
-              </label>
-              <label>
-                per seconds
-                <input
-                  inputMode="numeric"
-                  value={per.value ?? definition.per}
-                  onInput={(event) => {
-                    per.value = event.currentTarget.value;
-                  }}
-                />
-              </label>
-              <Action
-                run={async () => {
-                  const changed = {
-                    limit: numberIn(limit.value, definition.limit),
-                    per: numberIn(per.value, definition.per),
-                  };
-                  await call('PUT', path, { body: { ...definition, ...changed } });
-                  limit.value = per.value = undefined;
-                  return `Changed ${name}. The new limit applies to every worker.`;
-                }}
-              >
-                Change
-              </Action>
-            </div>
-            <p class="soft tiny">
-              {definition.algorithm.replaceAll('_', ' ')}, for{' '}
-              {[...definition.upstreams, ...definition.queues].join(', ')}. Last changed <At time={updated_at} />.
-            </p>
-          </>
+      <div class="heading">
+        <h2>Definition</h2>
+        <a class="button" href={link('limits', name, { edit: '' })}>
+          Edit
+        </a>
+      </div>
+      <Loaded from={usePolled<RateLimit>(`/admin/rate-limits/${encodeURIComponent(name)}`)}>
+        {({ algorithm, upstreams, queues, updated_at }) => (
+          <p class="soft">
+            A {words(algorithm)} for {[...upstreams, ...queues].join(', ')}. Last changed <At time={updated_at} />.
+          </p>
         )}
       </Loaded>
     </section>
   );
-}
-
-/** Passes invalid input on, so that the service reports the error. An empty field means no limit. */
-function numberIn(text: string | undefined, before: number | null): number | string | null {
-  if (text === undefined) return before;
-  if (text.trim() === '') return null;
-  return Number.isNaN(Number(text)) ? text : Number(text);
 }
 
 function Audit({ path, partitionKey }: { readonly path: string; readonly partitionKey: string | undefined }) {

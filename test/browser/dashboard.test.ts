@@ -42,7 +42,7 @@ async function setup(t: Test) {
   await client.putRateLimit('mail-daily', { limit: 10_000, per: 86_400, upstreams: ['mail'] });
   const submit = (name: string, upstream: string, paths: readonly string[]) => {
     const items = paths.map((path, i) => ({ idempotency_key: `${name}-${i + 1}`, path }));
-    return client.submit(upstream, items, { correlation_id: name });
+    return client.submit(upstream, items, { name });
   };
   const times = (n: number, path: string) => Array<string>(n).fill(path);
   return {

@@ -191,6 +191,7 @@ const itemColumns: Column<BatchItem>[] = [
     'Key',
     ({ idempotency_key: key, job_id, index }) =>
       job_id === null ? (key ?? `item ${index}`) : <a href={link('jobs', job_id)}>{key ?? `item ${index}`}</a>,
+    'long',
   ],
   ['Verdict', ({ verdict }) => verdict, 'wide'],
   ['State', ({ job_state: state, errors }) => (state === null ? errors[0]?.message : <State is={state} />)],

@@ -1,7 +1,9 @@
 /** Everything that can close work: rate limits, upstreams and queues, each with its state and the control that opens it. */
+
 import type { Queue, RateWindow, Upstream } from '../../client/api-types.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
+import { SmallChart } from '../chart.tsx';
 import { count, counted, duration, shortCount } from '../format.ts';
 import { List } from '../list.tsx';
 import { link } from '../route.ts';
@@ -87,7 +89,8 @@ export const windowColumns: Column<RateWindow>[] = [
       </>
     ),
   ],
-  ['Used', (window) => <Usage window={window} />, 'bar'],
+  ['Used', (window) => <Usage window={window} />, 'bar usage'],
+  ['Last periods', (window) => <SmallChart window={window} />, 'trend wide'],
   ['Waiting', (window) => shortCount(window.waiting_jobs), 'number wide'],
   [
     'Control',

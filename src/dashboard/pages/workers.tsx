@@ -101,7 +101,7 @@ const processColumns: Column<Worker>[] = [
     'bar',
   ],
   ['Started', (worker) => <Ago time={worker.started_at} />, 'wide'],
-  ['Lease ends in', (worker) => duration(Date.parse(worker.lease_expires_at) - nowMs.value), 'number'],
+  ['Lease left', (worker) => duration(Date.parse(worker.lease_expires_at) - nowMs.value), 'number'],
 ];
 
 const callColumns: Column<Call>[] = [

@@ -6,7 +6,7 @@ import type { Problem, ProblemKind } from './problems.ts';
 import type { ServiceState } from './service-state.ts';
 
 /** An upstream or a limit with such a problem is not open. */
-const closing: ReadonlySet<ProblemKind> = new Set(['stopped', 'cooling', 'paused', 'slowed']);
+const closing: ReadonlySet<ProblemKind> = new Set(['stopped', 'cooling', 'paused']);
 
 /** Also leaves out the problems that have ended since the snapshot. @param database null: it cannot be used */
 export async function withConditions(database: Database | null, state: ServiceState, problems: readonly Problem[]) {
@@ -19,7 +19,9 @@ export async function withConditions(database: Database | null, state: ServiceSt
   const windows = windowRows.map((row, at) => ({ ...row, condition: ofLimits[at] ?? null }));
   const hasEnded = ({ kind, upstream, limit }: Problem) => {
     const row = upstreams.find((each) => each.upstream === upstream) ?? windows.find((each) => each.limit === limit);
-    return closing.has(kind) && row?.condition?.state === 'open';
+    const now = row?.condition?.state;
+    // A pace does not matter while something graver closes the upstream.
+    return now !== undefined && (kind === 'slowed' ? now !== 'slowed' : closing.has(kind) && now === 'open');
   };
   return { upstreams, windows, problems: problems.filter((each) => !hasEnded(each)) };
 }

@@ -116,6 +116,9 @@ t.test('an upstream is slowed only while it has calls to make', async (t) => {
   const slowed = await s.upstream();
   t.match(slowed, { state: 'slowed', cause: /^Calls to api are slowed to 18 per second/ });
   t.same([await s.limit(), await s.batch(id)], [slowed, slowed]);
+  await s.send('POST', '/admin/upstreams/api/pause');
+  t.match((await s.overview()).problems, { length: 1, 0: { kind: 'paused' } });
+  await s.send('POST', '/admin/upstreams/api/resume');
   await s.send('POST', `/v1/batches/${id}/cancel`);
   t.same([await s.upstream(), await s.limit(), (await s.overview()).problems], [open, open, []]);
 });

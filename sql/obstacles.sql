@@ -2,7 +2,7 @@
 -- (src/engine/conditions/). Each function reads at most 1,000 partitions. The fields match `Obstacle`.
 
 -- p_kind: service, upstream, queue or limit. p_keys: the partition keys that matter; null: all.
--- p_tenant: only the stops of this tenant count; null: those of all.
+-- p_tenant: only the stops of this tenant count; null: every tenant.
 create function fn.obstacles(p_kind text, p_name text, p_keys text[], p_tenant text, p_now timestamptz) returns setof jsonb
 language plpgsql stable as $$
 declare

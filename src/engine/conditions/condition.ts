@@ -37,7 +37,7 @@ export function upstreamCondition(obstacles: readonly Obstacle[], now: Date): Co
 }
 
 /**
- * A limit is closed by its own obstacles, and by those of its upstreams if none of these is open.
+ * A limit is closed by its own obstacles, and by its upstreams if none of these is open.
  * @param ofUpstreams the obstacles of each upstream that it covers
  */
 export function limitCondition(
@@ -59,7 +59,7 @@ export function endedCondition(status: 'completed' | 'cancelled', failed: number
   return condition(status === 'completed' ? 'completed_with_failures' : status, `${jobs} failed.`);
 }
 
-/** The condition of an unfinished batch. @param obstacles those of the lanes in which its jobs wait */
+/** The condition of an unfinished batch. @param obstacles from the lanes in which its jobs wait */
 export function unfinishedCondition(
   status: 'incomplete' | 'processing',
   { scheduled, ready, running, held }: Readonly<Record<JobState, number>>,

@@ -83,7 +83,7 @@ export async function countFailedJobs(database: Database, batchIds: readonly str
   return rows.map(({ failed }) => failed);
 }
 
-/** With one statement, and each subject once. @param tenant whose stopped lanes count; null: those of all */
+/** With one statement, and each subject once. @param tenant whose stopped lanes count; null: every tenant */
 async function readObstacles(database: Database, subjects: readonly Subject[], tenant: string | null = null) {
   const nameOf = ({ kind, name, keys }: Subject) => JSON.stringify([kind, name, keys]);
   const distinct = new Map(subjects.map((subject) => [nameOf(subject), subject]));

@@ -1,7 +1,7 @@
 /** The pages of an upstream: a new one, and a stored one with its state, its settings, its accounts and a test call. */
 import type { Upstream as UpstreamData } from '../../client/api-types.ts';
 import { Loaded } from '../notice.tsx';
-import { PauseButton } from '../pages/limits.tsx';
+import { canResume, PauseButton } from '../pages/limits.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
 import { StateOf } from '../state.tsx';
@@ -102,8 +102,7 @@ export function Upstream({ name }: { readonly name: string }) {
 }
 
 function Heading({ upstream }: { readonly upstream: UpstreamData }) {
-  const { name, condition, paused, credentials } = upstream;
-  const closed = paused || ['stopped', 'outage', 'cooling', 'probing'].includes(condition.state);
+  const { name, condition, credentials } = upstream;
   return (
     <>
       <div class="heading">
@@ -115,7 +114,7 @@ function Heading({ upstream }: { readonly upstream: UpstreamData }) {
           <a class="button" href={link('new', 'limit', { upstream: name })}>
             New limit
           </a>
-          <PauseButton kind="upstreams" name={name} closed={closed} />
+          <PauseButton kind="upstreams" name={name} closed={canResume(upstream)} />
         </div>
       </div>
       <div class="lead">

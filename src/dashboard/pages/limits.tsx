@@ -120,7 +120,10 @@ function Paces({ paces }: Pick<Upstream, 'paces'>) {
   );
 }
 
-const endedByResume = new Set(['stopped', 'outage', 'cooling', 'probing']);
+/** Whether resuming the upstream would change its condition. */
+export function canResume({ paused, condition }: Upstream): boolean {
+  return paused || ['stopped', 'outage', 'cooling', 'probing'].includes(condition.state);
+}
 
 const upstreamColumns: Column<Upstream>[] = [
   [
@@ -144,9 +147,7 @@ const upstreamColumns: Column<Upstream>[] = [
   ],
   [
     'Control',
-    ({ name, paused, condition }) => (
-      <PauseButton kind="upstreams" name={name} closed={paused || endedByResume.has(condition.state)} />
-    ),
+    (upstream) => <PauseButton kind="upstreams" name={upstream.name} closed={canResume(upstream)} />,
     'control',
   ],
 ];

@@ -108,8 +108,8 @@ t.test('a job is found by its short id, and a dead letter by its status', async 
 t.test('a stream that is sent again under another name is the same batch, with its first name', async (t) => {
   const client = new SluiceClient({ baseUrl });
   const lines = [...Array.from({ length: 1_000 }, (_, nth) => item(`s${nth}`)), item('last', 'crm')];
-  const first = await client.submitLines(lines, { idempotencyKey: 'k', name: 'größe.csv' }).end();
-  t.same([first.name, first.upstreams], ['größe.csv', ['api', 'crm']]);
+  const first = await client.submitLines(lines, { idempotencyKey: 'k', name: 'ü 😀.csv' }).end();
+  t.same([first.name, first.upstreams], ['ü 😀.csv', ['api', 'crm']]);
   for (const name of ['renamed.csv', undefined]) {
     t.match(await client.submitLines(lines, { idempotencyKey: 'k', name }).end(), {
       batch_id: first.batch_id,

@@ -1,4 +1,4 @@
-/** Credentials in a form. They are write-only: the page shows their type and their state, and keeps them unless told otherwise. */
+/** Credentials in a form. They are write-only: the page shows their type and their state, and keeps them by default. */
 import type { CredentialsState } from '../../client/api-types.ts';
 import { State } from '../state.tsx';
 import { Field } from './field.tsx';

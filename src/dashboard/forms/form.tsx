@@ -15,7 +15,7 @@ export interface Issue {
 }
 
 export interface FormState {
-  /** By the name of the field. A field that nobody has changed is missing. */
+  /** By the name of the field. A field that the user has not changed is missing. */
   readonly typed: Signal<Readonly<Partial<Record<string, string>>>>;
   /** `pointer` is the name of the field that shows the issue. */
   readonly issues: Signal<readonly Issue[]>;

@@ -1,5 +1,5 @@
 /**
- * Sends one call as a job and follows it to its first result. The job must not go out later, when nobody expects it: it is
+ * Sends one call as a job and follows it to its first result. The job must not go out later, when the user has left: it is
  * cancelled as soon as it has to wait for a person or for a repeat, and it expires by itself if the tab is closed.
  */
 import type { BatchAnswer, Explanation, Job } from '../../client/api-types.ts';

@@ -106,7 +106,7 @@ t.test('a person without a terminal runs a table', async (t) => {
   await press('Go to Decimal mark');
   await page.keyboard.type('comma');
   await press('Preview the calls');
-  await sees(/^3 calls\. Expected time: .*Nothing has been sent yet/);
+  await sees(/^3 calls\. Expected time: .*This preview has sent nothing/);
   await sees('{"name":"Müller","credit":1.234}');
   await look('the preview');
   t.same(calls(), []);

@@ -8,17 +8,18 @@ import { forgetSent, isSending, send } from './draft.ts';
 import { Status } from './status.tsx';
 import type { Preview, Sent } from './tasks.ts';
 
-export function SendStep({ requests, rows, calls, knownRows, seconds }: Preview) {
+export function SendStep({ requests, rows, calls, comparedRows, knownRows, seconds }: Preview) {
   return (
     <Appearing title="3. Check and send">
       <p>
         {counted(calls, 'call')}
-        {calls !== rows && ` for ${counted(rows, 'row')}`}. {knownRows > 0 && `${sentBefore(knownRows, rows)} `}
+        {calls !== rows && ` for ${counted(rows, 'row')}`}.{' '}
+        {knownRows > 0 && `${sentBefore(knownRows, comparedRows, rows)} `}
         {knownRows < rows &&
           (seconds === undefined
             ? 'The expected time is unknown. '
             : `Expected time: ${duration(Math.max(1, seconds) * 1000)}. `)}
-        {knownRows === 0 && !isSending() && 'Nothing has been sent yet.'}
+        {knownRows === 0 && !isSending() && 'This preview has sent nothing.'}
       </p>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
       <pre tabIndex={0}>{requests.join('\n')}</pre>
@@ -55,10 +56,10 @@ export function SentStep({ batchId, newCalls, knownRows, refusedRows, firstRefus
   );
 }
 
-function sentBefore(knownRows: number, rows: number): string {
-  const which =
-    knownRows === rows ? 'Every row was' : `${count(knownRows)} of the rows ${knownRows === 1 ? 'was' : 'were'}`;
-  return `${which} submitted before, and will not be sent again.`;
+function sentBefore(known: number, compared: number, rows: number): string {
+  const among = compared === rows ? 'the rows' : `the first ${count(compared)} rows`;
+  const which = known === rows ? 'Every row was' : `${count(known)} of ${among} ${known === 1 ? 'was' : 'were'}`;
+  return `${which} submitted before. No row is sent twice.`;
 }
 
 /** Takes the focus, because it appears some time after the button was pressed. */

@@ -40,7 +40,8 @@ export interface Preview {
   readonly requests: readonly string[];
   readonly rows: number;
   readonly calls: number;
-  /** Rows that have a job already. */
+  /** The first rows, which were compared with the service, and how many of them have a job already. */
+  readonly comparedRows: number;
   readonly knownRows: number;
   readonly seconds: number | undefined;
 }

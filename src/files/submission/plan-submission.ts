@@ -19,6 +19,8 @@ export interface PlanOptions {
   /** The template of the path. */
   readonly path?: string | undefined;
   readonly key?: string | undefined;
+  /** Saves a dry run of all known rows. A row whose call was made with other headers is then a conflict. */
+  readonly ignoresHeaders?: boolean;
 }
 
 /** Keeps the generation of each row while a run sends all rows anew, so that it can continue. */
@@ -77,7 +79,7 @@ export async function planSubmission(
       const { receipt } = newest[at]!;
       return receipt === undefined || edited.has(index) ? [] : [{ index, text, receipt }];
     });
-    const changed = await withOtherHeaders(submission, known);
+    const changed = await withOtherHeaders(submission, options.ignoresHeaders ? [] : known);
     for (const [at, { index }] of group.entries()) {
       const { generation, receipt } = newest[at]!;
       generations[index] = generation;

@@ -1,5 +1,6 @@
 /** Everything before a row is sent: reads the table, checks all rows, and compares them with what the service has. */
 import { blobBytes } from '../../../files/bytes.ts';
+import type { Calls } from '../../../files/calls/calls.ts';
 import { planCalls } from '../../../files/calls/plan-calls.ts';
 import { FileError } from '../../../files/file-error.ts';
 import { openFile } from '../../../files/open-file.ts';
@@ -12,6 +13,8 @@ import { addedColumns, lineDefaults, linesOf, planOptions, tableOptions } from '
 import type { Context } from './steps.ts';
 
 const [shownRows, shownCharacters] = [5, 200];
+/** A preview compares only so many rows, so that it stays quick. */
+const comparedRows = 1_000;
 const noTable = 'This file is JSON, and the page runs tables. Use "sluice run" for it.';
 
 export async function glance({ file, settings }: Upload): Promise<Glance> {
@@ -21,35 +24,43 @@ export async function glance({ file, settings }: Upload): Promise<Glance> {
 }
 
 export async function preview(upload: Upload, context: Context): Promise<Preview> {
-  const { calls, table, defaults, plan } = await prepare(upload, context);
+  const { calls, table } = await checkRows(upload, context);
+  const { knownRows } = await compare(calls, upload, context, comparedRows);
   context.step('Asking for the expected time');
   return {
     glance: await glanceAt(table),
     requests: await firstRequestLines(calls, { target: upload.settings.upstream }),
     rows: calls.total,
     calls: calls.distinct,
-    knownRows: plan.knownRows,
-    seconds: await expectedSeconds(calls, context.client, defaults),
+    comparedRows: Math.min(calls.total, comparedRows),
+    knownRows,
+    seconds: await expectedSeconds(calls, context.client, lineDefaults(upload.settings)),
   };
 }
 
-/** Throws a FileError. Stores nothing. */
-export async function prepare({ file, settings }: Upload, { client, signal, step }: Context) {
+/** Throws a FileError. */
+export async function checkRows({ file, settings }: Upload, { step }: Context) {
   step('Checking the rows');
   addedColumns(linesOf(settings.add));
-  const [options, defaults] = [planOptions(settings), lineDefaults(settings)];
-  const calls = await planCalls(bytesOf(file), options);
+  const calls = await planCalls(bytesOf(file), planOptions(settings));
   if (calls.table === undefined) throw new FileError(noTable);
+  return { calls, table: calls.table };
+}
+
+/** Compares the first rows, or all, with the jobs that the service has. Throws a FileError. Stores nothing. */
+export function compare(calls: Calls, { settings }: Upload, { client, signal, step }: Context, most = calls.total) {
   async function* items() {
     let index = 0;
     for await (const text of calls.items()) {
-      step('Looking for rows that were sent before', index / calls.total);
+      if (index === most) return;
+      step('Looking for rows that were sent before', index / Math.min(most, calls.total));
       const fields = JSON.parse(text) as { idempotency_key: string };
       yield { index: index++, text, fields, key: fields.idempotency_key };
     }
   }
-  const plan = await planSubmission({ client, calls, defaults, signal }, { items, changed: 'none' }, options);
-  return { calls, table: calls.table, defaults, plan };
+  const options = { ...planOptions(settings), ignoresHeaders: settings.headers.trim() === '' };
+  const submission = { client, calls, defaults: lineDefaults(settings), signal };
+  return planSubmission(submission, { items, changed: 'none' }, options);
 }
 
 function bytesOf(file: File) {

@@ -1,13 +1,13 @@
 /** Submits the rows of a table as one batch, and stores the file with it. The same file and settings continue the same batch. */
-import { type Lines, SluiceError } from '../../../client/index.ts';
+import { SluiceError } from '../../../client/index.ts';
 import { blobBytes } from '../../../files/bytes.ts';
 import { digestOf, digestOfAll } from '../../../files/calls/digest.ts';
 import { refusedEntry } from '../../../files/result/entries.ts';
 import { nameOfBatch } from '../../../files/submission/submission.ts';
 import type { Table } from '../../../files/table/table.ts';
 import type { Sent, Upload } from '../tasks.ts';
-import { linesOf, tableOptions } from './options.ts';
-import { prepare } from './preview.ts';
+import { lineDefaults, linesOf, tableOptions } from './options.ts';
+import { checkRows, compare } from './preview.ts';
 import type { Context } from './steps.ts';
 
 const shownRefusals = 5;
@@ -16,14 +16,15 @@ const patienceMs = 30_000;
 
 export async function send(upload: Upload, context: Context): Promise<Sent> {
   const { client, step } = context;
-  const { calls, table, defaults, plan } = await prepare(upload, context);
-  const lines: Lines = async function* () {
-    let made = 0;
-    for await (const line of typeof plan.lines === 'function' ? plan.lines() : plan.lines) {
-      step('Writing the requests', made++ / calls.total);
-      yield line;
-    }
-  };
+  const { calls, table } = await checkRows(upload, context);
+  // The browser needs the whole body before it sends any, so the lines are made only once.
+  const texts: string[] = [];
+  for await (const text of calls.items()) step('Writing the requests', texts.push(text) / calls.total);
+  async function* items() {
+    yield* texts;
+  }
+  const plan = await compare({ ...calls, items, lines: items }, upload, context);
+  const defaults = lineDefaults(upload.settings);
 
   const submit = async (idempotencyKey: string): Promise<Sent & { readonly hasOldRefusals: boolean }> => {
     // The file goes as soon as the batch has an id, because the page may be closed before the last row is stored.
@@ -33,7 +34,7 @@ export async function send(upload: Upload, context: Context): Promise<Sent> {
       stored.catch(() => undefined);
     };
     const name = nameOfBatch(upload.file.name);
-    const submission = client.submitLines(lines, { defaults, name, idempotencyKey, onBatch, patienceMs });
+    const submission = client.submitLines(plan.lines, { defaults, name, idempotencyKey, onBatch, patienceMs });
     const sent = { newCalls: 0, knownRows: 0, refusedRows: 0, firstRefusals: [] as string[], hasOldRefusals: false };
     for await (const line of submission) {
       step('Storing the rows', (line.index + 1) / calls.total);

@@ -98,7 +98,7 @@ async function usage<T>(title: string | undefined, read: () => Promise<T>): Prom
     return await read();
   } catch (cause) {
     if (!(cause instanceof FileError)) throw cause;
-    const lines = cause.message.split('\n');
+    const { lines } = cause;
     if (title === undefined) throw new UsageError(lines, { cause });
     throw new UsageError(lines.length === 1 ? `${title}: ${lines[0]}` : [`${title}:`, ...lines], { cause });
   }

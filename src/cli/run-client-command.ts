@@ -96,8 +96,8 @@ export function tell({ lines }: Failure): void {
 }
 
 function failureOf(error: unknown): Failure | undefined {
-  if (error instanceof UsageError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.lines };
-  if (error instanceof FileError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.message.split('\n') };
+  if (error instanceof UsageError || error instanceof FileError)
+    return { exitCode: exitCodes.usage, code: 'usage', lines: error.lines };
   if (error instanceof ConfigError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.faults };
   if (error instanceof SluiceConnectionError) {
     return { exitCode: exitCodes.unreachable, code: 'unreachable', lines: [error.message] };

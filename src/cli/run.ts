@@ -6,7 +6,6 @@
 import { Command } from 'commander';
 import type { LineDefaults } from '../client/index.ts';
 import type { Calls } from '../files/calls/calls.ts';
-import { FileError } from '../files/file-error.ts';
 import { dryRunLines } from '../files/submission/dry-run.ts';
 import { planSubmission } from '../files/submission/plan-submission.ts';
 import { print } from '../system/terminal.ts';
@@ -124,9 +123,6 @@ export async function runFile(
     const { scheduled, ready, running } = outcome.batch.jobs;
     if (!signal.aborted && scheduled + ready + running === 0) await note.remove();
     return report;
-  } catch (error) {
-    // The input is read again for the submission and for the output, and may have changed.
-    throw error instanceof FileError ? new UsageError(error.message.split('\n'), { cause: error }) : error;
   } finally {
     await connection?.local?.stop();
     await output.close();

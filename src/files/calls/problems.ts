@@ -26,6 +26,6 @@ export class Problems {
   throwIfAny(): void {
     if (this.#count === 0) return;
     const more = this.#count - this.#listed.length;
-    throw new FileError([...this.#listed, ...(more > 0 ? [`… and ${more} more`] : [])].join('\n'));
+    throw new FileError([...this.#listed, ...(more > 0 ? [`… and ${more} more`] : [])]);
   }
 }

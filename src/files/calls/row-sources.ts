@@ -34,7 +34,7 @@ export function tableRows(table: Table, all: readonly Placeholder[], inUrl: read
   const unknown = all.filter((placeholder) => positions.get(placeholder) === -1);
   if (unknown.length > 0) {
     const lines = new Set(unknown.map((placeholder) => `there is no ${missing('column', placeholder, table.columns)}`));
-    throw new FileError([...lines, `the columns in row ${table.headerRow} are ${listOf(table.columns)}`].join('\n'));
+    throw new FileError([...lines, `the columns in row ${table.headerRow} are ${listOf(table.columns)}`]);
   }
   const used = new Set(inUrl.map((placeholder) => positions.get(placeholder)));
   const rest = [...table.columns.entries()].filter(([position]) => !used.has(position));

@@ -30,7 +30,7 @@ export async function refuseSentBefore({ client, calls, signal }: Submission): P
     const keys = group.map(({ key }) => key);
     const receipts = await receiptsOf(client, keys, signal);
     const at = receipts.findIndex((each) => ['succeeded', 'held', 'running'].includes(each?.state ?? ''));
-    if (at !== -1) throw new FileError(`${group[at]!.message}\nNothing was sent. To send all rows anew, add --again`);
+    if (at !== -1) throw new FileError([group[at]!.message, 'Nothing was sent. To send all rows anew, add --again']);
   }
 }
 

@@ -16,6 +16,15 @@ t.test('the name leads to what is built from the client, with its types, and bot
   t.ok(existsSync(new URL(program.replace('./dist/', 'src/').replace(/\.js$/, '.ts'), root)));
   t.ok(existsSync(new URL(bin.sluice!.replace('dist/', 'src/').replace(/\.js$/, '.ts'), root)));
   // What the program reads beside its own code.
-  t.same([...files].sort(), ['!dist/**/*.map', 'dist', 'drizzle', 'openapi', 'presets', 'sql']);
+  t.same([...files].sort(), [
+    '!dist/**/*.map',
+    '!drizzle/meta/*_snapshot.json',
+    'dist',
+    'drizzle',
+    'openapi',
+    'presets',
+    'sluice.schema.json',
+    'sql',
+  ]);
   t.end();
 });

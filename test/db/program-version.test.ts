@@ -49,14 +49,15 @@ const breaking = [
   /\bRENAME\b/i,
   /\bALTER COLUMN\b.*\b(TYPE|SET NOT NULL)\b/i,
   /\bADD COLUMN\b(?!.*\bDEFAULT\b).*\bNOT NULL\b/i,
-  /\bADD CONSTRAINT\b/i,
 ];
 
 function isBreaking(migration: string): boolean {
   if (breaking.some((pattern) => migration.split(';').some((statement) => pattern.test(statement)))) return true;
   const created = [...migration.matchAll(/CREATE TABLE (\S+)/g)].map(([, table]) => table);
-  const unique = [...migration.matchAll(/CREATE UNIQUE INDEX .*? ON (\S+)/g)].map(([, table]) => table);
-  return unique.some((table) => !created.includes(table));
+  const constrained = [...migration.matchAll(/CREATE UNIQUE INDEX .*? ON (\S+)|(\S+)\s+ADD CONSTRAINT\b/gi)];
+  // A foreign key that does not cascade would refuse the deletes of the earlier version.
+  if (/\bREFERENCES\b(?![^;]*ON DELETE cascade)/i.test(migration)) return true;
+  return constrained.some(([, indexed, altered]) => !created.includes(indexed ?? altered));
 }
 
 t.test('a migration that an older version could not survive says so in `workers_version`', async (t) => {
@@ -70,5 +71,6 @@ t.test('a migration that an older version could not survive says so in `workers_
   );
   t.ok(isBreaking('ALTER TABLE "sluice"."jobs" RENAME COLUMN "a" TO "b";'), 'the control');
   t.ok(isBreaking('ALTER TABLE "sluice"."jobs" ADD COLUMN "a" integer NOT NULL;'));
+  t.ok(isBreaking('ALTER TABLE "sluice"."jobs" ADD CONSTRAINT "a" CHECK (false);'));
   t.notOk(isBreaking('ALTER TABLE "sluice"."jobs" ADD COLUMN "a" integer DEFAULT 0 NOT NULL;'));
 });

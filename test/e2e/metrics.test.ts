@@ -13,7 +13,8 @@ t.test('every metric changes in a scripted run', async (t) => {
   const { database, connectionString: databaseUrl } = await createTestDatabase(t);
   // The first call waits for longer than its permit.
   const faults = { NODE_ENV: 'test', SLUICE_FAULT_POINTS: 'send.before=pause:600' };
-  const env = { ...faults, SLUICE_CONCURRENCY: '1', SLUICE_LEASE_SECONDS: '30' };
+  const keys = { SLUICE_ENCRYPTION_KEYS: Buffer.alloc(32).toString('base64') };
+  const env = { ...faults, ...keys, SLUICE_CONCURRENCY: '1', SLUICE_LEASE_SECONDS: '30' };
   const { url, client } = await startService(t, { databaseUrl, env });
   const upstream = await useUpstream(t, {
     rules: [
@@ -92,6 +93,12 @@ t.test('every metric changes in a scripted run', async (t) => {
   await shows('unwritten_outcomes', 0);
   await shows('jobs_reconciled_total', 1);
   await shows('worker_slots_used', 0);
+
+  t.comment('a token endpoint throttles');
+  const grant = { token_url: `${upstream.url}/busy/token`, client_id: 'id', client_secret: 'secret' };
+  await client.putUpstream('oauth', upstream.url, { credentials: { type: 'oauth2_client_credentials', ...grant } });
+  await submit('oauth');
+  await shows('token_fetches_total{upstream="oauth",outcome="delayed"}', 1);
 
   await client.admin.upstreams.pause('slow');
   await shows('paused{kind="upstream",name="slow"}', 1);

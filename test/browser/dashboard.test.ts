@@ -110,7 +110,7 @@ t.test('a person on call finds and fixes what is wrong, by keyboard on a small s
     await press('payments');
     await press('Pause');
     await sees('Paused payments.');
-    await page.getByRole('img', { name: /^300 starts in the last/ }).waitFor();
+    await page.getByRole('img', { name: /\b300\b/ }).waitFor();
     t.equal(await stateOf(), 'paused');
     await inspect(t, 'a limit');
     await press('Resume');

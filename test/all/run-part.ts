@@ -5,6 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { OwnScope } from '../support/scope.ts';
 
 const root = new URL('../../', import.meta.url);
 const alone: string[] = JSON.parse(readFileSync(new URL('package.json', root), 'utf8')).tap.include;
@@ -27,9 +28,13 @@ export async function runPart(part: number): Promise<void> {
   const first = Math.floor((own.length * part) / (parts + 1));
   for (const path of [...own.slice(first), ...own.slice(0, first)]) {
     const [startMs, cpuBefore] = [performance.now(), process.cpuUsage()];
+    // What a file sets up for all its tests ends with the file. tap would end the whole part instead.
+    const scope = new OwnScope();
+    t.teardown = (work) => scope.teardown(work);
     await import(new URL(path, root).href);
     // Waits for the tests of the file, so that loading the next file does not delay them.
     await t.test(`end of ${path}`, async (t) => {
+      await scope.close((error) => t.error(error));
       const cpuMs = Math.round(process.cpuUsage(cpuBefore).user / 1000);
       t.comment(`${path} took ${Math.round(performance.now() - startMs)} ms, and ${cpuMs} ms of processor time here`);
     });

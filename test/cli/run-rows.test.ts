@@ -7,7 +7,7 @@ import t, { type Test } from 'tap';
 import type { RunOptions } from '../../src/cli/run/options.ts';
 import { parseTo } from '../../src/cli/run/parse-to.ts';
 import { runFile } from '../../src/cli/run.ts';
-import { UsageError } from '../../src/cli/run-client-command.ts';
+import { FileError } from '../../src/files/file-error.ts';
 import { addedColumn } from '../../src/files/result/added-cells.ts';
 import { sha256 } from '../../src/system/sha256.ts';
 import { eventually } from '../support/eventually.ts';
@@ -175,7 +175,7 @@ t.test('a table that is saved during its run gets no answers of other rows', asy
   await writeFile(file, 'id,say\n2,slow\n1,a\n\n');
   api.gate.open();
   const error = await running.catch((thrown: unknown) => thrown);
-  t.ok(error instanceof UsageError);
+  t.ok(error instanceof FileError);
   t.match(String(error), /changed while it was in use/);
   t.same(await readdir(folder), ['in']);
 });

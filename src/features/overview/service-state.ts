@@ -1,4 +1,5 @@
 /** The snapshot data from which the overview is computed. */
+import type { Cooldown } from '../../engine/conditions/obstacle.ts';
 import type { EndedState } from '../../engine/job.ts';
 
 /** Figures of the whole service (sql/snapshot.sql). Instants are texts, as PostgreSQL writes them into JSON. */
@@ -25,21 +26,9 @@ export interface ServiceState {
     readonly last_lease: string | null;
   };
   /** Of each upstream or limit, the cooldown that matters most, and how many partitions have one. */
-  readonly cooldowns: ReadonlyArray<{
-    readonly kind: 'upstream' | 'limit';
-    readonly name: string;
-    readonly partition_key: string | null;
-    readonly partitions: number;
-    readonly until: string;
-    readonly probing: boolean;
-    /** A call that started after the cooldown had a response. */
-    readonly answered: boolean;
-    readonly reason: string;
-    readonly status: number | null;
-    readonly header: string | null;
-    readonly job_id: string | null;
-    readonly at: string;
-  }>;
+  readonly cooldowns: ReadonlyArray<
+    Cooldown & { readonly kind: 'upstream' | 'limit'; readonly job_id: string | null; readonly at: string }
+  >;
   /** Of each upstream, the pace that matters most, and how many partitions have such a pace, up to 1,000. */
   readonly paces: ReadonlyArray<{
     readonly upstream: string;

@@ -148,7 +148,7 @@ t.test('a person on call finds and fixes what is wrong, by keyboard on a small s
     await page.keyboard.press('/');
     await page.keyboard.type(long.batch_id);
     await page.keyboard.press('Enter');
-    await sees('invoices-december');
+    await page.getByRole('heading', { name: 'invoices-december' }).waitFor();
     await sees(/limited by payments/);
     await picture('batch', 1120);
   });

@@ -107,7 +107,9 @@ t.test('a person on call finds and fixes what is wrong, by keyboard on a small s
   await t.test('a limit is paused and resumed', async (t) => {
     const stateOf = async () => (await client.call<{ state: string }>('GET', '/admin/rate-windows/payments')).state;
     await press('Limits');
-    await press('payments');
+    // The upstream has the same name.
+    await sees('of 300');
+    await press('payments', 'of 300');
     await press('Pause');
     await sees('Paused payments.');
     await page.getByRole('img', { name: /\b300\b/ }).waitFor();

@@ -23,7 +23,8 @@ export interface FileOptions {
   readonly dryRun?: true | undefined;
 }
 
-export type OpenOptions = FileOptions & Pick<CallOptions, 'scope' | 'method' | 'path' | 'defaultPath' | 'format'>;
+export type OpenOptions = FileOptions &
+  Pick<CallOptions, 'scope' | 'partitionKey' | 'method' | 'path' | 'defaultPath' | 'format'>;
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 

@@ -213,6 +213,37 @@ t.test('a second upstream gets separate answers for every kind of file', async (
   }
 });
 
+const filesForAccounts: Array<[string, string, RunOptions]> = [
+  ['a table', 'id,say\n1,a\n', {}],
+  ['a table with a key column', 'id,say\n1,a\n', { keyColumn: 'id' }],
+  ['a file of batch lines', jsonLines(batchLine('a', 'x')), {}],
+];
+for (const [kind, file, options] of filesForAccounts) {
+  t.test(`${kind} gets calls and answers of its own for each partition key`, async (t) => {
+    const { api, run } = await setup(t, options);
+    const accounts = [{ partitionKey: 'A' }, { partitionKey: 'B' }, {}];
+    const outputs: string[] = [];
+    for (const account of accounts) {
+      const { exitCode, last, output } = await run(file, account);
+      t.match({ exitCode, last }, { exitCode: 0, last: 'sent 1 call;' });
+      outputs.push(output);
+    }
+    for (const [at, account] of accounts.entries()) t.equal((await run(file, account)).output, outputs[at]);
+    t.equal(api.calls.length, 3);
+  });
+}
+
+t.test('a batch line that an earlier release sent for one partition key is sent only for another one', async (t) => {
+  const { api, run } = await setup(t);
+  const digest = sha256('{"method":"POST","path":"/c","body":{"say":"for A"}}').slice(0, 16);
+  const call = { upstream: api.name, path: '/c', body: { say: 'for A' } };
+  await intake.submit([{ idempotency_key: `a#${digest}`, partition_key: 'A', ...call }]);
+  const file = jsonLines(batchLine('a', 'for A'));
+  for (const account of [{ partitionKey: 'A' }, {}]) t.equal((await run(file, account)).exitCode, 0);
+  t.equal(api.calls.length, 1);
+  t.match(await run(file, { partitionKey: 'B' }), { exitCode: 0, last: 'sent 1 call;' });
+});
+
 t.test('batch lines that an earlier release sent under keys without an upstream are not sent again', async (t) => {
   const [{ api, run }, second] = [await setup(t), await useApi(t)];
   const digest = sha256('{"method":"POST","path":"/c","body":{"say":"before"}}').slice(0, 16);

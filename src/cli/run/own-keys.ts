@@ -54,7 +54,7 @@ async function apartFromOthers(submission: Submission, upstream: string, items: 
   };
 }
 
-/** A batch line keeps the key of an earlier release, if this upstream has a call with it. */
+/** A batch line keeps the key of an earlier release, if this upstream has a call with it, for this partition key if one is given. */
 async function withFormerKeys(submission: Submission, upstream: string, items: Items): Promise<OwnKeys> {
   const { client, calls, signal } = submission;
   async function* paired() {
@@ -65,7 +65,7 @@ async function withFormerKeys(submission: Submission, upstream: string, items: I
       await formerKeys.return?.();
     }
   }
-  const isOwn = ownerTest(submission, upstream);
+  const isOwn = ownerTest(submission, upstream, submission.defaults.partition_key);
   const isFormer = new Uint8Array(calls.total);
   let allFit = true;
   for await (const all of inLookups(paired())) {
@@ -100,8 +100,11 @@ async function withFormerKeys(submission: Submission, upstream: string, items: I
   };
 }
 
-/** Whether the job of a receipt went to this upstream. undefined: the job is deleted. Reads each batch once. */
-function ownerTest({ client, signal }: Submission, upstream: string) {
+/**
+ * Whether the job of a receipt went to this upstream. undefined: the job is deleted. Reads each batch once.
+ * @param partitionKey the job must have it too
+ */
+function ownerTest({ client, signal }: Submission, upstream: string, partitionKey?: string | null) {
   const owns = new HashIndex();
   return async ({ job_id, idempotency_key }: Receipt): Promise<boolean | undefined> => {
     const hash = hashOf(job_id);
@@ -109,7 +112,8 @@ function ownerTest({ client, signal }: Submission, upstream: string) {
       const { value: found } = await client.listJobs({ idempotency_key }, { signal }).next();
       if (found === undefined) return undefined;
       for await (const job of client.listJobs({ batch_id: found.batch_id }, { signal })) {
-        owns.set(hashOf(job.job_id), job.upstream === upstream ? 1 : 0);
+        const isOwn = job.upstream === upstream && (!partitionKey || job.partition_key === partitionKey);
+        owns.set(hashOf(job.job_id), isOwn ? 1 : 0);
       }
     }
     return owns.get(hash) !== 0;

@@ -4,6 +4,8 @@ import type { Table } from '../table/table.ts';
 export interface CallOptions {
   /** The origin or the name of the upstream. It is part of each key that is made from a row or a batch line. */
   readonly scope: string;
+  /** Also part of these keys, because an account can have a host and data of its own. */
+  readonly partitionKey?: string | undefined;
   readonly method?: string | undefined;
   /** For rows, a template. For batch lines, it replaces their `url`. */
   readonly path?: string | undefined;
@@ -19,6 +21,11 @@ export interface CallOptions {
   readonly decimal?: '.' | ',' | undefined;
   /** `openai`: every line must be a batch line. Otherwise the content decides. */
   readonly format?: 'openai' | 'sluice' | undefined;
+}
+
+/** Where the calls go, as their keys have it. */
+export function destinationOf({ scope, partitionKey }: CallOptions): string {
+  return partitionKey ? JSON.stringify([scope, partitionKey]) : scope;
 }
 
 export interface Calls {

@@ -8,7 +8,7 @@ import { JsonReader } from '../../system/json/json-reader.ts';
 import type { Bytes } from '../bytes.ts';
 import { type Members, membersOf, objectProblem, objectText } from '../json/json-object.ts';
 import type { JsonFile } from '../json/open-json.ts';
-import type { CallOptions, Calls } from './calls.ts';
+import { type CallOptions, type Calls, destinationOf } from './calls.ts';
 import { Digest, digestOf, digestOfAll } from './digest.ts';
 import { FirstIndexes } from './first-indexes.ts';
 import { NumberList, TextList } from './packed-lists.ts';
@@ -37,6 +37,7 @@ export async function planBatchLines(
   signal?: AbortSignal,
 ): Promise<Calls> {
   const headers = constantHeaders(options.headers);
+  const destination = destinationOf(options);
   const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
   const [firstLines, customIds] = [new FirstIndexes(), new TextList()];
   for await (const records of file.records()) {
@@ -49,7 +50,7 @@ export async function planBatchLines(
           problems.add(`line ${first} and line ${line} both have the custom_id ${quoted(read.id)}`);
         numbers.push(line);
         customIds.push(read.customId);
-        digest.add(`${itemOf(read, options.scope, headers)}\n`);
+        digest.add(`${itemOf(read, destination, headers)}\n`);
       } catch (error) {
         if (!(error instanceof RowProblem)) throw error;
         problems.add(`line ${line} ${error.message}`);
@@ -60,7 +61,7 @@ export async function planBatchLines(
   async function* each<T>(convert: (line: BatchLine) => T): AsyncGenerator<T> {
     for await (const records of file.records()) for (const { text } of records) yield convert(readLine(text, options));
   }
-  const items = () => each((line) => itemOf(line, options.scope, headers));
+  const items = () => each((line) => itemOf(line, destination, headers));
   return {
     kind: 'openai',
     total: file.total,
@@ -98,9 +99,9 @@ function readLine(text: string, options: CallOptions): BatchLine {
   };
 }
 
-function itemOf({ id, method, path, body }: BatchLine, scope: string, headers: Members): string {
+function itemOf({ id, method, path, body }: BatchLine, destination: string, headers: Members): string {
   const request = exactCanonicalJson(
-    `[${JSON.stringify(scope)},${method},${path}${body === undefined ? '' : `,${body}`}]`,
+    `[${JSON.stringify(destination)},${method},${path}${body === undefined ? '' : `,${body}`}]`,
   );
   return objectText([
     ['idempotency_key', JSON.stringify(keyOf(id, request))],

@@ -1,5 +1,5 @@
 /**
- * Makes the item of one row, and its key. The key comes from the scope, the method, the path, the body, the cells in the
+ * Makes the item of one row, and its key. The key comes from the destination, the method, the path, the body, the cells in the
  * headers, and the key column. It does not depend on the position of the row, the order of the columns, or any other option.
  */
 import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
@@ -8,7 +8,7 @@ import { FileError } from '../file-error.ts';
 import { jsonLimits } from '../json/json-object.ts';
 import { maxItemBytes } from '../json/split-json.ts';
 import { columnKey } from '../table/table.ts';
-import type { CallOptions } from './calls.ts';
+import { type CallOptions, destinationOf } from './calls.ts';
 import { cellJson, cellText } from './cell-values.ts';
 import { digestOf } from './digest.ts';
 import type { DecimalMark } from './number-cells.ts';
@@ -43,7 +43,7 @@ export class RowItems {
   readonly method: string;
   readonly inUrl: readonly Placeholder[];
   readonly placeholders: readonly Placeholder[];
-  readonly #scope: string;
+  readonly #destination: string;
   readonly #path: Template;
   readonly #headers: readonly HeaderTemplate[];
   readonly #inHeaders: readonly Placeholder[];
@@ -51,10 +51,11 @@ export class RowItems {
   readonly #keyColumn: Placeholder | undefined;
 
   /** Throws a FileError for a template that is wrong. */
-  constructor({ scope, method = 'POST', defaultPath, path = defaultPath, headers = [], body, keyColumn }: CallOptions) {
+  constructor(options: CallOptions) {
+    const { method = 'POST', defaultPath, path = defaultPath, headers = [], body, keyColumn } = options;
     if (path === undefined) throw new FileError("its rows need a path, such as --path '/customers/{id}'");
     this.method = method;
-    this.#scope = scope;
+    this.#destination = destinationOf(options);
     this.#path = parsePath(path);
     this.#headers = parseHeaders(headers);
     this.#body = body === undefined ? undefined : parseBody(body);
@@ -100,7 +101,7 @@ export class RowItems {
     });
     const rest = body === undefined ? call.slice(1) : `${call.slice(1, -1)},"body":${body}}`;
     refuseLarge(`{${rest}`);
-    const request = JSON.stringify([this.#scope, method, path, this.#inHeaders.map(values.text)]);
+    const request = JSON.stringify([this.#destination, method, path, this.#inHeaders.map(values.text)]);
     const digest = digestOf(request + (body === undefined ? '' : exactCanonicalJson(body))).slice(0, digestLength);
     const key = keyCell === undefined ? `row-${digest}` : `row-${digestOf(keyCell).slice(0, digestLength)}#${digest}`;
     return { key, keyCell, text: `{"idempotency_key":"${key}",${rest}` };

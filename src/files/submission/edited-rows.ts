@@ -1,6 +1,7 @@
 /**
  * With `--key-column`: finds the rows whose newest call has another request. The key of such a row is `ID#digest`, where ID comes
- * from its key cell. Calls with the same ID for another operation, such as another path, are no edits.
+ * from its key cell. Calls with the same ID for another operation, such as another path, or for another
+ * partition key are no edits.
  */
 import type { JobSummary } from '../../client/index.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
@@ -34,6 +35,7 @@ export async function findEditedRows(
   // Newest first.
   for await (const job of client.listJobs({ upstream: defaults.upstream! }, { signal })) {
     const { idempotency_key, state, replaced_by } = job;
+    if (job.partition_key !== (defaults.partition_key || null)) continue;
     const index = indexes.get(hashOf(idOf(idempotency_key)));
     if (index === undefined || keys[index] === 0 || replaced_by !== null || operationOf(job) !== operation) continue;
     if (keys[index] !== hashOf(withoutSuffixes(idempotency_key))) edited.set(index, { idempotency_key, state });

@@ -18,10 +18,11 @@ export function tableOptions({ sheet, delimiter, encoding, headerRow }: Settings
 }
 
 export function planOptions(settings: Settings): PlanOptions {
-  const { upstream, method, path, body, headers, keyColumn, mergeEqual, decimal } = settings;
+  const { upstream, account, method, path, body, headers, keyColumn, mergeEqual, decimal } = settings;
   return {
     ...tableOptions(settings),
     scope: upstream,
+    partitionKey: account || undefined,
     method,
     path: path.trim(),
     body: body.trim() || undefined,

@@ -13,7 +13,7 @@ export interface ActionProps {
   /** Resolves with the result as a sentence. */
   readonly run: () => Promise<string>;
   /** The text of the dialog before the action. undefined: no dialog. */
-  readonly ask?: () => Promise<ComponentChildren>;
+  readonly ask?: (() => Promise<ComponentChildren>) | undefined;
   readonly main?: boolean;
 }
 

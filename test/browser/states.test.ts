@@ -124,6 +124,27 @@ t.test('every page shows the same state and cause', async (t) => {
     await inspect(t, 'Limits');
   });
 
+  await t.test('Resume asks before it ends a cooldown', async (t) => {
+    for (const [address, place] of [
+      ['', page.locator('.problem').filter({ hasText: 'mail is cooling' })],
+      ['limits', page.getByRole('row').filter({ hasText: 'mail is cooling' })],
+      ['upstreams/mail', page.locator('main')],
+    ] as const) {
+      await open(address);
+      await place.getByRole('button', { name: 'Resume…' }).click();
+      t.match(await page.getByRole('dialog').textContent(), causes.get('mail'));
+      await page.getByRole('button', { name: 'Keep as it is' }).click();
+    }
+  });
+
+  await t.test('a failed job shows its request in the list, and the name of its batch', async (t) => {
+    await open('dead-letters');
+    await sees('POST /shop');
+    await fits(t);
+    await page.getByRole('link', { name: 'See one' }).click();
+    await sees('Batch shop.csv');
+  });
+
   await t.test('Workers', async (t) => {
     await open('workers');
     await checkTable(t, /^Upstreams/, 'upstream', names.slice(0, -2));

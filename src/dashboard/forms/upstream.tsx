@@ -114,7 +114,7 @@ function Heading({ upstream }: { readonly upstream: UpstreamData }) {
           <a class="button" href={link('new', 'limit', { upstream: name })}>
             New limit
           </a>
-          <PauseButton kind="upstreams" name={name} closed={canResume(upstream)} />
+          <PauseButton kind="upstreams" name={name} closed={canResume(upstream)} condition={upstream.condition} />
         </div>
       </div>
       <div class="lead">

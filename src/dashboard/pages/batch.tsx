@@ -194,6 +194,17 @@ const itemColumns: Column<BatchItem>[] = [
     'long',
   ],
   ['Verdict', ({ verdict }) => verdict, 'wide'],
-  ['State', ({ job_state: state, errors }) => (state === null ? errors[0]?.message : <State is={state} />)],
+  [
+    'State',
+    ({ job_state: state, errors, message }) =>
+      state === null ? (
+        errors[0]?.message
+      ) : (
+        <>
+          <State is={state} />
+          {state === 'failed' && message != null && <span class="under clipped">{message}</span>}
+        </>
+      ),
+  ],
   ['Response', ({ response_status: status }) => status ?? '–', 'number'],
 ];

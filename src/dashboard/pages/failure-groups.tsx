@@ -50,7 +50,7 @@ function Group({ group, retryPath, dismissPath }: Omit<GroupsProps, 'path'> & { 
     >
       <p>
         {[upstream, status, reason === null ? null : words(reason)].filter((part) => part !== null).join(', ')}.{' '}
-        {jobs > 1 && message !== null && 'The message is an example. '}
+        {jobs > 1 && message !== null && 'The message is that of one job. '}
         <a href={link('jobs', job_id)}>See one</a>
       </p>
       {first_at !== null && last_at !== null && (

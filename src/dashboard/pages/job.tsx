@@ -1,5 +1,5 @@
 /** One job: why it waits or how it ended, then its calls, then what was sent and answered. */
-import type { Explanation, Job as JobData, Upstream } from '../../client/api-types.ts';
+import type { BatchProgress, Explanation, Job as JobData, Upstream } from '../../client/api-types.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { indentJson, shortId, words } from '../format.ts';
@@ -17,7 +17,7 @@ export function Job({ id }: { readonly id: string }) {
       {(job) => (
         <>
           <p class="crumb">
-            <a href={link('batches', job.batch_id)}>Batch {job.correlation_id ?? shortId(job.batch_id)}</a>
+            <BatchLink id={job.batch_id} />
           </p>
           <div class="heading">
             <h1>{job.idempotency_key}</h1>
@@ -43,6 +43,12 @@ export function Job({ id }: { readonly id: string }) {
       )}
     </Loaded>
   );
+}
+
+/** Names the batch as its own page does. */
+function BatchLink({ id }: { readonly id: string }) {
+  const { data } = usePolled<BatchProgress>(`/v1/batches/${id}`);
+  return <a href={link('batches', id)}>Batch {data?.name ?? data?.correlation_id ?? shortId(id)}</a>;
 }
 
 function Why({

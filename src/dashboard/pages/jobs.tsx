@@ -47,14 +47,18 @@ export function Jobs({ filter }: { readonly filter: Readonly<Record<string, stri
 export const jobColumns: Column<JobSummary>[] = [
   [
     'Key',
-    ({ job_id, idempotency_key, created_at }) => (
+    ({ job_id, idempotency_key, method, path, created_at }) => (
       <>
         <a href={link('jobs', job_id)}>{idempotency_key}</a>
+        <span class="under clipped">
+          {method} {path}
+        </span>
         <span class="under">
           {shortId(job_id)}, <Ago time={created_at} />
         </span>
       </>
     ),
+    'long',
   ],
   [
     'State',

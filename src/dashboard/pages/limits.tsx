@@ -1,7 +1,7 @@
 /** Everything that can close work: rate limits, upstreams and queues, each with its state and the control that opens it. */
 
-import type { Queue, RateWindow, Upstream } from '../../client/api-types.ts';
-import { Action } from '../action.tsx';
+import type { Condition, Queue, RateWindow, Upstream } from '../../client/api-types.ts';
+import { Action, type ActionProps } from '../action.tsx';
 import { call } from '../api.ts';
 import { SmallChart } from '../chart.tsx';
 import { count, counted, duration, shortCount } from '../format.ts';
@@ -147,7 +147,9 @@ const upstreamColumns: Column<Upstream>[] = [
   ],
   [
     'Control',
-    (upstream) => <PauseButton kind="upstreams" name={upstream.name} closed={canResume(upstream)} />,
+    (upstream) => (
+      <PauseButton kind="upstreams" name={upstream.name} closed={canResume(upstream)} condition={upstream.condition} />
+    ),
     'control',
   ],
 ];
@@ -191,13 +193,27 @@ interface PauseProps {
   readonly name: string;
   readonly closed: boolean;
   readonly partitionKey?: string | null;
+  /** Of an upstream. */
+  readonly condition?: Condition;
 }
 
-export function PauseButton({ kind, name, closed, partitionKey }: PauseProps) {
+/** Resuming an upstream ends its cooldown, against the wish of its API, so a dialog asks first. */
+export function askIfCooling(condition: Condition | null | undefined): ActionProps['ask'] {
+  if (condition?.state !== 'cooling') return undefined;
+  return async () => (
+    <p>
+      {condition.cause} Calls continue by themselves after that. If you resume now, Sluice sends a call at once, and the
+      API may refuse it again.
+    </p>
+  );
+}
+
+export function PauseButton({ kind, name, closed, partitionKey, condition }: PauseProps) {
   const [verb, done] = closed ? ['resume', 'Resumed'] : ['pause', 'Paused'];
   const body = partitionKey == null ? undefined : { partition_key: partitionKey };
   return (
     <Action
+      ask={askIfCooling(condition)}
       run={async () => {
         await call('POST', `/admin/${kind}/${encodeURIComponent(name)}/${verb}`, { body });
         return `${done} ${name}.`;

@@ -3,6 +3,7 @@
  * most urgent first and names the request that fixes each.
  */
 import type {
+  Condition,
   ListBatchesData,
   ListUpstreamsData,
   Overview as OverviewData,
@@ -20,6 +21,7 @@ import { type Column, Table } from '../table.tsx';
 import { Ago } from '../time.tsx';
 import { batchColumns } from './batches.tsx';
 import { GroupAction } from './failure-groups.tsx';
+import { askIfCooling } from './limits.tsx';
 
 type Upstream = OverviewData['upstreams'][number];
 type Window = OverviewData['windows'][number];
@@ -44,7 +46,11 @@ export function Overview() {
         <>
           <Headline {...data} />
           {data.problems.map((problem) => (
-            <Found key={problem.title} problem={problem} />
+            <Found
+              key={problem.title}
+              problem={problem}
+              condition={data.upstreams.find(({ upstream }) => upstream === problem.upstream)?.condition}
+            />
           ))}
           {data.more_problems > 0 && <p class="soft">And {counted(data.more_problems, 'other problem')}.</p>}
           <div class="pair">
@@ -157,12 +163,18 @@ const problemStates = {
   config_differs: 'held',
 } as const;
 
-function Found({ problem }: { readonly problem: OverviewProblem }) {
+interface FoundProps {
+  readonly problem: OverviewProblem;
+  /** The present condition of its upstream. The problem comes from a snapshot, and can be older. */
+  readonly condition?: Condition | null | undefined;
+}
+
+function Found({ problem, condition }: FoundProps) {
   const { kind, title, advice, since, until } = problem;
   // Only an outage is a cooldown without an end.
   const state = kind === 'cooling' && until === null ? 'outage' : problemStates[kind];
   return (
-    <Problem state={state} title={title} action={<Fix problem={problem} />}>
+    <Problem state={state} title={title} action={<Fix problem={problem} condition={condition} />}>
       <p>
         {advice} {kind !== 'database' && kind !== 'config_differs' && <a href={details(problem)}>Details</a>}
         {since !== null && (
@@ -175,7 +187,7 @@ function Found({ problem }: { readonly problem: OverviewProblem }) {
   );
 }
 
-function Fix({ problem: { kind, needs_action, fix } }: { readonly problem: OverviewProblem }) {
+function Fix({ problem: { kind, needs_action, fix }, condition }: FoundProps) {
   if (fix === null) return null;
   const { method, path, body } = fix;
   if (kind === 'failed')
@@ -183,6 +195,7 @@ function Fix({ problem: { kind, needs_action, fix } }: { readonly problem: Overv
   return (
     <Action
       main={needs_action}
+      ask={path.endsWith('/resume') ? askIfCooling(condition) : undefined}
       run={async () => {
         await call(method, path, { body });
         return `Done: ${fix.label.toLowerCase()}. The overview updates within a few seconds.`;

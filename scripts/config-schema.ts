@@ -2,7 +2,6 @@
  * Writes `sluice.schema.json`, with which editors check and complete a config file. It comes from the schemas of the
  * definitions. `sluice check` finds more errors, such as names that do not exist. With `--check`, it only compares.
  */
-import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import { accountSchema } from '../src/engine/accounts/account.ts';
 import { withCredentialsSchema } from '../src/engine/accounts/given-credentials.ts';
@@ -10,7 +9,7 @@ import { maxRevision, schemas } from '../src/engine/definitions/check-definition
 import { definitionName } from '../src/engine/definitions/definitions.ts';
 import { keepGenerated } from './generated-file.ts';
 
-export function configSchemaText(): string {
+function configSchemaText(): string {
   const file = z
     .strictObject({
       $schema: z.string().optional().describe('Path or URL of this schema'),
@@ -35,6 +34,4 @@ export function configSchemaText(): string {
   return `${JSON.stringify(z.toJSONSchema(file, { io: 'input', target: 'draft-7' }), null, 2)}\n`;
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  await keepGenerated('sluice.schema.json', configSchemaText(), 'the schemas of definitions', 'npm run openapi');
-}
+await keepGenerated('sluice.schema.json', configSchemaText(), 'the schemas of definitions', 'npm run openapi');

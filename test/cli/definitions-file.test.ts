@@ -1,9 +1,11 @@
 /** The forms of a config file, the lines of its errors, and its schema. */
+
+import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { Ajv } from 'ajv';
 import t, { type Test } from 'tap';
-import { configSchemaText } from '../../scripts/config-schema.ts';
 import { openDefinitionsFile } from '../../src/cli/definitions-file.ts';
 import { checkConfigFile } from '../../src/engine/definitions/check-definitions.ts';
 import { listPresets } from '../../src/features/definitions/presets.ts';
@@ -89,7 +91,8 @@ t.test('a missing field has the line of its definition, and a repeated name gets
 
 t.test('the schema is current, accepts every preset, and refuses a misspelt field', async (t) => {
   const text = readFileSync(new URL('../../sluice.schema.json', import.meta.url), 'utf8');
-  t.ok(text === configSchemaText(), 'if not, run `npm run openapi`');
+  // In a process of its own, because routes that are loaded give names to zod's schemas.
+  await t.resolves(promisify(execFile)(process.execPath, ['--import=tsx', 'scripts/config-schema.ts', '--check']));
   const accepts = new Ajv({ strict: false, validateFormats: false }).compile(JSON.parse(text));
   for (const { name, definitions } of listPresets()) t.ok(accepts({ $schema: 'x', revision: 1, ...definitions }), name);
   t.notOk(accepts({ queues: { a: { wieght: 1 } } }));

@@ -129,10 +129,12 @@ t.test("every route answers another tenant's ids as ids of nothing, and changes 
     for (const method of Object.keys(methods)) {
       routes += 1;
       const url = path.replace('{batch_id}', batchId).replace('{job_id}', jobId);
-      const answer = await beta.send<Problem>(method.toUpperCase() as 'GET', url);
+      const file = method === 'put' ? { body: 'id\n1\n', headers: { 'content-type': 'application/octet-stream' } } : {};
+      const ask = (url: string) => beta.send<Problem>(method.toUpperCase() as 'GET', url, file);
+      const answer = await ask(url);
       t.match(answer, { status: 404, body: { code: 'not_found' } }, `${method} ${path}`);
       const nothing = '01a229d4-e669-74ea-9104-965b77a9264f';
-      const unknown = await beta.send<Problem>(method.toUpperCase() as 'GET', url.replace(/[0-9a-f-]{36}/, nothing));
+      const unknown = await ask(url.replace(/[0-9a-f-]{36}/, nothing));
       t.equal(
         answer.body.detail.replace(/[0-9a-f-]{36}/, ''),
         unknown.body.detail.replace(/[0-9a-f-]{36}/, ''),

@@ -199,3 +199,15 @@ t.test('an old snapshot shows neither an old condition nor a problem that has en
   t.same([status, problems, upstreams[0].condition], ['ok', [], open]);
   await s.send('PUT', '/admin/upstreams/api', await s.get('/admin/upstreams/api'));
 });
+
+t.test('an old snapshot shows no stop of an upstream that was resumed and cools down', async (t) => {
+  const s = await setup(t);
+  await s.submit(20);
+  for (let i = 0; i < 2; i += 1) await s.answer(1, stoppedLane);
+  t.match((await s.overview()).problems, [{ kind: 'stopped' }]);
+  await s.database.query(`update sluice.snapshots set taken_at = now() + interval '1 hour'`);
+  await s.send('POST', '/admin/upstreams/api/resume');
+  await s.answer(1, throttledFor(900_000));
+  const { problems, upstreams } = await s.get('/admin/overview');
+  t.same([problems, upstreams[0].condition.state], [[], 'cooling']);
+});

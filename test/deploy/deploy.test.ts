@@ -110,7 +110,10 @@ t.test('docker-compose.yml names files that exist and variables that the service
   const fill = (text: string) =>
     text.replace(/\$\{(\w+)(?::[?-].*?)?\}/g, (_all, name: string) => (given as Record<string, string>)[name] ?? '');
   const environment = Object.fromEntries(
-    Object.entries<string>(services['sluice-1'].environment).map(([name, value]) => [name, fill(value)]),
+    // Compose leaves out a variable without a value unless it is set.
+    Object.entries<string | null>(services['sluice-1'].environment).flatMap(([name, value]) =>
+      value === null ? [] : [[name, fill(value)]],
+    ),
   );
   const config = loadConfig({ ...environment, HOST: '0.0.0.0' });
   t.match(config, { databaseUrl: 'postgresql://sluice:abc123@postgres:5432/sluice', warnings: [] });

@@ -2,7 +2,8 @@
  * `npm run model`: has spin search the model of a job's life (`docs/model/job.pml`) in every set-up for every promise, then
  * searches its broken variants, each of which must be found at the promise that it breaks. Prints what was searched and the
  * verdicts; ends with 1 on any surprise, a search that did not reach its end among them.
- * `npm run model -- --show VARIANT` prints the steps of a shortest counterexample.
+ * `npm run model -- --show VARIANT` prints the steps of a shortest counterexample. `--quick` leaves out the
+ * liveness promise and the variants.
  */
 import { availableParallelism } from 'node:os';
 import { type Defines, discardSearches, missingTools, neverReached, search, stepsOf } from './search.ts';
@@ -60,6 +61,8 @@ const variantDefines: Readonly<Record<string, Defines>> = {
 };
 
 const model = readModel();
+const isQuick = process.argv.includes('--quick');
+const sought = isQuick ? (['promises'] as const) : (['promises', 'liveness'] as const);
 
 /** As many at a time as there are processors, at most two: each may take some 500 MB. */
 async function inTurn<T>(tasks: ReadonlyArray<() => Promise<T>>): Promise<T[]> {
@@ -89,9 +92,7 @@ const count = (n: number): string => n.toLocaleString('en-US');
 const setting = (name: string): string => setUps.find((setUp) => setUp.name === name)!.what;
 
 async function searchModel(surprises: string[]): Promise<void> {
-  const runs = setUps.flatMap(({ name, defines }) =>
-    (['promises', 'liveness'] as const).map((seek) => ({ name, seek, defines })),
-  );
+  const runs = setUps.flatMap(({ name, defines }) => sought.map((seek) => ({ name, seek, defines })));
   const searches = await inTurn(
     runs.map(({ name, seek, defines }) => async () => {
       const result = await search(`${name}-${seek}`, { defines, seek });
@@ -115,9 +116,10 @@ async function searchModel(surprises: string[]): Promise<void> {
   process.stdout.write('\n');
   for (const { name, broken } of all) if (broken !== null) surprises.push(`${name}: ${broken}`);
 
+  const rules = model.rules.filter((rule) => !isQuick || rule !== liveness);
   print([
     ['promise', 'verdict', 'set-ups', 'states'],
-    ...model.rules.map((rule) => {
+    ...rules.map((rule) => {
       const searched = all.filter(({ seek }) => (seek === 'liveness') === (rule === liveness));
       const fell = searched.filter(({ broken }) => broken === rule);
       const ended = searched.every(({ broken }) => broken === null);
@@ -169,7 +171,7 @@ async function show(name: string): Promise<void> {
 async function searchAll(): Promise<string[]> {
   const surprises: string[] = [];
   await searchModel(surprises);
-  await searchVariants(surprises);
+  if (!isQuick) await searchVariants(surprises);
   return surprises;
 }
 
@@ -191,7 +193,7 @@ try {
     const verdict =
       surprises.length > 0
         ? 'the model and its promises do not agree'
-        : 'every promise holds and every broken variant is found';
+        : `every promise that was searched holds${isQuick ? '' : ', and every broken variant is found'}`;
     process.stdout.write(`${verdict} (${((performance.now() - started) / 1000).toFixed(0)} s)\n`);
     if (surprises.length > 0) process.exitCode = 1;
   }

@@ -1,13 +1,15 @@
 /**
- * The takeover from the previous version, without a pause: three replicas are replaced one by one, while jobs wait, run, are due
- * later, lose their answers or wait in a stopped lane. The upstreams' books say what became of each job. Then the command line of
- * each release runs against the new service.
+ * The upgrade from the previous version, without a pause: three replicas are replaced one by one, while jobs wait, run, are due
+ * later, lose their answers or wait in a stopped lane. If the new version takes the database over, the old replicas must step
+ * back. Otherwise both versions work side by side, and a replica also returns to the old one. The upstreams' books say what became
+ * of each job. Then the command line of each release runs against the new service.
  */
 import { spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { BenchDatabase, Stage } from '../../bench/stage.ts';
 import type { Replica } from '../../src/cli/demo/replica.ts';
+import { selectOldestVersion } from '../../src/db/program-version.ts';
 import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { buildRelease } from '../releases/previous-version.ts';
@@ -47,15 +49,22 @@ export async function upgrade(scene: Scene, { previous, jobs: waiting, restarts 
   const limitedLoad = new Load({ clients, upstream: 'limited', prefix: 'more', itemsPerBatch: 15 });
   const keylessLoad = new Load({ clients, upstream: 'keyless', prefix: 'once', itemsPerBatch: 1 });
 
-  // After the first round, each replica has the new version.
   let slowestMs = 0;
-  for (let n = 0; n < Math.max(restarts, replicas); n += 1) {
+  let isTakenOver = false;
+  const rounds = Math.max(restarts, replicas);
+  for (let n = 0; n < rounds; n += 1) {
     await clock.sleep(betweenRestartsMs);
-    scene.note(`replica ${(n % replicas) + 1} restarts with the new version`);
+    // The last restart of each replica brings the new version.
+    const goesBack = !isTakenOver && n % 2 === 1 && n < rounds - replicas;
+    const at = (goesBack ? n - 1 : n) % replicas;
+    scene.note(`replica ${at + 1} restarts with the ${goesBack ? 'old' : 'new'} version`);
     const startMs = clock.monotonicMs();
-    await places[n % replicas]!.restart(young);
+    await places[at]!.restart(goesBack ? old : young);
     slowestMs = Math.max(slowestMs, clock.monotonicMs() - startMs);
-    if (n === 0) await judgeOldReplicas(scene, places, () => Place.open(stage, target, old));
+    if (n > 0) continue;
+    isTakenOver = await refuses(target, old);
+    if (isTakenOver) await judgeTakeover(scene, places, () => Place.open(stage, target, old));
+    else await judgeSideBySide(scene, places);
   }
   scene.check(
     slowestMs <= longestRestartMs,
@@ -80,8 +89,28 @@ export async function upgrade(scene: Scene, { previous, jobs: waiting, restarts 
   for (const place of places) await place.stop();
 }
 
+/** Whether the database now refuses the workers of this build. */
+async function refuses({ database }: BenchDatabase, dist: string): Promise<boolean> {
+  const { entries } = JSON.parse(readFileSync(join(dist, '../drizzle/meta/_journal.json'), 'utf8'));
+  const [row] = await database.query<{ oldest: number }>(selectOldestVersion);
+  return row!.oldest > entries.length;
+}
+
 /** Just after the first new replica has started. */
-async function judgeOldReplicas(scene: Scene, [first, ...others]: readonly Place[], startOld: () => Promise<unknown>) {
+async function judgeSideBySide(scene: Scene, places: readonly Place[]) {
+  const idle = new Set(places.map(({ workerId }) => workerId));
+  for (let n = 0; n < 30 && idle.size > 0; n += 1) {
+    const { client } = places[n % replicas]!;
+    for (const { job_id } of (await client.submit('free', numberedItems(`beside-${n}`, 20))).items) {
+      const job = await client.waitForJob(job_id!, 60_000, ({ state }) => state === 'succeeded');
+      for (const attempt of job.attempts) idle.delete(attempt.worker_id);
+    }
+  }
+  scene.check(idle.size === 0, 'old and new workers make calls side by side', `${replicas - idle.size} of ${replicas}`);
+}
+
+/** Just after the first new replica has started. */
+async function judgeTakeover(scene: Scene, [first, ...others]: readonly Place[], startOld: () => Promise<unknown>) {
   const workers = new Set<string>();
   // An old replica calls a single job at once if it can. Larger batches go through a claim.
   const batches = await Promise.all(

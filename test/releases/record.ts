@@ -11,13 +11,22 @@ import { onStage } from '../../bench/stage.ts';
 import { startUpstream } from '../../src/simulator/upstream.ts';
 import { apiKeyText, secretBytes } from '../../src/system/api-key.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
-import { type BatchAnswer, type BatchStatus, numberedItems, TestClient } from '../support/client.ts';
+import { type BatchAnswer, type BatchStatus, numberedItems, TestClient, waitFor } from '../support/client.ts';
 import { surfaceOf } from './api-surface.ts';
+import { accountKeys, declareFormat3, format3Env, format3Reads, format3Rules, storeFile } from './format-3.ts';
 import { buildRelease } from './previous-version.ts';
-import { adminKey, type Recording, recordedUpstream, type Submission, writeRecording } from './recordings.ts';
+import {
+  adminKey,
+  hasFormat3,
+  type Recording,
+  recordedUpstream,
+  type Submission,
+  writeRecording,
+} from './recordings.ts';
 
 const release = process.argv[2];
 if (release === undefined) throw new Error('name the commit of a release');
+const isFormat3 = hasFormat3(release);
 
 /** Items whose fingerprints a later version could compute in another way. They are text, so that the numbers stay exact. */
 const variedItems = [
@@ -40,13 +49,19 @@ await onStage(5, async (stage) => {
       { path: '/429', answer: { status: 429, headers: [['retry-after', '3600']] } },
       { path: '/cut', answer: { reset: 'after_effect' } },
       { path: '/hangs', answer: { gate: 'never' } },
+      ...format3Rules,
     ],
   });
   stage.onClose(() => upstream.close());
-  const env = { SLUICE_ADMIN_KEY: adminKey, SLUICE_LEASE_SECONDS: '3' };
+  const env = {
+    SLUICE_ADMIN_KEY: adminKey,
+    SLUICE_LEASE_SECONDS: '3',
+    ...(isFormat3 ? format3Env(stage.folder, upstream.url) : {}),
+  };
   const service = await stage.startService(target, { env, warns: true });
   const admin = new TestClient(service.url, adminKey);
   await declare(admin, upstream.url);
+  if (isFormat3) await declareFormat3(admin, upstream.url);
   const { id, key } = await admin.admin.apiKeys.create({ name: 'shop', tenant: 'acme', scopes: ['submit', 'read'] });
   const submissions = await fill(admin, key);
   // The running job stays behind, as after a crash.
@@ -94,7 +109,8 @@ async function fill(admin: TestClient, tenantKey: string): Promise<Submission[]>
   type Until = (batch: BatchStatus) => boolean;
   const submit = async (defaults: object, items: ReadonlyArray<object | string>, until: Until, apiKey = adminKey) => {
     const texts = items.map((item) => (typeof item === 'string' ? item : JSON.stringify(item)));
-    const envelope = JSON.stringify({ derive_keys: true, defaults: { path: '/charges', ...defaults } });
+    const name = isFormat3 ? `größe ${submissions.length}.csv` : undefined;
+    const envelope = JSON.stringify({ name, derive_keys: true, defaults: { path: '/charges', ...defaults } });
     const body = `${envelope.slice(0, -1)},"items":[${texts.join()}]}`;
     const requestKey = `batch-${submissions.length}`;
     const client = new TestClient(admin.baseUrl, apiKey);
@@ -115,7 +131,27 @@ async function fill(admin: TestClient, tenantKey: string): Promise<Submission[]>
     { idempotency_key: 'plain' },
     { cost: -1 },
   ];
-  await submit(api, [...variedItems, ...others], ({ status }) => status === 'completed');
+  const varied = await submit(api, [...variedItems, ...others], ({ status }) => status === 'completed');
+  if (isFormat3) {
+    await storeFile(admin, varied.batch_id);
+    const forAccounts = (prefix: string) =>
+      accountKeys.map((key) => ({ idempotency_key: `${prefix}-${key}`, partition_key: key }));
+    await submit({ upstream: 'shops' }, forAccounts('sent'), has('succeeded', accountKeys.length));
+    await submit({ upstream: 'shops', queue: 'later' }, forAccounts('waiting'), has('ready', accountKeys.length));
+    await submit(api, [{ idempotency_key: 'bytes', body_base64: 'AP8=' }], has('succeeded', 1));
+    await submit({ upstream: 'short', path: '/short' }, numberedItems('short', 1), has('succeeded', 1));
+    await submit({ upstream: 'used-up', path: '/used-up' }, numberedItems('used-up', 2), has('succeeded', 1));
+
+    const down = await submit({ upstream: 'down', queue: 'down', path: '/500' }, numberedItems('down', 3), () => true);
+    const readDown = () => admin.admin.upstreams.get('down');
+    await waitFor(readDown, ({ cooldowns }) => cooldowns.some(({ reason }) => reason === 'outage'), 20_000);
+    // The probes end, and the outage stays.
+    await admin.call('POST', '/admin/queues/down/pause');
+    await admin.waitForBatch(down.batch_id, 20_000, has('ready', 3));
+
+    await submit({ upstream: 'paced', path: '/paced' }, numberedItems('paced', 12), has('succeeded', 12));
+    await submit({ upstream: 'paced', queue: 'later' }, numberedItems('behind-pace', 2), has('ready', 2));
+  }
   await submit(api, [{ idempotency_key: 'plain' }], has('succeeded', 1), tenantKey);
   await submit({ upstream: 'keyless' }, [{ idempotency_key: 'unknown', path: '/cut' }], has('held', 1));
   await submit({ upstream: 'limited' }, numberedItems('limited', 3), has('succeeded', 2));
@@ -146,8 +182,9 @@ async function readAll(url: string, submissions: readonly Submission[]): Promise
   for (const kind of ['upstreams', 'rate-limits', 'queues', 'api-keys', 'rate-windows/hourly', 'dead-letter']) {
     await read(`/admin/${kind}`);
   }
+  for (const path of isFormat3 ? format3Reads : []) await read(path);
   for (const { batchId, items, apiKey } of submissions) {
-    for (const part of ['', '/items']) await read(`/v1/batches/${batchId}${part}`, apiKey);
+    for (const part of ['', '/items', '/file/info']) await read(`/v1/batches/${batchId}${part}`, apiKey);
     for (const { job_id } of items.filter(({ verdict }) => verdict === 'accepted')) {
       const job = await read(`/v1/jobs/${job_id}`, apiKey);
       await read(`/v1/jobs/${job_id}/answer`, apiKey);

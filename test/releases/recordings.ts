@@ -2,7 +2,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 
 /** Commits. After a release, add it here and run `record.ts` for it. */
-export const releases = ['0b6f7a3', '95eb092'] as const;
+export const releases = ['0b6f7a3', '95eb092', 'b83cc72'] as const;
+
+/** Whether the release has accounts, paces, and names and files of batches. */
+export const hasFormat3 = (release: string) => !['0b6f7a3', '95eb092'].includes(release);
 
 /** Stands for the address of the upstream. */
 export const recordedUpstream = 'http://upstream.invalid';

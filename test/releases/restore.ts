@@ -44,7 +44,7 @@ export async function restore(release: string, connectionString: string, upstrea
   return { ...recording, submissions };
 }
 
-/** Moves dates and microsecond counts by whole seconds. Otherwise retention would one day delete the recorded work. */
+/** Moves dates, microsecond counts and the seconds in the state of a pace by whole seconds. Otherwise retention would one day delete the recorded work. */
 function moveTimes(text: string, atMs: number, byMs: number): string {
   const isNear = (ms: number) => Math.abs(ms - atMs) < yearMs;
   return text
@@ -52,6 +52,7 @@ function moveTimes(text: string, atMs: number, byMs: number): string {
       const ms = Date.parse(`${day}T${time}Z`);
       return isNear(ms) ? new Date(ms + byMs).toISOString().slice(0, 19).replace('T', separator) : whole;
     })
+    .replace(/(?<=: )\d{10}\b/g, (s) => (isNear(Number(s) * 1000) ? String(Number(s) + byMs / 1000) : s))
     .replace(/(?<![\w.])\d{16}\b/g, (us) => (isNear(Number(us) / 1000) ? String(Number(us) + byMs * 1000) : us));
 }
 

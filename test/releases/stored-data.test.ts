@@ -5,11 +5,12 @@ import { createEmptyDatabase } from '../support/database.ts';
 import { assertInvariants } from '../support/invariants.ts';
 import { longLease, startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
-import { adminKey, releases } from './recordings.ts';
+import { accountKeys, fileBytes, format3Env, tokenRule } from './format-3.ts';
+import { adminKey, hasFormat3, releases } from './recordings.ts';
 import { restore } from './restore.ts';
 
-/** Estimates, live figures of a window, the use of a key by this test, and the lease that a takeover ends. */
-const changing = /\.(eta|next_eligible_at|resets_at|permit_ms|history|last_used_at|lease_expires_at)$/;
+/** Estimates, conditions, live figures of a window, the use of a key by this test, and the lease that a takeover ends. */
+const changing = /\.(condition|eta|next_eligible_at|resets_at|permit_ms|history|last_used_at|lease_expires_at)$/;
 
 /** The places at which `now` lacks a value of `then`. New members do not count. */
 function differences(then: unknown, now: unknown, at = ''): string[] {
@@ -25,12 +26,34 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
 
 for (const release of releases) {
   t.test(`a database of ${release}`, async (t) => {
-    const upstream = await useUpstream(t, { rules: [{ path: '/403', answer: { status: 403 } }] });
+    const upstream = await useUpstream(t, {
+      rules: [
+        { path: '/403', answer: { status: 403 } },
+        { path: '/expired', times: 1, answer: { status: 401 } },
+        tokenRule(2),
+      ],
+    });
     const { connectionString: databaseUrl } = await createEmptyDatabase(t);
     const { reads, submissions } = await restore(release, databaseUrl, upstream.url);
-    const env = { ...longLease, SLUICE_ADMIN_KEY: adminKey };
+    const isFormat3 = hasFormat3(release);
+    const folder = t.testdir();
+    const env = { ...longLease, SLUICE_ADMIN_KEY: adminKey, ...(isFormat3 ? format3Env(folder, upstream.url) : {}) };
     const { url, client } = await startService(t, { databaseUrl, env: { ...env, SLUICE_ROLES: 'api' } });
     const jobs = reads.filter(({ path }) => /^\/v1\/jobs\/[^/]+$/.test(path)).map(({ body }) => body as Job);
+
+    // This comes first, because a pace is forgotten after 90 s.
+    if (isFormat3) {
+      await t.test('it has a cooldown, an outage, reported quotas, a pace and a file', async (t) => {
+        const shown = (name: string) => client.admin.upstreams.get(name);
+        t.match(await shown('busy'), { cooldowns: [{ status: 429 }] });
+        t.match(await shown('down'), { cooldowns: [{ reason: 'outage' }] });
+        t.match(await shown('used-up'), { cooldowns: [{ reason: 'quota_used' }] });
+        t.match(await shown('paced'), { paces: [{ status: 429 }] });
+        const headers = { authorization: `Bearer ${adminKey}` };
+        const file = await fetch(`${url}/v1/batches/${submissions[0]!.batchId}/file`, { headers });
+        t.strictSame(Buffer.from(await file.arrayBuffer()), fileBytes);
+      });
+    }
 
     await t.test('reads as it did in that release', async (t) => {
       t.equal(new Set(jobs.map(({ state }) => state)).size, 8, 'it has jobs in every state');
@@ -51,6 +74,8 @@ for (const release of releases) {
       }
     });
 
+    // The next start finds an edit of both limits in the config file.
+    if (isFormat3) format3Env(folder, upstream.url, 7);
     await startService(t, { databaseUrl, env });
     await t.test('its waiting jobs stay behind their causes, and then are sent once', async (t) => {
       const idOf = (key: string) => jobs.find((job) => job.idempotency_key === key)!.job_id;
@@ -61,7 +86,8 @@ for (const release of releases) {
 
       const stopped = submissions.find(({ body }) => body.includes('"refusing"'))!;
       await client.resumeBatch(stopped.batchId);
-      for (const name of ['upstreams/busy', 'upstreams/paused', 'queues/ordered']) {
+      const more = isFormat3 ? ['upstreams/used-up', 'queues/later', 'queues/down'] : [];
+      for (const name of ['upstreams/busy', 'upstreams/paused', 'queues/ordered', ...more]) {
         await client.call('POST', `/admin/${name}/resume`);
       }
       await client.putRateLimit('hourly', { limit: 3, per: 3600, upstreams: ['limited'] });
@@ -72,6 +98,35 @@ for (const release of releases) {
       t.strictSame(sent(), waiting.map((job) => job.idempotency_key).sort());
       t.match(await client.job(idOf('unknown')), { state: 'held' }, 'an unknown outcome still needs a person');
     });
+
+    if (isFormat3) {
+      await t.test('its credentials and tokens open, and the rotated refresh token is used', async (t) => {
+        const callOf = (key: string) => upstream.log.requests.findLast((request) => request.key === key)!;
+        t.strictSame(
+          accountKeys.map((key) => callOf(`waiting-${key}`)).map(({ path, headers }) => [path, headers.authorization]),
+          [
+            ['/charges', 'token-of-the-upstream'],
+            ['/own/charges', 'token-of-the-account'],
+            ['/charges', 'value-of-a-secret'],
+            ['/charges', `Basic ${btoa('user:password-of-the-account')}`],
+            ['/charges', 'Bearer access-token-1'],
+          ],
+        );
+        const item = { idempotency_key: 'refreshed', partition_key: 'oauth', path: '/expired' };
+        await client.waitForBatch((await client.submit('shops', [item])).batch_id, 20_000);
+        const refreshes = upstream.log.requests.filter(({ path }) => path === '/token');
+        t.strictSame(
+          refreshes.map(({ body }) => new URLSearchParams(body).get('refresh_token')),
+          ['refresh-token-1'],
+        );
+        t.equal(callOf('refreshed').headers.authorization, 'Bearer access-token-2');
+      });
+
+      await t.test('an edit of the config file applies, unless the API has changed the definition', async (t) => {
+        t.match(await client.call('GET', '/admin/rate-limits/as-filed'), { limit: 7 });
+        t.match(await client.call('GET', '/admin/rate-limits/changed'), { limit: 99 });
+      });
+    }
 
     await t.test('an upstream that stopped at a 403 still does', async (t) => {
       const items = numberedItems('forbidden', 5).map((item) => ({ ...item, path: '/403' }));

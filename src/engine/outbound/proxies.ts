@@ -9,6 +9,8 @@ export interface ProxyServer {
   readonly origin: string;
   /** The value of `proxy-authorization`; undefined: the proxy's URL has no user. */
   readonly authorization: string | undefined;
+  /** The forms in which an error page of the proxy could quote its password. */
+  readonly secrets: readonly string[];
 }
 
 export interface Proxies {
@@ -44,8 +46,12 @@ function parseProxy(value: string): ProxyServer | undefined {
     // With a / in the password, the user would be taken for the host and logged.
     if (!/^https?:$/.test(protocol) || `${pathname}${search}${hash}`.includes('@')) return undefined;
     const credentials = decodeURIComponent(`${username}:${password}`);
-    const authorization = credentials === ':' ? undefined : `Basic ${Buffer.from(credentials).toString('base64')}`;
-    return { origin, authorization };
+    if (credentials === ':') return { origin, authorization: undefined, secrets: [] };
+    const base64 = Buffer.from(credentials).toString('base64');
+    const authorization = `Basic ${base64}`;
+    // Without a password, the user is a token.
+    const token = decodeURIComponent(password || username);
+    return { origin, authorization, secrets: [authorization, base64.replace(/=+$/, ''), credentials, token] };
   } catch {
     return undefined;
   }

@@ -24,9 +24,9 @@ function spellings(secret: string): string[] {
   return isPlain(secret) ? [secret] : [secret, JSON.stringify(secret).slice(1, -1), encodeURIComponent(secret)];
 }
 
-/** Whether URLs and HTML leave every character as it is. */
+/** Whether URLs and HTML leave every character as it is. Forms and older encoders escape the tilde. */
 function isPlain(text: string): boolean {
-  return /^[\w.~-]*$/.test(text);
+  return /^[\w.-]*$/.test(text);
 }
 
 /** @param secrets the result of `longEnough` */

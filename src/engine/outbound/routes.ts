@@ -128,11 +128,14 @@ export class Route {
    */
   send(
     request: OutboundRequest,
-    begin: (end: (result: CallResult) => void) => Dispatcher.DispatchHandler,
+    begin: (request: OutboundRequest, end: (result: CallResult) => void) => Dispatcher.DispatchHandler,
     end: (result: CallResult) => void,
   ): void {
     this.calls += 1;
-    this.#dispatch(request, begin, (result) => {
+    // An error page of the proxy can pass for the response, also within a tunnel that the proxy inspects.
+    const ofProxy = this.#proxy?.secrets;
+    const guarded = ofProxy === undefined ? request : { ...request, secrets: [...request.secrets, ...ofProxy] };
+    this.#dispatch(guarded, begin, (result) => {
       this.calls -= 1;
       end(result);
     });
@@ -145,11 +148,11 @@ export class Route {
     if (proxy !== undefined && this.#forwarding !== undefined) {
       const path = `${options.origin}${options.path}`;
       const headers = { ...options.headers, 'proxy-authorization': proxy.authorization };
-      const call = begin((result) => end(this.#withProxyRefusal(proxy, result)));
+      const call = begin(request, (result) => end(this.#withProxyRefusal(proxy, result)));
       this.#forwarding.dispatch({ ...options, path, headers }, call);
       return;
     }
-    const call = begin((result) => {
+    const call = begin(request, (result) => {
       const mayForward = proxy !== undefined && this.#origin.protocol === 'http:';
       if (!mayForward || result.kind !== 'not_sent' || result.code !== proxyRefusedCode)
         return end(ifProcessed(result));

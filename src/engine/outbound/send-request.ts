@@ -43,8 +43,8 @@ export function createSender({ faultPoints = noFaultPoints, ...routeOptions }: S
         if (closing.signal.aborted || options.signal.aborted) return refuse(cancelledCode, givenUpText);
         const route = routes.of(request);
         if (typeof route === 'string') return refuse(invalidTlsCode, route);
-        const begin = (end: (result: CallResult) => void) => {
-          const call = new Call(request, options, context, end);
+        const begin = (routed: OutboundRequest, end: (result: CallResult) => void) => {
+          const call = new Call(routed, options, context, end);
           watch.add(call);
           return call;
         };

@@ -125,3 +125,25 @@ t.test('a proxy that opens no tunnel to an http upstream gets the requests thems
   t.same(received, ['/1']);
   t.match(await (await setup(t, 'http', options)).call('/'), { kind: 'not_sent', code: 'proxy_credentials' });
 });
+
+for (const password of ['p@ss/word+of the~proxy', 'pw']) {
+  t.test(`an error page that quotes the request has no password of ${password.length} characters`, async (t) => {
+    const token = 'token~of-the-upstream';
+    const proxy = createServer(({ headers }, response) => {
+      const quote = `${headers['proxy-authorization']} ${headers.authorization} operator:${password}`;
+      // Squid also puts the request into a link, and escapes the tilde there.
+      const link = encodeURIComponent(quote).replaceAll('~', '%7E');
+      response.writeHead(503, { 'x-quote': quote }).end(`Unreachable: ${quote} <a href="mailto:?body=${link}">`);
+    }).on('connect', (_request, socket) => socket.end('HTTP/1.1 403 No\r\ncontent-length: 0\r\n\r\n'));
+    const http_proxy = `http://operator:${encodeURIComponent(password)}@127.0.0.1:${await listen(t, proxy)}`;
+    const { send } = setupSender(t, { proxies: readProxies({ http_proxy }, []), lookup: unknown });
+    const call = { url: new URL('http://api.test/'), headers: { authorization: token }, secrets: [token] };
+    for (const _first of [true, false]) {
+      const { body, excerpt, headers } = answered(await send(call)).answer;
+      const kept = `${body} ${excerpt} ${headers['x-quote']}`;
+      t.match(kept, /^Unreachable: \*{8}/);
+      for (const part of [btoa(`operator:${password}`).slice(0, 14), 'of-the-upstream', 'proxy', ':pw', '%3Apw'])
+        t.notOk(kept.includes(part), part);
+    }
+  });
+}

@@ -25,6 +25,27 @@ begin
   return leases;
 end $$;
 
+-- The upstreams of these jobs that have accounts, or had some. Jobs of other upstreams need no look-up.
+create function fn.upstreams_with_accounts(p_leases fn.leased[]) returns text[] language plpgsql stable as $$
+declare
+  v_groups int[] := array(select distinct x.group_id from unnest(p_leases) x);
+begin
+  return array(
+    select g.upstream from sluice.lane_groups g
+     where g.id = any (v_groups) and coalesce(
+       (select true from sluice.accounts a where a.upstream = g.upstream and a.partition_key > '' order by a.partition_key limit 1),
+       (select true from sluice.deleted_accounts d where d.upstream = g.upstream order by d.partition_key limit 1)));
+end $$;
+
+-- Whether a job must not be sent without an account: it has one, or it is older than the deletion of one. The first case counts
+-- because the account can be deleted before fn.accounts_of reads it.
+create function fn.needs_account(p_upstream text, p_partition text, p_created timestamptz) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.accounts a where a.upstream = p_upstream and a.partition_key = p_partition)
+      or coalesce((select d.deleted_at from sluice.deleted_accounts d
+                    where d.upstream = p_upstream and d.partition_key = p_partition) >= p_created, false);
+end $$;
+
 -- The jobs with their requests. p_slots: how many calls each group may have at once.
 create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns setof fn.claimed language sql stable as $$
   select x.job_id, x.epoch, x.calls, x.attempts_used, x.throttles,
@@ -34,7 +55,9 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
          j.key_source, j.method, j.path, j.headers::json, j.body,
          j.body_is_text, j.body_is_base64, j.payload_version, j.max_attempts, j.timeout_ms, j.cost, j.costs, j.fresh_keys, x.settle_from,
          j.correlation_id::text, x.group_id, fn.count_of(p_slots, x.group_id), x.prefetched, x.counted,
-         date_part('epoch', x.starts_at) * 1000, null::json
+         date_part('epoch', x.starts_at) * 1000,
+         case when j.partition_key <> '' and j.upstream = any ((select fn.upstreams_with_accounts(p_leases))::text[])
+              then fn.needs_account(j.upstream, j.partition_key, j.created_at) end, null::json
     from unnest(p_leases) x cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
 $$;
 

@@ -138,7 +138,8 @@ create type fn.claimed as (
   "reconcileFailures" int, "permitMs" float8, "slotWaitMs" int, "batchId" uuid, tenant text, queue text, upstream text,
   "partitionKey" text, "idempotencyKey" text, "keySource" text, method text, path text, headers json, body text,
   "bodyIsText" boolean, "bodyIsBase64" boolean, "payloadVersion" text, "maxAttempts" int, "timeoutMs" int, cost int, costs jsonb, "freshKeys" int, "settleFrom" jsonb,
-  "correlationId" text, "groupId" int, "groupSlots" int, prefetched boolean, counted boolean, "startsAtMs" float8, about json
+  "correlationId" text, "groupId" int, "groupSlots" int, prefetched boolean, counted boolean, "startsAtMs" float8, "needsAccount" boolean,
+  about json
 );
 
 -- How a call ended, and where its job goes, as src/engine/outcome/settle.ts decides. Times start before the claim was sent.

@@ -2897,6 +2897,11 @@ export interface Upstream {
    */
   accounts: "optional" | "required";
   /**
+   * The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin
+   * @default null
+   */
+  account_secrets: string[] | null;
+  /**
    * Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule
    * @deprecated
    * @default {"statuses":[401]}
@@ -3193,6 +3198,11 @@ export interface UpstreamDefinitionInput {
    * @default "optional"
    */
   accounts?: "optional" | "required";
+  /**
+   * The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin
+   * @default null
+   */
+  account_secrets?: string[] | null;
   /**
    * Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule
    * @deprecated

@@ -164,6 +164,20 @@ export const accounts = sluice.table(
   ],
 );
 
+/** Accounts that were deleted, also with their upstream. A row stays while older jobs may exist. */
+export const deletedAccounts = sluice.table(
+  'deleted_accounts',
+  {
+    upstream: exactText('upstream').notNull(),
+    partitionKey: exactText('partition_key').notNull(),
+    deletedAt: instant('deleted_at').notNull().default(clock),
+  },
+  (t) => [
+    primaryKey({ name: 'deleted_accounts_pkey', columns: [t.upstream, t.partitionKey] }),
+    index('deleted_accounts_oldest').on(t.deletedAt),
+  ],
+);
+
 /** The OAuth tokens of credentials. They have a row of their own, so that no PUT of the account can overwrite them. */
 export const tokens = sluice.table(
   'tokens',

@@ -105,6 +105,8 @@ export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
   readonly prefetched: boolean;
   /** Its call counts as in flight, so other jobs may have to wait until its outcome is written. */
   readonly counted: boolean;
+  /** It has or had an account, so the upstream's address and credentials are no substitute. */
+  readonly needsAccount?: boolean | null;
   /** The account that its partition key names, which may be that of another tenant. */
   readonly account?: ClaimedAccount | undefined;
   /** Whose credentials the call carries: the account's, or else the upstream's. */

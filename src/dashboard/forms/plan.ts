@@ -41,6 +41,7 @@ export function planOfAddress(choices: Choices, honoursKeys: boolean): Plan {
     allow_private_addresses: choices.allowPrivate,
     idempotency_header: honoursKeys ? 'Idempotency-Key' : null,
     rate_headers: 'auto',
+    account_secrets: [],
     credentials: choices.credentials,
   };
   return { upstreams: new Map([[choices.name, upstream]]), limits: new Map() };
@@ -75,6 +76,7 @@ export function planOfPreset(preset: Preset, choices: Choices, resends: boolean)
     const plain = headersOf(upstream).filter(([, value]) => value.search(secretPattern) < 0);
     const own = { base_url: choices.address, allow_private_addresses: choices.allowPrivate };
     const definition = {
+      account_secrets: [],
       ...upstream,
       ...(upstream.base_url === main.base_url ? own : {}),
       ...(resendsWithoutKeys(upstream) && !resends ? { on_unknown: null } : {}),

@@ -52,7 +52,13 @@ const kind: Kind = {
 };
 
 /** The service's default is an idempotency header, which would let it repeat a POST at an API that ignores the header. */
-const initial = { idempotency_header: null, accounts: 'optional', timeout_ms: 15_000, headers: {} };
+const initial = {
+  idempotency_header: null,
+  accounts: 'optional',
+  account_secrets: [],
+  timeout_ms: 15_000,
+  headers: {},
+};
 
 export function NewUpstream() {
   return (

@@ -36,8 +36,9 @@ export function checkAccount(
   const { base_url, headers = {} } = soundFields(accountSchema, definition);
   const { allow_private_addresses = false, idempotency_header = null } = context.upstream;
   if (base_url != null) faults.push(...baseUrlFaults(base_url, allow_private_addresses));
-  faults.push(...headersFaults(headers, idempotency_header, options));
-  faults.push(...givenCredentialsFaults(definition, context.upstream, options));
+  const ofAccount = { ...options, listed: context.upstream.account_secrets };
+  faults.push(...headersFaults(headers, idempotency_header, ofAccount));
+  faults.push(...givenCredentialsFaults(definition, context.upstream, ofAccount));
   for (const name of limitsNamedBy(definition)) {
     const message = whyNoSize(name, context);
     if (message !== null) faults.push({ pointer: jsonPointer(['limits', name]), code: 'invalid_limit', message });

@@ -7,6 +7,7 @@ import type { TransactionClient } from '../../db/transaction.ts';
 import type { Place } from '../credentials/vault.ts';
 import { keyFault } from '../items/idempotency.ts';
 import type { Account } from './account.ts';
+import { noteDeletedAccounts } from './deleted-accounts.ts';
 
 export interface StoredAccount extends Place {
   readonly definition: Account;
@@ -78,6 +79,7 @@ export async function updateAccount(
 
 /** Its credentials and tokens go with it. */
 export async function removeAccount(client: TransactionClient, place: Place): Promise<void> {
+  await noteDeletedAccounts(client, place.upstream, place.partitionKey);
   await orm(client).delete(accounts).where(at(place));
 }
 

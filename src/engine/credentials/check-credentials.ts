@@ -4,28 +4,28 @@ import { jsonPointer } from '../../system/json/schema-faults.ts';
 import { headerFault, secretPattern } from '../../system/request/request-rules.ts';
 import { baseUrlFaults, type CheckOptions, secretFaults } from '../definitions/check-upstream.ts';
 import type { Upstream } from '../definitions/definitions.ts';
-import { type Credentials, isOAuth } from './schema.ts';
+import { isSecret } from './fill-secrets.ts';
+import { type Credentials, isOAuth, textsOf } from './schema.ts';
 
 type Terms = Partial<Pick<Upstream, 'allow_private_addresses' | 'idempotency_header'>>;
 
 /** Pointers begin with `/credentials`. @param upstream the upstream that has them, or that their account belongs to */
 export function checkCredentials(credentials: Credentials, upstream: Terms, options: CheckOptions): Fault[] {
-  const texts = Object.entries(credentials).flatMap(([field, value]): [string[], string][] =>
-    typeof value === 'object'
-      ? Object.entries<string>(value).map(([name, text]) => [[field, name], text])
-      : [[[field], value ?? '']],
-  );
-  const faults = texts.flatMap(([path, text]) => at(path, textFaults(text, options)));
+  const faults = textsOf(credentials).flatMap(([path, text]) => at(path, textFaults(text, options)));
+  // The value of a secret is checked when a call uses it.
+  const masked = (text: string) =>
+    text.replace(secretPattern, (whole, name) => (isSecret(name, options.listed) ? 'x' : whole));
   if (credentials.type === 'header') {
-    faults.push(...at(['name'], headerFaults(credentials.name, '', upstream)));
+    faults.push(...at(['name'], headerFaults(masked(credentials.name), '', upstream)));
     faults.push(...at(['value'], headerFaults('authorization', credentials.value, {})));
   }
   if (credentials.type === 'basic' && credentials.username.includes(':')) {
     faults.push(...at(['username'], [{ code: 'invalid', message: 'must not have a colon (RFC 7617)' }]));
   }
   if (isOAuth(credentials)) {
-    faults.push(...at(['header'], headerFaults(credentials.header, '', upstream)));
-    faults.push(...at(['token_url'], tokenUrlFaults(credentials.token_url, upstream)));
+    faults.push(...at(['header'], headerFaults(masked(credentials.header), '', upstream)));
+    const { token_url } = credentials;
+    if (masked(token_url) === token_url) faults.push(...at(['token_url'], tokenUrlFaults(token_url, upstream)));
   }
   return faults;
 }
@@ -39,14 +39,12 @@ function textFaults(text: string, options: CheckOptions): Fault[] {
   return secretFaults(text, options);
 }
 
-/** The value of a secret is checked when a call uses it. */
 function headerFaults(name: string, value: string, { idempotency_header = null }: Terms): Fault[] {
-  const fault = headerFault(name.replace(secretPattern, 'x'), value, idempotency_header, new Set());
+  const fault = headerFault(name, value, idempotency_header, new Set());
   return fault === null ? [] : [{ code: 'invalid', message: fault[1] }];
 }
 
 function tokenUrlFaults(url: string, { allow_private_addresses = false }: Terms): Fault[] {
-  if (url.includes('${')) return [];
   if (/^https?:\/\//i.test(url) && URL.canParse(url)) return baseUrlFaults(url, allow_private_addresses);
   return [{ code: 'invalid', message: 'must be an http or https URL' }];
 }

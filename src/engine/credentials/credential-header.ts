@@ -2,7 +2,7 @@
 import type { ClaimedAccount } from '../job.ts';
 import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
 import { refreshTokensIn } from '../tokens/grants.ts';
-import { fillCredentials, type NotSent, type ReadSecret } from './fill-secrets.ts';
+import { fillCredentials, type Listed, type NotSent, type ReadSecret } from './fill-secrets.ts';
 import { type Credentials, headerNameOf, isOAuth } from './schema.ts';
 import { basicForms, valueForms } from './secret-forms.ts';
 import { Vault } from './vault.ts';
@@ -29,6 +29,7 @@ export function credentialHeader(
   upstream: string,
   { readSecret, vault = withoutKeys }: SecretSources,
   secrets: string[],
+  listed: Listed,
 ): CredentialHeader | NotSent {
   const open = (base64: string): string | NotSent => {
     const sealed = Buffer.from(base64, 'base64');
@@ -37,7 +38,7 @@ export function credentialHeader(
   };
   const text = open(holder.credentials!);
   if (typeof text !== 'string') return text;
-  const credentials = fillCredentials(JSON.parse(text) as Credentials, readSecret, secrets);
+  const credentials = fillCredentials(JSON.parse(text) as Credentials, readSecret, secrets, listed);
   if ('kind' in credentials) return credentials;
   const name = headerNameOf(credentials);
 

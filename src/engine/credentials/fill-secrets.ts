@@ -7,11 +7,35 @@ import type { Credentials } from './schema.ts';
 export type NotSent = Extract<CallResult, { kind: 'not_sent' }>;
 export type ReadSecret = (name: string) => string | undefined;
 
+/** `account_secrets` for the texts of an account. null or undefined: every `${NAME}` is a secret. */
+export type Listed = readonly string[] | null | undefined;
+
+/** If not, `${name}` is plain text. */
+export function isSecret(name: string, listed: Listed): boolean {
+  return listed?.includes(name) ?? true;
+}
+
+/** The names of the secrets in a text. */
+export function secretsIn(text: string, listed?: Listed): string[] {
+  return Array.from(text.matchAll(secretPattern), ([, name]) => name!).filter((name) => isSecret(name, listed));
+}
+
+/** @param partitionKey of the row that has the texts; empty: the upstream's own credentials, which may use every secret */
+export function listedFor(partitionKey: string, { account_secrets }: { readonly account_secrets?: Listed }): Listed {
+  return partitionKey === '' ? null : account_secrets;
+}
+
 /** @param secrets the values that were filled in are added */
-export function expandSecrets(template: string, readSecret: ReadSecret, secrets: string[]): string | NotSent {
+export function expandSecrets(
+  template: string,
+  readSecret: ReadSecret,
+  secrets: string[],
+  listed?: Listed,
+): string | NotSent {
   if (!template.includes('${')) return template;
   let missing: string | undefined;
-  const expanded = template.replace(secretPattern, (_whole, name: string) => {
+  const expanded = template.replace(secretPattern, (whole, name: string) => {
+    if (!isSecret(name, listed)) return whole;
     const value = readSecret(name);
     if (value === undefined) missing ??= name;
     else if (value !== '') secrets.push(value);
@@ -27,13 +51,14 @@ export function fillCredentials<C extends Credentials>(
   credentials: C,
   readSecret: ReadSecret,
   secrets: string[],
+  listed: Listed,
 ): C | NotSent {
   let missing: NotSent | undefined;
   const fill = (value: unknown): unknown => {
     if (typeof value !== 'string') {
       return Object.fromEntries(Object.entries(value as object).map(([name, each]) => [name, fill(each)]));
     }
-    const text = expandSecrets(value, readSecret, secrets);
+    const text = expandSecrets(value, readSecret, secrets, listed);
     if (typeof text !== 'string') missing ??= text;
     return text;
   };

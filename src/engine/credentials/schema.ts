@@ -60,6 +60,15 @@ export function isOAuth(credentials: Credentials): credentials is OAuthCredentia
   return 'token_url' in credentials;
 }
 
+/** Each text in them, with its path. */
+export function textsOf(credentials: Credentials): Array<[path: string[], text: string]> {
+  return Object.entries(credentials).flatMap(([field, value]): [string[], string][] =>
+    typeof value === 'object'
+      ? Object.entries<string>(value).map(([name, text]) => [[field, name], text])
+      : [[[field], value ?? '']],
+  );
+}
+
 /** The header that carries them, in lower case. */
 export function headerNameOf(credentials: Credentials): string {
   if (credentials.type === 'basic') return 'authorization';

@@ -1,7 +1,7 @@
 /** Resumes the stopped lanes whose calls use a secret that has changed since they were refused. */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { secretPattern } from '../../system/request/request-rules.ts';
+import { type Listed, listedFor, secretsIn } from './fill-secrets.ts';
 import { headerNameOf } from './schema.ts';
 import { openCredentials } from './store-credentials.ts';
 import type { Place, Vault } from './vault.ts';
@@ -18,6 +18,7 @@ interface Refusal extends Place {
   readonly headers: Texts;
   readonly accountHeaders: Texts;
   readonly sealed: Buffer | null;
+  readonly account_secrets: Listed;
 }
 
 interface Stop extends Refusal {
@@ -56,6 +57,7 @@ export async function resumeLanesOfSecrets(
 function readRefusedTokens(database: Database, after: Place): Promise<Refusal[]> {
   return database.query<Refusal>(
     `select t.upstream, t.partition_key as "partitionKey", a.credentials as sealed, u.definition -> 'tls' as tls,
+            u.definition -> 'account_secrets' as account_secrets,
             null as headers, null as "accountHeaders", date_part('epoch', clock_timestamp() - t.refused_at) * 1000 as "ageMs"
        from sluice.tokens t join sluice.accounts a using (upstream, partition_key) join sluice.upstreams u on u.name = t.upstream
       where t.refused_at is not null and (t.upstream, t.partition_key) > ($1, $2)
@@ -68,6 +70,7 @@ function readStops(database: Database, after: string): Promise<Stop[]> {
   return database.query<Stop>(
     `select s.lane_id::text as "laneId", g.upstream, u.definition -> 'tls' as tls, u.definition -> 'headers' as headers,
             a.headers as "accountHeaders", coalesce(a.credentials, own.credentials) as sealed,
+            u.definition -> 'account_secrets' as account_secrets,
             case when a.credentials is null then '' else a.partition_key end as "partitionKey",
             date_part('epoch', clock_timestamp() - least(s.at, (
               select max(x.started_at) from sluice.attempts x where x.job_id = s.job_id and x.status = s.status))) * 1000 as "ageMs"
@@ -85,9 +88,11 @@ function readStops(database: Database, after: string): Promise<Stop[]> {
 /** A header that the account or the credentials replace is not sent, so its secrets do not count. */
 function secretsOf(stop: Refusal, vault: Vault): string[] {
   const credentials = stop.sealed === null ? undefined : openCredentials(vault, stop.sealed, stop);
-  const entries = [stop.headers, stop.accountHeaders].flatMap((headers) => Object.entries(headers ?? {}));
-  const headers = new Map(entries.map(([name, template]) => [name.toLowerCase(), template]));
+  const headers = new Map<string, string[]>();
+  for (const [name, text] of Object.entries(stop.headers ?? {})) headers.set(name.toLowerCase(), secretsIn(text));
+  for (const [name, text] of Object.entries(stop.accountHeaders ?? {}))
+    headers.set(name.toLowerCase(), secretsIn(text, stop.account_secrets));
   if (credentials !== undefined) headers.delete(headerNameOf(credentials));
-  const templates = JSON.stringify([stop.tls, credentials, ...headers.values()]);
-  return [...templates.matchAll(secretPattern)].map(([, name]) => name!);
+  const ofCredentials = secretsIn(JSON.stringify(credentials ?? null), listedFor(stop.partitionKey, stop));
+  return [secretsIn(JSON.stringify(stop.tls)), ofCredentials, ...headers.values()].flat();
 }

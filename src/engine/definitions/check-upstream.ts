@@ -6,6 +6,7 @@
 import type { Fault } from '../../system/errors.ts';
 import { jsonPointer } from '../../system/json/schema-faults.ts';
 import { didYouMean } from '../../system/near-name.ts';
+import { type Listed, secretsIn } from '../credentials/fill-secrets.ts';
 import { isPublicAddress } from '../outbound/ip-address.ts';
 import {
   checkPath,
@@ -22,6 +23,8 @@ export interface CheckOptions {
   readonly secrets: ReadonlySet<string>;
   /** If provided, an unset variable is an error too. */
   readonly readSecret?: ((name: string) => string | undefined) | undefined;
+  /** For an account: `account_secrets` of its upstream. Any other `${…}` is plain text. */
+  readonly listed?: Listed;
 }
 
 /** Pointers count from the definition. */
@@ -32,6 +35,11 @@ export function upstreamFaults(upstream: Partial<Upstream>, options: CheckOption
     ...idempotencyHeaderFaults(idempotency_header),
     ...headersFaults(headers, idempotency_header, options),
   ];
+  for (const [at, name] of (upstream.account_secrets ?? []).entries()) {
+    faults.push(
+      ...secretFaults(`\${${name}}`, options).map((fault) => ({ ...fault, pointer: `/account_secrets/${at}` })),
+    );
+  }
   if (reconcile != null) faults.push(...reconcileFaults(reconcile));
   if (upstream.tls != null) faults.push(...tlsFaults(upstream.tls, options));
   return faults;
@@ -126,17 +134,17 @@ function idempotencyHeaderFaults(name: string | null): Fault[] {
   return [{ pointer: '/idempotency_header', code: 'invalid', message: `${name} has another meaning already` }];
 }
 
-export function secretFaults(template: string, { secrets, readSecret }: CheckOptions): Fault[] {
+export function secretFaults(template: string, { secrets, readSecret, listed }: CheckOptions): Fault[] {
   const faults: Fault[] = [];
-  for (const [, name] of template.matchAll(secretPattern)) {
-    if (!secrets.has(name!)) {
-      const message = `\${${name}} may not be used: ${name} is not in SLUICE_SECRETS${didYouMean(name!, secrets)}`;
+  for (const name of secretsIn(template, listed)) {
+    if (!secrets.has(name)) {
+      const message = `\${${name}} may not be used: ${name} is not in SLUICE_SECRETS${didYouMean(name, secrets)}`;
       faults.push({ code: 'secret_not_allowed', message });
-    } else if (readSecret !== undefined && readSecret(name!) === undefined) {
+    } else if (readSecret !== undefined && readSecret(name) === undefined) {
       faults.push({ code: 'missing_environment_variable', message: `the environment variable ${name} is not set` });
     }
   }
-  if (template.replace(secretPattern, '').includes('${')) {
+  if (listed == null && template.replace(secretPattern, '').includes('${')) {
     faults.push({ code: 'invalid', message: `has \${ that does not begin a \${NAME} (letters, digits, underscore)` });
   }
   return faults;

@@ -212,6 +212,13 @@ export const upstreamSchema = z.strictObject({
     .enum(['optional', 'required'])
     .default('optional')
     .describe('`required`: an item is rejected unless its partition key names an account of its tenant'),
+  account_secrets: z
+    .array(z.string().regex(/^[A-Za-z_][A-Za-z0-9_]*$/, 'must be the name of a secret, such as API_KEY'))
+    .nullable()
+    .default(null)
+    .describe(
+      'The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin',
+    ),
   fuse: z
     .strictObject({ statuses: z.array(status).default([401]).describe('Statuses that stop a lane') })
     .default({ statuses: [401] })

@@ -14,7 +14,7 @@ import { hasParentSegment } from '../../system/request/path-segments.ts';
 import { headerFault, pathProblem, splitQuery } from '../../system/request/request-rules.ts';
 import { isCallback } from '../callback.ts';
 import { credentialHeader, type SecretSources } from '../credentials/credential-header.ts';
-import { expandSecrets, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
+import { expandSecrets, listedFor, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
 import type { Vault } from '../credentials/vault.ts';
 import type { Reconcile, Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob, KeySource, Method } from '../job.ts';
@@ -202,7 +202,8 @@ function declareHeaders(
   headers['user-agent'] = userAgent;
   Object.assign(headers, job.headers);
   const secrets: string[] = [];
-  const credential = holder && credentialHeader(holder, job.upstream, sources, secrets);
+  const credential =
+    holder && credentialHeader(holder, job.upstream, sources, secrets, listedFor(holder.partitionKey, upstream));
   if (credential !== undefined && 'kind' in credential) return credential;
   const ofAccount = account?.headers && new Map(inLowerCase(account.headers));
   const carried = credential && (holder === account || !ofAccount?.has(credential.name)) ? credential : undefined;
@@ -210,7 +211,8 @@ function declareHeaders(
   for (const [name, template] of ofAccount === undefined ? declared : new Map([...declared, ...ofAccount])) {
     // The secret of a header that is replaced need not be set.
     if (name === carried?.name) continue;
-    const expanded = expandSecrets(template, sources.readSecret, secrets);
+    const listed = ofAccount?.has(name) ? upstream.account_secrets : null;
+    const expanded = expandSecrets(template, sources.readSecret, secrets, listed);
     if (typeof expanded !== 'string') return expanded;
     headers[name] = expanded;
   }

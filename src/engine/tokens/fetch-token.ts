@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../system/fault-points.ts';
-import { fillCredentials, type ReadSecret } from '../credentials/fill-secrets.ts';
+import { fillCredentials, listedFor, type ReadSecret } from '../credentials/fill-secrets.ts';
 import type { OAuthCredentials } from '../credentials/schema.ts';
 import { openCredentials } from '../credentials/store-credentials.ts';
 import type { Vault } from '../credentials/vault.ts';
@@ -40,7 +40,8 @@ export async function fetchToken(
   const stored = openCredentials(vault, sealed, place) as OAuthCredentials | undefined;
   if (stored === undefined) return cannot(vault.whyClosed(sealed));
   const secrets: string[] = [];
-  const given = fillCredentials(stored, readSecret, secrets);
+  const listed = listedFor(lease.partitionKey, upstream);
+  const given = fillCredentials(stored, readSecret, secrets, listed);
   if ('kind' in given) return cannot(given.error);
   const hasConsent = given.type === 'oauth2_refresh_token';
   let grants: Grants = [];
@@ -75,7 +76,7 @@ export async function fetchToken(
   const isRotated = hasConsent && refreshToken !== undefined && refreshToken !== refreshTokenToSend(grants, given);
   const rotated = isRotated ? { newGrants: seal(JSON.stringify(withRotated(grants, given, refreshToken))) } : {};
   // The refusal of a secret that has changed since says nothing about its new value.
-  if (read.kind === 'refused' && !isDeepStrictEqual(given, fillCredentials(stored, readSecret, []))) {
+  if (read.kind === 'refused' && !isDeepStrictEqual(given, fillCredentials(stored, readSecret, [], listed))) {
     return failed(lease, delayed('A secret has changed during the token request', read.status));
   }
   if (read.kind !== 'success') return { ...failed(lease, read), ...rotated };

@@ -7,6 +7,7 @@ import type { TransactionClient } from '../../db/transaction.ts';
 import { accountSchema } from '../../engine/accounts/account.ts';
 import { moveAccount, publishAccount } from '../../engine/accounts/account-jobs.ts';
 import { credentialsIn, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
+import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
 import { lockOrCreateAccount, type StoredAccount, updateAccount } from '../../engine/accounts/stored-accounts.ts';
 import type { Place } from '../../engine/credentials/vault.ts';
 import { outlastSizes } from '../../engine/windows/account-sizes.ts';
@@ -19,18 +20,25 @@ export interface AccountChange extends Place {
   readonly after: StoredAccount | undefined;
 }
 
-/** Creates or replaces an account. @param definition checked, with its credentials */
+/**
+ * Creates or replaces an account.
+ * @param definition checked, with its credentials
+ * @param approve may throw. It runs while the stored account is locked and unchanged
+ */
 export async function writeAccount(
   deps: DefinitionDependencies,
   client: TransactionClient,
   place: Place,
   definition: unknown,
   revision: number,
+  approve?: (account: SecretHolder) => Promise<void>,
 ): Promise<AccountChange & { readonly after: StoredAccount }> {
   const account = accountSchema.parse(withoutCredentials(definition));
   const before = await lockOrCreateAccount(client, place);
+  const credentials = credentialsIn(definition);
+  await approve?.({ ...account, credentials });
   await moveAccount(client, place, before?.definition.base_url ?? null, account.base_url);
-  await writeCredentials(deps, client, place, credentialsIn(definition));
+  await writeCredentials(deps, client, place, credentials);
   const after = await updateAccount(client, place, account, Math.max(revision, before?.revision ?? 0));
   return { ...place, before, after };
 }

@@ -5,6 +5,8 @@ import { upstreams } from '../../db/schema.ts';
 import { inTransaction } from '../../db/transaction.ts';
 import { hasUnfinishedJobs } from '../../engine/accounts/account-jobs.ts';
 import { checkAccount, limitsNamedBy } from '../../engine/accounts/check-account.ts';
+import { foreignSecretsOfAccount } from '../../engine/accounts/foreign-secrets.ts';
+import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
 import {
   listAccounts,
   lockAccount,
@@ -16,7 +18,7 @@ import type { Place } from '../../engine/credentials/vault.ts';
 import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
 import { highestRevision, readDefinitions } from '../../engine/definitions/stored-definitions.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
-import { faultsInWords } from '../../system/json/schema-faults.ts';
+import { refuseFaults } from '../definitions/change-definitions.ts';
 import { type DefinitionDependencies, getDefinition } from '../definitions/manage-definitions.ts';
 import { withoutShownCredentials } from '../definitions/shown-credentials.ts';
 import { publishAccounts, writeAccount } from './change-account.ts';
@@ -53,10 +55,8 @@ export async function putAccount(
     { upstreamName: name, upstream, rateLimits },
     { secrets },
   );
-  if (faults.length > 0) {
-    const detail = `the account ${quoted(place.partitionKey)}: ${faultsInWords(faults)}`;
-    throw new ProblemError('invalid_definition', detail, { errors: faults });
-  }
+  const subject = `the account ${quoted(place.partitionKey)}`;
+  refuseFaults(subject, faults);
   const change = await inTransaction(database, async (client) => {
     const kept = await orm(client)
       .select({ name: upstreams.name })
@@ -64,7 +64,10 @@ export async function putAccount(
       .where(eq(upstreams.name, name))
       .for('key share');
     if (kept.length === 0) throw new ProblemError('not_found', 'the upstream has just been deleted');
-    const written = await writeAccount(deps, client, place, definition, await highestRevision(client));
+    const scope = { database: client, vault: deps.vault, name, upstream };
+    const approve = async (account: SecretHolder) =>
+      refuseFaults(subject, await foreignSecretsOfAccount(scope, place.partitionKey, account));
+    const written = await writeAccount(deps, client, place, definition, await highestRevision(client), approve);
     await reviewDifferences(client, 'accounts', filedNameOf(place), written.after, definition);
     return written;
   });

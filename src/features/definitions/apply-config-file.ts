@@ -2,17 +2,18 @@
 import type { TransactionClient } from '../../db/transaction.ts';
 import { limitsNamedBy } from '../../engine/accounts/check-account.ts';
 import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
+import { foreignSecretsOfUpstream } from '../../engine/accounts/foreign-secrets.ts';
 import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
 import { readAccounts } from '../../engine/accounts/stored-accounts.ts';
 import { checkDefinitions, definitionKinds, type KnownNames } from '../../engine/definitions/check-definitions.ts';
-import type { DefinitionKind } from '../../engine/definitions/definitions.ts';
+import type { DefinitionKind, Upstream } from '../../engine/definitions/definitions.ts';
 import { describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
 import { fieldsOf, filedNameOf, readFiled, releaseOthers } from '../../engine/definitions/filed-definitions.ts';
 import type { Actor } from '../../engine/definitions/pauses.ts';
 import { membersOf } from '../../engine/definitions/sound-fields.ts';
 import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/definitions/stored-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/stopped-lanes.ts';
-import { ProblemError } from '../../system/errors.ts';
+import { type Fault, ProblemError } from '../../system/errors.ts';
 import { jsonPointer } from '../../system/json/schema-faults.ts';
 import { type AccountChange, publishAccounts, writeAccount } from '../accounts/change-account.ts';
 import {
@@ -50,12 +51,11 @@ const actor: Actor = { by: 'config file', reason: null };
  */
 export async function applyConfigFile(deps: DefinitionDependencies, json: unknown): Promise<FileReport> {
   const { applied, accounts } = await change(deps, async (client, reach) => {
-    const faults = checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets });
-    if (faults.length > 0) {
-      throw new ProblemError('invalid_definition', 'the config file has faults', { errors: faults });
-    }
+    refuseFile(checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets }));
     const application: Application = { deps, client, file: json as ConfigFile, applied: [] };
+    const before = await readDefinitions(client, 'upstreams', Object.keys(application.file.upstreams ?? {}));
     for (const kind of definitionKinds) await applyKind(application, reach, kind);
+    await guardPlainText(application, before);
     return { applied: application.applied, accounts: await applyAccounts(application) };
   });
   await publishAccounts(deps, accounts);
@@ -78,6 +78,22 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
     );
   }
   return report;
+}
+
+function refuseFile(faults: Fault[]): void {
+  if (faults.length > 0) throw new ProblemError('invalid_definition', 'the config file has faults', { errors: faults });
+}
+
+/** If the file removes `account_secrets`, a text that a customer has typed must not become the secret of another upstream. */
+async function guardPlainText({ deps, client, file }: Application, before: Map<string, Upstream>): Promise<void> {
+  for (const [name, earlier] of before) {
+    if (earlier.account_secrets === null) continue;
+    const upstream = (await readStored(client, 'upstreams', name))!.definition;
+    const scope = { database: client, vault: deps.vault, name, upstream };
+    const isFiled = (partitionKey: string) => Object.hasOwn(file.accounts?.[name] ?? {}, partitionKey);
+    const faults = await foreignSecretsOfUpstream(scope, earlier, isFiled);
+    refuseFile(faults.map((fault) => ({ ...fault, pointer: jsonPointer(['upstreams', name]) + fault.pointer })));
+  }
 }
 
 /** The stored definitions that an unchecked file refers to. */

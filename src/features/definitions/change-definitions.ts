@@ -23,6 +23,8 @@ import {
   writeStored,
 } from '../../engine/definitions/stored-definitions.ts';
 import type { Clock } from '../../system/clock.ts';
+import { type Fault, ProblemError } from '../../system/errors.ts';
+import { faultsInWords } from '../../system/json/schema-faults.ts';
 import type { Logger } from '../../system/logger.ts';
 import { moveUpstream } from './unfinished-jobs.ts';
 
@@ -64,6 +66,12 @@ export async function change<T>(
   notifyWorkers?.();
   await clock.sleep(permitMs);
   return result;
+}
+
+/** Throws ProblemError `invalid_definition` if there are any. @param subject such as `the upstream "mail"` */
+export function refuseFaults(subject: string, faults: Fault[]): void {
+  if (faults.length === 0) return;
+  throw new ProblemError('invalid_definition', `${subject}: ${faultsInWords(faults)}`, { errors: faults });
 }
 
 /** Applies the defaults to a checked definition. A rate limit without `per` keeps the stored one. */

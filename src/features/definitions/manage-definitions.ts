@@ -1,8 +1,10 @@
 /** Reads and changes definitions for operators. A change checks the new definition in the transaction that writes it. */
 
+import { noteDeletedAccounts } from '../../engine/accounts/deleted-accounts.ts';
+import { foreignSecretsOfUpstream } from '../../engine/accounts/foreign-secrets.ts';
 import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
 import { checkDefinition } from '../../engine/definitions/check-definitions.ts';
-import { type DefinitionKind, kindWords as words } from '../../engine/definitions/definitions.ts';
+import { type DefinitionKind, type Upstream, kindWords as words } from '../../engine/definitions/definitions.ts';
 import { forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
 import {
@@ -16,7 +18,6 @@ import { defaultQueue } from '../../engine/items/submission.ts';
 import { resumeLanesOfUpstream } from '../../engine/stopped-lanes.ts';
 import { readUpstreamPaces, type UpstreamPace } from '../../engine/windows/read-paces.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
-import { faultsInWords } from '../../system/json/schema-faults.ts';
 import {
   change,
   type DefinitionDependencies,
@@ -25,6 +26,7 @@ import {
   parse,
   placeOfUpstream,
   readCoveredNames,
+  refuseFaults,
   wordOfPause,
   write,
   writeCredentials,
@@ -95,15 +97,16 @@ export async function putDefinition<K extends DefinitionKind>(
     const place = placeOfUpstream(name);
     const definition = kind === 'upstreams' ? await withoutShownCredentials(client, place, body) : body;
     const known = await readCoveredNames(client, [definition]);
-    const faults = checkDefinition(kind, name, definition, known, { secrets: deps.secrets });
-    if (faults.length > 0) {
-      const detail = `the ${words[kind]} ${quoted(name)}: ${faultsInWords(faults)}`;
-      throw new ProblemError('invalid_definition', detail, { errors: faults });
-    }
+    const subject = `the ${words[kind]} ${quoted(name)}`;
+    refuseFaults(subject, checkDefinition(kind, name, definition, known, { secrets: deps.secrets }));
     const before = await readStored(client, kind, name);
     const parsed = parse(deps, kind, name, definition, before);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
     await writeCredentials(deps, client, place, credentialsIn(definition));
+    if (kind === 'upstreams' && before !== undefined) {
+      const scope = { database: client, vault: deps.vault, name, upstream: parsed as Upstream };
+      refuseFaults(subject, await foreignSecretsOfUpstream(scope, before.definition as Upstream));
+    }
     await reviewDifferences(client, kind, name, stored, definition);
     return { created: before === undefined, stored };
   });
@@ -135,6 +138,7 @@ export async function deleteDefinition(
     if (kind !== 'rate_limits' && (await isInUse(client, kind, name))) {
       throw new ProblemError('in_use', `unfinished jobs depend on the ${words[kind]} "${name}"; pause it to stop them`);
     }
+    if (kind === 'upstreams') await noteDeletedAccounts(client, name, null);
     await removeStored(client, kind, name);
     if (kind === 'upstreams') await forgetAgreedCredentials(client, placeOfUpstream(name));
     await reviewDifferences(client, kind, name, undefined);

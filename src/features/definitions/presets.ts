@@ -58,11 +58,11 @@ export function findPreset(name: string): Preset | undefined {
   return presetNames().includes(name) ? readPreset(name) : undefined;
 }
 
-/** The preset for customers with their own credentials. Its upstreams have no secrets, and take only the items of accounts. */
+/** The preset for customers with their own credentials. Its upstreams and accounts have no secrets, and it takes only the items of accounts. */
 export function forAccounts(preset: Preset): Preset {
   const upstreams = Object.entries(preset.definitions.upstreams).map(([name, upstream]) => {
     const headers = Object.entries(upstream.headers ?? {}).filter(([, value]) => value.search(secretPattern) < 0);
-    return [name, { ...upstream, headers: Object.fromEntries(headers), accounts: 'required' }];
+    return [name, { ...upstream, headers: Object.fromEntries(headers), accounts: 'required', account_secrets: [] }];
   });
   return { ...preset, secrets: [], definitions: { ...preset.definitions, upstreams: Object.fromEntries(upstreams) } };
 }

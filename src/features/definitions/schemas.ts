@@ -171,6 +171,7 @@ export const storedSchemas = {
           tls: null,
           proxy: true,
           accounts: 'optional',
+          account_secrets: null,
           fuse: { statuses: [401] },
           paused: false,
           allow_private_addresses: false,

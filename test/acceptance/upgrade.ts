@@ -92,7 +92,9 @@ export async function upgrade(scene: Scene, { previous, jobs: waiting, restarts 
 /** Whether the database now refuses the workers of this build. */
 async function refuses({ database }: BenchDatabase, dist: string): Promise<boolean> {
   const { entries } = JSON.parse(readFileSync(join(dist, '../drizzle/meta/_journal.json'), 'utf8'));
-  const [row] = await database.query<{ oldest: number }>(selectOldestVersion);
+  // On a busy machine, the first connection can time out.
+  const read = () => database.query<{ oldest: number }>(selectOldestVersion).catch(() => []);
+  const [row] = await waitFor(read, (rows) => rows.length > 0, 60_000);
   return row!.oldest > entries.length;
 }
 

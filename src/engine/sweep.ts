@@ -4,22 +4,23 @@
  * A deleted row is created again when it is needed: lanes by the intake, windows by the claim.
  */
 
-import { and, eq, gt, isNotNull, lt, notExists, sql } from 'drizzle-orm';
+import { and, eq, gt, inArray, isNotNull, lt, max, notExists, sql } from 'drizzle-orm';
 import type { Database } from '../db/database.ts';
 import { fn } from '../db/functions.ts';
 import { anyOf, inSeconds, orm } from '../db/orm.ts';
-import { lanes, parkedJobs, rateLimits, rateWindows, readyJobs, runningJobs } from '../db/schema.ts';
+import { lanes, parkedJobs, rateLimits, rateWindows, readyJobs, runningJobs, stops } from '../db/schema.ts';
 import { inTransaction } from '../db/transaction.ts';
 
 /** The position in the tables. At the end of a table, it starts again. */
 export interface SweepCursor {
   laneId: number;
-  stalls: { lane: number; group: number };
+  /** `lastLane`: the newest lane when this walk began. */
+  stalls: { lane: number; group: number; lastLane: number };
   window: { limit: string; partitionKey: string };
 }
 
 export function newSweepCursor(): SweepCursor {
-  return { laneId: 0, stalls: { lane: 0, group: 0 }, window: { limit: '', partitionKey: '' } };
+  return { laneId: 0, stalls: { lane: 0, group: 0, lastLane: 0 }, window: { limit: '', partitionKey: '' } };
 }
 
 /** Deletes lanes that were empty for `idleSeconds`, among the next `most` lanes. Returns how many. */
@@ -90,7 +91,7 @@ export async function sweepWindows(
   return swept.length;
 }
 
-/** Deletes cooldowns and recorded failures that are older than `idleSeconds`. Returns how many cooldowns. */
+/** Deletes cooldowns and recorded failures that are older than `idleSeconds`. Returns how many. */
 export async function sweepCooldowns(
   database: Database,
   { idleSeconds, most }: { idleSeconds: number; most: number },
@@ -104,13 +105,28 @@ export async function sweepCooldowns(
      returning c.name`,
     [idleSeconds, most],
   );
-  await database.query(
+  const failures = await database.query(
     `delete from sluice.recent_failures f where f.ctid = any (array(
        select x.ctid from sluice.recent_failures x
-        where x.at < clock_timestamp() - make_interval(secs => $1::float8) limit $2::int for update skip locked))`,
+        where x.at < clock_timestamp() - make_interval(secs => $1::float8) limit $2::int for update skip locked))
+     returning true`,
     [idleSeconds, most],
   );
-  return swept.length;
+  return swept.length + failures.length;
+}
+
+/** Deletes the stops of lanes that were deleted. Returns how many. */
+export async function sweepStops(database: Database, most: number): Promise<number> {
+  const db = orm(database);
+  const { laneId } = stops;
+  const itsLane = db.select().from(lanes).where(eq(lanes.id, laneId));
+  const left = db
+    .select({ laneId })
+    .from(stops)
+    .where(notExists(itsLane))
+    .limit(most)
+    .for('update', { skipLocked: true });
+  return (await db.delete(stops).where(inArray(laneId, left)).returning({ laneId })).length;
 }
 
 /** Deletes paces that are forgotten. Returns how many. */
@@ -126,11 +142,19 @@ export async function sweepPaces(database: Database, most: number): Promise<numb
 
 /** Wakes lanes and groups that are closed although a job could start, among the next `most` (sql/stalls.sql). Returns how many. */
 export async function sweepStalls(database: Database, cursor: SweepCursor, most: number): Promise<number> {
-  const [row] = await database.query<{ swept: { stalls: number } & SweepCursor['stalls'] }>(
+  if (cursor.stalls.lane === 0) {
+    const [newest] = await orm(database)
+      .select({ id: max(lanes.id) })
+      .from(lanes);
+    cursor.stalls.lastLane = newest!.id ?? 0;
+  }
+  const [row] = await database.query<{ swept: { stalls: number; lane: number; group: number } }>(
     `select ${fn}.sweep_stalls($1, $2, $3) as swept`,
     [cursor.stalls.lane, cursor.stalls.group, most],
   );
-  const { stalls, ...next } = row!.swept;
-  cursor.stalls = next;
+  const { stalls, lane, group } = row!.swept;
+  const { lastLane } = cursor.stalls;
+  // New lanes can appear faster than this walk moves. It would then never return to the old lanes.
+  cursor.stalls = { lane: lane < lastLane ? lane : 0, group, lastLane };
   return stalls;
 }

@@ -1,11 +1,13 @@
 /**
  * Ten batches of new partition keys, one job each, on an empty database: without a limit and under a limit by partition that no
  * key reaches. Beside them, in the same way, as many jobs in a single lane. Another tenant submits single jobs meanwhile.
+ * Then new keys arrive steadily for minutes (new-keys.ts).
  */
 
 import { items } from '../../bench/calls-to-make.ts';
 import { inWords } from '../../bench/figures.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
+import { newKeys } from './new-keys.ts';
 import { inSeconds, type Options, type Scene, tenantClient, waitForCalls } from './scene.ts';
 import { SingleJobs, type Waits } from './single-jobs.ts';
 
@@ -28,7 +30,12 @@ interface Run {
   readonly waits: Waits;
 }
 
-export async function manyKeys(scene: Scene, { keys }: Options): Promise<void> {
+export async function manyKeys(scene: Scene, options: Options): Promise<void> {
+  await batchesOfKeys(scene, options);
+  await newKeys(scene, options);
+}
+
+async function batchesOfKeys(scene: Scene, { keys }: Options): Promise<void> {
   const jobs = batchCount * keys;
   const single = await run(scene, keys, {
     ownKeys: false,

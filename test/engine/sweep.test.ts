@@ -3,7 +3,7 @@ import t from 'tap';
 import { openDatabase } from '../../src/db/database.ts';
 import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { settleJobs } from '../../src/engine/settle-jobs.ts';
-import { newSweepCursor, sweepCooldowns, sweepLanes, sweepWindows } from '../../src/engine/sweep.ts';
+import { newSweepCursor, sweepCooldowns, sweepLanes, sweepStalls, sweepWindows } from '../../src/engine/sweep.ts';
 import { deleteDefinition } from '../../src/features/definitions/manage-definitions.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { newWorker, settleRow, throttledFor, useClaims, waitsForALock } from '../support/claims.ts';
@@ -61,6 +61,19 @@ t.test('a walk goes on where it stopped and comes round again', async (t) => {
     10,
   );
   t.equal(cursor.laneId, 0);
+});
+
+t.test('the walk for stalls returns to old lanes, although new lanes appear faster than it moves', async (t) => {
+  const store = await useClaims(t, { max: 1 });
+  await store.putUpstream('api');
+  const cursor = newSweepCursor();
+  const positions: number[] = [];
+  for (let step = 0; step < 3; step += 1) {
+    for (let i = 0; i < 3; i += 1) await store.addJobs({ count: 1, partitionKey: `p${step}-${i}` });
+    await sweepStalls(store.database, cursor, 2);
+    positions.push(cursor.stalls.lane);
+  }
+  t.same(positions.map(Boolean), [true, false, true]);
 });
 
 t.test('a deleted limit goes once its windows are empty, an old cooldown once nobody asks for it', async (t) => {

@@ -1,6 +1,7 @@
 /**
- * Keeps the database in order: returns jobs of dead workers, reports ended batches, and deletes idle rows. Each round does
- * a limited amount of work. All replicas may run rounds at once, because a settle writes only while the lease is over.
+ * Keeps the database in order: returns jobs of dead workers, and reports ended batches. Each round does a limited amount of
+ * work. All replicas may run rounds at once, because a settle writes only while the lease is over. Idle rows are deleted
+ * beside the rounds (sweep-loop.ts), so a long sweep does not delay a round.
  */
 
 import { type Database, growingTimeoutMs, ranOutOfTime, withTimeout } from '../../db/database.ts';
@@ -8,20 +9,13 @@ import { noteSynchronous } from '../../db/standbys.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
-import { findOrphanedJobs, sweepClaimsAhead, sweepWorkers } from '../leases.ts';
+import { findOrphanedJobs, sweepWorkers } from '../leases.ts';
 import { decideReconciliation } from '../outcome/reconcile.ts';
 import { asksFirst, decideSettlement } from '../outcome/settle.ts';
 import { noResponse, returnUnstarted, type SettleRow, settleJobs } from '../settle-jobs.ts';
-import {
-  newSweepCursor,
-  type SweepCursor,
-  sweepCooldowns,
-  sweepLanes,
-  sweepPaces,
-  sweepStalls,
-  sweepWindows,
-} from '../sweep.ts';
+import { newSweepCursor, type SweepCursor, sweepStalls } from '../sweep.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
+import { keepSweeping } from './sweep-loop.ts';
 
 const mostOrphans = 500;
 const mostWorkers = 50;
@@ -29,15 +23,9 @@ const mostWorkers = 50;
 const intervalMs = 1_000;
 /** Every this many rounds, look for jobs whose worker has no row any more. This reads all running jobs. */
 const roundsPerWholeLook = 20;
-/** Every this many rounds, delete idle rows. */
-const roundsPerSweep = 30;
-const mostSwept = 1_000;
 /** Every this many rounds, look for lost wake-ups. The sweep locks windows as a claim does, so it checks few lanes at once. */
 const roundsPerStallSweep = 5;
 const mostCheckedForStalls = 100;
-/** An idle lane is kept for this time, so that it need not be created again for each job. */
-const idleLaneSeconds = 600;
-const oldCooldownSeconds = 86_400;
 
 /** What features do beside the calls (src/features/chores.ts). The first two return how many batches they have handled. */
 export interface Chores {
@@ -59,8 +47,12 @@ export interface MaintenanceOptions {
   readonly mayIgnoreKeys?: boolean | undefined;
 }
 
-/** Runs rounds until `signal` aborts. */
+/** Runs rounds and sweeps until `signal` aborts. */
 export async function maintain(options: MaintenanceOptions, signal: AbortSignal): Promise<void> {
+  await Promise.all([runRounds(options, signal), keepSweeping(options, signal)]);
+}
+
+async function runRounds(options: MaintenanceOptions, signal: AbortSignal): Promise<void> {
   const { chores, clock, logger, notifyWorkers } = options;
   const cursor = newSweepCursor();
   /** Rounds in a row in which a statement ran out of time. */
@@ -78,7 +70,6 @@ export async function maintain(options: MaintenanceOptions, signal: AbortSignal)
       }
       if ((await chores.storeCallbacks(database, logger)) > 0) notifyWorkers?.();
       if (round % roundsPerStallSweep === 0) await wakeStalled({ ...options, database }, cursor);
-      if (round % roundsPerSweep === 0) logger.debug(await sweep(database, cursor, chores), 'swept');
       outOfTime = 0;
     } catch (err) {
       if (ranOutOfTime(err)) outOfTime += 1;
@@ -98,18 +89,6 @@ async function wakeStalled(
   logger.warn({ stalls }, 'jobs waited although they could start; they were woken');
   journal?.stallsFound(stalls);
   notifyWorkers?.();
-}
-
-/** Deletes idle rows, a limited number from each table. Returns how many. */
-async function sweep(database: Database, cursor: SweepCursor, chores: Chores) {
-  return {
-    lanes: await sweepLanes(database, cursor, { idleSeconds: idleLaneSeconds, most: mostSwept }),
-    windows: await sweepWindows(database, cursor, { most: mostSwept }),
-    claims_ahead: await sweepClaimsAhead(database, mostSwept),
-    cooldowns: await sweepCooldowns(database, { idleSeconds: oldCooldownSeconds, most: mostSwept }),
-    paces: await sweepPaces(database, mostSwept),
-    streams: await chores.closeSilentStreams(database, mostSwept),
-  };
 }
 
 /**

@@ -1,0 +1,84 @@
+/**
+ * Deletes idle rows (src/engine/sweep.ts) as fast as they appear. A sweep takes steps of limited size through each table until
+ * nothing is left. After each step, it pauses for as long as the step took, so it uses at most half of one database connection.
+ * All replicas sweep, and skip the rows that another one has locked.
+ */
+import type { Database } from '../../db/database.ts';
+import type { Clock } from '../../system/clock.ts';
+import type { Logger } from '../../system/logger.ts';
+import { sweepClaimsAhead } from '../leases.ts';
+import { newSweepCursor, sweepCooldowns, sweepLanes, sweepPaces, sweepStops, sweepWindows } from '../sweep.ts';
+
+/** The rows of one step, which takes some tens of milliseconds. */
+const most = 1_000;
+const usualPauseMs = 30_000;
+/** A sweep also reads the rows that are in use. If there are many, this takes at most this share of the time. */
+const searchShare = 0.02;
+/** An idle lane is kept for this time, so that it need not be created again for each job. */
+const idleLaneSeconds = 60;
+const oldCooldownSeconds = 86_400;
+
+export interface SweepOptions {
+  readonly database: Database;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly chores: { closeSilentStreams(database: Database, most: number): Promise<number> };
+}
+
+interface Task {
+  /** Returns how many rows it has deleted. */
+  step(): Promise<number>;
+  /** For a walk through a whole table. Other tasks go on while their steps are full. */
+  hasMore?(): boolean;
+}
+
+/** Sweeps until `signal` aborts. */
+export async function keepSweeping(options: SweepOptions, signal: AbortSignal): Promise<void> {
+  for (let pauseMs = usualPauseMs; ; ) {
+    // Random pauses, so that replicas do not stay in step.
+    await options.clock.sleep(pauseMs * (0.8 + 0.4 * Math.random()), signal);
+    if (signal.aborted) return;
+    pauseMs = Math.max(usualPauseMs, (await sweep(options, signal)) / searchShare);
+  }
+}
+
+/** Runs each task to its end. Returns how long the steps took that deleted nothing, in milliseconds. */
+async function sweep(options: SweepOptions, signal: AbortSignal): Promise<number> {
+  const { clock, logger } = options;
+  const swept: Record<string, number> = {};
+  let searchMs = 0;
+  for (const [name, task] of Object.entries(tasksOf(options))) {
+    try {
+      for (let hasMore = true; hasMore && !signal.aborted; ) {
+        const sinceMs = clock.monotonicMs();
+        const deleted = await task.step();
+        const tookMs = clock.monotonicMs() - sinceMs;
+        swept[name] = (swept[name] ?? 0) + deleted;
+        hasMore = task.hasMore?.() ?? deleted >= most;
+        // A small table on a distant server must not make sweeps rare.
+        if (deleted === 0 && hasMore) searchMs += tookMs;
+        if (hasMore) await clock.sleep(tookMs, signal);
+      }
+    } catch (err) {
+      logger.warn({ err, rows: name }, 'idle rows could not be deleted; the next sweep tries again');
+    }
+  }
+  logger.debug(swept, 'swept');
+  return searchMs;
+}
+
+function tasksOf({ database, chores }: SweepOptions): Record<string, Task> {
+  const cursor = newSweepCursor();
+  return {
+    lanes: {
+      step: () => sweepLanes(database, cursor, { idleSeconds: idleLaneSeconds, most }),
+      hasMore: () => cursor.laneId !== 0,
+    },
+    stops: { step: () => sweepStops(database, most) },
+    windows: { step: () => sweepWindows(database, cursor, { most }), hasMore: () => cursor.window.limit !== '' },
+    claims_ahead: { step: () => sweepClaimsAhead(database, most) },
+    cooldowns: { step: () => sweepCooldowns(database, { idleSeconds: oldCooldownSeconds, most }) },
+    paces: { step: () => sweepPaces(database, most) },
+    streams: { step: () => chores.closeSilentStreams(database, most) },
+  };
+}

@@ -10,13 +10,14 @@ import { applyDefinitionsFile } from './cli/apply-definitions-file.ts';
 import type { RunningService } from './cli/serve.ts';
 import { StartError } from './cli/start-error.ts';
 import type { Config } from './config.ts';
+import { checkPrivileges, UnfitDatabaseError } from './db/check-server.ts';
 import { type Database, DatabaseUnavailableError, openDatabase, shareOf } from './db/database.ts';
 import { isDatabaseOfRuns } from './db/database-of-runs.ts';
 import { type EmbeddedPostgres, startEmbedded } from './db/embedded/embedded.ts';
 import { keepFunctions } from './db/functions.ts';
-import { isPooled } from './db/is-pooled.ts';
 import { migrate } from './db/migrate.ts';
 import { Notices } from './db/notices.ts';
+import { findRoute } from './db/route.ts';
 import { hasStandby } from './db/standbys.ts';
 import { type WaitOptions, waitUntilReachable } from './db/wait-until-reachable.ts';
 import { withKeyFile } from './engine/credentials/keys.ts';
@@ -142,6 +143,7 @@ async function start(
   const notices = new Notices({ database, connectionString: directUrl, logger, clock });
   opened.push(() => notices.stop());
   const reachable: WaitOptions = { connectionString, logger, clock, withinMs: databaseWaitMs, signal };
+  await waitUntilReachable(reachable, () => checkPrivileges(database)).catch(refuseIfUnfit);
   const { secrets } = config;
   const { notifyWorkers } = notices;
   if (embedding === undefined && (await waitUntilReachable(reachable, () => isDatabaseOfRuns(database)))) {
@@ -287,9 +289,9 @@ function mostOfRequests(poolMax: number): number {
 
 interface PreparedDatabase {
   readonly connectionString: string;
-  /** Whether `connectionString` leads to a connection pooler. */
+  /** Whether `connectionString` leads to a pooler or a proxy, so that each transaction must bring its settings. */
   readonly pooled: boolean;
-  /** Leads to the server itself; undefined: only the pooler is known. */
+  /** Gives each connection its own session; undefined: only the pooler is known. */
   readonly directUrl: string | undefined;
   readonly embedded: EmbeddedPostgres | undefined;
 }
@@ -307,25 +309,34 @@ async function prepareDatabase(
   if (embedded !== undefined) opened.push(() => embedded.stop());
   const connectionString = embedded?.connectionString ?? config.databaseUrl ?? '';
   const reachable: WaitOptions = { connectionString, logger, clock, withinMs: databaseWaitMs, signal };
-  let pooled: boolean | undefined;
+  const route = await reach('DATABASE_URL', () => waitUntilReachable(reachable, () => findRoute(connectionString)));
+  const directUrl = config.directUrl ?? (route === 'pooler' ? undefined : connectionString);
+  if (directUrl === undefined) {
+    logger.info('DATABASE_URL leads to a connection pooler: other processes notice new jobs by polling');
+  }
+  const forMigration = { ...reachable, connectionString: directUrl ?? connectionString };
+  if (config.directUrl !== undefined) await reach('SLUICE_DIRECT_URL', () => waitUntilReachable(forMigration));
+  await waitUntilReachable(forMigration, () => migrate(forMigration.connectionString, logger, signal)).catch(
+    refuseIfUnfit,
+  );
+  return { connectionString, pooled: route !== 'direct', directUrl, embedded };
+}
+
+/** Makes the first connection to the URL in this variable. */
+async function reach<T>(variable: string, connect: () => Promise<T>): Promise<T> {
   try {
-    pooled = await waitUntilReachable(reachable, () => isPooled(connectionString));
+    return await connect();
   } catch (cause) {
     if (cause instanceof DatabaseUnavailableError || !(cause instanceof Error)) throw cause;
     // Waiting cannot fix these errors: a wrong password, a database that does not exist, a certificate that is not
     // trusted.
     const code = 'code' in cause ? ` (${cause.code})` : '';
-    throw new StartError([`DATABASE_URL: ${cause.message}${code}`], { cause });
+    throw new StartError([`${variable}: ${cause.message}${code}`], { cause });
   }
-  const directUrl = config.directUrl ?? (pooled ? undefined : connectionString);
-  if (directUrl === undefined) {
-    logger.info('DATABASE_URL leads to a connection pooler: other processes notice new jobs by polling');
-  }
-  const migrationUrl = directUrl ?? connectionString;
-  await waitUntilReachable({ ...reachable, connectionString: migrationUrl }, () =>
-    migrate(migrationUrl, logger, signal),
-  );
-  return { connectionString, pooled: pooled ?? false, directUrl, embedded };
+}
+
+function refuseIfUnfit(cause: unknown): never {
+  throw cause instanceof UnfitDatabaseError ? new StartError([cause.message], { cause }) : cause;
 }
 
 async function listen(app: FastifyInstance, { host, port }: Config): Promise<string> {

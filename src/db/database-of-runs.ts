@@ -2,8 +2,10 @@
  * A database that `sluice run --database` uses. Its workers would claim the jobs of a service, and the other way round, so the two
  * never share one. An empty schema marks it, which can exist before the first migration.
  */
+import { checkServer } from './check-server.ts';
 import { Client } from './client.ts';
 import { clientConfig, type Database } from './database.ts';
+import { findRoute } from './route.ts';
 
 /** Any fixed number. */
 const runLock = 7305003;
@@ -20,11 +22,16 @@ export type Reservation = { release(): Promise<void> } | 'other_run' | 'service'
 
 /** Reserves the database for this process until `release` or its death, or says what prevents that. */
 export async function reserveForRun(connectionString: string): Promise<Reservation> {
+  // Behind a pooler, the lock would outlive this process.
+  if ((await findRoute(connectionString)) === 'pooler') return 'pooler';
   const client = new Client(clientConfig(connectionString, 'sluice run', { pooled: true }));
   client.on('error', () => undefined);
   const release = () => client.end().catch(() => undefined);
   try {
     await client.connect();
+    await checkServer(client);
+    // The lock ends with the session, which is idle from now on.
+    await client.query('set idle_session_timeout = 0');
     const obstacle = await lockAndMark(client);
     if (obstacle === undefined) return { release };
     await release();
@@ -37,8 +44,6 @@ export async function reserveForRun(connectionString: string): Promise<Reservati
 
 async function lockAndMark(client: Client): Promise<Extract<Reservation, string> | undefined> {
   const holds = async (text: string) => (await client.query<{ yes: boolean }>(text)).rows[0]!.yes;
-  // Behind a pooler, the lock would outlive this process.
-  if (await holds(`select pg_backend_pid() <> ${Number(client.processID)} as yes`)) return 'pooler';
   if (!(await holds(`select pg_try_advisory_lock(${runLock}) as yes`))) return 'other_run';
   if (await holds(isMarked)) return undefined;
   if ((await holds(`select to_regclass('sluice.workers') is not null as yes`)) && (await holds(isUsed)))

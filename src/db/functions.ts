@@ -24,11 +24,11 @@ const sources = readdirSync(folder)
 /** The schema of this version's functions. */
 export const fn = `sluice_fn_${createHash('sha256').update(sources).digest('hex').slice(0, 12)}`;
 
-/** Creates the schema and everything in it. */
+/** Creates the schema and everything in it. A comment may have characters that the encoding of the database lacks. */
 export const createFunctions = `
 set local check_function_bodies = off;
 create schema ${fn};
-${sources.replace(/\bfn\./g, `${fn}.`)}`;
+${sources.replace(/\bfn\./g, `${fn}.`).replace(/--.*/g, (comment) => comment.replace(/\P{ASCII}/gu, '?'))}`;
 
 /** The columns of the composite type `fn.<type>`, in the order of its declaration. */
 export function columnsOfType(type: string): string[] {

@@ -14,10 +14,12 @@ import { defaultQueue } from '../engine/items/submission.ts';
 import { systemClock } from '../system/clock.ts';
 import { codeOf } from '../system/error-code.ts';
 import type { Logger } from '../system/logger.ts';
+import { checkServer, UnfitDatabaseError } from './check-server.ts';
 import { Client } from './client.ts';
 import { asUnavailable, beginOf, clientConfig, queryRows } from './database.ts';
 import { createFunctions, fn, markFunctionsUsed } from './functions.ts';
 import { grantsFor } from './grants.ts';
+import { type LockHolder, lockHolders } from './lock-holders.ts';
 import { OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
 
 /** The relative path is the same in `src` and in `dist`. */
@@ -36,6 +38,10 @@ const definitionsLock = 7305001;
 const lockTimeoutMs = 500;
 const longestLockTimeoutMs = 8_000;
 const pauseMs = 200;
+/** After a try that has made replicas wait, they work for this many times as long. */
+const pausePerWait = 4;
+/** Transactions of replicas end within this time, so a shorter wait is not logged. */
+const usualWaitMs = 1_000;
 /** Others do not queue behind a wait for the migration lock. A signal to stop is noticed after it. */
 const migrationLockTimeoutMs = 1_000;
 const lineEveryMs = 10_000;
@@ -45,7 +51,8 @@ export class MigrationRefusedError extends Error {
   constructor(cause: Error, role: string) {
     super(
       `the database is not ready for this version, and the role ${role} may not change it (${cause.message}). ` +
-        `Run \`sluice migrate\` as the owner, then the output of \`sluice migrate --print-grants ${role}\``,
+        `Run \`sluice migrate\` as the owner, then the output of \`sluice migrate --print-grants ${role}\`. ` +
+        'For a new database, you can instead grant the role CREATE on the database, and on the schema sluice if it exists',
       { cause },
     );
     this.name = 'MigrationRefusedError';
@@ -54,8 +61,8 @@ export class MigrationRefusedError extends Error {
 
 /**
  * Migrates, and waits for other processes that migrate, until `signal` aborts. Throws DatabaseUnavailableError if PostgreSQL
- * cannot be used, MigrationRefusedError if a privilege is missing, OutdatedError if a newer version has taken over the database,
- * and the driver's error if a migration fails.
+ * cannot be used now, UnfitDatabaseError if it never can, MigrationRefusedError if a privilege is missing, OutdatedError if a newer
+ * version has taken over the database, and the driver's error if a migration fails.
  */
 export async function migrate(connectionString: string, logger: Logger, signal?: AbortSignal): Promise<void> {
   const client = new Client({
@@ -66,6 +73,13 @@ export async function migrate(connectionString: string, logger: Logger, signal?:
   client.on('error', (err) => logger.debug({ err }, 'the connection that migrates was lost'));
   try {
     await client.connect();
+    const { lossyEncoding } = await checkServer(client);
+    if (lossyEncoding !== undefined) {
+      logger.warn(
+        { encoding: lossyEncoding },
+        'the encoding of the database is not UTF8, so it cannot store every character; restore a dump into a UTF8 database',
+      );
+    }
     const ready = await inTransaction(client, () => isUpToDate(client));
     const changed = !ready && (await changeAlone(client, logger, signal));
     logger.debug({ changed }, 'the database is migrated');
@@ -107,27 +121,56 @@ async function isUpToDate(client: pg.Client): Promise<boolean> {
  * process that migrates, or replicas at work. Returns whether the changes were made; false: `signal` aborted.
  */
 async function changeAlone(client: pg.Client, logger: Logger, signal?: AbortSignal): Promise<boolean> {
-  let nextLineMs = 0;
-  for (let tries = 0; !signal?.aborted; tries += 1) {
-    const timeoutMs = Math.min(longestLockTimeoutMs, lockTimeoutMs * 2 ** tries);
-    try {
-      await inTransaction(client, async () => {
-        await client.query(`SET LOCAL lock_timeout = ${migrationLockTimeoutMs}`);
-        await client.query('SELECT pg_advisory_xact_lock($1)', [migrationLock]);
-        await client.query(`SET LOCAL lock_timeout = ${timeoutMs}`);
-        await bringUpToDate(client);
-      });
-      return true;
-    } catch (error) {
-      if (!lockFailures.has(codeOf(error))) throw error;
-    }
+  let nextLineMs = systemClock.monotonicMs() + usualWaitMs;
+  const wait = async (ms: number, holders: readonly LockHolder[]) => {
     if (systemClock.monotonicMs() >= nextLineMs) {
-      logger.info('the migration waits for a lock of another process');
+      const sessions = holders.map(({ transaction: _, ...session }) => session);
+      logger.info({ waits_for: sessions }, 'the migration waits for a lock of another process');
       nextLineMs = systemClock.monotonicMs() + lineEveryMs;
     }
-    await systemClock.sleep(pauseMs, signal);
+    await systemClock.sleep(ms, signal);
+  };
+  for (let tries = 0; ; tries += 1) {
+    // A backup holds its tables for hours. Wait for the present holders without a request for a lock, which would stop the replicas.
+    let holders = await holdersOfNeededTables(client);
+    while (holders.length > 0 && !signal?.aborted) {
+      await wait(pauseMs, holders);
+      const earlier = new Set(holders.map(({ transaction }) => transaction));
+      holders = (await holdersOfNeededTables(client)).filter(({ transaction }) => earlier.has(transaction));
+    }
+    if (signal?.aborted) return false;
+    const blockedMs = await tryToChange(client, Math.min(longestLockTimeoutMs, lockTimeoutMs * 2 ** tries));
+    if (blockedMs === undefined) return true;
+    nextLineMs = tries === 0 ? 0 : nextLineMs;
+    const others = await inTransaction(client, () => lockHolders(client, [migrationLock, definitionsLock]));
+    await wait(Math.max(pauseMs, blockedMs * pausePerWait), others);
   }
-  return false;
+}
+
+/** Only migrations lock the tables. Autovacuum has no role, and gives way to a request for a lock. */
+function holdersOfNeededTables(client: pg.Client): Promise<LockHolder[]> {
+  return inTransaction(client, async () => {
+    if ((await pendingMigrations(client)).length === 0) return [];
+    return (await lockHolders(client, [])).filter(({ pid, role }) => pid === null || role !== null);
+  });
+}
+
+/** Returns undefined if the changes were made, or else for how many milliseconds replicas may have waited behind this try. */
+async function tryToChange(client: pg.Client, timeoutMs: number): Promise<number | undefined> {
+  let sinceMs: number | undefined;
+  try {
+    await inTransaction(client, async () => {
+      await client.query(`SET LOCAL lock_timeout = ${migrationLockTimeoutMs}`);
+      await client.query('SELECT pg_advisory_xact_lock($1)', [migrationLock]);
+      await client.query(`SET LOCAL lock_timeout = ${timeoutMs}`);
+      sinceMs = systemClock.monotonicMs();
+      await bringUpToDate(client);
+    });
+    return undefined;
+  } catch (error) {
+    if (!lockFailures.has(codeOf(error))) throw error;
+    return sinceMs === undefined ? 0 : systemClock.monotonicMs() - sinceMs;
+  }
 }
 
 /** SQLSTATE lock_not_available and deadlock_detected. */
@@ -136,6 +179,8 @@ const insufficientPrivilege = '42501';
 
 /** Another process may have made some or all of the changes while this one waited. */
 async function bringUpToDate(client: pg.Client): Promise<void> {
+  // Functions that were left when the tables were dropped have lost the parts that use the tables.
+  if (!(await hasTables(client))) await client.query(`DROP SCHEMA IF EXISTS ${fn} CASCADE`);
   await runMigrations(client, await pendingMigrations(client));
   if (!(await hasFunctions(client))) await installFunctions(client);
   if (!(await hasDefaultQueue(client))) await createDefaultQueue(client);
@@ -152,7 +197,16 @@ async function pendingMigrations(client: pg.Client): Promise<MigrationMeta[]> {
   ]);
   if (found.length === 0) return all;
   const [last] = await rowsOf<{ at: number | null }>(client, `SELECT max(created_at) AS at FROM ${migrationsTable}`);
+  if (last!.at !== null && !(await hasTables(client))) {
+    throw new UnfitDatabaseError(
+      'the tables of the schema sluice are gone; restore them, or run DROP SCHEMA sluice_migrations CASCADE to start anew',
+    );
+  }
   return all.filter(({ folderMillis }) => folderMillis > (last!.at ?? 0));
+}
+
+async function hasTables(client: pg.Client): Promise<boolean> {
+  return (await rowsOf(client, `SELECT FROM pg_tables WHERE schemaname = 'sluice' LIMIT 1`)).length > 0;
 }
 
 /** Keeps its record where drizzle's own migrator did. */
@@ -164,7 +218,8 @@ async function runMigrations(client: pg.Client, migrations: readonly MigrationMe
     `CREATE TABLE IF NOT EXISTS ${migrationsTable} (id serial PRIMARY KEY, hash text NOT NULL, created_at bigint)`,
   );
   for (const { sql, hash, folderMillis } of migrations) {
-    for (const statement of sql) await client.query(statement);
+    // An administrator may have created the schema. `checkServer` has seen that it is empty.
+    for (const statement of sql) await client.query(statement.replace(/^CREATE SCHEMA (?=")/, '$&IF NOT EXISTS '));
     await client.query(`INSERT INTO ${migrationsTable} (hash, created_at) VALUES ($1, $2)`, [hash, folderMillis]);
   }
 }

@@ -125,7 +125,8 @@ export class Notices {
   async #listenOnce(connectionString: string, onListening: () => void): Promise<void> {
     const { clock, heartbeatMs = usualHeartbeatMs } = this.#options;
     const client = new Client({
-      ...clientConfig(connectionString, 'sluice listen'),
+      // A pooler in session mode can listen, but refuses settings at the start.
+      ...clientConfig(connectionString, 'sluice listen', { pooled: true }),
       query_timeout: heartbeatMs / 2,
     });
     const wake = new AbortController();
@@ -140,7 +141,7 @@ export class Notices {
     this.#stopping.signal.addEventListener('abort', stop);
     try {
       await client.connect();
-      await client.query(`LISTEN ${channel}`);
+      await client.query(`SET idle_session_timeout = 0; LISTEN ${channel}`);
       onListening();
       this.#hear('');
       while (!this.#stopping.signal.aborted) {

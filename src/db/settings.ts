@@ -4,7 +4,7 @@
  * `default_transaction_read_only` is not among them: providers set it to protect a server whose disk is full.
  */
 
-/** PgBouncer takes these at the start too, and keeps them for each client. */
+/** PgBouncer takes these at the start too, and keeps them for each client. Other proxies drop them without an error. */
 export const everywhereSettings = {
   DateStyle: 'ISO, MDY',
   TimeZone: 'UTC',
@@ -52,7 +52,7 @@ export function sessionSettings(limits: TimeLimits): Readonly<Record<string, str
 
 /** Begins a transaction with the same settings, for a connection through a pooler. */
 export function beginWithSettings(limits: TimeLimits, isolation = 'READ COMMITTED'): string {
-  const settings = Object.entries({ ...otherSettings, ...timeSettings(limits) });
+  const settings = Object.entries({ ...everywhereSettings, ...otherSettings, ...timeSettings(limits) });
   return [
     `BEGIN ISOLATION LEVEL ${isolation}`,
     ...settings.map(([name, value]) => `SET LOCAL ${name} = '${value}'`),

@@ -7,6 +7,8 @@ import { byteaArray, textArray } from '../db/binary-array.ts';
 import type { Database } from '../db/database.ts';
 import { fn } from '../db/functions.ts';
 import { recordWriter } from '../db/record-literal.ts';
+import { codeOf } from '../system/error-code.ts';
+import { asAscii } from '../system/storable-text.ts';
 import type { Upstream } from './definitions/definitions.ts';
 import type { Costs } from './items/estimate-cost.ts';
 import type { ClaimedJob } from './job.ts';
@@ -14,6 +16,7 @@ import type { QuotaLeft } from './outcome/rate-headers.ts';
 import type { IfRefused } from './outcome/refusal.ts';
 import { type Settlement, spendNothing } from './outcome/settle.ts';
 import { upstreamMessage } from './outcome/upstream-message.ts';
+import { packBody } from './packed-body.ts';
 
 /** What is stored of a response besides its excerpt. */
 export interface ResponseToStore {
@@ -105,7 +108,43 @@ export async function settleJobs(
   database: Database,
   workerId: string,
   rows: readonly SettleRow[],
-  { onlyExpired = false, withinMs }: SettleOptions = {},
+  options: SettleOptions = {},
+): Promise<Set<string>> {
+  try {
+    return await writeRows(database, workerId, rows, options);
+  } catch (error) {
+    // The settler halves a refused group, so the other rows keep their texts.
+    if (codeOf(error) !== untranslatableCharacter || rows.length > 1) throw error;
+    return writeRows(database, workerId, [await inAnyEncoding(rows[0]!)], options);
+  }
+}
+
+/** The SQLSTATE for a character that the encoding of the database lacks. */
+const untranslatableCharacter = '22P05';
+
+/** Every database can store this row. The body stays exact, because it is stored as bytes. Other texts are reduced to ASCII. */
+async function inAnyEncoding(row: SettleRow): Promise<SettleRow> {
+  const { response, excerpt } = row;
+  const ascii = (text: string | null | undefined) => (typeof text === 'string' ? asAscii(text) : null);
+  return {
+    ...row,
+    excerpt: ascii(excerpt),
+    error: ascii(row.error),
+    response: response && {
+      ...response,
+      contentType: ascii(response.contentType),
+      headers: ascii(response.headers),
+      message: ascii(messageOfRow(row)),
+      packed: response.packed ?? (excerpt === null ? null : await packBody(Buffer.from(excerpt), true)),
+    },
+  };
+}
+
+async function writeRows(
+  database: Database,
+  workerId: string,
+  rows: readonly SettleRow[],
+  { onlyExpired = false, withinMs }: SettleOptions,
 ): Promise<Set<string>> {
   const points = onlyExpired
     ? ({ before: 'reaper.before_settle', after: 'reaper.after_settle' } as const)

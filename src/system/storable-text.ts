@@ -10,3 +10,8 @@ export const storableTextSchema = z
 export function withoutNul(text: string): string {
   return text.includes('\0') ? text.replaceAll('\0', '\ufffd') : text;
 }
+
+/** For a database whose encoding is not UTF8. Each other character becomes a question mark. */
+export function asAscii(text: string): string {
+  return text.replace(/\P{ASCII}/gu, '?');
+}

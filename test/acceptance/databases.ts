@@ -1,6 +1,7 @@
 /**
  * The main job (`sluice demo` with three replicas) on databases as production has them: a role without CREATE and 20 connections
  * for the fleet, settings that would change results, and PgBouncer in transaction mode with its own defaults, if it is installed.
+ * First, a new version starts during a backup (backup.ts).
  * `--server`: URL of a superuser on any PostgreSQL server, such as one of another version; default: the embedded one.
  */
 import { spawn } from 'node:child_process';
@@ -14,6 +15,7 @@ import { grantsFor } from '../../src/db/grants.ts';
 import { migrate } from '../../src/db/migrate.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { createLogger } from '../../src/system/logger.ts';
+import { migrateBehindBackup } from './backup.ts';
 import { freePort } from './free-port.ts';
 import type { Options, Scene } from './scene.ts';
 
@@ -44,6 +46,13 @@ export async function databases(scene: Scene, { server }: Options): Promise<void
   scene.stage.onClose(() => admin.close());
   const [version] = await admin.query<{ name: string }>(`select split_part(version(), ' on ', 1) as name`);
   scene.note(version!.name);
+
+  await admin.query('drop database if exists conditions_backup');
+  await admin.query('create database conditions_backup');
+  scene.stage.onClose(() => admin.query('drop database conditions_backup with (force)'));
+  const dumped = new URL(url);
+  dumped.pathname = '/conditions_backup';
+  await migrateBehindBackup(scene, { name: 'conditions_backup', connectionString: dumped.href, database: admin });
 
   await admin.query(`drop role if exists ${role}`);
   await admin.query(`create role ${role} login password '${password}'`);

@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap';
 import { Client } from '../../src/db/client.ts';
 import { clientConfig, DatabaseUnavailableError, openDatabase } from '../../src/db/database.ts';
-import { isPooled } from '../../src/db/is-pooled.ts';
+import { findRoute } from '../../src/db/route.ts';
 import { inTransaction } from '../../src/db/transaction.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { createTestDatabase } from '../support/database.ts';
@@ -151,5 +151,5 @@ t.test('behind a pooler, nothing depends on the session', async (t) => {
   );
   await t.rejects(database.query('select 1 / 0'), { code: '22012' });
   t.same(await database.query('select 2 as n'), [{ n: 2 }], 'an error ends its transaction');
-  t.equal(await isPooled(connectionString), false, 'the server itself is no pooler');
+  t.equal(await findRoute(connectionString), 'direct', 'the server itself is no pooler');
 });

@@ -1,8 +1,10 @@
 import { appendFileSync, cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { readMigrationFiles } from 'drizzle-orm/migrator';
 import pg from 'pg';
 import t, { type Test } from 'tap';
+import { checkPrivileges } from '../../src/db/check-server.ts';
 import { DatabaseUnavailableError, openDatabase } from '../../src/db/database.ts';
 import { fn, keepFunctions } from '../../src/db/functions.ts';
 import { grantsFor } from '../../src/db/grants.ts';
@@ -34,7 +36,10 @@ function waitForLine(): { promise: Promise<string>; listening: Logger } {
   const promise = new Promise<string>((done) => {
     resolve = done;
   });
-  return { promise, listening: { ...logger, info: (line: string) => resolve(line) } as unknown as Logger };
+  return {
+    promise,
+    listening: { ...logger, info: (_fields: object, line: string) => resolve(line) } as unknown as Logger,
+  };
 }
 
 t.test('five that start at once on an empty database all end well, and each migration is made once', async (t) => {
@@ -163,6 +168,59 @@ t.test('a migration waits for a claim of the previous version, and holds no tabl
   await migrated;
 });
 
+t.test('behind a backup, a migration names the backup and requests no lock until the backup has ended', async (t) => {
+  const { connectionString, client, rows } = await setup(t);
+  await rows('CREATE SCHEMA sluice_migrations');
+  await rows('CREATE TABLE sluice_migrations.__drizzle_migrations (id serial, hash text, created_at bigint)');
+  const earlier = readMigrationFiles({ migrationsFolder: 'drizzle' }).slice(0, -1);
+  await rows(earlier.flatMap(({ sql }) => sql).join(';\n'));
+  await rows(
+    `INSERT INTO sluice_migrations.__drizzle_migrations (created_at) VALUES (${earlier.at(-1)!.folderMillis})`,
+  );
+  await rows(`SET application_name = 'pg_dump'`);
+  await rows('BEGIN');
+  await rows('LOCK TABLE sluice.jobs, sluice.workers IN ACCESS SHARE MODE');
+
+  const lines: object[] = [];
+  const migrated = migrate(connectionString, { ...logger, info: (fields: object) => lines.push(fields) } as never);
+  const requests: unknown[] = [];
+  await eventually('the line that it waits', async () => {
+    const waiting = await rows(
+      `SELECT mode FROM pg_locks WHERE NOT granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`,
+    );
+    requests.push(...waiting);
+    return lines.length > 0;
+  });
+  t.same(requests, [], 'replicas would queue behind a request');
+  const { processID: pid } = client as unknown as { processID: number };
+  t.match(lines, [{ waits_for: [{ pid, application: 'pg_dump', table: 'sluice.jobs' }] }]);
+  await rows('COMMIT');
+  await migrated;
+  t.same(await rows('SELECT count(*)::int AS n FROM sluice_migrations.__drizzle_migrations'), [{ n: 2 }]);
+});
+
+t.test('an empty schema `sluice` is used', async (t) => {
+  const { connectionString, rows } = await setup(t);
+  await rows('CREATE SCHEMA sluice');
+  await migrate(connectionString, logger);
+  t.same(await rows('SELECT name FROM sluice.queues'), [{ name: 'default' }]);
+});
+
+t.test('one of the two schemas without the other is refused with a remedy', async (t) => {
+  const { connectionString, rows } = await setup(t);
+  await rows('CREATE SCHEMA sluice; CREATE TABLE sluice.jobs ()');
+  await t.rejects(migrate(connectionString, logger), {
+    message: /not empty \(it has "jobs"\).*choose another database/,
+  });
+  await rows('DROP TABLE sluice.jobs');
+  await migrate(connectionString, logger);
+  await rows('DROP SCHEMA sluice CASCADE');
+  await t.rejects(migrate(connectionString, logger), { message: /DROP SCHEMA sluice_migrations CASCADE/ });
+  await rows('DROP SCHEMA sluice_migrations CASCADE');
+  await migrate(connectionString, logger);
+  t.same(await rows(`SELECT count(*)::int AS n FROM pg_proc WHERE proname = 'store_window'`), [{ n: 1 }]);
+});
+
 t.test('a role without CREATE', async (t) => {
   const { connectionString, rows } = await setup(t);
   const role = `app "${process.pid}"`;
@@ -183,6 +241,19 @@ t.test('a role without CREATE', async (t) => {
   await t.rejects(migrate(url.href, logger), { name: 'MigrationRefusedError', message: /--print-grants app/ });
   for (const grant of grantsFor(role)) await rows(grant);
   await migrate(url.href, logger);
+
+  t.test('is told which privilege it has lost', async (t) => {
+    const database = openDatabase({ connectionString: url.href, max: 1, logger });
+    t.teardown(() => database.close());
+    for (const lost of ['DELETE ON sluice.lanes', 'USAGE ON SEQUENCE sluice.job_seq', 'USAGE ON SCHEMA sluice']) {
+      await checkPrivileges(database);
+      await rows(`REVOKE ${lost} FROM ${pg.escapeIdentifier(role)}`);
+      const words = lost.split(' ');
+      const message = new RegExp(`lacks the privilege ${words[0]} on .*${words.at(-1)}; run .*--print-grants app`);
+      await t.rejects(checkPrivileges(database), { message });
+      for (const grant of grantsFor(role)) await rows(grant);
+    }
+  });
 
   t.test('is granted what the next version adds', async () => {
     await rows(`DROP SCHEMA ${fn} CASCADE`);

@@ -1,0 +1,74 @@
+/** PgBouncer with its own defaults, in both of its modes. */
+import t, { type Test } from 'tap';
+import { reserveForRun } from '../../src/db/database-of-runs.ts';
+import { Notices } from '../../src/db/notices.ts';
+import { findRoute } from '../../src/db/route.ts';
+import { sessionSettings } from '../../src/db/settings.ts';
+import { systemClock as clock } from '../../src/system/clock.ts';
+import { createLogger } from '../../src/system/logger.ts';
+import { createEmptyDatabase, createTestDatabase } from '../support/database.ts';
+import { eventually } from '../support/eventually.ts';
+import { longLease, startService } from '../support/service.ts';
+import { useUpstream } from '../support/upstream.ts';
+import { startRealServer } from './real-server.ts';
+
+async function startPgBouncer(t: Test, connectionString: string, settings: string): Promise<string> {
+  const url = new URL(connectionString);
+  const { port } = await startRealServer(t, 'pgbouncer', ({ port }) => ({
+    // It does not run as root. It reads its file before it changes the user.
+    args: [...(process.getuid?.() === 0 ? ['--user=nobody'] : []), 'pgbouncer.ini'],
+    files: {
+      'pgbouncer.ini': `[databases]
+* = host=${url.hostname} port=${url.port} user=${url.username} password=${decodeURIComponent(url.password)}
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = ${port}
+unix_socket_dir =
+auth_type = any
+${settings}
+`,
+    },
+  }));
+  url.host = `127.0.0.1:${port}`;
+  return url.href;
+}
+
+t.test('notifications arrive through session mode', async (t) => {
+  const { connectionString, database } = await createTestDatabase(t);
+  const through = await startPgBouncer(t, connectionString, 'pool_mode = session');
+  const notices = new Notices({ database, connectionString: through, logger: createLogger('silent'), clock });
+  t.teardown(() => notices.stop());
+  await notices.start();
+  let heard = false;
+  notices.onWork(() => {
+    heard = true;
+  });
+  await database.query(`select pg_notify('sluice_work', 'by another process')`);
+  await t.resolves(eventually('the notification', () => heard));
+});
+
+t.test('a service migrates through session mode and works through transaction mode, without a warning', async (t) => {
+  const { connectionString } = await createEmptyDatabase(t);
+  const { client, lines } = await startService(t, {
+    databaseUrl: await startPgBouncer(t, connectionString, 'pool_mode = transaction'),
+    env: { ...longLease, SLUICE_DIRECT_URL: await startPgBouncer(t, connectionString, 'pool_mode = session') },
+  });
+  await client.putUpstream('api', (await useUpstream(t)).url);
+  const { items } = await client.submit('api', [{ idempotency_key: 'one', path: '/charges' }]);
+  await eventually('the job to succeed', async () => (await client.job(items[0]!.job_id!)).state === 'succeeded');
+  t.same(
+    lines.filter(({ level = 0 }) => level >= 40),
+    [],
+  );
+});
+
+t.test('transaction mode is recognised, also if it ignores the settings of the start', async (t) => {
+  const { connectionString } = await createEmptyDatabase(t);
+  const names = Object.keys(sessionSettings({ statementMs: 0, idleInTransactionMs: 0 }));
+  const ignoring = `ignore_startup_parameters = ${names.join()}`;
+  for (const more of ['', ignoring, `${ignoring}\nserver_round_robin = 1\nmin_pool_size = 2`]) {
+    const through = await startPgBouncer(t, connectionString, `pool_mode = transaction\n${more}`);
+    t.equal(await findRoute(through), 'pooler');
+    t.equal(await reserveForRun(through), 'pooler');
+  }
+});

@@ -12,7 +12,7 @@ function referencesOf(cell: string): Array<{ path: string; titles: string[] }> {
   }));
 }
 
-/** What the cell names and the repository lacks. Only a script has no titles. A `…` stands for a placeholder in a title. */
+/** What the cell names and the repository lacks. Only a script has no titles. A `…` stands for any part of a title. */
 function missingFrom(cell: string): string[] {
   return referencesOf(cell).flatMap(({ path, titles }) => {
     let source: string;
@@ -22,11 +22,14 @@ function missingFrom(cell: string): string[] {
       return [path];
     }
     if (titles.length === 0) return path.endsWith('.test.ts') ? [`a title for ${path}`] : [];
-    const known = [...source.matchAll(/\.test\(\s*(['"`])(.+?)\1,/g)].map(([, , title]) =>
-      title!.replaceAll(/\$\{.+?\}/g, '…').replaceAll('`', ''),
-    );
-    return titles.filter((title) => !known.includes(title)).map((title) => `${path}: ${title}`);
+    const known = [...source.matchAll(/\.test\(\s*(['"`])(.+?)\1,/g)].map(([, , title]) => title!.replaceAll('`', ''));
+    return titles.filter((title) => !known.some(matches(title))).map((title) => `${path}: ${title}`);
   });
+}
+
+function matches(cited: string): (title: string) => boolean {
+  const pattern = new RegExp(`^${cited.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&').replaceAll('…', '.+')}$`);
+  return (title) => pattern.test(title);
 }
 
 t.test('every promise names test files and titles that exist', async (t) => {

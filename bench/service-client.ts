@@ -2,10 +2,15 @@
 import { Client } from 'undici';
 import { SluiceClient } from '../src/client/index.ts';
 
-/** Declares an upstream on loopback, with its default retries. */
-export async function declareUpstream(serviceUrl: string, name: string, baseUrl: string): Promise<void> {
+/** Declares an upstream on loopback, with its default retries and these other fields. */
+export async function declareUpstream(
+  serviceUrl: string,
+  name: string,
+  baseUrl: string,
+  fields: object = {},
+): Promise<void> {
   await new SluiceClient({ baseUrl: serviceUrl }).call('PUT', `/admin/upstreams/${name}`, {
-    body: { base_url: baseUrl, allow_private_addresses: true },
+    body: { base_url: baseUrl, allow_private_addresses: true, ...fields },
   });
 }
 

@@ -114,8 +114,46 @@ export async function releasePrefetched(database: Database, workerId: string, cl
   return rows.length === 1;
 }
 
+type Lease = Pick<ClaimedJob, 'jobId' | 'epoch'>;
+
 /**
- * Removes records of claims whose workers are gone. A running worker removes its own records when it settles. The query
+ * As `releasePrefetched`, but the jobs in `kept` still count as not called, until `releaseJob`. They get a mark with the id of
+ * their worker, which stays as long as the worker. If one of them is locked or gone, nothing is released.
+ */
+export async function releasePrefetchedExcept(
+  database: Database,
+  workerId: string,
+  claimId: string,
+  kept: readonly Lease[],
+): Promise<boolean> {
+  const rows = await database.query(
+    `with mark as (insert into sluice.claims_ahead (id, worker_id) values ($1::uuid, $1::uuid) on conflict do nothing),
+     moved as (
+       update sluice.running_jobs set claim_ahead = $1::uuid
+        where job_id = any (array(select job_id from sluice.running_jobs where job_id = any ($3::uuid[]) and claim_ahead = $2::uuid
+                                     for no key update skip locked))
+       returning job_id)
+     delete from sluice.claims_ahead
+      where id = $2::uuid and worker_id = $1::uuid and (select count(*) from moved) = cardinality($3::uuid[]) returning id`,
+    [workerId, claimId, kept.map(({ jobId }) => jobId)],
+    undefined,
+    { withinMs: promptMs },
+  );
+  return rows.length === 1;
+}
+
+/** Allows one prefetched job to start. false: the worker no longer has it. */
+export async function releaseJob(database: Database, workerId: string, { jobId, epoch }: Lease): Promise<boolean> {
+  const rows = await orm(database, undefined, { withinMs: promptMs })
+    .update(runningJobs)
+    .set({ claimAhead: null })
+    .where(and(eq(runningJobs.jobId, jobId), eq(runningJobs.workerId, workerId), eq(runningJobs.epoch, epoch)))
+    .returning({ jobId: runningJobs.jobId });
+  return rows.length === 1;
+}
+
+/**
+ * Removes records of claims whose workers are gone. A running worker removes its own records when it releases jobs. The query
  * first finds the dead workers, because it must read all running jobs to see whether a claim still has some.
  */
 export async function sweepClaimsAhead(database: Database, limit: number): Promise<number> {

@@ -3,10 +3,10 @@
  * used to stop it. PATH is the `dist` folder of the build (default: this checkout's, which must be built). Prints each criterion
  * with its figure, and exits with 1 if one failed. Real services, a durable PostgreSQL and the books of the simulated upstream.
  * `--keys`: partition keys of a batch (many-keys). `--previous`: root of a checkout of another version in which `npm ci` was run
- * (upgrade, speed; default: the previous version). `--waiting`, `--pinned` (seconds), `--runs`: shorter or longer runs of speed.
+ * (upgrade, speed, call-rate; default: the previous version). `--waiting`, `--pinned` (seconds), `--runs`: shorter or longer runs of speed.
  * `--slots`: of each replica. `--server`: URL of the PostgreSQL server to test (databases). `--jobs`, `--restarts`: jobs that wait,
  * and restarts meanwhile (upgrade). `--minutes`: length of attack. `--failovers`: how often the primary is killed (failover).
- * For run-growth, `--jobs` is the number of rows in the smaller table.
+ * For run-growth, `--jobs` is the number of rows in the smaller table. `--kills`: in each half of kills-without-keys.
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -18,17 +18,20 @@ import { answers } from './answers.ts';
 import { apis } from './apis.ts';
 import { attack } from './attack.ts';
 import { badJob } from './bad-job.ts';
+import { callRate } from './call-rate.ts';
 import { cells } from './cells.ts';
 import { databases } from './databases.ts';
 import { distantDatabase } from './distant-database.ts';
 import { failover } from './failover.ts';
 import { fairShares } from './fair-shares.ts';
+import { killsWithoutKeys } from './kills-without-keys.ts';
 import { manyAccounts } from './many-accounts.ts';
 import { manyKeys } from './many-keys.ts';
 import { oauth } from './oauth.ts';
 import { overload } from './overload.ts';
 import { runGrowth } from './run-growth.ts';
 import { runKills } from './run-kills.ts';
+import { runNginx } from './run-nginx.ts';
 import { runPace } from './run-pace.ts';
 import { type Condition, Scene } from './scene.ts';
 import { smallHeap } from './small-heap.ts';
@@ -58,6 +61,9 @@ const conditions: Readonly<Record<string, Condition>> = {
   failover,
   cells,
   speed,
+  'call-rate': callRate,
+  'kills-without-keys': killsWithoutKeys,
+  'run-nginx': runNginx,
   'run-kills': runKills,
   'run-growth': runGrowth,
   'run-pace': runPace,
@@ -78,6 +84,7 @@ const { values, positionals } = parseArgs({
     jobs: { type: 'string', default: '20000' },
     restarts: { type: 'string', default: '10' },
     minutes: { type: 'string', default: '3' },
+    kills: { type: 'string', default: '20' },
     failovers: { type: 'string', default: '10' },
   },
 });
@@ -102,6 +109,7 @@ await onStage(longestMinutes, async (stage) => {
     jobs: Number(values.jobs),
     restarts: Number(values.restarts),
     minutes: Number(values.minutes),
+    kills: Number(values.kills),
     failovers: Number(values.failovers),
   });
   failed = scene.failed;

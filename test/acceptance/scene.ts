@@ -24,6 +24,7 @@ export interface Options {
   readonly restarts: number;
   readonly minutes: number;
   readonly failovers: number;
+  readonly kills: number;
   /** Superuser on a server of its own; undefined: the embedded one. */
   readonly server: string | undefined;
 }

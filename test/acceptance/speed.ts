@@ -33,10 +33,7 @@ interface Build {
 
 export async function speed(scene: Scene, { previous, runs, waiting, pinned }: Options): Promise<void> {
   const { stage } = scene;
-  const builds: readonly Build[] = [
-    { name: 'old', dist: join(previous(), 'dist') },
-    { name: 'new', dist: stage.dist },
-  ];
+  const builds = bothBuilds(stage, previous());
   const taken = new Figures(scene, 'items taken in per second');
   const called = new Figures(scene, 'calls per second, one lane');
   const cpu = new Figures(scene, 'processor ms per 1,000 of these jobs, PostgreSQL included');
@@ -83,7 +80,14 @@ export async function speed(scene: Scene, { previous, runs, waiting, pinned }: O
   open.judgeRate();
 }
 
-async function alternate(
+export function bothBuilds(stage: Stage, previous: string): readonly Build[] {
+  return [
+    { name: 'old', dist: join(previous, 'dist') },
+    { name: 'new', dist: stage.dist },
+  ];
+}
+
+export async function alternate(
   stage: Stage,
   builds: readonly Build[],
   runs: number,
@@ -98,7 +102,7 @@ async function alternate(
 }
 
 /** What was measured with both builds; medians count. */
-class Figures {
+export class Figures {
   readonly #scene: Scene;
   readonly #what: string;
   readonly #values = { old: [] as number[], new: [] as number[] };

@@ -174,13 +174,14 @@ export function attemptsSpent(job: SettledJob, upstream: Upstream, more = 0): bo
 }
 
 /** The upstream's `on_unknown`. By default, an effect is not risked twice if the upstream does not recognise keys. */
-export function onUnknownOf(
-  upstream: Upstream & { readonly mayIgnoreKeys?: boolean },
-  method: Method,
-): 'resend' | 'hold' {
-  if (upstream.on_unknown !== null) return upstream.on_unknown;
-  const ignoresKeys = upstream.idempotency_header === null || upstream.mayIgnoreKeys;
-  return ignoresKeys && (method === 'POST' || method === 'PATCH') ? 'hold' : 'resend';
+export function onUnknownOf(upstream: Upstream, method: Method): 'resend' | 'hold' {
+  return upstream.on_unknown ?? (mayActTwice(upstream, method) ? 'hold' : 'resend');
+}
+
+/** Whether a repeat of a call may have its effect again. */
+export function mayActTwice(upstream: Upstream & { readonly mayIgnoreKeys?: boolean }, method: Method): boolean {
+  const ignoresKeys = upstream.idempotency_header === null || upstream.mayIgnoreKeys === true;
+  return ignoresKeys && (method === 'POST' || method === 'PATCH');
 }
 
 /**

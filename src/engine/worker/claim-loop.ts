@@ -95,9 +95,7 @@ export class ClaimLoop {
 
   async #run(): Promise<void> {
     while (!this.#stopped) {
-      const request = this.#options.demand(this.#kept);
-      if (request === null) this.#wantsMore = true;
-      const pauseMs = request === null ? pollMs : await this.#tryToClaim(request);
+      const pauseMs = await this.#tryToClaim();
       if (pauseMs === 0 || this.#stopped) continue;
       await this.#wake.wait(pauseMs);
       // Other groups may have jobs by now.
@@ -106,10 +104,15 @@ export class ClaimLoop {
   }
 
   /** Returns how long to pause. */
-  async #tryToClaim(request: ClaimRequest): Promise<number> {
+  async #tryToClaim(): Promise<number> {
     const { clock, logger } = this.#options;
     try {
-      const pauseMs = await this.#claim(request);
+      // First, because the jobs of a lost claim take slots until they are returned.
+      await this.#recheckLeases();
+      const request = this.#stopped ? null : this.#options.demand(this.#kept);
+      if (request === null) this.#wantsMore = true;
+      const idleMs = this.#recheck === null ? pollMs : recheckMs;
+      const pauseMs = request === null ? idleMs : await this.#claim(request);
       this.#failures = 0;
       this.#outOfTime = 0;
       this.#failingSinceMs = null;
@@ -127,7 +130,6 @@ export class ClaimLoop {
 
   async #claim(request: ClaimRequest): Promise<number> {
     const { clock, database, onClaim, onLeaseLost } = this.#options;
-    await this.#recheckLeases();
     const started = this.#now();
     this.#wantsMore = false;
     this.#freed = false;

@@ -3,9 +3,6 @@
  * jobs to prefetch, so that a slot that becomes free need not wait for a claim.
  */
 import type { Clock } from '../../system/clock.ts';
-import type { Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob } from '../job.ts';
-import { attemptsSpent, onUnknownOf } from '../outcome/settle.ts';
 
 /** Extra time between a claim and its calls: a connection may have to be opened, or the event loop may be busy. */
 const marginMs = 15;
@@ -15,7 +12,7 @@ const recentClaims = 15;
 /** Permits grow by a factor after a claim whose permits expired, and shrink again after each other claim. */
 const stretch = { growth: 1.5, decay: 0.95, most: longestClaimMs / marginMs };
 /** Jobs that a process holds beyond its slots. */
-const mostPrefetched = 1_024;
+export const mostPrefetched = 1_024;
 /**
  * The fixed cost of a claim counts only at thousands of calls per second. So jobs that are cheap to prefetch wait longer
  * with growing speed: this many milliseconds for each thousand, up to a limit.
@@ -23,6 +20,9 @@ const mostPrefetched = 1_024;
 const extraWait = { msPerThousand: 15, longestMs: 80 };
 /** The speed of calls is measured over enough calls, so that two slow calls that end together do not look like fast ones. */
 const sample = { calls: 16, shortestMs: 10, longestMs: 500 };
+
+/** What it costs to prefetch a job. `holds_quota`: it has a permit. `unsafe`: see `unsafe-to-repeat.ts`. */
+export type PrefetchCost = 'cheap' | 'holds_quota' | 'unsafe';
 
 /** The calls of a group of lanes. */
 interface Activity {
@@ -35,6 +35,8 @@ interface Activity {
   speed: number;
   /** How many of its last jobs were cheap to prefetch, in a row. */
   cheap: number;
+  /** How many safe jobs must start in a row before jobs are prefetched again. */
+  untilPrefetch: number;
 }
 
 export class ClaimPace {
@@ -66,10 +68,11 @@ export class ClaimPace {
   }
 
   /** A call starts. */
-  started(groupId: number, cheapToPrefetch: boolean): void {
+  started(groupId: number, cost: PrefetchCost): void {
     const group = this.#activity(groupId);
     group.calls += 1;
-    group.cheap = cheapToPrefetch ? group.cheap + 1 : 0;
+    group.cheap = cost === 'cheap' ? group.cheap + 1 : 0;
+    group.untilPrefetch = cost === 'unsafe' ? sample.calls : Math.max(0, group.untilPrefetch - 1);
   }
 
   /** A call ended. */
@@ -109,6 +112,7 @@ export class ClaimPace {
       group.ended = 0;
       group.activeMs = 0;
     }
+    if (group.untilPrefetch > 0) return 0;
     const waitMs = (this.#claimMs + marginMs) * (isCheap(group) ? 2 : 1) + extraWaitMs(group);
     return Math.floor(Math.min(mostPrefetched / this.#groups.size, group.speed * waitMs));
   }
@@ -123,6 +127,7 @@ export class ClaimPace {
       changedAtMs: now,
       speed: 0,
       cheap: 0,
+      untilPrefetch: 0,
     };
     if (group.calls > 0) group.activeMs += now - group.changedAtMs;
     group.changedAtMs = now;
@@ -137,9 +142,4 @@ function isCheap(group: Activity): boolean {
 
 function extraWaitMs(group: Activity | undefined): number {
   return group && isCheap(group) ? Math.min(extraWait.longestMs, group.speed * extraWait.msPerThousand) : 0;
-}
-
-/** Whether the job holds no quota while it waits for a slot, and is sent again without a person if this process crashes. */
-export function isCheapToPrefetch(job: ClaimedJob, upstream: Upstream): boolean {
-  return job.permitMs === null && onUnknownOf(upstream, job.method) === 'resend' && !attemptsSpent(job, upstream, 1);
 }

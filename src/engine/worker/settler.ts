@@ -78,7 +78,8 @@ export class Settler {
 
   /** How many outcomes are not written yet. */
   get unwritten(): number {
-    return this.rows.length;
+    const inParts = this.#parts.reduce((sum, part) => sum + part.length, 0);
+    return this.#waiting.length + inParts + this.#refused.length + this.#writing.length;
   }
 
   /** How many outcomes could not be written. Outcomes that only wait for the next write do not count. */
@@ -162,7 +163,6 @@ export class Settler {
         failures = err instanceof DatabaseUnavailableError ? 1 : failures + 1;
         await this.#pause(Math.min(longestPauseMs, pauseMs * 2 ** (Math.min(failures, 6) - 1)));
       }
-      this.#writing = [];
     }
   }
 
@@ -206,6 +206,7 @@ export class Settler {
   async #write(rows: readonly SettleRow[], withinMs: number): Promise<void> {
     const { database, workerId, memory, onSettled } = this.#options;
     const settled = await settleJobs(database, workerId, rows, { withinMs });
+    this.#writing = [];
     memory.give(rows.reduce((bytes, row) => bytes + bodyBytes(row), 0));
     onSettled(
       rows.filter((row) => settled.has(row.jobId)),

@@ -65,6 +65,12 @@ export class Slots<Job> {
     if (!this.#watching) void this.#watch();
   }
 
+  /** Starts jobs that were claimed for free slots, before the prefetched jobs that wait. */
+  addFirst(jobs: readonly Job[]): void {
+    for (const job of jobs.toReversed()) this.#groupOf(job).waiting.unshift(job);
+    this.#fill();
+  }
+
   /** Allows these jobs to start. */
   release(which: (job: Job) => boolean): void {
     for (const group of this.#groups.values()) {

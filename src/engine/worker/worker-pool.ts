@@ -1,6 +1,9 @@
 /**
  * The worker of one process. It connects the loops: claims bring jobs, slots start them, and the settler writes their
  * outcomes. It starts a call only while the permit and the lease are valid. It decides nothing about jobs.
+ *
+ * What a crash leaves in doubt is bounded. A job that is unsafe to repeat has a slot from the moment at which the database
+ * takes it for called until its outcome is written. All jobs together are at most slots + `mostPrefetched` + `mostUnwritten`.
  */
 import { hostname } from 'node:os';
 import { v7 as uuidv7 } from 'uuid';
@@ -14,14 +17,14 @@ import { Vault } from '../credentials/vault.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob } from '../job.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
-import { deregisterWorker, heldJobs, releasePrefetched } from '../leases.ts';
+import { deregisterWorker, heldJobs, releaseJob, releasePrefetched, releasePrefetchedExcept } from '../leases.ts';
 import type { Sender } from '../outbound/send-request.ts';
 import { type RunAttemptDependencies, runAttempt } from '../run-attempt.ts';
 import { returnUnstarted, type SettleRow } from '../settle-jobs.ts';
 import { TokenLoop } from '../tokens/token-loop.ts';
 import { AnswerMemory } from './answer-memory.ts';
 import { ClaimLoop, type TimedClaim } from './claim-loop.ts';
-import { ClaimPace, isCheapToPrefetch } from './claim-pace.ts';
+import { ClaimPace, mostPrefetched, type PrefetchCost } from './claim-pace.ts';
 import { DatabaseTime } from './database-time.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
@@ -29,6 +32,7 @@ import { type Chores, maintain } from './maintenance.ts';
 import { bucketLevels } from './process-buckets.ts';
 import { Settler } from './settler.ts';
 import { Slots } from './slots.ts';
+import { isUnsafeToRepeat } from './unsafe-to-repeat.ts';
 
 /** How long the worker tries to write outcomes at the end of a shutdown. */
 const lastWritesMs = 5_000;
@@ -36,6 +40,8 @@ const lastWritesMs = 5_000;
 const lastClaimMs = 1_000;
 /** If claims fail for longer, the process is not ready. */
 const failingClaimsMs = 3_000;
+/** With so many outcomes that are not written, the worker claims nothing. They fill two writes. */
+const mostUnwritten = 1_024;
 
 /** Shares the memory budget with the tenants, whose names have no slash. */
 const memoryOwner = '/worker';
@@ -65,7 +71,7 @@ export interface Valve {
   settled(rows: readonly SettleRow[]): void;
 }
 
-/** A job that this worker has claimed: its call is in progress, or it waits for a slot. */
+/** A job that this worker has claimed: it waits for a slot, or has one. */
 interface Held {
   readonly job: ClaimedJob;
   /** Its key in `#held`. */
@@ -83,6 +89,8 @@ interface Held {
    * The claim that prefetched the job. It must not start before `releasePrefetched`. null: it was claimed for a free slot.
    */
   readonly prefetchId: string | null;
+  /** See `unsafe-to-repeat.ts`. If such a job was prefetched, it needs `releaseJob` too. */
+  readonly isUnsafe: boolean;
 }
 
 export class WorkerPool {
@@ -90,6 +98,12 @@ export class WorkerPool {
   readonly #options: WorkerPoolOptions;
   /** By lease, not by job: the worker may claim a job again while a call under its lost lease still ends. */
   readonly #held = new Map<string, Held>();
+  /** Leases of jobs whose call has ended, and that keep their slot until the outcome is written. */
+  readonly #ended = new Set<string>();
+  /** Leases from claims whose result was lost. Each takes a slot until its return is written. */
+  readonly #unknown = new Set<string>();
+  /** Jobs that have a slot, and wait for `releaseJob`. */
+  readonly #releasing = new Set<Held>();
   /** Outcomes whose write can make room for another job: the call counted as in flight, or its cost is corrected. */
   readonly #freeing = new WeakSet<SettleRow>();
   readonly #upstreams: KnownUpstreams;
@@ -109,6 +123,8 @@ export class WorkerPool {
   #housekeeping: Promise<unknown> = Promise.resolve();
   #onIdle: (() => void) | undefined;
   #claimMemory: ClaimMemory = {};
+  /** Claims have stopped until outcomes are written. */
+  #waitsForWrites = false;
   #draining = false;
   #outdated = false;
 
@@ -137,7 +153,9 @@ export class WorkerPool {
       workerId,
       memory: this.#answers,
       onSettled: (rows, stale) => this.#onSettled(rows, stale),
-      onRefused: (row) => this.#freeSlot(leaseOf(row)),
+      onRefused: (row) => {
+        if (!this.#held.get(leaseOf(row))?.isUnsafe) this.#freeSlot(leaseOf(row));
+      },
     });
     this.#claims = new ClaimLoop({
       database,
@@ -186,7 +204,7 @@ export class WorkerPool {
     this.#claims.wake();
   }
 
-  /** Calls in progress. */
+  /** Calls in progress, and ended calls that keep their slot. */
   get slotsUsed(): number {
     return this.#slots.used;
   }
@@ -228,7 +246,7 @@ export class WorkerPool {
       endsWithin(loops, Math.max(graceMs, lastClaimMs), clock),
     ]);
     if (!idle) {
-      logger.warn({ calls: this.#held.size }, 'the grace is over: calls in flight are handed back');
+      logger.warn({ calls: this.#unfinished }, 'the grace is over: calls in flight are handed back');
       for (const { cancel } of this.#held.values()) cancel.aborted = true;
       await this.#idleWithin(lastWritesMs);
     }
@@ -269,34 +287,55 @@ export class WorkerPool {
       return;
     }
     const upstreams = this.#upstreams.read(claim.upstreams);
-    const held: Held[] = jobs.map((job) => ({
-      job,
-      lease: leaseOf(job),
-      upstream: upstreams.get(job.upstream),
-      cancel: { aborted: false },
-      startedAtMs,
-      startedWallMs,
-      goodForMs: job.permitMs ?? this.#pace.unlimitedMs(job.groupId),
-      prefetchId: job.prefetched ? prefetchId : null,
-    }));
+    const held = jobs.map((job): Held => {
+      const upstream = upstreams.get(job.upstream);
+      return {
+        job,
+        lease: leaseOf(job),
+        upstream,
+        cancel: { aborted: false },
+        startedAtMs,
+        startedWallMs,
+        goodForMs: job.permitMs ?? this.#pace.unlimitedMs(job.groupId),
+        prefetchId: job.prefetched ? prefetchId : null,
+        isUnsafe: upstream !== undefined && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
+      };
+    });
     for (const each of held) this.#hold(each);
+    const prefetched = held.filter(({ job }) => job.prefetched);
+    this.#slots.addFirst(held.filter(({ job, isUnsafe }) => !job.prefetched && isUnsafe));
     this.#slots.add(
-      held.filter(({ job }) => !job.prefetched),
-      held.filter(({ job }) => job.prefetched),
+      held.filter(({ job, isUnsafe }) => !job.prefetched && !isUnsafe),
+      prefetched,
     );
-    if (prefetchId !== null) void this.#releasePrefetched(prefetchId);
+    if (prefetchId !== null) void this.#releasePrefetched(prefetchId, prefetched);
   }
 
   /** Allows prefetched jobs to start. If this cannot be written, they go back when their time is over. */
-  async #releasePrefetched(claimId: string): Promise<void> {
-    const { database, logger } = this.#options;
-    try {
-      if (await releasePrefetched(database, this.workerId, claimId)) {
-        this.#slots.release(({ prefetchId }) => prefetchId === claimId);
-      }
-    } catch (err) {
-      logger.warn({ err }, 'prefetched jobs could not be released; they go back unstarted');
-    }
+  async #releasePrefetched(claimId: string, prefetched: readonly Held[]): Promise<void> {
+    const { database } = this.#options;
+    // A group of safe jobs can bring unsafe ones at any time.
+    const unsafe = prefetched.filter(({ isUnsafe }) => isUnsafe).map(({ job }) => job);
+    const release =
+      unsafe.length === 0
+        ? releasePrefetched(database, this.workerId, claimId)
+        : releasePrefetchedExcept(database, this.workerId, claimId, unsafe);
+    if (await this.#isReleased(release)) this.#slots.release(({ prefetchId }) => prefetchId === claimId);
+  }
+
+  /** Allows an unsafe job that was prefetched to start, now that it has a slot. If this cannot be written, it goes back. */
+  async #releaseJob(held: Held): Promise<void> {
+    this.#releasing.add(held);
+    const release = releaseJob(this.#options.database, this.workerId, held.job);
+    if (!(await this.#isReleased(release))) held.cancel.aborted = true;
+    this.#releasing.delete(held);
+  }
+
+  #isReleased(release: Promise<boolean>): Promise<boolean> {
+    return release.catch((err: unknown) => {
+      this.#options.logger.warn({ err }, 'prefetched jobs could not be released; they go back unstarted');
+      return false;
+    });
   }
 
   /**
@@ -306,22 +345,33 @@ export class WorkerPool {
    */
   #demand(kept: number): ClaimRequest | null {
     // The responses cannot be written fast enough, or the database is unreachable.
-    if (this.#answers.isFull) return null;
+    const { unwritten } = this.#settler;
+    this.#waitsForWrites = unwritten >= mostUnwritten || this.#unknown.size > 0;
+    if (this.#answers.isFull || unwritten >= mostUnwritten) return null;
     const mostJobs = this.#options.valve?.mostJobs ?? Infinity;
     const isOpen = mostJobs === Infinity;
-    const { free } = this.#slots;
-    const slots = isOpen ? free : Math.min(free, mostJobs - this.#held.size - this.#settler.rows.length);
+    const free = Math.max(0, this.#slots.free - this.#unknown.size);
+    const slots = isOpen ? free : Math.min(free, mostJobs - this.#unfinished - unwritten);
     const held = new Map(this.#slots.groups.map((group) => [group.groupId, group]));
+    let room = isOpen ? mostPrefetched : 0;
+    for (const { waiting } of held.values()) room -= waiting;
     const groups = [...new Set([...held.keys(), ...this.#pace.groups])].map((groupId) => {
       const { slots: used = 0, waiting = 0 } = held.get(groupId) ?? {};
-      const target = isOpen ? this.#pace.prefetch(groupId) : 0;
-      return { groupId, slots: used, prefetch: waiting <= target / 2 ? target - waiting : 0 };
+      const target = this.#pace.prefetch(groupId);
+      const prefetch = waiting <= target / 2 ? Math.max(0, Math.min(room, target - waiting)) : 0;
+      room -= prefetch;
+      return { groupId, slots: used, prefetch };
     });
     const bytes = this.#options.memory.roomFor(memoryOwner);
     if (slots <= kept && groups.every(({ prefetch }) => prefetch === 0)) return null;
     if (bytes === 0 && this.#held.size > 0) return null;
     const { permitMs } = this.#pace;
     return { workerId: this.workerId, slots, groups, permitMs, bytes, memory: this.#claimMemory };
+  }
+
+  /** Jobs that wait for a slot, or whose call is in progress. */
+  get #unfinished(): number {
+    return this.#held.size - this.#ended.size;
   }
 
   #hold(held: Held): void {
@@ -334,6 +384,7 @@ export class WorkerPool {
     const held = this.#held.get(lease);
     if (held === undefined) return undefined;
     this.#held.delete(lease);
+    this.#ended.delete(lease);
     this.#options.memory.give(memoryOwner, bytesOf(held));
     return held;
   }
@@ -341,7 +392,7 @@ export class WorkerPool {
   /** Makes the call of a job that has a slot. */
   #call(held: Held): void {
     const { job, upstream, cancel, startedAtMs } = held;
-    this.#pace.started(job.groupId, upstream !== undefined && isCheapToPrefetch(job, upstream));
+    this.#pace.started(job.groupId, prefetchCostOf(held));
     const terms = {
       startedAtMs,
       mayStillSend: () => this.#mayStillSend(held),
@@ -352,7 +403,8 @@ export class WorkerPool {
       upstream === undefined || cancel.aborted
         ? Promise.resolve(returnUnstarted(job))
         : runAttempt(job, upstream, terms, this.#options);
-    const ended = job.startsAtMs === null ? attempt() : this.#waitUntil(job.startsAtMs).then(attempt);
+    const inTime = () => (job.startsAtMs === null ? attempt() : this.#waitUntil(job.startsAtMs).then(attempt));
+    const ended = job.prefetched && held.isUnsafe ? this.#releaseJob(held).then(inTime) : inTime();
     void ended.then((row) => this.#end(held, withToken(this.#withAccepted(row), job)));
   }
 
@@ -391,15 +443,23 @@ export class WorkerPool {
     this.#pace.ended(job.groupId);
     this.#options.journal.callEnded(job, row);
     if (job.counted || row.costs !== null) this.#freeing.add(row);
-    this.#settler.add(row, stopsOthers(row) || job.counted);
+    // The database gives out more jobs of an upstream until it has the outcome that stops them.
+    const keepsSlot = held.isUnsafe || stopsOthers(row);
+    this.#settler.add(row, keepsSlot || job.counted);
     if (this.#options.logger.isLevelEnabled('debug')) this.#logAttempt(held, row);
-    if (!stopsOthers(row)) {
+    if (!keepsSlot) {
       this.#freeSlot(held.lease);
       return;
     }
-    // Return the waiting jobs of this upstream. This call keeps its slot until the outcome is written, because only then
-    // the database stops to give out more of them.
-    this.#slots.clear((each) => each.job.upstream === job.upstream);
+    this.#ended.add(held.lease);
+    if (stopsOthers(row)) this.#returnWaiting(job.upstream);
+    if (this.#unfinished === 0) this.#onIdle?.();
+  }
+
+  /** Returns the jobs of an upstream whose calls have not started. */
+  #returnWaiting(upstream: string): void {
+    this.#slots.clear(({ job }) => job.upstream === upstream);
+    for (const { job, cancel } of this.#releasing) if (job.upstream === upstream) cancel.aborted = true;
   }
 
   #logAttempt({ job, startedAtMs }: Held, row: SettleRow): void {
@@ -429,7 +489,7 @@ export class WorkerPool {
     if (held === undefined) return;
     this.#slots.ended(held);
     this.#claims.slotFreed();
-    if (this.#held.size === 0) this.#onIdle?.();
+    if (this.#unfinished === 0) this.#onIdle?.();
   }
 
   /** Returns jobs that have not started. */
@@ -439,7 +499,7 @@ export class WorkerPool {
       this.#drop(lease);
       this.#settler.add(returnUnstarted(job));
     }
-    if (this.#held.size === 0) this.#onIdle?.();
+    if (this.#unfinished === 0) this.#onIdle?.();
   }
 
   /** The permit ran out before the call could start. A prefetched job has only waited too long for its slot. */
@@ -455,17 +515,20 @@ export class WorkerPool {
       valve.settled(rows);
       this.#claims.wake();
     }
-    for (const row of [...rows, ...stale].filter(stopsOthers)) {
-      // A claim that was in progress when the call ended may have brought more jobs.
-      this.#slots.clear(({ job }) => job.upstream === row.upstream);
-      this.#freeSlot(leaseOf(row));
+    const waited = this.#waitsForWrites;
+    const written = [...rows, ...stale];
+    // A claim that was in progress when the call ended may have brought more jobs.
+    for (const row of written.filter(stopsOthers)) this.#returnWaiting(row.upstream);
+    for (const lease of this.#ended.size + this.#unknown.size > 0 ? written.map(leaseOf) : []) {
+      this.#unknown.delete(lease);
+      this.#freeSlot(lease);
     }
     if (stale.length > 0) {
       const jobs = stale.map((row) => row.jobId);
       this.#options.logger.warn({ jobs }, 'results of jobs that were taken over were dropped');
     }
-    // Claims may have waited for the memory of these responses.
-    if (rows.some(({ response }) => response?.packed)) this.#claims.slotFreed();
+    // Claims may have waited for this write, or for the memory of these responses.
+    if (waited || rows.some(({ response }) => response?.packed)) this.#claims.slotFreed();
     if (rows.some((row) => this.#freeing.has(row))) this.#claims.wake();
     // A returned job may be ready at once, or earlier than the next planned claim. A corrected cost can make room for any worker.
     if (rows.some((row) => row.next.kind !== 'done' || row.costs !== null)) {
@@ -494,18 +557,19 @@ export class WorkerPool {
     const held = await heldJobs(database, this.workerId);
     for (const [jobId, epoch] of held) {
       if (known.has(leaseOf({ jobId, epoch }))) continue;
+      this.#unknown.add(leaseOf({ jobId, epoch }));
       this.#settler.add(returnUnstarted({ jobId, epoch, upstream: '', outcomeUnknown: false }));
     }
   }
 
   /** Whether all calls ended within `ms`. */
   async #idleWithin(ms: number): Promise<boolean> {
-    if (this.#held.size === 0) return true;
+    if (this.#unfinished === 0) return true;
     const over = new AbortController();
     this.#onIdle = () => over.abort();
     await this.#options.clock.sleep(ms, over.signal);
     this.#onIdle = undefined;
-    return this.#held.size === 0;
+    return this.#unfinished === 0;
   }
 }
 
@@ -520,6 +584,11 @@ async function endsWithin(work: Promise<unknown>, ms: number, clock: Clock): Pro
 
 function withToken(row: SettleRow, { token }: ClaimedJob): SettleRow {
   return token === undefined ? row : { ...row, tokenVersion: token.version };
+}
+
+function prefetchCostOf({ job, isUnsafe }: Held): PrefetchCost {
+  if (isUnsafe) return 'unsafe';
+  return job.permitMs === null ? 'cheap' : 'holds_quota';
 }
 
 function bytesOf({ job: { body } }: Held): number {

@@ -1,8 +1,7 @@
 /** Calls that end in bursts, as with a distant database, have as many jobs at hand as they could use. */
 import t from 'tap';
-import { ClaimPace, isCheapToPrefetch } from '../../../src/engine/worker/claim-pace.ts';
+import { ClaimPace } from '../../../src/engine/worker/claim-pace.ts';
 import { systemClock } from '../../../src/system/clock.ts';
-import { claimedJob, upstream } from '../../support/claimed-job.ts';
 
 const groupId = 1;
 
@@ -12,7 +11,7 @@ t.test('the time in which no call runs does not make the next claim smaller', as
   for (let burst = 0; burst < 3; burst += 1) {
     nowMs += 100;
     pace.claimed(100);
-    for (let call = 0; call < 32; call += 1) pace.started(groupId, false);
+    for (let call = 0; call < 32; call += 1) pace.started(groupId, 'holds_quota');
     nowMs += 10;
     for (let call = 0; call < 32; call += 1) pace.ended(groupId);
     pace.prefetch(groupId);
@@ -36,7 +35,7 @@ function setup({ cheap = false } = {}) {
   const time = { nowMs: 0 };
   const pace = new ClaimPace({ ...systemClock, monotonicMs: () => time.nowMs });
   pace.claimed(10);
-  for (let call = 0; call < 32; call += 1) pace.started(groupId, cheap);
+  for (let call = 0; call < 32; call += 1) pace.started(groupId, cheap ? 'cheap' : 'holds_quota');
   return { time, pace };
 }
 
@@ -80,17 +79,20 @@ t.test('where that is cheap, twice as many jobs are prefetched, and more with gr
   t.same(after(310, true), [5, 103], '100 calls per second');
 });
 
-t.test('a job is cheap to prefetch only if it holds no quota, and a crash neither holds nor fails it', async (t) => {
-  t.ok(isCheapToPrefetch(claimedJob(), upstream()));
-  t.notOk(isCheapToPrefetch(claimedJob({ permitMs: 50 }), upstream()));
-  t.notOk(isCheapToPrefetch(claimedJob(), upstream({ on_unknown: 'hold' })));
-  t.notOk(isCheapToPrefetch(claimedJob({ maxAttempts: 1 }), upstream()));
-  t.notOk(isCheapToPrefetch(claimedJob({ maxAttempts: 3, attemptsUsed: 2 }), upstream()));
+t.test('after an unsafe job, nothing is prefetched until 16 safe jobs have started', async (t) => {
+  const { time, pace } = setup();
+  time.nowMs += 10;
+  for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+  pace.started(groupId, 'unsafe');
+  for (let call = 0; call < 15; call += 1) pace.started(groupId, 'holds_quota');
+  t.equal(pace.prefetch(groupId), 0);
+  pace.started(groupId, 'holds_quota');
+  t.equal(pace.prefetch(groupId), 40);
 });
 
 t.test('a group that mixes cheap jobs with others gets the small prefetch', async (t) => {
   const { time, pace } = setup();
-  pace.started(groupId, true);
+  pace.started(groupId, 'cheap');
   time.nowMs += 10;
   for (let call = 0; call < 32; call += 1) pace.ended(groupId);
   t.equal(pace.prefetch(groupId), 40);

@@ -71,6 +71,7 @@ async function open(
   const name = file === '-' ? 'stdin' : file;
   const plan: PlanOptions = {
     ...options,
+    fileName: file,
     headers: options.header,
     body: await usage('--body', () => bodyOf(options.body)),
     decimal: decimalMarks[options.decimal ?? ''],

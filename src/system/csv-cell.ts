@@ -10,16 +10,22 @@ const apostrophe = 0x27;
 const semicolon = 0x3b;
 /** A spreadsheet treats text that starts with one of these as a formula, and may run it. Some also take the wide forms. */
 const formulaStarts = new Set('=+-@＝＋－＠');
-/** A spreadsheet that splits at semicolons sees no quotes around a cell. So a cell of its own begins after each of these. */
-const cellEnds = [...encoder.encode(';\r\n')];
-const specialBytes = [...encoder.encode('",\t'), ...cellEnds];
+/** A spreadsheet that splits at another separator sees no quotes around a cell. So a cell of its own begins after each of these. */
+const allCellEnds = [...encoder.encode(',;\t\r\n')];
+/** In a file with commas, a reader that splits at commas sees the quotes. So JSON such as `[1,-2]` can stay as it is. */
+const cellEndsWithCommas = [...encoder.encode(';\t\r\n')];
+const specialBytes = [quote, ...allCellEnds];
 /** Some spreadsheets drop these at the start of a cell. */
 const tabAndReturn = [...encoder.encode('\t\r')];
 
-/** @param bytes valid UTF-8 */
-export function csvCell(bytes: Uint8Array): Uint8Array {
-  const needsMark = tabAndReturn.includes(bytes[0]!) || startsFormula(bytes, 0);
-  if (specialBytes.some((byte) => bytes.includes(byte))) return inQuotes(bytes, needsMark);
+/**
+ * @param bytes valid UTF-8
+ * @param delimiter the separator of the file
+ */
+export function csvCell(bytes: Uint8Array, delimiter = ','): Uint8Array {
+  const cellEnds = delimiter === ',' ? cellEndsWithCommas : allCellEnds;
+  const needsMark = tabAndReturn.includes(bytes[0]!) || startsFormula(bytes, 0, cellEnds);
+  if (specialBytes.some((byte) => bytes.includes(byte))) return inQuotes(bytes, needsMark, cellEnds);
   if (!needsMark) return bytes;
   const marked = new Uint8Array(bytes.length + 1);
   marked[0] = apostrophe;
@@ -28,7 +34,7 @@ export function csvCell(bytes: Uint8Array): Uint8Array {
 }
 
 /** Whether the first character from `from` on is the sign of a formula, apart from white space and quotes. */
-function startsFormula(bytes: Uint8Array, from: number): boolean {
+function startsFormula(bytes: Uint8Array, from: number, cellEnds: readonly number[]): boolean {
   for (let at = from; at < bytes.length && !cellEnds.includes(bytes[at]!); ) {
     const byte = bytes[at]!;
     const character = byte < 0x80 ? String.fromCharCode(byte) : decoder.decode(bytes.subarray(at, at + 3))[0]!;
@@ -38,7 +44,7 @@ function startsFormula(bytes: Uint8Array, from: number): boolean {
   return false;
 }
 
-function inQuotes(bytes: Uint8Array, needsMark: boolean): Uint8Array {
+function inQuotes(bytes: Uint8Array, needsMark: boolean, cellEnds: readonly number[]): Uint8Array {
   const cell = new Uint8Array(2 * bytes.length + 3);
   let length = 0;
   cell[length++] = quote;
@@ -47,7 +53,8 @@ function inQuotes(bytes: Uint8Array, needsMark: boolean): Uint8Array {
     const byte = bytes[at]!;
     if (byte === quote) cell[length++] = quote;
     cell[length++] = byte;
-    if (byte <= semicolon && cellEnds.includes(byte) && startsFormula(bytes, at + 1)) cell[length++] = apostrophe;
+    if (byte <= semicolon && cellEnds.includes(byte) && startsFormula(bytes, at + 1, cellEnds))
+      cell[length++] = apostrophe;
   }
   cell[length++] = quote;
   return cell.subarray(0, length);

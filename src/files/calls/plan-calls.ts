@@ -2,8 +2,7 @@
 import type { Bytes } from '../bytes.ts';
 import { FileError } from '../file-error.ts';
 import type { JsonFile } from '../json/open-json.ts';
-import { openFile } from '../open-file.ts';
-import type { TableOptions } from '../table/table.ts';
+import { type OpenOptions, openFile } from '../open-file.ts';
 import type { CallOptions, Calls } from './calls.ts';
 import { planBatchLines } from './plan-batch-lines.ts';
 import { planItems } from './plan-items.ts';
@@ -11,7 +10,7 @@ import { planRows } from './plan-rows.ts';
 import { RowItems } from './row-items.ts';
 import { objectRows, tableRows } from './row-sources.ts';
 
-export type PlanOptions = CallOptions & Omit<TableOptions, 'wanted'>;
+export type PlanOptions = CallOptions & Omit<OpenOptions, 'wanted'>;
 
 const nothing = 'it has no lines: there is nothing to submit';
 

@@ -2,6 +2,7 @@
  * Recognises the JSON forms of a file: lines, an array, objects over several lines, and a batch with `items`. All of them
  * become a list of records that can be read again.
  */
+import { checkExpansion } from '../expansion.ts';
 import { FileError } from '../file-error.ts';
 import type { Text } from '../text.ts';
 import { isBatchLine, isItem, type Members, membersOf } from './json-object.ts';
@@ -22,6 +23,13 @@ export interface JsonFile {
   records(): AsyncIterable<readonly JsonRecord[]>;
 }
 
+interface JsonOptions {
+  readonly fileBytes: number;
+  /** Text of no known form is read as broken lines. */
+  readonly isJson: boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
 /** In characters. The start of a file decides its form. */
 const headLength = 65_536;
 /** The number of records that decide the content. The first ones may be broken. */
@@ -30,10 +38,13 @@ export const envelopeFields = ['items', 'defaults', 'queue', 'correlation_id', '
 const batchStart = new RegExp(`^\\{\\s*"(${envelopeFields.join('|')})"\\s*:`);
 
 /** Reads the whole text once. undefined: it is not JSON. */
-export async function openJson(text: JsonText, signal?: AbortSignal): Promise<JsonFile | undefined> {
+export async function openJson(
+  text: JsonText,
+  { fileBytes, isJson, signal }: JsonOptions,
+): Promise<JsonFile | undefined> {
   const chunks = () => text.chunks();
   const head = await headOf(chunks);
-  const layout = layoutOf(head);
+  const layout = layoutOf(head) ?? (isJson ? 'lines' : undefined);
   if (layout === undefined) return undefined;
   const endsAtReturn = !head.includes('\n') && /\r./.test(head);
   const survey = async (layout: Layout): Promise<JsonFile> => {
@@ -51,6 +62,7 @@ export async function openJson(text: JsonText, signal?: AbortSignal): Promise<Js
         if (members?.size !== 0) found.add(contentOf(members));
       }
       total += records.length;
+      checkExpansion('rows', total, fileBytes);
       firstLine ??= records[0]?.line;
     }
     return {
@@ -89,6 +101,8 @@ function layoutOf(head: string): 'lines' | 'values' | undefined {
   if (/^\[\s*(?:[{["\]]|$)/.test(head)) return 'values';
   const lines = head.split(/[\r\n]+/, sampleSize);
   if (/^\{\s*(?:["}]|$)/.test(head)) return goesOn(lines[0]!) && lines.length > 1 ? 'values' : 'lines';
+  // The program that should have written the lines has failed. The commas of its message would make a table.
+  if (lines.includes('Traceback (most recent call last):')) return 'lines';
   // The first line can be broken like any other, or be a comment. In CSV, the quotes of an object would be doubled.
   const isObject = (line: string) => line.startsWith('{"') && membersOf(line) !== undefined;
   return lines.some((line) => isObject(line.trim())) || /^\{[^}]*$/.test(lines[0]!) ? 'lines' : undefined;

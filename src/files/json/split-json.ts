@@ -28,6 +28,7 @@ export function tooLong(line: number): FileError {
 const [tab, lineFeed, carriageReturn, space] = [0x09, 0x0a, 0x0d, 0x20];
 const [quote, backslash, comma] = [0x22, 0x5c, 0x2c];
 const [openBracket, closeBracket, openBrace, closeBrace] = [0x5b, 0x5d, 0x7b, 0x7d];
+const itemsName = '"items":';
 
 export class JsonSplitter {
   /** For `lines`: each record so far had a line of its own, which ended with a line feed. */
@@ -36,6 +37,10 @@ export class JsonSplitter {
   envelope = '';
   readonly #layout: Layout;
   readonly #endsAtReturn: boolean;
+  /** The characters of the envelope in this chunk. Appending each to a string would take 32 bytes. */
+  #outside: string[] = [];
+  /** The last characters of the envelope. */
+  #tail = '';
   #records: JsonRecord[] = [];
   /** The start of the unfinished record, from earlier chunks. null: between records. */
   #begun: string | null = null;
@@ -59,6 +64,7 @@ export class JsonSplitter {
   push(chunk: string): JsonRecord[] {
     const from = this.#layout === 'lines' ? this.#pushLines(chunk) : this.#pushValues(chunk);
     if (this.#begun !== null) this.#begun += chunk.slice(from);
+    this.envelope += this.#outside.splice(0).join('');
     if ((this.#begun ?? this.envelope).length > maxReadLength) throw tooLong(this.#firstLine || this.#line);
     return this.#records.splice(0);
   }
@@ -135,16 +141,20 @@ export class JsonSplitter {
     if (this.#inString) this.#readString(char);
     else if (char <= space) return;
     else if (char === quote) this.#inString = true;
-    else if (char === openBracket && this.#depth === 1 && this.envelope.endsWith('"items":')) {
-      this.envelope += '[]';
+    else if (char === openBracket && this.#depth === 1 && this.#tail === itemsName) {
+      this.#keep('[]');
       this.#inList = true;
       this.#depth = 0;
       return;
     } else if (char === openBrace || char === openBracket) {
-      if (this.#depth++ === 0 && this.envelope !== '')
-        throw new FileError(`line ${this.#line} starts a second JSON text`);
+      if (this.#depth++ === 0 && this.#tail !== '') throw new FileError(`line ${this.#line} starts a second JSON text`);
     } else if (char === closeBrace || char === closeBracket) this.#depth -= 1;
-    this.envelope += String.fromCharCode(char);
+    this.#keep(String.fromCharCode(char));
+  }
+
+  #keep(text: string): void {
+    this.#outside.push(text);
+    this.#tail = (this.#tail + text).slice(-itemsName.length);
   }
 
   #endsLine(char: number): boolean {

@@ -1,5 +1,6 @@
 /** Finds the separator and the header of a CSV file: it reads the beginning with each separator and compares the results. */
 import { saveAsTable } from '../binary-forms.ts';
+import { rowCounter } from '../expansion.ts';
 import { excerpt, FileError } from '../file-error.ts';
 import { mebi } from '../size-limits.ts';
 import type { Text } from '../text.ts';
@@ -29,7 +30,7 @@ const delimiterNames: Readonly<Record<string, string>> = { tab: '\t', '\\t': '\t
 /** With a wrong separator, a quote may seem to stay open until the end of the file. */
 const maxSampleCharacters = mebi;
 
-export async function csvLayout(text: Text, options: TableOptions): Promise<CsvLayout> {
+export async function csvLayout(text: Text, fileBytes: number, options: TableOptions): Promise<CsvLayout> {
   const head = await headOf(text);
   if (/^\s*<(\?xml|!doctype|html|table)\b/i.test(head)) {
     throw new FileError(`the file is HTML or XML. Open it in a spreadsheet. ${saveAsTable}`);
@@ -38,7 +39,14 @@ export async function csvLayout(text: Text, options: TableOptions): Promise<CsvL
   const firstNumber = declared === undefined ? 1 : 0;
   const given = options.delimiter === undefined ? declared : delimiterNamed(options.delimiter);
   const delimiter = given ?? (await bestDelimiter(head, options));
-  const sample = await sampleOf(csvRecords(text.chunks(), delimiter, firstNumber), options);
+  async function* counted(): AsyncGenerator<CsvRecord> {
+    const count = rowCounter();
+    for await (const record of csvRecords(text.chunks(), delimiter, firstNumber)) {
+      count(record, fileBytes);
+      yield record;
+    }
+  }
+  const sample = await sampleOf(counted(), options);
   const header = certainRow(findHeader(sample, options), options, 'the file');
   // A record with a bad quote may have swallowed the real header.
   const faulty = sample.find(({ number, fault }) => fault !== undefined && number <= header.number);

@@ -2,6 +2,7 @@
 import { csvCell } from '../../system/csv-cell.ts';
 import { type Bytes, pieceBytes } from '../bytes.ts';
 import { encoderFor } from '../encodings.ts';
+import { isLargeHeader, rowCounter } from '../expansion.ts';
 import { excerpt, FileError } from '../file-error.ts';
 import { openText } from '../text.ts';
 import { csvLayout, delimiters } from './csv-layout.ts';
@@ -18,7 +19,12 @@ const scratch = new Uint8Array(4096);
 
 export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Table> {
   const text = await openText(bytes, options);
-  const { delimiter, firstNumber, header, isSpaced } = await csvLayout(text, options);
+  const { delimiter, firstNumber, header, isSpaced } = await csvLayout(text, bytes.size, options);
+  // Counting is much faster than making calls, so a file beyond a limit is refused before that work begins.
+  if (text.gzip || isLargeHeader(header)) {
+    const count = rowCounter(header);
+    for await (const record of csvRecords(text.chunks(), delimiter, firstNumber)) count(record, bytes.size);
+  }
   async function* records(): AsyncGenerator<CsvRecord> {
     for await (const read of csvRecords(text.chunks(), delimiter, firstNumber)) {
       const record = isSpaced ? withoutSpaces(read, delimiter) : read;
@@ -63,12 +69,21 @@ function extended({ text, cells }: CsvRecord, width: number, added: readonly str
   if (added.length === 0) return text;
   let own = text + delimiter.repeat(Math.max(0, width - cells.length));
   for (let count = cells.length; count > width; count--) own = own.slice(0, own.lastIndexOf(delimiter));
-  return [own, ...added.map((cell) => addedCell(cell, delimiter))].join(delimiter);
+  return added.reduce((line, cell) => line + delimiter + addedCell(cell, delimiter, line), own);
 }
 
-function addedCell(text: string, delimiter: string): string {
-  const cell = text === '' || plainNumber.test(text) ? text : utf8Decoder.decode(csvCell(utf8Of(text)));
+/** @param line the row up to this cell */
+function addedCell(text: string, delimiter: string, line: string): string {
+  const isNumber = plainNumber.test(text) && !(text.startsWith('-') && isBlank(delimiter) && endsInSeparator(line));
+  const cell = text === '' || isNumber ? text : utf8Decoder.decode(csvCell(utf8Of(text), delimiter));
   return cell.includes(delimiter) && !cell.startsWith('"') ? `"${cell}"` : cell;
+}
+
+/** A reader that splits there, and not at tabs, joins the following cells into one. Their first sign could start a formula. */
+function endsInSeparator(line: string): boolean {
+  let at = line.length - 1;
+  while (at >= 0 && /[^\S\r\n]|["\p{Cf}]/u.test(line[at]!)) at -= 1;
+  return /[,;\p{Cc}]/u.test(line[at] ?? '');
 }
 
 /** Valid until the next call. */

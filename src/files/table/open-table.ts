@@ -4,7 +4,7 @@ import { type Bytes, firstBytes, startsWith } from '../bytes.ts';
 import { openCsv } from './csv-table.ts';
 import type { Table, TableOptions } from './table.ts';
 
-/** Reads only the beginning. Throws a FileError, and so does `rows()` at a row that is at fault. */
+/** Reads only the beginning, unless CSV is packed or very wide. Throws a FileError, and so does `rows()` at a row that is at fault. */
 export async function openTable(bytes: Bytes, options: TableOptions = {}): Promise<Table> {
   if (await isWorkbook(bytes)) {
     // Most files are CSV, and need not load the libraries for zip, XML and number formats.

@@ -14,6 +14,11 @@ t.test('a formula gets an apostrophe, also after white space, a semicolon or a l
   t.equal(cell('a\r\n-1;'), `"a\r\n'-1;"`);
 });
 
+t.test('a formula after a tab gets an apostrophe, and JSON with commas stays exact', async (t) => {
+  t.equal(cell('a\t=1+1'), `"a\t'=1+1"`);
+  t.equal(cell('[1,-2]'), '"[1,-2]"');
+});
+
 t.test('other text stays as it is', async (t) => {
   for (const text of ['', 'a=1', 'é - ü', ' a', 'a@example.com']) t.equal(cell(text), text);
   t.equal(cell('a; b;\r\n'), '"a; b;\r\n"');

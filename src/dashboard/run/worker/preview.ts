@@ -18,7 +18,7 @@ const comparedRows = 1_000;
 const noTable = 'This file is JSON, and the page runs tables. Use "sluice run" for it.';
 
 export async function glance({ file, settings }: Upload): Promise<Glance> {
-  const opened = await openFile(bytesOf(file), tableOptions(settings));
+  const opened = await openFile(bytesOf(file), { ...tableOptions(settings), fileName: file.name });
   if (!('table' in opened)) throw new FileError(noTable);
   return glanceAt(opened.table);
 }
@@ -42,7 +42,7 @@ export async function preview(upload: Upload, context: Context): Promise<Preview
 export async function checkRows({ file, settings }: Upload, { step }: Context) {
   step('Checking the rows');
   addedColumns(linesOf(settings.add));
-  const calls = await planCalls(bytesOf(file), planOptions(settings));
+  const calls = await planCalls(bytesOf(file), { ...planOptions(settings), fileName: file.name });
   if (calls.table === undefined) throw new FileError(noTable);
   return { calls, table: calls.table };
 }

@@ -2,16 +2,17 @@
 import { type FileEntry, Reader, ZipReader, ZipWriter } from '@zip.js/zip.js/lib/zip-core-native.js';
 import { type Bytes, firstBytes } from '../../bytes.ts';
 import { FileError } from '../../file-error.ts';
-import { checkUnpackedSize, mebi } from '../../size-limits.ts';
+import { checkUnpackedSize, mebi, tooLong, tooMany } from '../../size-limits.ts';
 
 export interface Part {
   readonly name: string;
   /** Unpacked. zip.js stops at a part that is larger than the archive says. */
   readonly size: number;
+  readonly packedSize: number;
   read(): AsyncIterable<Uint8Array>;
 }
 
-const maxParts = 10_000;
+export const maxParts = 10_000;
 /** The largest single read is the list of parts. */
 const maxReadBytes = 16 * mebi;
 /** zip.js starts its workers from a Blob, which the dashboard's content security policy forbids. */
@@ -19,11 +20,12 @@ const settings = { useWebWorkers: false };
 
 export async function openArchive(bytes: Bytes): Promise<Part[]> {
   const entries: FileEntry[] = [];
+  let count = 0;
   try {
     for await (const entry of new ZipReader(new BytesReader(bytes), settings).getEntriesGenerator()) {
       if (entry.encrypted) throw new FileError('the file is an encrypted zip archive. Unpack it first.');
       if (!entry.directory) entries.push(entry);
-      if (entries.length > maxParts) throw new FileError(`the workbook has more than the limit of ${maxParts} parts.`);
+      if (++count > maxParts) throw tooMany('the workbook', maxParts, 'parts');
     }
   } catch (error) {
     throw damaged(error);
@@ -33,12 +35,18 @@ export async function openArchive(bytes: Bytes): Promise<Part[]> {
   return entries.map((entry) => ({
     name: entry.filename,
     size: entry.uncompressedSize,
+    packedSize: Math.min(entry.compressedSize, bytes.size),
     read: () =>
       written((to) => entry.getData(to, { checkCrc32: true }).catch((error) => Promise.reject(damaged(error)))),
   }));
 }
 
-export function writeArchive(parts: ReadonlyArray<Omit<Part, 'size'>>): AsyncIterable<Uint8Array> {
+/** About how many bytes of the file the start of a part takes. */
+export function packedBytesOf({ size, packedSize }: Part, characters: number): number {
+  return (packedSize * characters) / Math.max(1, size);
+}
+
+export function writeArchive(parts: ReadonlyArray<Pick<Part, 'name' | 'read'>>): AsyncIterable<Uint8Array> {
   return written(async (to) => {
     // A fixed date makes equal results equal files. Not every spreadsheet opens Zip64.
     const zip = new ZipWriter(to, {
@@ -68,7 +76,7 @@ class BytesReader extends Reader<Bytes> {
   }
 
   override async readUint8Array(from: number, length: number): Promise<Uint8Array> {
-    if (length > maxReadBytes) throw damaged('its list of parts is too long');
+    if (length > maxReadBytes) throw tooLong('the list of parts of the workbook', maxReadBytes);
     return firstBytes(this.#bytes.read(from, from + length), length);
   }
 }

@@ -1,7 +1,6 @@
 /** Adds cells to the XML of a sheet and leaves the rest as it is. An added cell is an inline string, which is never a formula. */
 import { pieceBytes } from '../../bytes.ts';
-import { FileError } from '../../file-error.ts';
-import { maxColumns } from '../../size-limits.ts';
+import { maxColumns, tooMany } from '../../size-limits.ts';
 import { isDataRow } from '../named-columns.ts';
 import { columnLetters, type Row } from '../table.ts';
 import type { SheetRow } from './sheet-rows.ts';
@@ -24,7 +23,7 @@ export async function* extendSheet(
   { header, firstColumn, names, nextCells }: Extension,
 ): AsyncGenerator<Uint8Array> {
   const width = firstColumn + names.length;
-  if (width > maxColumns) throw new FileError(`the sheet has no room for ${names.length} more columns`);
+  if (width > maxColumns) throw tooMany('with the added columns, the sheet', maxColumns, 'columns');
   const encoder = new TextEncoder();
   let held = '';
   let isFirst = true;

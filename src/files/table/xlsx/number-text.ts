@@ -3,6 +3,7 @@
  * format gives the meaning: a date or time becomes ISO 8601, and a code such as `000017` keeps its zeros.
  */
 import { format, getFormatDateInfo, getFormatFromId, isDateFormat, isValidFormat } from 'numfmt';
+import { tooMany } from '../../size-limits.ts';
 import type { Part } from './archive.ts';
 import { readXml } from './xml.ts';
 
@@ -16,6 +17,9 @@ const firstTrueDay = 61;
 const yearTenThousand = Date.UTC(10_000, 0, 1);
 /** As in Excel. */
 const maxPatternCharacters = 255;
+/** Excel allows 65,490 styles and 250 formats. Some programs write a style for each cell. */
+const maxStyles = 1_000_000;
+const maxFormats = 65_536;
 
 /** The style for each `s` attribute of a cell. */
 export async function readNumberStyles(part: Part | undefined): Promise<(style: number) => NumberStyle> {
@@ -26,6 +30,8 @@ export async function readNumberStyles(part: Part | undefined): Promise<(style: 
       open(name, { numFmtId = '0', formatCode = '' }, parents) {
         if (name === 'numFmt' && parents.at(-1) === 'numFmts') patterns.set(Number(numFmtId), formatCode);
         if (name === 'xf' && parents.at(-1) === 'cellXfs') formatIds.push(Number(numFmtId));
+        if (patterns.size > maxFormats) throw tooMany('the workbook', maxFormats, 'number formats');
+        if (formatIds.length > maxStyles) throw tooMany('the workbook', maxStyles, 'styles');
       },
     });
   }

@@ -1,8 +1,9 @@
 /** Reads the rows of a sheet as a stream. Each row keeps its XML, so that it can be written again. */
+import { rowCounter } from '../../expansion.ts';
 import { excerpt, FileError } from '../../file-error.ts';
-import { maxColumns, maxRowCharacters, tooLong } from '../../size-limits.ts';
+import { maxColumns, maxRowCharacters, tooLong, tooMany } from '../../size-limits.ts';
 import { columnLetters, type Row } from '../table.ts';
-import { damaged } from './archive.ts';
+import { damaged, packedBytesOf } from './archive.ts';
 import { decimalText, styledText } from './number-text.ts';
 import type { Sheet } from './workbook.ts';
 import { type Attributes, isStringText, scanXml, unescaped } from './xml.ts';
@@ -25,13 +26,15 @@ interface StoredCell {
   hasValue: boolean;
 }
 
-export async function* sheetRows(sheet: Sheet): AsyncGenerator<SheetRow> {
+export async function* sheetRows(sheet: Sheet, header?: Row): AsyncGenerator<SheetRow> {
+  const count = rowCounter(header);
   const ended: Array<{ readonly row: ReturnType<typeof newRow>; readonly length: number }> = [];
   let row: ReturnType<typeof newRow> | undefined;
   let cell: StoredCell | undefined;
   let [lastNumber, start, characters] = [0, 0, 0];
   let held = '';
   const endAt = (end: number) => {
+    if (row !== undefined) count(row, sheet.stringBytes + packedBytesOf(sheet.part, end));
     ended.push({ row: row ?? newRow(0), length: end - start });
     [row, start, characters] = [undefined, end, 0];
   };
@@ -111,7 +114,8 @@ function columnOf(reference: string | undefined, before: number, rowNumber: numb
     if (letter < 'A') break;
     count = count * 26 + (letter.charCodeAt(0) & 0x1f);
   }
-  if (count <= before + 1 || count > maxColumns) throw damaged(`a cell of row ${rowNumber} is out of order`);
+  if (count > maxColumns) throw tooMany(`row ${rowNumber}`, maxColumns, 'columns');
+  if (count <= before + 1) throw damaged(`a cell of row ${rowNumber} is out of order`);
   return count - 1;
 }
 

@@ -1,20 +1,34 @@
-/** The strings that the cells of a workbook refer to. They stay in memory, joined into blocks, which saves a header for each. */
-import { maxCellCharacters, tooLong } from '../../size-limits.ts';
+/** The strings that the cells of a workbook refer to. They stay in memory as UTF-8, in pages outside the heap of JavaScript. */
+import { NumberList } from '../../calls/packed-lists.ts';
+import { maxCellCharacters, mebi, tooLong } from '../../size-limits.ts';
 import type { Part } from './archive.ts';
 import { isStringText, readXml, unescaped } from './xml.ts';
 
 export type SharedStrings = (index: number) => string | undefined;
 
-const blockStrings = 1024;
+const pageBytes = mebi;
+/** A string that may be longer gets a page of its own, so that little of a page stays unused. */
+const maxSharedPageBytes = pageBytes / 8;
 
 export async function readSharedStrings(part: Part | undefined): Promise<SharedStrings> {
-  const blocks: Array<{ readonly text: string; readonly ends: Uint32Array }> = [];
-  let strings: string[] = [];
+  const [encoder, decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+  const pages: Uint8Array[] = [];
+  const [pageNumbers, starts, ends] = [new NumberList(), new NumberList(), new NumberList()];
+  let [openPage, used] = [-1, pageBytes];
   let current = '';
-  const endBlock = () => {
-    let end = 0;
-    blocks.push({ text: strings.join(''), ends: Uint32Array.from(strings, ({ length }) => (end += length)) });
-    strings = [];
+  const note = (page: number, start: number, end: number) => {
+    pageNumbers.push(page);
+    starts.push(start);
+    ends.push(end);
+  };
+  const add = (text: string) => {
+    // A character has at most three bytes.
+    const maxBytes = 3 * text.length;
+    if (maxBytes > maxSharedPageBytes) return note(pages.push(encoder.encode(text)) - 1, 0, pages.at(-1)!.length);
+    if (used + maxBytes >= pageBytes) [openPage, used] = [pages.push(new Uint8Array(pageBytes)) - 1, 0];
+    const { written } = encoder.encodeInto(text, pages[openPage]!.subarray(used));
+    note(openPage, used, used + written);
+    used += written;
   };
   if (part !== undefined) {
     await readXml(part, {
@@ -26,14 +40,14 @@ export async function readSharedStrings(part: Part | undefined): Promise<SharedS
         if (current.length > maxCellCharacters) throw tooLong('a cell of the workbook', maxCellCharacters);
       },
       close(name) {
-        if (name === 'si' && strings.push(unescaped(current)) === blockStrings) endBlock();
+        if (name !== 'si') return;
+        add(current);
+        current = '';
       },
     });
   }
-  endBlock();
-  return (index) => {
-    const [block, at] = [blocks[Math.floor(index / blockStrings)], index % blockStrings];
-    const end = block?.ends[at];
-    return end === undefined ? undefined : block!.text.slice(block!.ends[at - 1] ?? 0, end);
-  };
+  return (index) =>
+    Number.isInteger(index) && index >= 0 && index < ends.length
+      ? unescaped(decoder.decode(pages[pageNumbers.at(index)]!.subarray(starts.at(index), ends.at(index))))
+      : undefined;
 }

@@ -1,9 +1,9 @@
 /** Finds a sheet in a workbook, and what its cells refer to. Parts are found through their relationships, not by usual names. */
 import { saveAsTable } from '../../binary-forms.ts';
 import { excerpt, FileError } from '../../file-error.ts';
-import { maxHeldBytes, mebi } from '../../size-limits.ts';
+import { maxHeldBytes, mebi, tooMany } from '../../size-limits.ts';
 import { columnKey } from '../table.ts';
-import { damaged, type Part } from './archive.ts';
+import { damaged, maxParts, type Part } from './archive.ts';
 import { type NumberStyle, readNumberStyles } from './number-text.ts';
 import { readSharedStrings, type SharedStrings } from './string-table.ts';
 import { isTrue, localName, readXml, unescaped } from './xml.ts';
@@ -14,6 +14,8 @@ export interface Sheet {
   /** The names of the other visible sheets. */
   readonly others: readonly string[];
   readonly strings: SharedStrings;
+  /** The bytes that the shared strings take in the file. */
+  readonly stringBytes: number;
   readonly styleOf: (style: number) => NumberStyle;
   readonly isFrom1904: boolean;
   /** A program wrote the workbook and left its formulas to the spreadsheet. */
@@ -29,6 +31,8 @@ interface Relationship {
 
 /** For the lists of sheets, relationships and styles, whose entries become objects. */
 const maxListBytes = 64 * mebi;
+/** A workbook has about one for each part. */
+const maxRelationships = 2 * maxParts;
 
 /** @param wanted a name, or a number from 1; undefined: the first visible sheet */
 export async function openSheet(parts: readonly Part[], wanted: string | undefined): Promise<Sheet> {
@@ -46,6 +50,7 @@ export async function openSheet(parts: readonly Part[], wanted: string | undefin
       const target = byId.get(Object.entries(attributes).find(([key]) => localName(key) === 'id')?.[1]);
       if (target?.type === 'chartsheet') return;
       const isVisible = (attributes.state ?? 'visible') === 'visible';
+      if (sheets.length === maxParts) throw tooMany('the workbook', maxParts, 'sheets');
       sheets.push({ name: unescaped(attributes.name ?? ''), isVisible, part: target?.part });
     },
   });
@@ -62,11 +67,13 @@ export async function openSheet(parts: readonly Part[], wanted: string | undefin
     const part = related.find(({ type }) => type === wantedType)?.part;
     return part && held(part, maxBytes);
   };
+  const strings = partOf('sharedStrings', maxHeldBytes);
   return {
     name: sheet.name,
     part: sheet.part,
     others: sheets.filter((each) => each !== sheet && each.isVisible).map(({ name }) => name),
-    strings: await readSharedStrings(partOf('sharedStrings', maxHeldBytes)),
+    strings: await readSharedStrings(strings),
+    stringBytes: strings?.packedSize ?? 0,
     styleOf: await readNumberStyles(partOf('styles', maxListBytes)),
     isFrom1904,
     isUncalculated,
@@ -87,6 +94,7 @@ async function relationshipsOf(source: string, parts: readonly Part[]): Promise<
   await readXml(held(list, maxListBytes), {
     open(name, { Id: id, Type: type, Target: target = '', TargetMode: mode }) {
       if (name !== 'Relationship' || mode === 'External') return;
+      if (relationships.length === maxRelationships) throw tooMany(list.name, maxRelationships, 'relationships');
       relationships.push({ id, type: type?.split('/').at(-1), part: byPath.get(pathOf(target, source)) });
     },
   });

@@ -28,7 +28,7 @@ export async function openXlsx(bytes: Bytes, options: TableOptions): Promise<Tab
 
   async function* rows() {
     let width = 0;
-    for await (const row of sheetRows(sheet)) {
+    for await (const row of sheetRows(sheet, header)) {
       if (row.number < header.number) continue;
       checkCalculated(row);
       width = Math.max(width, row.cells.length);

@@ -1,8 +1,9 @@
 /** Reads the XML parts of a workbook with saxes. Programs choose their own namespace prefixes, so only local names count. */
 import { SaxesParser } from 'saxes';
 import { decoderFor } from '../../encodings.ts';
-import { maxRowCharacters, tooLong } from '../../size-limits.ts';
-import { damaged, type Part } from './archive.ts';
+import { checkExpansion } from '../../expansion.ts';
+import { maxRowCharacters, tooLong, tooMany } from '../../size-limits.ts';
+import { damaged, type Part, packedBytesOf } from './archive.ts';
 
 export type Attributes = Readonly<Record<string, string | undefined>>;
 
@@ -16,17 +17,24 @@ export interface XmlHandlers {
 
 /** Workbooks nest about ten elements. */
 const maxDepth = 100;
+/** The root of a part declares a few dozen namespaces. */
+const maxAttributes = 1_000;
 
 /** Yields each piece of text after the handlers have seen it. */
 export async function* scanXml(part: Part, handlers: XmlHandlers): AsyncGenerator<string> {
   const parser = new SaxesParser();
   const parents: string[] = [];
-  let [length, lastTagEnd] = [0, 0];
+  let [length, lastTagEnd, nodes, attributeCount] = [0, 0, 0, 0];
+  parser.on('attribute', () => {
+    if (++attributeCount > maxAttributes) throw tooMany(`an element in ${part.name}`, maxAttributes, 'attributes');
+  });
   parser.on('opentag', ({ name, attributes }) => {
     const local = localName(name);
     lastTagEnd = parser.position;
+    nodes += 1 + attributeCount;
+    attributeCount = 0;
     handlers.open(local, attributes, parents);
-    if (parents.push(local) > maxDepth) throw damaged(`${part.name} is nested too deeply`);
+    if (parents.push(local) > maxDepth) throw tooMany(part.name, maxDepth, 'levels of XML');
   });
   parser.on('closetag', () => {
     const local = parents.pop()!;
@@ -40,6 +48,7 @@ export async function* scanXml(part: Part, handlers: XmlHandlers): AsyncGenerato
       parser.write(text);
       length += text.length;
       if (length - lastTagEnd > maxRowCharacters) throw tooLong(`a text in ${part.name}`, maxRowCharacters);
+      checkExpansion('XML elements and attributes', nodes, packedBytesOf(part, length));
       yield text;
     }
     parser.close();

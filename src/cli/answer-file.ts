@@ -1,6 +1,7 @@
 /**
  * The lines of answers that `sluice run` writes as they arrive. Only the last line can be unfinished, after the command was killed.
- * A whole line is removed only after a newer line with the same id was written, so lines from other inputs stay.
+ * A whole line is removed only after a newer line with the same id was written, so lines from other inputs stay. A line
+ * without an answer never replaces a success.
  */
 
 import { once } from 'node:events';
@@ -9,6 +10,7 @@ import { appendFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { finished } from 'node:stream/promises';
 import { textLines } from '../client/ndjson.ts';
+import { withRoomFor } from '../files/calls/packed-lists.ts';
 import { HashIndex, hashOf } from '../files/submission/hash-index.ts';
 import { parseJson } from '../system/json/json-pointer.ts';
 import { dataFor, isTerminal } from '../system/terminal.ts';
@@ -22,6 +24,10 @@ interface Content {
   readonly ids: number[];
   /** The position of each line of earlier runs, by its text. */
   readonly positions: HashIndex;
+  /** The position of the last success of earlier runs, by its id. */
+  readonly successes: HashIndex;
+  /** The jobs of all successes of earlier runs. */
+  readonly succeededJobs: HashIndex;
 }
 
 /** Stands for the id of a refused line without a key. Such a line describes only the run that wrote it. */
@@ -33,10 +39,13 @@ export class AnswerFile {
   readonly #stream: WriteStream;
   readonly #content: Content;
   readonly #isTerminal: boolean;
-  /** By item: the position of its newest line. -1: it has none yet. */
-  readonly #current: Int32Array;
+  /** By item: the position of its newest line, plus 1. 0: it has none yet. */
+  #current: Uint32Array;
   /** By item: the hash of its newest line. */
-  readonly #texts: Float64Array;
+  #texts: Float64Array;
+  /** The ids of earlier successes for which this run has an answer. */
+  readonly #answered = new HashIndex();
+  readonly #replaced = new HashIndex();
   #failure: Error | undefined;
 
   private constructor(
@@ -52,7 +61,7 @@ export class AnswerFile {
     this.#form = form;
     this.#content = content;
     this.#stream = stream;
-    this.#current = new Int32Array(items).fill(-1);
+    this.#current = new Uint32Array(items);
     this.#texts = new Float64Array(items);
     stream.on('error', (error) => {
       this.#failure = error;
@@ -69,14 +78,31 @@ export class AnswerFile {
     return new AnswerFile(path, form, stream, fd, content, items);
   }
 
+  /** The number of earlier successes whose id now has the answer of another job. */
+  get replacedSuccesses(): number {
+    return this.#replaced.size;
+  }
+
   /** Makes this the line of an item. Writes it unless the file has it already. */
-  async put(index: number, line: string): Promise<void> {
-    const { ids, positions } = this.#content;
+  async put(index: number, line: string, hasAnswer = true): Promise<void> {
+    const { ids, positions, successes, succeededJobs } = this.#content;
     const hash = hashOf(line);
+    this.#texts = withRoomFor(this.#texts, index);
+    this.#current = withRoomFor(this.#current, index);
     if (this.#texts[index] === hash) return;
     this.#texts[index] = hash;
     const earlier = positions.get(hash);
-    this.#current[index] = earlier ?? ids.push(idHash(this.#form, line)!) - 1;
+    const json = earlier === undefined || successes.size > 0 ? parseJson(line) : undefined;
+    const id = earlier === undefined ? idHash(this.#form, line, json)! : ids[earlier]!;
+    const success = successes.get(id);
+    if (success !== undefined && hasAnswer) {
+      this.#answered.set(id);
+      if (succeededJobs.get(jobOf(this.#form, json).hash) === undefined) this.#replaced.set(id);
+    } else if (success !== undefined && this.#answered.get(id) === undefined) {
+      this.#current[index] = success + 1;
+      return;
+    }
+    this.#current[index] = earlier === undefined ? ids.push(id) : earlier + 1;
     if (earlier !== undefined) return;
     try {
       if (this.#failure !== undefined) throw this.#failure;
@@ -86,8 +112,8 @@ export class AnswerFile {
     }
   }
 
-  /** Removes the replaced lines. After a kill, the next run removes them. */
-  async close(): Promise<void> {
+  /** Removes the replaced lines. After a kill, the next run removes them. @param items their final number */
+  async close(items = this.#current.length): Promise<void> {
     this.#stream.end();
     await finished(this.#stream).catch((cause: unknown) => {
       throw asWriteError(this.#path, cause);
@@ -95,8 +121,9 @@ export class AnswerFile {
     const { ids } = this.#content;
     const isCurrent = new Uint8Array(ids.length);
     const written = new HashIndex();
-    if (!this.#current.includes(-1)) written.set(noId);
-    for (const position of this.#current.filter((each) => each !== -1)) {
+    const current = this.#current.filter((each) => each > 0).map((each) => each - 1);
+    if (current.length >= items) written.set(noId);
+    for (const position of current) {
       isCurrent[position] = 1;
       written.set(ids[position]!);
     }
@@ -106,15 +133,25 @@ export class AnswerFile {
 }
 
 /** undefined: the line is no answer. */
-function idHash(form: AnswerForm, line: string, json = parseJson(line)): number | undefined {
+function idHash(form: AnswerForm, line: string, json: unknown): number | undefined {
   const id = form.idOf((json ?? {}) as Readonly<Record<string, unknown>>, line);
   return id === null ? noId : id === undefined ? id : hashOf(id);
 }
 
+function jobOf(form: AnswerForm, json: unknown): { readonly hash: number; readonly hasSucceeded: boolean } {
+  const { id, hasSucceeded } = form.jobOf(json as Readonly<Record<string, unknown>>);
+  return { hash: hashOf(String(id)), hasSucceeded };
+}
+
 /** Reads the file, and repairs an unfinished last line. */
 async function tidy(path: string, form: AnswerForm): Promise<Content> {
-  const content: Content = { ids: [], positions: new HashIndex() };
-  const { ids, positions } = content;
+  const content: Content = {
+    ids: [],
+    positions: new HashIndex(),
+    successes: new HashIndex(),
+    succeededJobs: new HashIndex(),
+  };
+  const { ids, positions, successes, succeededJobs } = content;
   const size = (await statOf(path))?.size ?? 0;
   if (size === 0) return content;
   const endsLine = (await text(createReadStream(path, { start: size - 1 }))) === '\n';
@@ -132,6 +169,10 @@ async function tidy(path: string, form: AnswerForm): Promise<Content> {
       );
     }
     positions.set(hashOf(line), ids.push(id) - 1);
+    const job = jobOf(form, json);
+    if (!job.hasSucceeded || id === noId) continue;
+    successes.set(id, ids.length - 1);
+    succeededJobs.set(job.hash);
   }
   if (isCut) await rewrite(path, (position) => position < ids.length);
   else if (!endsLine) await appendFile(path, '\n');

@@ -10,6 +10,8 @@ export interface AnswerForm {
   write(entry: EntryText, customId?: string): string;
   /** The id under which a newer line replaces this one. null: it has none. undefined: the line has another format. */
   idOf(line: Readonly<Record<string, unknown>>, text: string): string | null | undefined;
+  /** The id of the job of a line, and whether it has succeeded. */
+  jobOf(line: Readonly<Record<string, unknown>>): { readonly id: unknown; readonly hasSucceeded: boolean };
 }
 
 /** The cursor is the last member. A line without a cursor can have a member with this name in its body. */
@@ -24,6 +26,7 @@ export const plainForm: AnswerForm = {
     if (job_id === undefined || typeof complete !== 'boolean') return undefined;
     return typeof idempotency_key === 'string' ? idempotency_key : null;
   },
+  jobOf: ({ job_id, state }) => ({ id: job_id, hasSucceeded: state === 'succeeded' }),
 };
 
 /** `response` and `error` as in the output of https://platform.openai.com/docs/guides/batch. */
@@ -45,6 +48,11 @@ export const openaiForm: AnswerForm = {
     if (id === undefined || response === undefined) return undefined;
     if (typeof custom_id === 'number') return writtenMember(new JsonReader(text), 'custom_id')!.text;
     return typeof custom_id === 'string' ? custom_id : undefined;
+  },
+  jobOf({ id, response, error }) {
+    const status = (response as { readonly status_code?: number } | null)?.status_code ?? 0;
+    const code = (error as { readonly code?: string } | null | undefined)?.code ?? 'incomplete';
+    return { id, hasSucceeded: is2xx(status) && code === 'incomplete' };
   },
 };
 

@@ -19,6 +19,8 @@ export interface ItemPipe {
   readonly sha256: null;
   readonly defaults: Record<string, never>;
   readonly unit: 'line';
+  /** The number of items that have been read. */
+  count(): number;
   /** The line number, from 1, for the index of a verdict. Only for lines that were sent. */
   numberOf(index: number): number;
 }
@@ -52,6 +54,7 @@ export async function openPipe(name: string, stream: Readable, signal?: AbortSig
         yield piece;
       }
     }
+    numbers.push(Buffer.of(lineFeed));
   })();
   return {
     content,
@@ -60,6 +63,7 @@ export async function openPipe(name: string, stream: Readable, signal?: AbortSig
     sha256: null,
     defaults: {},
     unit: 'line',
+    count: () => numbers.count,
     numberOf: (index) => numbers.lineNumber(index),
   };
 }

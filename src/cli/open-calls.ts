@@ -58,7 +58,7 @@ export async function openCalls(file: string, options: OpenOptions, signal?: Abo
 
 /** Like `openCalls`, but items from a pipe are sent while they arrive. */
 export function openCallsOrPipe(file: string, options: OpenOptions, signal?: AbortSignal): Promise<Calls | ItemPipe> {
-  const changesLines = options.header !== undefined || options.encoding !== undefined;
+  const changesLines = (options.header?.length ?? 0) > 0 || options.encoding !== undefined;
   return open(file, options, !options.dryRun && !changesLines, signal);
 }
 

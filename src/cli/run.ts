@@ -5,16 +5,20 @@
 
 import { Command } from 'commander';
 import type { LineDefaults } from '../client/index.ts';
+import { patiently } from '../client/patience.ts';
 import type { Calls } from '../files/calls/calls.ts';
 import { dryRunLines } from '../files/submission/dry-run.ts';
 import { planSubmission } from '../files/submission/plan-submission.ts';
 import { print } from '../system/terminal.ts';
-import { openCalls } from './open-calls.ts';
+import { sayOnce } from './follow-batch.ts';
+import type { ItemPipe } from './item-pipe.ts';
+import { openCalls, openCallsOrPipe } from './open-calls.ts';
 import { openProgressView, type ProgressView } from './progress-view.ts';
 import { againNote } from './run/again-note.ts';
-import { checkOptions, type RunOptions, runOptions } from './run/options.ts';
+import { checkOptions, isLocal, type RunOptions, runOptions } from './run/options.ts';
 import { checkOutput, openOutput } from './run/output.ts';
-import { chooseOwnKeys } from './run/own-keys.ts';
+import { ownKeysChooser } from './run/own-keys.ts';
+import { callsOfPipe, planPipe } from './run/plan-pipe.ts';
 import { type Report, reportOf } from './run/report.ts';
 import { sendCalls } from './run/send-calls.ts';
 import { type Connection, type Target, targetOf } from './run/target.ts';
@@ -40,7 +44,7 @@ Exit codes:
   ${exitCodes.ok}    every row has a complete answer in the output
   ${exitCodes.notAll}    a row was refused, a call did not succeed, or an answer is incomplete
   ${exitCodes.usage}    wrong arguments or environment; or a file cannot be read or written
-  ${exitCodes.unreachable}    there is no service, or it did not respond for 5 minutes
+  ${exitCodes.unreachable}    the service did not respond for 5 minutes, or none was found at the default address in 30 seconds
   ${exitCodes.refused}    refused: the API key has no access
   ${exitCodes.held}    the remaining calls are held or stopped, and a person has to decide
   ${exitCodes.interrupted}  interrupted; the same command continues
@@ -88,21 +92,28 @@ export async function runFile(
   const target = targetOf(options);
   const { scope, method, path } = target;
   if (options.out) await checkOutput(file, options.out);
-  const calls = await openInput(file, options, target, signal);
-  const defaults = defaultsFor(calls, target, options);
-  if (options.dryRun) {
-    const seconds = await target.expectedSeconds(calls, defaults, signal);
-    const result = await dryRunLines(calls, { target: scope, method, path, headers: target.maskedHeaders, seconds });
+  const input = await openInput(file, options, target, signal);
+  const defaults = defaultsFor(input, target, options);
+  const isWhole = 'kind' in input;
+  if (isWhole && options.dryRun) {
+    const seconds = await target.expectedSeconds(input, defaults, signal);
+    const result = await dryRunLines(input, { target: scope, method, path, headers: target.maskedHeaders, seconds });
     return { exitCode: exitCodes.ok, result };
   }
   const out = options.out!;
+  const calls = isWhole ? input : callsOfPipe(input);
   const output = await openOutput(out, calls, options.add ?? [], view.say);
-  const note = await againNote(out, JSON.stringify([calls.sha256, scope, defaults]));
+  const note = await againNote(out, JSON.stringify([input.sha256, scope, defaults]));
   let connection: Connection | undefined;
   try {
     connection = await target.connect(view, signal);
-    const submission = { client: connection.client, calls, defaults, signal };
-    const plan = await planSubmission(submission, await chooseOwnKeys(submission), { ...options, path }, note);
+    const submission = { client: connection.client, defaults, signal };
+    const patience = { onOutage: sayOnce(view), signal };
+    const planWhole = async (calls: Calls) =>
+      planSubmission({ ...submission, calls }, await ownKeysChooser(submission)(calls), { ...options, path }, note);
+    const plan = isWhole
+      ? await patiently(() => planWhole(input), patience)
+      : planPipe(input, submission, options.key, patience);
     if (plan.continuesAgain) view.say('An earlier run with --again did not finish. This run continues it.');
     if (plan.madeWithOtherHeaders > 0) {
       view.say(`Calls that were made with another --header count as conflicts: ${plan.madeWithOtherHeaders}.`);
@@ -111,6 +122,8 @@ export async function runFile(
     const run = {
       ...submission,
       ...connection,
+      calls,
+      isPipe: !isWhole,
       name: batchName(file),
       plan,
       output,
@@ -130,16 +143,24 @@ export async function runFile(
 }
 
 /** Throws a UsageError if the file is invalid, or if the options do not fit its kind. */
-async function openInput(file: string, options: RunOptions, target: Target, signal: AbortSignal): Promise<Calls> {
+async function openInput(
+  file: string,
+  options: RunOptions,
+  target: Target,
+  signal: AbortSignal,
+): Promise<Calls | ItemPipe> {
   const { scope, method, path, itemHeaders: header } = target;
   const defaultPath = options.to === undefined ? undefined : '/';
-  const calls = await openCalls(file, { ...options, scope, method, path, defaultPath, header }, signal).catch(
+  // These runs need all lines before the first call.
+  const needsAll = isLocal(options) || options.again || options.retry || options.retryHeld;
+  const open: typeof openCallsOrPipe = needsAll ? openCalls : openCallsOrPipe;
+  const calls = await open(file, { ...options, scope, method, path, defaultPath, header }, signal).catch(
     (error: unknown) => {
       const needsAdvice = error instanceof UsageError && scope === '' && path === undefined;
       throw needsAdvice ? new UsageError([...error.lines, ...whereToSend], { cause: error }) : error;
     },
   );
-  const { kind } = calls;
+  const kind = kindOf(calls);
   if (options.add !== undefined && kind !== 'table') {
     throw new UsageError('--add adds columns to a table, but this file is JSON. Its output has the whole answers');
   }
@@ -150,9 +171,13 @@ async function openInput(file: string, options: RunOptions, target: Target, sign
   return calls;
 }
 
-function defaultsFor(calls: Calls, { upstream, method, path }: Target, options: RunOptions): LineDefaults {
+function kindOf(input: Calls | ItemPipe): Calls['kind'] {
+  return 'kind' in input ? input.kind : 'items';
+}
+
+function defaultsFor(calls: Calls | ItemPipe, { upstream, method, path }: Target, options: RunOptions): LineDefaults {
   // Each item of a row has its own path, and the option is only its template.
-  const hasTemplate = calls.kind === 'table' || calls.kind === 'rows';
+  const hasTemplate = ['table', 'rows'].includes(kindOf(calls));
   const { path: _template, ...others } = options;
   const fields = { ...(upstream && { upstream }), ...(method && { method }), ...(path && !hasTemplate && { path }) };
   return { ...calls.defaults, ...defaultsOf({ ...others, ...fields }) };

@@ -1,5 +1,6 @@
 /** `sluice run` in the process of the test, with a worker and an API on loopback: what it sends, and what it writes. */
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { execFileSync } from 'node:child_process';
+import { open, readdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -9,6 +10,7 @@ import { parseTo } from '../../src/cli/run/parse-to.ts';
 import { runFile } from '../../src/cli/run.ts';
 import { FileError } from '../../src/files/file-error.ts';
 import { addedColumn } from '../../src/files/result/added-cells.ts';
+import { keyFor } from '../../src/files/submission/item-keys.ts';
 import { sha256 } from '../../src/system/sha256.ts';
 import { eventually } from '../support/eventually.ts';
 import { useIntake } from '../support/intake.ts';
@@ -211,6 +213,81 @@ t.test('a second upstream gets separate answers for every kind of file', async (
       t.match(await run(file, more), { exitCode: 0, last: 'nothing' });
     t.equal(second.calls.length, 1);
   }
+});
+
+const payment = (body: unknown, idempotency_key = 'pay') => jsonLines({ idempotency_key, body });
+
+t.test('an item is a conflict at a second name of the same API, and is sent with other headers', async (t) => {
+  const [{ api, run }, other] = [await setup(t), await useApi(t)];
+  const file = payment(1, 'pay-once');
+  await intake.putUpstream('alias', { ...api.definition, base_url: `${api.definition.base_url}/`, timeout_ms: 9000 });
+  await intake.putUpstream('other-alias', other.definition);
+  await intake.putUpstream('other-tenant', { ...api.definition, headers: { 'x-tenant': 'b' } });
+  await run(file);
+  t.match(await run(file, { upstream: 'alias' }), { exitCode: 1, last: 'sent nothing' });
+  t.match(await run(file, { upstream: other.name }), { exitCode: 0, last: 'sent 1 call' });
+  t.match(await run(file, { upstream: 'other-alias' }), { exitCode: 1, last: 'sent nothing' });
+  t.same([api.calls.length, other.calls.length], [1, 1]);
+  t.match(await run(file, { upstream: 'other-tenant' }), { exitCode: 0, last: 'sent 1 call' });
+});
+
+t.test('a call that an earlier release stored for a second name of the same API still counts', async (t) => {
+  const { api, run } = await setup(t);
+  await intake.putUpstream('stored-alias', api.definition);
+  await run(payment(1, 'stored'));
+  await run(payment(1, keyFor('stored-alias', 'stored')), { upstream: 'stored-alias' });
+  t.match(await run(payment(1, 'stored'), { upstream: 'stored-alias' }), { exitCode: 0, last: 'sent nothing' });
+  t.equal(api.calls.length, 2);
+});
+
+t.test('a line without an answer leaves a success in the output, and a new answer replaces it', async (t) => {
+  const { run, said } = await setup(t);
+  const { output } = await run(payment(1, 'kept'));
+  for (const file of [payment(2, 'kept'), jsonLines({ idempotency_key: 'kept', method: 'FETCH' })]) {
+    t.match(await run(file), { exitCode: 1, output });
+  }
+  t.notMatch(said.join(), 'new answers replaced');
+  t.match((await run(payment(2, 'kept'), { again: true })).lines(), [{ body: { got: 2 } }]);
+  t.match(said.join(), 'new answers replaced: 1.');
+  const batch = await setup(t);
+  const first = await batch.run(jsonLines(batchLine('a', 'x')));
+  t.equal((await batch.run(jsonLines(batchLine('a', 'lost')))).output, first.output);
+});
+
+t.test('an output is rewritten in place if no file can be created beside it', async (t) => {
+  const { api, folder, run } = await setup(t);
+  // Unlike permissions, the limit on the length of a name also binds root.
+  const out = join(folder, 'o'.repeat(250));
+  await writeFile(out, '');
+  await run(payment('bad', 'in-place'), { out });
+  api.isMended = true;
+  const { exitCode, lines } = await run(payment('bad', 'in-place'), { out, retry: true });
+  t.same([exitCode, lines().map(({ state }) => state)], [0, ['succeeded']]);
+  t.match(await run('id,say\n1,a\n', { out }), { exitCode: 0, output: /^id,say,state/ });
+});
+
+t.test('items from an open pipe are sent and answered, and a second run sends nothing', async (t) => {
+  const { api, folder, run } = await setup(t);
+  const [pipe, out] = [join(folder, 'pipe'), join(folder, 'piped')];
+  execFileSync('mkfifo', [pipe]);
+  await run(payment(0, 'piped-0'));
+  await run(payment(0, 'piped-0'), { again: true });
+  const view = { show: () => worker.wake(), end() {}, say() {} };
+  const answers = async () => (await readFile(out, 'utf8').catch(() => '')).split('\n').slice(0, -1);
+  for (const last of ['sent 2 calls; 1 answer came', 'sent nothing (0 calls); 3 answers came']) {
+    const running = runFile(pipe, { url, upstream: api.name, path: '/c', out }, view, new AbortController().signal);
+    const producer = await open(pipe, 'w');
+    await producer.write(`${payment(0, 'piped-0')}\n${payment(1, 'piped-1')}{"idempotency_key":`);
+    await eventually('the first answers are written', async () => (await answers()).length >= 2).finally(async () => {
+      await producer.write('"piped-2"}\nbroken');
+      await producer.close();
+    });
+    const { exitCode, result } = await running;
+    t.match({ exitCode, last: result.at(-1) }, { exitCode: 1, last });
+    t.equal((await answers()).length, 4);
+  }
+  t.match(await answers(), [/"number":2/]);
+  t.equal(api.calls.length, 4);
 });
 
 const filesForAccounts: Array<[string, string, RunOptions]> = [

@@ -3,7 +3,6 @@ import { open } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { textLines } from '../../client/ndjson.ts';
-import type { Calls } from '../../files/calls/calls.ts';
 import { type AddedColumn, addedCells, columnNames } from '../../files/result/added-cells.ts';
 import { EmptyColumns } from '../../files/result/empty-columns.ts';
 import type { EntryText } from '../../files/result/entries.ts';
@@ -15,6 +14,7 @@ import { AnswerFile } from '../answer-file.ts';
 import { openaiForm, plainForm } from '../answer-form.ts';
 import { shortMessage } from '../failure-lines.ts';
 import { UsageError } from '../run-client-command.ts';
+import type { SentCalls } from './plan-pipe.ts';
 import { asWriteError, checkWritable, isPlainFile, replaceFile, statOf } from './replace-file.ts';
 
 export interface Output {
@@ -49,14 +49,19 @@ export async function checkOutput(file: string, out: string): Promise<void> {
 }
 
 /** Throws a UsageError if the file cannot be written. */
-export async function openOutput(out: string, calls: Calls, added: readonly AddedColumn[], say: Say): Promise<Output> {
+export async function openOutput(
+  out: string,
+  calls: SentCalls,
+  added: readonly AddedColumn[],
+  say: Say,
+): Promise<Output> {
   if (await isPlainFile(out)) await checkWritable(out);
   const format = calls.table?.dialect.kind ?? 'json';
   if ((formatsByEnding[extname(out).toLowerCase()] ?? format) !== format) {
     say(`${out} will be ${formatNames[format]} despite its name, because the output has the format of the input.`);
   }
   const existed = ((await statOf(out))?.size ?? 0) > 0;
-  return { existed, ...(calls.table ? tableOutput(out, calls.table, added, say) : await linesOutput(out, calls)) };
+  return { existed, ...(calls.table ? tableOutput(out, calls.table, added, say) : await linesOutput(out, calls, say)) };
 }
 
 function tableOutput(out: string, table: Table, added: readonly AddedColumn[], say: Say): Writer {
@@ -93,12 +98,18 @@ async function writeToDevice(out: string, pieces: AsyncIterable<Uint8Array>): Pr
   await pipeline(isTerminal(device.fd) ? asText() : pieces, device.createWriteStream());
 }
 
-async function linesOutput(out: string, calls: Calls): Promise<Writer> {
+async function linesOutput(out: string, calls: SentCalls, say: Say): Promise<Writer> {
   const hasCustomIds = calls.kind === 'openai';
   const file = await AnswerFile.open(out, hasCustomIds ? openaiForm : plainForm, calls.total);
   const add = (entry: EntryText) => {
-    const { index } = entry.answer;
-    return file.put(index, hasCustomIds ? openaiForm.write(entry, calls.customIdOf(index)) : plainLine(entry));
+    const { index, state, status } = entry.answer;
+    const line = hasCustomIds ? openaiForm.write(entry, calls.customIdOf(index)) : plainLine(entry);
+    return file.put(index, line, state === 'succeeded' || (state === 'failed' && status !== null));
+  };
+  const close = async () => {
+    await file.close(calls.total);
+    if (file.replacedSuccesses > 0)
+      say(`Earlier successes in ${out} that new answers replaced: ${file.replacedSuccesses}.`);
   };
   let closed: Promise<void> | undefined;
   return {
@@ -106,7 +117,7 @@ async function linesOutput(out: string, calls: Calls): Promise<Writer> {
     async write(entries) {
       for await (const entry of entries) await add(entry);
     },
-    close: () => (closed ??= file.close()),
+    close: () => (closed ??= close()),
   };
 }
 

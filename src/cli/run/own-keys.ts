@@ -1,53 +1,87 @@
 /**
- * Chooses the key of each line so that each upstream has its own answers. Keys are unique in a tenant, but two kinds of keys do not
+ * Chooses the key of each line so that each API has its own answers. Keys are unique in a tenant, but two kinds of keys do not
  * depend on the upstream: those that users give, and those that earlier releases made for batch lines.
  */
 import type { Receipt } from '../../client/index.ts';
+import type { Calls } from '../../files/calls/calls.ts';
 import { inLookups, receiptsOf } from '../../files/submission/generation.ts';
 import { HashIndex, hashOf } from '../../files/submission/hash-index.ts';
 import { type KeyedItem, keyFor } from '../../files/submission/item-keys.ts';
 import type { OwnKeys, Submission } from '../../files/submission/submission.ts';
+import { aliasesOf } from './aliases.ts';
 import { keyedItems } from './keyed-items.ts';
 
-export async function chooseOwnKeys(submission: Submission): Promise<OwnKeys> {
-  const { calls, defaults } = submission;
-  const items = () => keyedItems(calls.items(), defaults);
+/** The returned function can be called for several parts of one input. It remembers what it has learned about earlier jobs. */
+export function ownKeysChooser(target: Omit<Submission, 'calls'>): (calls: Calls) => Promise<OwnKeys> {
+  const { client, defaults, signal } = target;
   const { upstream } = defaults;
-  if (upstream !== undefined && calls.kind === 'items') return apartFromOthers(submission, upstream, items);
-  if (upstream !== undefined && calls.formerKeys !== undefined) return withFormerKeys(submission, upstream, items);
-  return { items, changed: 'none' };
+  const known = new Map<string, readonly string[] | undefined>();
+  const aliases = async (name: string) => {
+    if (!known.has(name)) known.set(name, await aliasesOf(client, name, signal));
+    return known.get(name);
+  };
+  // In doubt it is the same API, because a conflict costs less than a second payment.
+  const wentElsewhere = jobTest(
+    target,
+    async (job) => job.upstream !== upstream && (await aliases(job.upstream))?.includes(upstream!) === false,
+  );
+  return async (calls) => {
+    const submission = { ...target, calls };
+    const items = () => keyedItems(calls.items(), defaults);
+    if (upstream !== undefined && calls.kind === 'items') {
+      const names = [upstream, ...((await aliases(upstream)) ?? [])];
+      return apartFromOthers(submission, names, wentElsewhere, items);
+    }
+    if (upstream !== undefined && calls.formerKeys !== undefined) return withFormerKeys(submission, upstream, items);
+    return { items, changed: 'none' };
+  };
 }
 
 type Items = () => AsyncIterable<KeyedItem>;
+/** undefined: the job is deleted. */
+type JobTest = (receipt: Receipt) => Promise<boolean | undefined>;
 
-/** An item keeps its key, unless a call to another upstream has it. */
-async function apartFromOthers(submission: Submission, upstream: string, items: Items): Promise<OwnKeys> {
-  const { client, calls, signal } = submission;
-  const isOwn = ownerTest(submission, upstream);
-  const isApart = new Uint8Array(calls.total);
+/**
+ * An item keeps its key, unless a call to another API has it. If an alias has made the call, the item gets the key of that call,
+ * so that the service reports a conflict.
+ * @param names the upstream, and then its aliases
+ */
+async function apartFromOthers(
+  { client, calls, signal }: Submission,
+  names: readonly string[],
+  wentElsewhere: JobTest,
+  items: Items,
+): Promise<OwnKeys> {
+  /** By item: the position from 1 of the name in the suffix of its key. 0: it has no suffix. */
+  const suffixes = new Uint32Array(calls.total);
   for await (const all of inLookups(items())) {
     const group = all.filter(({ key, fields }) => key === fields.idempotency_key && key && !('upstream' in fields));
     const keys = group.map(({ key }) => key!);
     const given = await receiptsOf(client, keys, signal);
-    const apart = await receiptsOf(
-      client,
-      keys.map((key) => keyFor(upstream, key)),
-      signal,
-    );
+    const apart: Array<Array<Receipt | undefined>> = [];
+    for (const name of names) {
+      const suffixed = keys.map((key) => keyFor(name, key));
+      apart.push([...(await receiptsOf(client, suffixed, signal))]);
+    }
     for (const [at, { index }] of group.entries()) {
-      if (apart[at] !== undefined || (given[at] !== undefined && (await isOwn(given[at])) === false))
-        isApart[index] = 1;
+      const found = apart.findIndex((receipts) => receipts[at] !== undefined) + 1;
+      if (found === 1 || given[at] === undefined) suffixes[index] = found;
+      else {
+        const isElsewhere = await wentElsewhere(given[at]);
+        if (isElsewhere !== false) suffixes[index] = found || Number(isElsewhere === true);
+      }
     }
   }
   return {
-    changed: isApart.includes(1) ? 'some' : 'none',
+    changed: suffixes.some((each) => each > 0) ? 'some' : 'none',
     async *items() {
       for await (const item of items()) {
         const { replaces } = item.fields;
-        if (isApart[item.index] === 0) yield { ...item, replaces };
+        const name = names[suffixes[item.index]! - 1];
+        if (name === undefined) yield { ...item, replaces };
         else {
-          const earlier = typeof replaces === 'string' ? keyFor(upstream, replaces) : replaces;
-          yield { ...item, key: keyFor(upstream, item.key!), hasOtherKey: true, replaces: earlier };
+          const earlier = typeof replaces === 'string' ? keyFor(name, replaces) : replaces;
+          yield { ...item, key: keyFor(name, item.key!), hasOtherKey: true, replaces: earlier };
         }
       }
     },
@@ -65,7 +99,8 @@ async function withFormerKeys(submission: Submission, upstream: string, items: I
       await formerKeys.return?.();
     }
   }
-  const isOwn = ownerTest(submission, upstream, submission.defaults.partition_key);
+  const { partition_key: account } = submission.defaults;
+  const isOwn = jobTest(submission, (job) => job.upstream === upstream && (!account || job.partition_key === account));
   const isFormer = new Uint8Array(calls.total);
   let allFit = true;
   for await (const all of inLookups(paired())) {
@@ -100,22 +135,22 @@ async function withFormerKeys(submission: Submission, upstream: string, items: I
   };
 }
 
-/**
- * Whether the job of a receipt went to this upstream. undefined: the job is deleted. Reads each batch once.
- * @param partitionKey the job must have it too
- */
-function ownerTest({ client, signal }: Submission, upstream: string, partitionKey?: string | null) {
-  const owns = new HashIndex();
-  return async ({ job_id, idempotency_key }: Receipt): Promise<boolean | undefined> => {
+/** Applies a test to the job of a receipt. Reads each batch once. */
+function jobTest(
+  { client, signal }: Pick<Submission, 'client' | 'signal'>,
+  test: (job: { readonly upstream: string; readonly partition_key: string | null }) => boolean | Promise<boolean>,
+): JobTest {
+  const results = new HashIndex();
+  return async ({ job_id, idempotency_key }) => {
     const hash = hashOf(job_id);
-    if (owns.get(hash) === undefined) {
+    if (results.get(hash) === undefined) {
       const { value: found } = await client.listJobs({ idempotency_key }, { signal }).next();
       if (found === undefined) return undefined;
       for await (const job of client.listJobs({ batch_id: found.batch_id }, { signal })) {
-        const isOwn = job.upstream === upstream && (!partitionKey || job.partition_key === partitionKey);
-        owns.set(hashOf(job.job_id), isOwn ? 1 : 0);
+        results.set(hashOf(job.job_id), Number(await test(job)));
       }
     }
-    return owns.get(hash) !== 0;
+    const result = results.get(hash);
+    return result === undefined ? undefined : result === 1;
   };
 }

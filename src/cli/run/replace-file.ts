@@ -1,6 +1,11 @@
-/** Writes a whole file at once: after a crash, it has its old content or its new content. */
-import { constants, createWriteStream, type Stats } from 'node:fs';
-import { access, open, realpath, rename, rm, stat } from 'node:fs/promises';
+/**
+ * Writes a whole file at once: after a crash, it has its old content or its new content. If its folder takes no new file, the content
+ * is prepared in the temporary folder and then copied over the old one.
+ */
+import { constants, createReadStream, createWriteStream, type Stats } from 'node:fs';
+import { access, mkdtemp, open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { UsageError } from '../run-client-command.ts';
 
@@ -20,30 +25,44 @@ export async function isPlainFile(path: string): Promise<boolean> {
 export async function replaceFile(name: string, pieces: Pieces): Promise<void> {
   await throughPart(name, async (part, path, mode) => {
     await pipeline(pieces, createWriteStream(part, { mode, flush: true }));
-    await rename(part, path);
+    const overwrite = () => pipeline(createReadStream(part), createWriteStream(path, { flush: true }));
+    if (dirname(part) !== dirname(path)) return overwrite();
+    // A file that is mounted into a container, or that another user owns in /tmp, can be written but not replaced.
+    await rename(part, path).catch((error: NodeJS.ErrnoException) => {
+      if (!['EBUSY', 'EPERM', 'EACCES', 'EXDEV'].includes(error.code ?? '')) throw error;
+      return overwrite();
+    });
   });
 }
 
 /** Throws a UsageError if `replaceFile` would fail now. Changes nothing. */
 export async function checkWritable(name: string): Promise<void> {
-  await throughPart(name, async (part, path, mode) => {
+  await throughPart(name, async (_part, path, mode) => {
     if (mode !== undefined) await access(path, constants.W_OK);
-    await (await open(part, 'w')).close();
   });
 }
 
 async function throughPart(name: string, use: (part: string, path: string, mode?: number) => Promise<void>) {
   const found = await statOf(name);
   const path = found === undefined ? name : await realpath(name);
-  const part = `${path}.sluice-part`;
-  const remove = () => rm(part, { force: true }).catch(() => undefined);
+  let part = `${path}.sluice-part`;
+  let folder: string | undefined;
   try {
-    await remove();
+    await rm(part, { force: true }).catch(() => undefined);
+    try {
+      await (await open(part, 'w', found?.mode)).close();
+    } catch (error) {
+      // A full disk would also fail the copy, and leave half a file.
+      if (found === undefined || ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? ''))
+        throw error;
+      folder = await mkdtemp(join(tmpdir(), 'sluice-'));
+      part = join(folder, 'part');
+    }
     await use(part, path, found?.mode);
   } catch (error) {
     throw asWriteError(name, error);
   } finally {
-    await remove();
+    await rm(folder ?? part, { force: true, recursive: folder !== undefined }).catch(() => undefined);
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import type { BatchProgress } from '../../client/index.ts';
 import { patiently, usualPatienceMs } from '../../client/patience.ts';
+import { withRoomFor } from '../../files/calls/packed-lists.ts';
 import { type EntryText, entriesOf } from '../../files/result/entries.ts';
 import type { Plan } from '../../files/submission/plan-submission.ts';
 import type { Submission } from '../../files/submission/submission.ts';
@@ -12,10 +13,14 @@ import { followBatch, sayOnce } from '../follow-batch.ts';
 import type { ProgressView } from '../progress-view.ts';
 import type { RunOptions } from './options.ts';
 import type { Output } from './output.ts';
+import type { SentCalls } from './plan-pipe.ts';
 import { type Tally, tally } from './tally.ts';
 import type { Connection } from './target.ts';
 
-export interface Run extends Submission, Connection {
+export interface Run extends Omit<Submission, 'calls'>, Connection {
+  readonly calls: SentCalls;
+  /** Whether lines still arrive while the first calls are made. */
+  readonly isPipe: boolean;
   /** The name of the batch. */
   readonly name: string | undefined;
   readonly plan: Plan;
@@ -34,22 +39,15 @@ export interface Outcome extends Tally {
 /** Which rows of the output have succeeded. */
 class Successes {
   /** 1: with a complete answer. 2: with an incomplete one. */
-  readonly #rows: Uint8Array;
-
-  constructor(total: number) {
-    this.#rows = new Uint8Array(total);
-  }
+  #rows = new Uint8Array(0);
 
   async *noting(entries: AsyncIterable<EntryText>): AsyncGenerator<EntryText> {
     for await (const entry of entries) {
       const { index, state, complete } = entry.answer;
+      this.#rows = withRoomFor(this.#rows, index);
       if (state === 'succeeded') this.#rows[index] = complete ? 1 : 2;
       yield entry;
     }
-  }
-
-  get hasAll(): boolean {
-    return !this.#rows.includes(0);
   }
 
   get counts(): Pick<Outcome, 'good' | 'incomplete'> {
@@ -65,18 +63,26 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   const { client, calls, local, plan, output, signal, view } = run;
   let batchId: string | undefined;
   let isSubmitted = false;
-  const successes = new Successes(calls.total);
+  const successes = new Successes();
+  const failed = new AbortController();
+  const together = { ...run, signal: AbortSignal.any([signal, failed.signal]) };
+  let following: Promise<void> | undefined;
   try {
-    await submit(run, (id) => {
+    await submit(together, (id) => {
       batchId = id;
+      if (!run.isPipe) return;
+      following ??= follow(together, id, successes);
+      following.catch((error: unknown) => failed.abort(error));
     });
     isSubmitted = true;
     await retry(run, batchId!);
     await local?.send(batchId!);
-    await follow(run, batchId!, successes);
+    await (following ?? follow(run, batchId!, successes));
   } catch (error) {
+    failed.abort(error);
+    await following?.catch(() => undefined);
     // The output of an earlier run knows more than a part of a submission.
-    if (!signal.aborted || batchId === undefined || (!isSubmitted && output.existed)) throw error;
+    if (!signal.aborted || batchId === undefined || (!isSubmitted && output.existed)) throw failed.signal.reason;
   } finally {
     view.end();
   }
@@ -85,13 +91,15 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   const patience = { onOutage: sayOnce(view), ...(signal.aborted ? { patienceMs: 0 } : { signal }) };
   const counted = () => tally(client, id, plan, signal.aborted ? uninterrupted : signal);
   const [batch, sums] = await patiently(async () => [await client.getBatch(id), await counted()] as const, patience);
-  if (!successes.hasAll) await output.write(successes.noting(entriesOf(client, id, calls.total, patience)));
+  const { good, incomplete } = successes.counts;
+  if (good + incomplete < calls.total)
+    await output.write(successes.noting(entriesOf(client, id, calls.total, patience)));
   await output.close();
   return { batch, ...sums, ...successes.counts };
 }
 
 async function submit(
-  { client, calls, defaults, local, name, plan, view, signal }: Run,
+  { client, calls, defaults, isPipe, local, name, plan, view, signal }: Run,
   onBatch: (id: string) => void,
 ) {
   const { lines, idempotencyKey } = plan;
@@ -100,7 +108,7 @@ async function submit(
   const faults = new FaultLines(view, calls.unit);
   for await (const verdict of submission) {
     const stored = verdict.index + 1;
-    if (stored % 1000 === 0) view.show(stored, null, `of ${calls.total} ${calls.unit}s stored`);
+    if (!isPipe && stored % 1000 === 0) view.show(stored, null, `of ${calls.total} ${calls.unit}s stored`);
     if (verdict.verdict === 'rejected' || verdict.verdict === 'conflict') {
       faults.tell(calls.numberOf(verdict.index), verdict);
     }

@@ -1,5 +1,6 @@
 /** Where the calls of a run go: to a service, or to the engine in this process. Both are used through the same client. */
 import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../client/index.ts';
+import { usualPatienceMs } from '../../client/patience.ts';
 import { loadClientConfig } from '../../config.ts';
 import type { Calls } from '../../files/calls/calls.ts';
 import { hasPlaceholder } from '../../files/calls/template.ts';
@@ -33,8 +34,10 @@ export interface Connection {
   readonly local?: Local;
 }
 
-/** How long a service may take to start, in milliseconds. */
-const startingMs = 5_000;
+/** How long to wait at the default address. A user who names no address may have forgotten `--to`. */
+const defaultAddressMs = 30_000;
+/** A service that has accepted the connection and is silent for so long counts as there. */
+const silenceMs = 5_000;
 const probeEveryMs = 250;
 
 /** Starts nothing. Throws a UsageError. */
@@ -94,20 +97,25 @@ function serviceTarget({ url, upstream, method, path, header = [] }: RunOptions)
     maskedHeaders: [],
     expectedSeconds: (calls, defaults, signal) => expectedSeconds(calls, client, defaults, signal),
     async connect(view, signal) {
-      await waitForService(baseUrl, view, signal);
+      await waitForService(baseUrl, (url ?? loadClientConfig().url) !== undefined, view, signal);
       return { client };
     },
   };
 }
 
 /** Any response shows that a service is there. Throws a SluiceConnectionError. */
-async function waitForService(baseUrl: string, view: ProgressView, signal: AbortSignal): Promise<void> {
+async function waitForService(
+  baseUrl: string,
+  isGiven: boolean,
+  view: ProgressView,
+  signal: AbortSignal,
+): Promise<void> {
   const probe = new SluiceClient({ baseUrl, attempts: 1 });
-  const untilMs = systemClock.monotonicMs() + startingMs;
+  const untilMs = systemClock.monotonicMs() + (isGiven ? usualPatienceMs : defaultAddressMs);
   for (let isFirst = true; ; isFirst = false) {
     const answered = new AbortController();
     const silence = new AbortController();
-    void systemClock.sleep(startingMs, answered.signal).then(() => silence.abort());
+    void systemClock.sleep(silenceMs, answered.signal).then(() => silence.abort());
     try {
       await probe.send('GET', '/livez', { signal: AbortSignal.any([signal, silence.signal]) });
       return;
@@ -116,7 +124,8 @@ async function waitForService(baseUrl: string, view: ProgressView, signal: Abort
       // A slow service gets the usual patience.
       if (!(error instanceof SluiceConnectionError)) return;
       if (isFirst) {
-        view.say(`No service answers at ${baseUrl}. Start one with "sluice serve", or give its address with --url.`);
+        view.say(`No service answers at ${baseUrl}; waiting for up to ${isGiven ? '5 minutes' : '30 seconds'}.`);
+        view.say('Start one with "sluice serve", or give its address with --url.');
         view.say("To run without a service, add --to 'POST https://api.example.com/path'.");
       }
       if (systemClock.monotonicMs() > untilMs) throw error;

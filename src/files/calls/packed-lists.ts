@@ -1,15 +1,19 @@
 /** Lists with one entry for each row. They are typed arrays, which take a fraction of the memory of JavaScript values. */
 
+/** The array itself if it has this index, and otherwise a longer copy. */
+export function withRoomFor<A extends Uint8Array | Uint32Array | Float64Array>(array: A, index: number): A {
+  if (index < array.length) return array;
+  const longer = new (array.constructor as new (length: number) => A)(Math.max(index + 1, 2 * array.length));
+  longer.set(array);
+  return longer;
+}
+
 export class NumberList {
   #numbers = new Uint32Array(1_024);
   length = 0;
 
   push(number: number): void {
-    if (this.length === this.#numbers.length) {
-      const old = this.#numbers;
-      this.#numbers = new Uint32Array(old.length * 2);
-      this.#numbers.set(old);
-    }
+    this.#numbers = withRoomFor(this.#numbers, this.length);
     this.#numbers[this.length++] = number;
   }
 

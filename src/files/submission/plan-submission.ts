@@ -35,9 +35,9 @@ export interface Plan {
   /** undefined: a new batch. */
   readonly idempotencyKey: string | undefined;
   /** By row: how many calls its job had made before this run. */
-  readonly attempts: Uint32Array;
+  readonly attempts: ArrayLike<number>;
   /** By row: whether its job had succeeded. */
-  readonly succeeded: Uint8Array;
+  readonly succeeded: ArrayLike<number>;
   /** The number of rows that have a job already. */
   readonly knownRows: number;
   /** The states that jobs had. */

@@ -15,7 +15,7 @@ export interface OpenOptions extends TableOptions {
   readonly fileName?: string | undefined;
 }
 
-const jsonName = /\.(json|jsonl|ndjson|jsonlines|ldjson)(\.gz)?$/i;
+const jsonName = /\.(json|jsonl|ndjson)(\.gz)?$/i;
 const plainName = /^[\p{L}_][\p{L}\p{M}\p{N} _.-]*$/u;
 /** As in `Error: no such file`, `sh: jq: not found` and `/app/export.js:12`. */
 const messageLine = /:\s+\S+\s+\S|(error|exception):|\.\w+:\d+$|^node:/i;

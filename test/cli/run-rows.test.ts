@@ -269,7 +269,7 @@ t.test('an output is rewritten in place if no file can be created beside it', as
 t.test('items from an open pipe are sent and answered, and a second run sends nothing', async (t) => {
   const { api, folder, run } = await setup(t);
   const [pipe, out] = [join(folder, 'pipe'), join(folder, 'piped')];
-  execFileSync('mkfifo', [pipe]);
+  execFileSync('mkfifo', [pipe]); // cspell:ignore mkfifo
   await run(payment(0, 'piped-0'));
   await run(payment(0, 'piped-0'), { again: true });
   const view = { show: () => worker.wake(), end() {}, say() {} };

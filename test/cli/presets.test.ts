@@ -29,6 +29,7 @@ t.test('--accounts prints a file that requires accounts, and the body of one', a
   const { code, stdout, stderr } = await startProgram(t, ['presets', 'shopify', '--accounts']).ended;
   t.equal(code, 0);
   t.equal(JSON.parse(stdout).upstreams.shopify.accounts, 'required');
+  t.same(JSON.parse(stdout).upstreams.shopify.account_secrets, []);
   t.match(stderr, /PUT \/admin\/upstreams\/shopify\/accounts\/KEY.*oauth2_refresh_token/s);
 });
 

@@ -2,6 +2,7 @@
  * Checks at the start that Sluice can work with this server, database and role. Each refusal is one line that names the remedy.
  * The privileges that only a migration needs are left to migrate.ts.
  */
+// cspell:ignore relname relnamespace relkind deptype
 import type pg from 'pg';
 import type { Queryable } from './database.ts';
 

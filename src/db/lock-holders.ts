@@ -1,4 +1,5 @@
 /** The other sessions that hold a lock which a migration needs. Every role may read this, and it takes no lock on the tables. */
+// cspell:ignore virtualtransaction usename relname relnamespace relkind datname locktype objsubid
 import type pg from 'pg';
 
 export interface LockHolder {

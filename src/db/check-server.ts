@@ -43,7 +43,7 @@ export async function checkServer(client: pg.ClientBase): Promise<{ readonly los
   }
   if (!migrated && relation !== null) {
     throw new UnfitDatabaseError(
-      `the schema sluice is not empty (it has ${JSON.stringify(relation)}), but sluice_migrations has no record of it; ` +
+      `the schema sluice is not empty (it has ${JSON.stringify(relation)}), but sluice_migrations records no migration; ` +
         'choose another database, or restore both schemas from your backup',
     );
   }

@@ -1,5 +1,5 @@
 -- A contest gives slots to the flows of one group (turn.sql). If a window of the group lacks room, all groups that wait for
--- this window take part, so the turn belongs to the window.
+-- this window take part, so the turn belongs to the window. The same holds for the groups that share a pace.
 --
 -- Flows are served in turn. A flow whose next job does not fit saves room for that job (saved-room.sql), and the later flows
 -- get only the rest. Nothing about this is stored: each contest derives it again, so a cancelled job leaves nothing behind.
@@ -97,13 +97,16 @@ begin
       k.left_out := k.left_out || groups[nth];
       continue;
     end if;
-    if p_has_others and nth = 1 and held <> '{}' then held := fn.expect_full(held, p_group, c.size); end if;
+    if p_has_others and nth = 1 and held <> '{}' then held := fn.expect_full(held, m, c.size); end if;
     for i in 1 .. cardinality(held) loop
       names := names || (held[i].rule).name::text;
       if (held[i].state).full_until > fn.at_us(fn.clock_us()) then
-        groups := groups || fn.rivals_for((held[i].rule).name, groups);
+        groups := groups || fn.rivals_among(fn.groups_under(array[(held[i].rule).name::text]), groups);
       end if;
     end loop;
+    if m.pace_mode is not null then
+      groups := groups || fn.rivals_among(array(select g.id from sluice.lane_groups g where g.upstream = (m.lane_group).upstream), groups);
+    end if;
     k.members := k.members || m;
     k.windows := k.windows || held;
   end loop;
@@ -112,14 +115,14 @@ begin
   return fn.find_flows(k, c.memory);
 end $$;
 
--- The other groups under this limit that are due or wait for room. The one that was served least recently is first.
-create function fn.rivals_for(p_limit text, p_known int[]) returns int[] language plpgsql as $$
+-- The other groups among these that are due, wait for room or are held back. The one that was served least recently is first.
+create function fn.rivals_among(p_groups int[], p_known int[]) returns int[] language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
-  v_under int[] := fn.groups_under(array[p_limit]);
 begin
-  return array(select g.id from (select * from sluice.lane_groups x where x.id = any (v_under) and x.id <> all (p_known) offset 0) g
-                where g.opens_at <= v_now or g.closed_by = any (fn.waits_for_room()) and g.opens_at < 'infinity'
+  return array(select g.id from (select * from sluice.lane_groups x where x.id = any (p_groups) and x.id <> all (p_known) offset 0) g
+                where g.opens_at <= v_now or g.opens_at < 'infinity' and (g.closed_by = any (fn.waits_for_room() || array['pace'])
+                                                                          or g.closed_by = 'rest' and fn.held_back_lanes(g.id) <> '{}')
                 order by g.served_at, g.id limit fn.most_groups());
 end $$;
 
@@ -131,6 +134,7 @@ declare
   tenants text[];
   contested text[];
   is_full boolean;
+  l sluice.lanes;
 begin
   if cardinality(k.members) > 1 then
     k.members := array(select m from unnest(k.members) m order by (m.lane_group).served_at, (m.lane_group).id);
@@ -144,11 +148,16 @@ begin
     perform fn.open_due_lanes(g.id, v_now);
     tenants := fn.open_tenants(g);
     contested := case when is_full or cardinality(tenants) > 1 or cardinality(k.members) > 1
-                      then fn.contested_windows(g.id, windows, v_now) else '{}' end;
+                      then fn.contested_windows(k.members[i], windows, v_now) else '{}' end;
     for t in 1 .. cardinality(tenants) loop
       k.flows := k.flows || row(g.id, tenants[t], k.members[i].weight, i, contested, true, false, null)::fn.flow;
     end loop;
     if contested = '{}' then continue; end if;
+    if windows <> '{}' and fn.may_hold_back(k.members[i]) then
+      foreach l in array fn.held_back_lanes(g.id) loop
+        k.windows := fn.add_waiter(k.windows, contested, k.members[i], l, v_now);
+      end loop;
+    end if;
     k.turns := k.turns || (select jsonb_object_agg(n, coalesce((select (w.state).turns from unnest(windows) w where (w.rule).name = n),
                                                                p_memory -> 'groups' -> n, '{}')) from unnest(contested) n);
   end loop;
@@ -176,24 +185,30 @@ declare
   f fn.flow := k.flows[p_nth];
   name text;
   share float8;
+  rivals fn.flow[];
+  h fn.held_window;
 begin
-  for i in 1 .. cardinality(r.windows) loop
-    for j in 1 .. cardinality(k.windows) loop
-      if (k.windows[j].rule).name = (r.windows[i].rule).name then k.windows[j] := r.windows[i]; end if;
-    end loop;
-  end loop;
   f.is_active := r.has_more;
   f.was_served := f.was_served or r.picks <> '{}';
   f.gate := r.gate;
   k.flows[p_nth] := f;
-  if r.picks = '{}' then return k; end if;
   foreach name in array f.contested loop
+    exit when r.picks = '{}';
     share := cardinality(r.picks)::float8 / fn.nominal_capacity();
+    rivals := array(select x from unnest(k.flows) x where name = any (x.contested));
     for i in 1 .. cardinality(r.windows) loop
-      if (r.windows[i].rule).name = name then share := r.costs[i]::float8 / fn.turn_capacity(r.windows[i].rule); end if;
+      continue when (r.windows[i].rule).name <> name;
+      share := r.costs[i]::float8 / fn.turn_capacity(r.windows[i].rule);
+      if r.windows[i].waiters is not null then rivals := rivals || array(select w.flow from unnest(r.windows[i].waiters) w); end if;
     end loop;
-    k.turns := k.turns || jsonb_build_object(name, fn.charge_turn(
-                 k.turns -> name, f, array(select x from unnest(k.flows) x where name = any (x.contested)), share));
+    k.turns := k.turns || jsonb_build_object(name, fn.charge_turn(k.turns -> name, f, rivals, share));
+  end loop;
+  foreach h in array r.windows loop
+    h.kept := 0;
+    if r.picks <> '{}' and (h.rule).name = any (f.contested) then h.state.turns := k.turns -> (h.rule).name::text; end if;
+    for j in 1 .. cardinality(k.windows) loop
+      if (k.windows[j].rule).name = (h.rule).name then k.windows[j] := h; end if;
+    end loop;
   end loop;
   return k;
 end $$;
@@ -214,10 +229,6 @@ declare
   lane_opens timestamptz;
 begin
   foreach h in array k.windows loop
-    if k.turns -> (h.rule).name::text <> coalesce((h.state).turns, '{}') then
-      h.state.turns := k.turns -> (h.rule).name::text;
-      h.is_changed := true;
-    end if;
     if (h.rule).scope = 'process' then c.memory := fn.keep_bucket(c.memory, h);
     elsif h.is_changed then perform fn.store_window(h.state, h.is_new); end if;
   end loop;
@@ -240,7 +251,7 @@ begin
       if gate.opens_at is null or (f.gate).opens_at < gate.opens_at then gate := f.gate; end if;
     end loop;
     c.memory := jsonb_set(c.memory, '{groups}', jsonb_strip_nulls(
-                  coalesce(c.memory -> 'groups', '{}') || jsonb_build_object('#' || g.id, k.turns -> ('#' || g.id))));
+                  coalesce(c.memory -> 'groups', '{}') || jsonb_build_object(fn.own_turns(k.members[i]), k.turns -> fn.own_turns(k.members[i]))));
     if k.turns <> '{}' and exists (select from unnest(k.flows) x where x.member = i and x.was_served) then
       perform fn.note_served(g.id, case when flows > 1 then coalesce(last_tenant, g.last_tenant) else '' end, v_now);
     end if;

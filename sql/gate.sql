@@ -96,7 +96,7 @@ begin
     into has_stop, has_cooldown;
   if has_stop then gate := fn.judge_stop(g, l.id, p_now); end if;
   if has_cooldown then gate := fn.both(gate, fn.judge_cooldowns(g, fn.partition_scope(l.partition_key), p_now)); end if;
-  if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, p_now)); end if;
+  if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, gate, p_now)); end if;
   if m.pace_mode is not null and g.partition_limits <> '{}' then
     gate := fn.both(gate, fn.judge_pace(m, fn.cooldown_scope(g, l.partition_key), p_now, p_wanted_ms));
   end if;
@@ -142,7 +142,7 @@ begin
     places := case when r.max_in_flight is not null
                    then r.max_in_flight - fn.in_flight(r.name, case when r.by_partition then p_partition end) end;
     -- The count of another algorithm is carried over once, so the result must be stored even if no job is admitted.
-    held := held || row(r, w, is_new, w.algorithm <> r.algorithm, places, 0, null, null, false)::fn.held_window;
+    held := held || row(r, w, is_new, w.algorithm <> r.algorithm, places, 0, null, null, false, null, 0)::fn.held_window;
   end loop;
   return held;
 end $$;
@@ -289,9 +289,9 @@ end $$;
 
 -- ---------------------------------------------------------------------------------------------- order and stops
 
--- A FIFO lane has one unfinished job at a time. It is closed by a running job, and by an older job that is scheduled or
--- held.
-create function fn.judge_order(g sluice.lane_groups, p_lane bigint, p_now timestamptz) returns fn.gate language plpgsql as $$
+-- A FIFO lane has one unfinished job at a time. It is closed by a running job, and by a scheduled or held job that is
+-- older than the next one. p_stop: the gate of the lane's stop, which can pass over one job.
+create function fn.judge_order(g sluice.lane_groups, p_lane bigint, p_stop fn.gate, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
   older sluice.parked_jobs;
@@ -301,10 +301,10 @@ begin
   if exists (select 1 from sluice.running_jobs r where r.counted and r.group_id = g.id and r.lane_id = p_lane) then
     return fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'fifo', null));
   end if;
-  select * into older from sluice.parked_jobs p
-   where p.lane_id = p_lane and p.seq < (select min(x.seq) from sluice.ready_jobs x where x.lane_id = p_lane)
-   order by p.seq limit 1;
-  if found then
+  select * into older from sluice.parked_jobs p where p.lane_id = p_lane order by p.seq limit 1;
+  if found and older.seq < (select x.seq from sluice.ready_jobs x
+                             where x.lane_id = p_lane and (not p_stop.probe_needs_other_job or x.job_id <> p_stop.probe_excludes_job)
+                             order by x.rank, x.seq limit 1) then
     gate := fn.both(gate, fn.closed_gate(greatest(coalesce(older.due_at, 'infinity'), fn.recheck_at(p_now)), 'fifo', null));
   end if;
   return gate;
@@ -319,7 +319,7 @@ begin
   select * into s from sluice.stops x where x.lane_id = p_lane;
   if not found then return gate; end if;
   if s.state = 'stopped' then
-    gate.after_seq := fn.seq_past_stop(s);
+    gate.after_seq := case when not g.fifo then fn.seq_past_stop(s) end;
     if gate.after_seq is null then return fn.closed_gate('infinity', 'stopped', g.upstream); end if;
     if s.later_jobs_pass then return gate; end if;
   elsif not exists (select from sluice.ready_jobs r where r.lane_id = p_lane and r.job_id <> s.job_id) then

@@ -1,6 +1,6 @@
 -- The lanes of a flow take turns by their `virtual_time`, which grows by the cost of their jobs. A lane that was empty joins
 -- at the back, so that new lanes cannot keep an old one waiting. A lane that a gate had closed keeps its time, but is never
--- before the front.
+-- before the front, unless only its order or its pace held it back (held-back.sql).
 
 -- The lowest time of the open lanes of a flow. null: none is open.
 create function fn.front_time(p_group int, p_tenant text) returns float8 language plpgsql stable as $$

@@ -8,7 +8,7 @@ create function fn.waits_for_room() returns text[] language sql immutable as $$
 $$;
 
 create function fn.free_room(h fn.held_window) returns bigint language sql immutable as $$
-  select fn.window_room(h.state, h.rule) - h.saved
+  select fn.window_room(h.state, h.rule) - h.saved - h.kept
 $$;
 
 -- What a job with these costs waits for. Its gate is open if it fits, or waits only for a bucket of this worker.
@@ -36,6 +36,9 @@ begin
                  when fn.free_room(h) < p_costs[i] then fn.closed_gate(v_now + k_saved_recheck, 'saved', (h.rule).name)
                  when h.places < 1 then fn.closed_gate(fn.recheck_at(v_now), 'in_flight', (h.rule).name) end;
     continue when gate.opens_at is null;
+    if gate.closed_by = 'saved' and h.kept > 0 then
+      gate.opens_at := least(gate.opens_at, fn.opens_at(h.state, h.rule, p_now_us, p_costs[i] + h.saved + h.kept));
+    end if;
     -- Another worker may take this job, and the next one may cost less.
     if (h.rule).scope = 'process' and p_costs[i] > 1 then gate.opens_at := least(gate.opens_at, v_now + k_saved_recheck); end if;
     -- Each worker has its own turns in its buckets, so another worker may not save this room.
@@ -103,15 +106,19 @@ begin
 end $$;
 
 -- Marks the windows that one worker could fill at once with jobs like the next one of this group. Otherwise, the group that
--- is offered slots first would take all their room.
-create function fn.expect_full(p_windows fn.held_window[], p_group int, p_slots int) returns fn.held_window[] language plpgsql as $$
+-- is offered slots first would take all their room. A FIFO or paced group takes room slowly, so it marks its tightest window early.
+create function fn.expect_full(p_windows fn.held_window[], m fn.member, p_slots int) returns fn.held_window[] language plpgsql as $$
 declare
   now_us bigint := fn.clock_us();
-  costs bigint[] := fn.next_costs((select l.id from sluice.lanes l where l.group_id = p_group and l.closed_by is null
+  costs bigint[] := fn.next_costs((select l.id from sluice.lanes l where l.group_id = (m.lane_group).id and l.closed_by is null
                                     order by l.tenant, l.virtual_time limit 1), p_windows);
+  jobs float8[] := '{}';
 begin
   for i in 1 .. coalesce(cardinality(costs), 0) loop
-    if fn.window_room(fn.window_roll(p_windows[i].state, p_windows[i].rule, now_us), p_windows[i].rule) < costs[i] * p_slots then
+    jobs[i] := fn.window_room(fn.window_roll(p_windows[i].state, p_windows[i].rule, now_us), p_windows[i].rule)::float8 / greatest(1, costs[i]);
+  end loop;
+  for i in 1 .. cardinality(jobs) loop
+    if jobs[i] < p_slots or fn.may_hold_back(m) and jobs[i] <= all (jobs) and (p_windows[i].rule)."limit" is not null then
       p_windows[i] := fn.mark_full(p_windows[i], fn.at_us(now_us));
     end if;
   end loop;
@@ -121,45 +128,59 @@ end $$;
 -- ---------------------------------------------------------------------------------------------- windows of partition keys
 
 -- Siblings are lanes of other tenants or groups with the same partition key, and so with the same window. This saves room for
--- the siblings whose turn is earlier than that of lane l, and wakes them.
-create function fn.leave_room_to_siblings(h fn.held_window, p_own fn.held_window[], f fn.flow, l sluice.lanes, p_now_us bigint)
-returns fn.held_window
-language plpgsql as $$
+-- the siblings whose turn is earlier than that of lane l, and wakes them. p_is_paced: the lane's partition has a pace, at which
+-- the siblings of the same upstream take turns too.
+create function fn.leave_room_to_siblings(h fn.held_window, p_own fn.held_window[], f fn.flow, l sluice.lanes, p_is_paced boolean,
+  p_now_us bigint) returns fn.held_window language plpgsql as $$
 declare
+  v_now timestamptz := fn.at_us(p_now_us);
   v_groups int[] := fn.groups_under(array[(h.rule).name::text]);
+  own_pace text := case when p_is_paced then
+                     (select g.upstream || '/' || fn.partition_scope(l.partition_key) from sluice.lane_groups g where g.id = f.group_id) end;
   s record;
-  sibling fn.flow;
-  cost bigint;
+  w fn.waiter;
   lead float8;
 begin
   h.rivals := array[f];
   for s in
-    select x.id, x.group_id, x.tenant, g.partition_limits, x.closed_by, x.opens_at, g.closed_by as group_closed_by, g.opens_at as group_opens_at,
-           coalesce(x.closed_name, g.closed_name) as waits_for,
+    select x.lane, g.lane_group, x.id, x.group_id, g.partition_limits, x.closed_by, x.opens_at, g.closed_by as group_closed_by,
+           g.opens_at as group_opens_at, coalesce(x.closed_name, g.closed_name) as waits_for,
            fn.weight_of((select q.definition from sluice.queues q where q.name = g.queue)) as weight
-      from unnest(v_groups) u (id) cross join lateral (select * from sluice.lane_groups y where y.id = u.id offset 0) g
-     cross join lateral (select * from sluice.lanes y where y.group_id = g.id and y.partition_key = l.partition_key offset 0) x
-     where x.id <> l.id and coalesce(x.closed_by = any (fn.waits_for_room()), true)
-       and coalesce(g.closed_by = any (fn.waits_for_room() || array['rest']), true)
+      from unnest(v_groups) u (id) cross join lateral (select y as lane_group, y.* from sluice.lane_groups y where y.id = u.id offset 0) g
+     cross join lateral (select y as lane, y.* from sluice.lanes y where y.group_id = g.id and y.partition_key = l.partition_key offset 0) x
+     where x.id <> l.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.holds_back(x.closed_by), true)
+       and coalesce(g.closed_by = any (fn.waits_for_room() || array['rest', 'pace']), true)
      limit fn.most_groups()
   loop
-    cost := (fn.next_costs(s.id, array[h]))[1];
-    continue when cost is null or cost > fn.window_largest_cost(h.rule);
-    sibling := row(s.group_id, s.tenant, s.weight, null, null, true, false, null);
-    h.rivals := h.rivals || sibling;
+    w := fn.waiter_of(s.lane_group, s.lane, s.weight, v_now);
+    w.cost := (fn.next_costs(s.id, array[h]))[1];
+    continue when w.cost is null or w.cost > fn.window_largest_cost(h.rule) or s.closed_by = 'fifo' and (w.next_at > v_now) is not true;
+    h.rivals := h.rivals || w.flow;
     h.budget := fn.turn_capacity(h.rule) / 8;
     -- One order for all windows that the two share: the order of the widest ones. Otherwise, each could wait for the other in a
     -- different window, or three could wait for each other in a circle.
-    lead := (select sum(fn.lead_over((w.state).turns, f, sibling))
-               from unnest(p_own) w, cardinality(fn.groups_under(array[(w.rule).name::text])) width
-              where (w.rule).name = any (s.partition_limits) group by width order by width desc limit 1);
-    continue when lead <= 0;
-    -- Another window keeps the sibling waiting for longer than this one remembers.
-    continue when not fn.could_need(h, p_now_us, case when s.closed_by = 'window' then s.opens_at end,
-                                    case when s.group_closed_by = 'window' then s.group_opens_at end, cost);
-    -- A sibling that another limit keeps waiting cannot catch up, so half of the room stays in use.
-    lead := least(lead, case when coalesce(s.waits_for, (h.rule).name) = (h.rule).name then 1 else 0.5 end);
-    h.saved := greatest(h.saved, cost, floor(lead * fn.turn_capacity(h.rule))::bigint);
+    lead := (select sum(fn.lead_over((o.state).turns, f, w.flow))
+               from unnest(p_own) o, cardinality(fn.groups_under(array[(o.rule).name::text])) width
+              where (o.rule).name = any (s.partition_limits) group by width order by width desc limit 1);
+    if w.pace = own_pace then
+      -- The next start is the sibling's, unless it lets the time pass.
+      continue when lead <= 0 or fn.recheck_at(w.next_at) <= v_now;
+      h.places := least(h.places, 1);
+    else
+      continue when ((h.state).full_until > v_now) is not true;
+      if w.next_at > v_now then h.waiters := h.waiters || w; end if;
+      continue when lead <= 0 or w.next_at > v_now;
+      -- Another window keeps the sibling waiting for longer than this one remembers.
+      continue when not fn.could_need(h, p_now_us, case when s.closed_by = 'window' then s.opens_at end,
+                                      case when s.group_closed_by = 'window' then s.group_opens_at end, w.cost);
+      -- A sibling that another limit keeps waiting cannot catch up, so half of the room stays in use.
+      lead := least(lead, case when coalesce(s.waits_for, (h.rule).name) = (h.rule).name then 1 else 0.5 end);
+      h.saved := greatest(h.saved, w.cost, case when w.spacing_s is null then floor(lead * fn.turn_capacity(h.rule))::bigint end);
+      if w.spacing_s is not null then
+        w.next_at := v_now + w.spacing_s * interval '1 second';
+        h.waiters := h.waiters || w;
+      end if;
+    end if;
     h.places := h.places - 1;
     if s.closed_by in ('saved', 'in_flight') and coalesce(h.places >= 0, true) and fn.try_lock_to_open(s.id) then
       perform fn.reopen_lanes(array[s.id]);
@@ -167,7 +188,7 @@ begin
       h.has_woken := true;
     end if;
   end loop;
-  return h;
+  return fn.keep_room(h, f, l, 1, p_now_us);
 end $$;
 
 -- Whether a sibling that is closed until these times could miss room that is taken from this window now.

@@ -31,6 +31,11 @@ begin
   end if;
   r.busy := gate.busy;
   r.gate := gate;
+  if gate.closed_by = 'pace' and f.contested <> '{}' then
+    select * into l from sluice.lanes x where x.group_id = g.id and x.tenant = f.tenant and x.closed_by is null
+     order by x.virtual_time, x.id limit 1;
+    if found then r.windows := fn.add_waiter(r.windows, f.contested, m, l, v_now); end if;
+  end if;
   if gate.busy or gate.opens_at is not null then return r; end if;
   r.gate := fn.open_gate();
   gate.tracks_in_flight := gate.tracks_in_flight or m.tracks_in_flight;
@@ -58,6 +63,9 @@ begin
     a.lanes := cardinality(lanes) - i + 1;
     a.lead := lanes[i + 1].virtual_time - l.virtual_time;
     r.visited := i;
+    for w in 1 .. cardinality(p_windows) loop
+      if r.windows[w].waiters is not null then r.windows[w] := fn.keep_room(r.windows[w], f, l, fn.turn_unit(p_windows), p_now_us); end if;
+    end loop;
     t := fn.serve_lane(m, f, l, gate, r.windows, a, l.id = any (closable), c.permit_ms, p_now_us);
     r.busy := r.busy or t.busy;
     r.retry_at := least(r.retry_at, t.retry_at);
@@ -70,6 +78,7 @@ begin
         r.costs[w] := r.costs[w] + t.costs[w];
       end loop;
     end if;
+    if t.is_held_back and f.contested <> '{}' then r.windows := fn.add_waiter(r.windows, f.contested, m, l, v_now); end if;
     continue when t.busy or t.is_closed;
     if t.is_drained then
       -- The only lane stays open until a claim finds no job in it, so that it is not closed and opened for each job.
@@ -132,8 +141,8 @@ begin
 
   if gate.opens_at is null then
     for i in 1 .. cardinality(own) loop
-      continue when (own[i].state).full_until is null or (own[i].state).full_until <= fn.at_us(own_us);
-      own[i] := fn.leave_room_to_siblings(own[i], own, f, l, own_us);
+      continue when gate.starts_at is null and ((own[i].state).full_until > fn.at_us(own_us)) is not true;
+      own[i] := fn.leave_room_to_siblings(own[i], own, f, l, gate.starts_at is not null, own_us);
       if own[i].has_woken then retry_at := fn.at_us(own_us); end if;
     end loop;
     -- The first job of a FIFO lane can return to a place before the mark (take.sql).
@@ -159,14 +168,17 @@ begin
   end loop;
   if gate.opens_at is not null then
     if not p_may_close then gate.opens_at := least(gate.opens_at, fn.recheck_at(fn.at_us(own_us))); end if;
-    perform fn.close_lane(l.id, gate, t.turn);
     t.is_closed := true;
+    t.is_held_back := fn.holds_back(gate.closed_by);
+    -- A lane that is held back keeps its lag, up to two capacities.
+    perform fn.close_lane(l.id, gate, greatest(l.virtual_time + t.turn,
+                                               case when t.is_held_back then fn.back_time(g.id, l.tenant) - 2 * fn.turn_unit(p_shared) end));
   end if;
   return t;
 end $$;
 
 create function fn.nothing_taken() returns fn.lane_result language sql immutable as $$
-  select row('{}', '{}', null, 0, 0, false, false, false, false, null)::fn.lane_result
+  select row('{}', '{}', null, 0, 0, false, false, false, false, null, false)::fn.lane_result
 $$;
 
 -- The most jobs that these windows can admit. null: there is no window.

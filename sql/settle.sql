@@ -179,6 +179,7 @@ begin
   elsif returned is not null then
     perform fn.wake_lanes(returned);
   end if;
+  if tracked is not null then perform fn.note_call_times(p_ended, fn.at_us(fn.clock_us())); end if;
   if returned is null and not growing and not stopped and not throttled then return; end if;
 
   foreach e in array p_ended loop

@@ -73,16 +73,22 @@ begin
      group by x.nth order by max(x.tenant_lead), max(x.group_lead), x.nth limit 1);
 end $$;
 
--- The windows in which a flow takes turns: those that lack room. If none does, the fullest one. Without a window, the
--- flow takes turns at the slots of its group.
-create function fn.contested_windows(p_group int, p_windows fn.held_window[], p_now timestamptz) returns text[]
+-- The windows in which a flow takes turns: those that lack room. If none does, the fullest one. A paced flow, and a
+-- flow without a window, then takes turns under fn.own_turns.
+create function fn.contested_windows(m fn.member, p_windows fn.held_window[], p_now timestamptz) returns text[]
 language plpgsql stable as $$
 begin
   return coalesce(
     (select array_agg((w.rule).name::text) from unnest(p_windows) w where (w.state).full_until > p_now),
-    (select array[(w.rule).name::text] from unnest(p_windows) w order by (w.state).used::float8 / fn.turn_capacity(w.rule) desc limit 1),
-    array['#' || p_group]);
+    (select array[(w.rule).name::text] from unnest(p_windows) w where m.pace_mode is null
+      order by (w.state).used::float8 / fn.turn_capacity(w.rule) desc limit 1),
+    array[fn.own_turns(m)]);
 end $$;
+
+-- The name under which a worker remembers the turns at the pace of an upstream, or at the slots of a group.
+create function fn.own_turns(m fn.member) returns text language sql stable as $$
+  select case when m.pace_mode is not null then '@' || (m.lane_group).upstream else '#' || (m.lane_group).id end
+$$;
 
 create function fn.turn_capacity(r sluice.rate_limits) returns bigint language sql immutable as $$
   select case when r."limit" > 0 then fn.window_capacity(r) else coalesce(r.max_in_flight, fn.nominal_capacity()) end

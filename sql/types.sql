@@ -27,6 +27,15 @@ create type fn.flow as (
   gate fn.gate            -- why it cannot go on
 );
 
+-- A lane that only its order or its pace holds back (held-back.sql).
+create type fn.waiter as (
+  flow fn.flow, lane_id bigint, virtual_time float8,
+  next_at timestamptz,    -- when its next call can start …
+  spacing_s float8,       -- … and the time between two calls
+  pace text,              -- names the pace that it waits for; null: none
+  cost bigint             -- of its next job
+);
+
 -- A rate limit and the state of one of its windows. Its row is locked, or it does not exist yet (is_new).
 create type fn.held_window as (
   rule sluice.rate_limits, state sluice.rate_windows, is_new boolean, is_changed boolean,
@@ -34,7 +43,9 @@ create type fn.held_window as (
   saved bigint,           -- room for jobs whose turn is earlier
   budget bigint,          -- the most that a turn takes, unless its first job costs more; null: no bound
   rivals fn.flow[],       -- for a partition key: the flows that compete for it
-  has_woken boolean       -- one of them was woken
+  has_woken boolean,      -- one of them was woken
+  waiters fn.waiter[],    -- null: none
+  kept bigint             -- room for the waiters, during the turn of one lane
 );
 
 -- What keeps a job from starting (saved-room.sql).
@@ -89,7 +100,8 @@ create type fn.lane_result as (
   picks fn.picked_job[], costs bigint[],
   next_costs bigint[],    -- of the first job that is left; null: none was seen
   turn float8,            -- what the jobs add to the virtual time of the lane
-  bytes bigint, is_drained boolean, is_closed boolean, tracks_in_flight boolean, busy boolean, retry_at timestamptz
+  bytes bigint, is_drained boolean, is_closed boolean, tracks_in_flight boolean, busy boolean, retry_at timestamptz,
+  is_held_back boolean    -- its order or its pace has closed it
 );
 
 -- What a turn takes from a flow.

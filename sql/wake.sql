@@ -79,7 +79,8 @@ begin
     select f.group_id, f.tenant, f.lanes, fn.front_time(f.group_id, f.tenant) as front, fn.back_time(f.group_id, f.tenant) as back
       from (select l.group_id, l.tenant, array_agg(l.id) as lanes from lane l where l.closed_by is not null group by 1, 2) f)
   update sluice.lanes x
-     set virtual_time = case when x.closed_by = 'empty' then f.back else greatest(x.virtual_time, coalesce(f.front, f.back)) end,
+     set virtual_time = case when x.closed_by = 'empty' then f.back when fn.holds_back(x.closed_by) then x.virtual_time
+                             else greatest(x.virtual_time, coalesce(f.front, f.back)) end,
          opens_at = least(x.opens_at, v_now), closed_by = null, closed_name = null
     from flow f where x.id = any (f.lanes);
 end $$;
@@ -107,11 +108,10 @@ begin
   return array(select l.id from sluice.lanes l where l.id = any (p_lanes) for update skip locked);
 end $$;
 
--- p_turn: what the lane has taken before its gate closed.
-create function fn.close_lane(p_lane bigint, p_gate fn.gate, p_turn float8) returns void language plpgsql as $$
+create function fn.close_lane(p_lane bigint, p_gate fn.gate, p_virtual_time float8) returns void language plpgsql as $$
 begin
   update sluice.lanes l
-     set opens_at = p_gate.opens_at, closed_by = p_gate.closed_by, closed_name = p_gate.closed_name, virtual_time = l.virtual_time + p_turn
+     set opens_at = p_gate.opens_at, closed_by = p_gate.closed_by, closed_name = p_gate.closed_name, virtual_time = p_virtual_time
    where l.id = p_lane;
 end $$;
 

@@ -359,6 +359,8 @@ export const lanes = sluice.table(
     fromRank: integer('from_rank'),
     fromSeq: bigint('from_seq', { mode: 'number' }),
     fromUntil: instant('from_until'),
+    /** Of a FIFO lane: how long its last call took, in seconds (sql/held-back.sql). */
+    callS: doublePrecision('call_s'),
   },
   (t) => [
     uniqueIndex('lanes_group_partition_tenant').on(t.groupId, t.partitionKey, t.tenant),

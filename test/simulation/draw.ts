@@ -1,5 +1,13 @@
-/** Draws the scenario of a seed. Most are short and disorderly. One in ten is a contest of backlogs. */
-import { capacityOf, type Event, type Limit, type Outcome, refillMs, type Scenario } from './scenario.ts';
+/** Draws the scenario of a seed. Most are short and disorderly. Three in twenty are contests of backlogs. */
+import {
+  capacityOf,
+  type Event,
+  type Limit,
+  type Outcome,
+  refillMs,
+  type Scenario,
+  type Submission,
+} from './scenario.ts';
 
 class Dice {
   #state: number;
@@ -39,8 +47,10 @@ const algorithms = ['sliding_window', 'fixed_window', 'token_bucket'] as const;
 
 export function drawScenario(seed: number): Scenario {
   const dice = new Dice(seed);
-  const draw = seed % 20 === 0 ? drawShares : seed % 20 === 10 ? drawCrowd : drawDisorder;
-  return { seed, ...draw(dice) };
+  const special = { 0: drawShares, 3: drawHeldBack, 7: drawStopInOrder, 10: drawCrowd }[seed % 20];
+  if (special !== undefined) return { seed, ...special(dice) };
+  const drawn = drawDisorder(dice);
+  return { seed, ...drawn, ...dice.maybe(0.2, { paced: [dice.pick(drawn.upstreams)] }) };
 }
 
 /** The disorder of a seed, in which the first limit has partitions, and accounts size the limits and change their sizes. */
@@ -249,5 +259,74 @@ function drawCrowd(dice: Dice): Drawn {
     workers: dice.several(1, 2, () => 16),
     events: [...crowd, late],
     contest: { untilMs: periods * 2000 },
+  };
+}
+
+/** A FIFO lane is stopped, and the job that tries next has any outcome. */
+function drawStopInOrder(dice: Dice): Drawn {
+  const drawn = drawDisorder(dice);
+  const [first, ...rest] = drawn.events as [Event & Submission, ...Event[]];
+  const { priority: _, ...plain } = first;
+  const stopped = { ...plain, queue: 'ordered', count: dice.int(3, 6) };
+  const tries = dice.several(1, 3, () => dice.pick<Outcome>([dice.pick(outcomes), 'broken']));
+  const queues = { ...drawn.queues, ordered: { ordering: 'fifo' } } as const;
+  return { ...drawn, queues, events: [{ ...stopped, outcomes: ['stop', ...tries] }, ...rest] };
+}
+
+/** Backlogs under one limit or at one pace. Some lanes can start only one call at a time, or only at their pace. */
+function drawHeldBack(dice: Dice): Drawn {
+  const kind = dice.pick(['order', 'order', 'pace', 'lanes of one queue', 'one pace']);
+  const window = drawWindow(dice, dice.pick([12, 20]));
+  const total = window.limit! / window.per;
+  const untilMs = 16_000;
+  const byPartition = dice.maybe(kind === 'lanes of one queue' ? 0 : 0.4, { by_partition: true });
+  const limits: Record<string, Limit> = { shared: { ...window, ...byPartition, upstreams: ['u0', 'u1'] } };
+  const tenants = dice.pick([
+    ['a', 'a', 'a'],
+    ['a', 'b', 'c'],
+  ]);
+  const paceOfU1 = dice.pick([1, 2, 10]);
+  if (kind === 'pace' || kind === 'one pace') {
+    // The pace is that of the tightest limit. A large burst keeps this limit from being a second bottleneck.
+    const spread = { limit: paceOfU1, per: 1, algorithm: 'token_bucket', burst: 1000 } as const;
+    limits.spread = { ...spread, ...(kind === 'one pace' && byPartition), upstreams: ['u1'] };
+  }
+  const lanes = dice.several(2, 3, (nth) => {
+    const bulk = {
+      upstream: 'u0',
+      queue: `q${nth}`,
+      tenant: tenants[nth]!,
+      partitionKey: 'x',
+      callMs: 20,
+      usable: null,
+    };
+    const callMs = dice.pick([20, 60, 350, 900]);
+    const ordered = { ...bulk, queue: `f${nth}`, callMs, usable: 1000 / callMs };
+    if (kind === 'one pace')
+      return { ...bulk, upstream: 'u1', queue: tenants[1] === 'a' ? bulk.queue : dice.pick(['q0', 'q1']) };
+    if (kind === 'lanes of one queue') return { ...ordered, queue: 'f0', tenant: 'a', partitionKey: `k${nth}` };
+    if (kind === 'pace') return nth === 1 ? { ...bulk, upstream: 'u1', usable: paceOfU1 } : bulk;
+    return nth === 1 || (nth === 2 && dice.next() < 0.5) ? ordered : bulk;
+  });
+  return {
+    upstreams: ['u0', 'u1'],
+    paced: ['u1'],
+    queues: Object.fromEntries(lanes.map(({ queue }) => [queue, queue.startsWith('f') ? { ordering: 'fifo' } : {}])),
+    limits,
+    workers: dice.several(1, 2, () => 16),
+    events: lanes.map(({ usable: _, ...lane }, id) => ({
+      ...lane,
+      kind: 'submit',
+      id,
+      count: 190,
+      atMs: dice.pick([0, dice.int(0, 1500)]),
+    })),
+    contest: {
+      untilMs,
+      rates: {
+        total: kind === 'one pace' ? Math.min(total, paceOfU1) : total,
+        usable: lanes.map(({ usable }) => usable),
+      },
+    },
   };
 }

@@ -12,8 +12,8 @@ interface Fault {
   readonly of: string;
   readonly right: string;
   readonly wrong: string;
-  /** Only backlogs show it. */
-  readonly inContests?: true;
+  /** Only one kind of scenario shows it: this seed, and the later ones of its kind. */
+  readonly firstSeed?: number;
   readonly withAccounts?: true;
 }
 
@@ -27,14 +27,14 @@ const faults: readonly Fault[] = [
     right: 'fn.next_lane_opens(p_group)',
     wrong: 'null::timestamptz',
   },
-  { name: 'no room is saved', of: 'free_room', right: ' - h.saved', wrong: '', inContests: true },
-  { name: 'turns are not charged', of: 'add_to_turns', right: ' + p_amount', wrong: '', inContests: true },
+  { name: 'no room is saved', of: 'free_room', right: ' - h.saved', wrong: '', firstSeed: 10 },
+  { name: 'turns are not charged', of: 'add_to_turns', right: ' + p_amount', wrong: '', firstSeed: 10 },
   {
     name: 'weights do not count',
     of: 'charge_turn',
     right: ' * min(r.weight) / f.weight',
     wrong: '',
-    inContests: true,
+    firstSeed: 10,
   },
   {
     name: 'a call is charged 1, whatever it costs',
@@ -48,7 +48,15 @@ const faults: readonly Fault[] = [
     right: 'fn.keep_bucket(c.memory, h)',
     wrong: 'c.memory',
   },
-  { name: 'a job overtakes a FIFO head that waits', of: 'judge_order', right: 'if found then', wrong: 'if false then' },
+  { name: 'a job overtakes a FIFO head that waits', of: 'judge_order', right: 'if found and', wrong: 'if false and' },
+  {
+    name: 'a job overtakes the one that tries after a stop',
+    of: 'judge_order',
+    right: 'not p_stop.probe_needs_other_job',
+    wrong: 'true',
+    firstSeed: 7,
+  },
+  { name: 'no room is kept for FIFO and paced lanes', of: 'free_room', right: ' - h.kept', wrong: '', firstSeed: 3 },
   {
     name: 'a claim ignores the sizes of accounts',
     of: 'partition_rules',
@@ -87,8 +95,10 @@ await withSimulation(async (simulation) => {
   for (const fault of faults.filter(({ name }) => name.includes(process.argv[2] ?? ''))) {
     let verdict: string | undefined;
     for (let nth = 1; nth <= mostSeeds && verdict === undefined; nth += 1) {
-      const scenario = fault.withAccounts ? drawWithAccounts(nth) : drawScenario(fault.inContests ? 10 * nth : nth);
-      if (scenario.contest !== undefined && !fault.inContests) continue;
+      const seed =
+        fault.firstSeed === undefined ? nth : fault.firstSeed + (fault.firstSeed === 10 ? 10 : 20) * (nth - 1);
+      const scenario = fault.withAccounts ? drawWithAccounts(seed) : drawScenario(seed);
+      if (scenario.contest !== undefined && fault.firstSeed === undefined) continue;
       await database.query(replacement(fault, fault.wrong));
       const failure = await simulation.run(scenario);
       await database.query(replacement(fault, fault.right));

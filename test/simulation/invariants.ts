@@ -1,6 +1,7 @@
 /** Watches the starts and ends of calls in one run, and throws at the first broken promise. */
 import { type Entry, Ledger } from './ledger.ts';
 import {
+  type Contest,
   capacityOf,
   costUnder,
   covers,
@@ -25,6 +26,9 @@ export type Promised =
   | 'bounded wait'
   | 'equal shares'
   | 'no error';
+
+/** A sliding window keeps a margin, saved room stands idle for a moment, and a run ends within a period. */
+const leastOfShare = 0.7;
 
 export class Violation extends Error {
   readonly promised: Promised;
@@ -110,7 +114,8 @@ export class Invariants {
     if (this.#scenario.queues[of.queue]!.ordering === 'fifo') {
       // After a stop, the next job of the lane tries once.
       const overtaking = this.calls.map((call) => call.job).filter(({ nth }) => nth > job.nth && !job.hasStopped);
-      const other = [...this.running, ...overtaking].find((each) => laneOf(each.of) === laneOf(of));
+      const trying = this.calls.map((call) => call.job).filter((each) => each.nth < job.nth && this.#isWaiting(each));
+      const other = [...this.running, ...overtaking, ...trying].find((each) => laneOf(each.of) === laneOf(of));
       if (other !== undefined) throw new Violation('FIFO order', `${nameOf(job)} and ${nameOf(other)}`);
     }
     this.running.add(job);
@@ -133,6 +138,12 @@ export class Invariants {
     const call = { job, atUs, entries };
     this.calls.push(call);
     return call;
+  }
+
+  /** It surely has not ended: Sluice itself could end it only after a stop, at its expiry, or after a change of a limit. */
+  #isWaiting({ end, hasStopped, expiresUs }: Job): boolean {
+    const isChanged = this.#scenario.events.some(({ kind }) => kind === 'change' || kind === 'size');
+    return end === undefined && !hasStopped && expiresUs === Number.POSITIVE_INFINITY && !isChanged;
   }
 
   /** Sluice itself ends only jobs that are late, too large for a limit, or the only cause of a stop. */
@@ -208,6 +219,25 @@ export class Invariants {
         if (Math.abs(own - others) > capacityOf(limit) + one.largest + other.largest + leftover) {
           throw new Violation('equal shares', `${one.tenant} got ${own}, ${other.tenant} got ${others}`);
         }
+      }
+    }
+  }
+
+  /**
+   * Max-min fairness: a lane gets an equal share, or all that it can use if that is less. The others divide the rest. The first
+   * quarter of the run does not count, because lanes take turns only once the window is full.
+   */
+  checkRates({ total, usable }: NonNullable<Contest['rates']>, beginUs: number, untilUs: number): void {
+    const fromUs = beginUs + (untilUs - beginUs) / 4;
+    const seconds = (untilUs - fromUs) / 1e6;
+    const lanes = usable.map((rate, id) => ({ id, rate: rate ?? total })).sort((one, other) => one.rate - other.rate);
+    let left = total;
+    for (const [nth, { id, rate }] of lanes.entries()) {
+      const share = Math.min(rate, left / (lanes.length - nth));
+      left -= share;
+      const got = this.calls.filter(({ job, atUs }) => job.of.id === id && atUs >= fromUs).length;
+      if (got < leastOfShare * share * seconds - 1) {
+        throw new Violation('equal shares', `lane ${id} got ${got} of ${Math.round(share * seconds)} calls`);
       }
     }
   }

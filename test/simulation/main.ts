@@ -1,6 +1,7 @@
 /**
  * Runs the simulation for a range of seeds: `--from 1 --seeds 10000`. `--shrink` makes each failure small and prints its
  * steps. `--scenario JSON` runs a scenario that was printed. `--accounts` draws scenarios in which accounts size the limits.
+ * `--step 20` takes every twentieth seed, and so one kind of scenario.
  */
 import { parseArgs } from 'node:util';
 import { drawScenario, drawWithAccounts } from './draw.ts';
@@ -11,6 +12,7 @@ const { values } = parseArgs({
   options: {
     from: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '1000' },
+    step: { type: 'string', default: '1' },
     shrink: { type: 'boolean', default: false },
     accounts: { type: 'boolean', default: false },
     scenario: { type: 'string' },
@@ -24,7 +26,9 @@ await withSimulation(async (simulation) => {
   const startMs = performance.now();
   let passed = 0;
   for (let done = 1; done <= seeds; done += 1) {
-    const failure = await simulation.run(values.scenario ? JSON.parse(values.scenario) : draw(from + done - 1));
+    const failure = await simulation.run(
+      values.scenario ? JSON.parse(values.scenario) : draw(from + (done - 1) * Number(values.step)),
+    );
     if (failure === null) passed += 1;
     else if (values.shrink) {
       const small = await shrink(simulation, failure);

@@ -3,6 +3,8 @@
 export interface Scenario {
   readonly seed: number;
   readonly upstreams: readonly string[];
+  /** The upstreams with `"pace": "even"`. */
+  readonly paced?: readonly string[];
   readonly queues: Readonly<Record<string, Queue>>;
   readonly limits: Readonly<Record<string, Limit>>;
   /** The slots of each worker. */
@@ -17,6 +19,8 @@ export interface Contest {
   readonly untilMs: number;
   /** The limit that all jobs compete for. Absent: shares are not compared. */
   readonly bottleneck?: string;
+  /** Each submission is one lane with an equal claim. Per second: what all may start, and what each can use by itself. */
+  readonly rates?: { readonly total: number; readonly usable: readonly (number | null)[] };
 }
 
 export interface Queue {
@@ -52,7 +56,16 @@ export interface Sizing {
   readonly forMs?: number;
 }
 
-export type Outcome = 'success' | 'failure' | 'retry' | 'throttle' | 'bare_throttle' | 'never_left' | 'hold' | 'stop';
+export type Outcome =
+  | 'success'
+  | 'failure'
+  | 'retry'
+  | 'broken'
+  | 'throttle'
+  | 'bare_throttle'
+  | 'never_left'
+  | 'hold'
+  | 'stop';
 
 /** Equal jobs in one lane. */
 export interface Submission {

@@ -4,7 +4,7 @@ import type { Failure, Simulation } from './simulation.ts';
 
 /** Fields that a scenario is valid without. */
 const optional = new Set(
-  `weight ordering burst scope by_partition shares_cooldown max_in_flight cost_from settle_from partitionKey priority
+  `paced weight ordering burst scope by_partition shares_cooldown max_in_flight cost_from settle_from partitionKey priority
    cost costs estimate actual runInMs expiresInMs callMs outcomes`.split(/\s+/),
 );
 const lists = new Set(['events', 'workers', 'outcomes']);
@@ -27,6 +27,7 @@ export async function shrink(simulation: Simulation, first: Failure): Promise<Fa
 function smaller(scenario: Scenario): Scenario[] {
   const scenarios = variants(scenario, '') as Scenario[];
   if (scenario.contest === undefined) return scenarios.filter(({ workers }) => workers.length > 0);
+  if (scenario.contest.rates !== undefined) return [];
   // Other changes could remove the bottleneck, without which a contest promises nothing.
   return scenarios.filter(({ events }) => events.length < scenario.events.length);
 }

@@ -35,6 +35,12 @@ const settlements: Record<Outcome, Partial<SettleRow>> = {
     status: 400,
   },
   retry: { next: { kind: 'scheduled', reason: null, delayMs: retryMs }, outcome: 'error', status: 500 },
+  broken: {
+    next: { kind: 'scheduled', reason: null, delayMs: retryMs },
+    outcome: 'unknown',
+    status: null,
+    answeredWithoutThrottle: false,
+  },
   throttle: throttledFor(2000),
   bare_throttle: throttledFor(null),
   never_left: neverLeft,
@@ -95,16 +101,18 @@ export class World {
       if (nextUs > patienceUs) throw new Violation('every job ends', 'jobs wait, and nothing starts');
       await this.#setClock(nextUs);
     }
-    this.#invariants.checkWaits(untilUs);
+    if (contest.rates === undefined) this.#invariants.checkWaits(untilUs);
     if (contest.bottleneck !== undefined) this.#invariants.checkShares(contest.bottleneck);
+    if (contest.rates !== undefined) this.#invariants.checkRates(contest.rates, this.#beginUs, untilUs);
   }
 
   async #setUp(): Promise<void> {
-    const { seed, upstreams, queues, limits, workers, events } = this.#scenario;
+    const { seed, upstreams, paced, queues, limits, workers, events } = this.#scenario;
     await this.#store.database.query('select setseed($1)', [(seed % 1e6) / 1e6]);
     await this.#store.setClock(this.#nowUs);
     for (const name of upstreams) {
-      await putDefinition(this.#definitions, 'upstreams', name, { base_url: 'https://api.example.test' });
+      const pace = paced?.includes(name) ? 'even' : 'auto';
+      await putDefinition(this.#definitions, 'upstreams', name, { base_url: 'https://api.example.test', pace });
     }
     for (const [name, queue] of Object.entries(queues)) await putDefinition(this.#definitions, 'queues', name, queue);
     for (const [name, limit] of Object.entries(limits)) await this.#putLimit(name, limit);
@@ -316,7 +324,7 @@ export class World {
     if (outcome === 'success') job.end = 'succeeded';
     else if (outcome === 'failure') job.end = 'failed';
     else this.#notify();
-    if (outcome === 'retry') job.dueUs = this.#nowUs + retryMs * 1000;
+    if (outcome === 'retry' || outcome === 'broken') job.dueUs = this.#nowUs + retryMs * 1000;
     if (outcome === 'hold') this.#after(repairMs, () => this.#cancel([job]));
     if (outcome === 'stop') {
       job.hasStopped = true;

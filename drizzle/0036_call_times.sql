@@ -1,0 +1,1 @@
+ALTER TABLE "sluice"."lanes" ADD COLUMN "call_s" double precision;

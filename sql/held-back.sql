@@ -1,0 +1,113 @@
+-- A lane is held back if only its FIFO order or its pace keeps its next job waiting. It cannot take its share of a window at
+-- once, as other lanes can. So lanes that are ahead of it in the turn leave it the room that it can use before more room
+-- returns. A slow lane keeps little room, and a lane that has had its share keeps none.
+
+create function fn.holds_back(p_closed_by text) returns boolean language sql immutable as $$
+  select p_closed_by in ('fifo', 'pace')
+$$;
+
+create function fn.may_hold_back(m fn.member) returns boolean language sql immutable as $$
+  select (m.lane_group).fifo or m.pace_mode is not null
+$$;
+
+-- How soon and how often a lane can start calls. `spacing_s` is null if it has neither an order nor a pace.
+create function fn.waiter_of(g sluice.lane_groups, l sluice.lanes, p_weight float8, p_now timestamptz) returns fn.waiter
+language plpgsql stable as $$
+declare
+  w fn.waiter;
+  running_s float8;
+begin
+  w.flow := row(g.id, l.tenant, p_weight, null, null, false, false, null)::fn.flow;
+  w.lane_id := l.id;
+  w.virtual_time := l.virtual_time;
+  select p.next_at, 1 / p.per_second, p.upstream || '/' || p.partition_key into w.next_at, w.spacing_s, w.pace
+    from fn.paces_in_force(p_now) p
+   where p.upstream = g.upstream and p.partition_key collate "C" in ('', fn.cooldown_scope(g, l.partition_key))
+   order by p.per_second, p.partition_key desc limit 1;
+  if not g.fifo then return w; end if;
+  w.spacing_s := greatest(w.spacing_s, l.call_s, 0.001);
+  select date_part('epoch', p_now - r.admitted_at) into running_s from sluice.running_jobs r
+   where r.counted and r.group_id = g.id and r.lane_id = l.id limit 1;
+  if not found then return w; end if;
+  -- A call that has outlasted the one before it is expected to take as long again.
+  w.pace := null;
+  w.spacing_s := greatest(w.spacing_s, 2 * running_s * (running_s >= w.spacing_s)::int);
+  w.next_at := greatest(w.next_at, p_now + (w.spacing_s - running_s) * interval '1 second');
+  return w;
+end $$;
+
+-- The lanes of a group that wait for their order or for the pace of their partition. It reads only those that open first.
+create function fn.held_back_lanes(p_group int) returns sluice.lanes[] language plpgsql stable as $$
+begin
+  return array(select x.lane from (select l as lane from sluice.lanes l where l.group_id = p_group and l.closed_by <> 'empty'
+                                    order by l.opens_at limit fn.most_groups() / 2) x
+                where fn.holds_back((x.lane).closed_by));
+end $$;
+
+-- The windows with this lane as a waiter in those that p_contested names.
+create function fn.add_waiter(p_windows fn.held_window[], p_contested text[], m fn.member, l sluice.lanes, p_now timestamptz)
+returns fn.held_window[] language plpgsql as $$
+declare
+  w fn.waiter;
+begin
+  for i in 1 .. cardinality(p_windows) loop
+    continue when (p_windows[i].rule).name <> all (p_contested) or cardinality(p_windows[i].waiters) >= 2 * fn.most_groups();
+    if w.lane_id is null then w := fn.waiter_of(m.lane_group, l, m.weight, p_now); end if;
+    w.cost := (fn.next_costs(l.id, p_windows[i:i]))[1];
+    if w.next_at > p_now and w.cost is not null then p_windows[i].waiters := p_windows[i].waiters || w; end if;
+  end loop;
+  return p_windows;
+end $$;
+
+-- The window with the room that lane l of flow f leaves to the waiters. It is the most that they would lack at any moment:
+-- what they can use until then, up to their lag, less the room that returns until then.
+create function fn.keep_room(h fn.held_window, f fn.flow, l sluice.lanes, p_unit bigint, p_now_us bigint) returns fn.held_window
+language plpgsql stable as $$
+declare
+  capacity bigint := fn.turn_capacity(h.rule);
+  moments timestamptz[] := '{}';
+  returned bigint[] := '{}';
+  least_weight float8;
+  cost bigint;
+  step bigint;
+begin
+  h.kept := 0;
+  if h.waiters is null or coalesce((h.rule)."limit", 0) = 0 then return h; end if;
+  -- In small turns, because the lag grows with each.
+  h.budget := least(h.budget, capacity / 8);
+  select least(f.weight, min((w.flow).weight)), greatest(1, min(w.cost)) into least_weight, cost from unnest(h.waiters) w;
+  step := cost;
+  while step <= least((h.state).used, capacity) loop
+    moments := moments || fn.opens_at(h.state, h.rule, p_now_us, least(capacity, fn.window_room(h.state, h.rule) + step));
+    returned := returned || step - cost;
+    step := 2 * step;
+  end loop;
+  moments := moments || fn.at_us(coalesce(fn.window_ends_us(h.state, h.rule, p_now_us), fn.full_window_ends_us(h.rule, p_now_us)));
+  returned := returned || (h.state).used;
+  with waiter as (
+    -- Waiters of another tenant share the lag of that tenant, and waiters of another group the lag of that group.
+    select case when (w.flow).tenant <> f.tenant then (w.flow).tenant
+                when (w.flow).group_id <> f.group_id then ' ' || (w.flow).group_id else '  ' || w.lane_id end as rival,
+           capacity * case when (w.flow).tenant = f.tenant and (w.flow).group_id = f.group_id then (l.virtual_time - w.virtual_time) / p_unit
+                           else fn.lead_over((h.state).turns, f, w.flow) * (w.flow).weight / least_weight end as lag,
+           w.next_at, w.spacing_s, w.cost::float8 / count(*) over (partition by coalesce(w.pace, w.lane_id::text)) as cost
+      from unnest(h.waiters) w),
+  need as (
+    select t.nth, t.returned,
+           least(max(w.lag), sum(w.cost * greatest(0, ceil(date_part('epoch', t.at - w.next_at) / w.spacing_s)))) as room
+      from waiter w cross join unnest(moments, returned) with ordinality t (at, returned, nth)
+     where w.lag > 0 and t.at < 'infinity' group by t.nth, t.returned, w.rival)
+  select coalesce(greatest(0, max(x.lack)), 0) into h.kept
+    from (select ceil(sum(n.room) - 1e-6) - n.returned as lack from need n group by n.nth, n.returned) x;
+  return h;
+end $$;
+
+-- Records how long the calls of FIFO lanes took. It is only an estimate, so locked lanes are skipped.
+create function fn.note_call_times(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
+begin
+  update sluice.lanes x set call_s = c.call_s
+    from (select l.id, date_part('epoch', p_now - e.admitted_at) as call_s
+            from unnest(p_ended) e join sluice.lane_groups g on g.id = any (array[e.group_id]) and g.fifo
+            join sluice.lanes l on l.id = any (array[e.lane_id]) for no key update of l skip locked) c
+   where x.id = any (array[c.id]);
+end $$;

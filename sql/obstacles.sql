@@ -74,7 +74,7 @@ begin
       select t.upstream is not null as refused, count(distinct n.partition_key) as partitions,
              (array_agg(n.partition_key::text order by (n.s).at desc))[:20] as partition_keys,
              (array_agg((n.s).status order by (n.s).at desc))[1] as status,
-             left((array_agg((n.s).message order by (n.s).at desc))[1], case when t.upstream is null then 200 else 600 end) as message
+             fn.start_of((array_agg((n.s).message order by (n.s).at desc))[1], case when t.upstream is null then 200 else 600 end) as message
         from (select s, l.partition_key from sluice.stops s
                 join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
                where g.upstream = p_upstream and (p_keys is null or l.partition_key = any (p_keys))
@@ -85,7 +85,7 @@ begin
   return query
     select jsonb_build_object('is', 'no_token', 'upstream', p_upstream, 'partitions', count(*),
                               'partition_keys', (array_agg(t.partition_key::text order by t.failures desc))[:20],
-                              'error', left((array_agg(t.error order by t.failures desc))[1], 200))
+                              'error', fn.start_of((array_agg(t.error order by t.failures desc))[1], 200))
       from (select * from sluice.tokens x
              where x.upstream = p_upstream and (p_keys is null or x.partition_key = any (p_keys || '{""}'))
                and x.fetch_at is not null and x.failures > 0 and x.refused_at is null

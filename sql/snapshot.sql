@@ -165,7 +165,7 @@ $$;
 -- that failed lately with no success since, and the jobs that are retried next.
 create function fn.unsent_calls(p_now timestamptz)
 returns table (upstream text, error text, job_id uuid, at timestamptz) language sql stable as $$
-  select distinct on (j.upstream) j.upstream::text, left(a.error, 400), a.job_id, a.ended_at
+  select distinct on (j.upstream) j.upstream::text, fn.start_of(a.error, 400), a.job_id, a.ended_at
     from ((select c.job_id from sluice.cooldowns c where c.reason = 'outage' and c.ramp = 1 limit 100)
           union
           (select f.job_id from sluice.recent_failures f where f.at > p_now - interval '1 hour' order by f.at desc limit 100)
@@ -187,7 +187,7 @@ returns table (upstream text, of_account boolean, refused boolean, partitions bi
 language sql stable as $$
   select g.upstream::text, a.upstream is not null, t.upstream is not null, count(distinct l.partition_key),
          (array_agg(l.partition_key::text order by s.at desc))[:20],
-         (array_agg(s.status::int order by s.at desc))[1], left((array_agg(s.message order by s.at desc))[1], case when count(t.upstream) > 0 then 600 else 200 end),
+         (array_agg(s.status::int order by s.at desc))[1], fn.start_of((array_agg(s.message order by s.at desc))[1], case when count(t.upstream) > 0 then 600 else 200 end),
          (array_agg(s.job_id order by s.at desc))[1], max(s.at),
          (select coalesce(sum(w.n), 0)::bigint from unnest((array_agg(l.id order by s.at desc))[:20]) x (id)
            cross join lateral fn.lane_work(x.id, null, null, 1000) w)
@@ -205,7 +205,7 @@ $$;
 create function fn.failing_tokens()
 returns table (upstream text, partitions bigint, partition_keys text[], failures int, error text) language sql stable as $$
   select t.upstream::text, count(*), (array_agg(t.partition_key::text order by t.failures desc))[:20], max(t.failures),
-         left((array_agg(t.error order by t.failures desc))[1], 200)
+         fn.start_of((array_agg(t.error order by t.failures desc))[1], 200)
     from fn.wanted_tokens() w
    cross join lateral (select * from sluice.tokens x where x.upstream = w.upstream and x.fetch_at is not null
                         order by x.fetch_at desc limit 1000) t
@@ -217,7 +217,7 @@ $$;
 create function fn.recent_failures(p_now timestamptz)
 returns table (upstream text, reason text, status int, jobs bigint, job_id uuid, message text, first_at timestamptz) language sql stable as $$
   select j.upstream::text, d.reason, d.status::int, count(*), (array_agg(d.job_id order by d.ended_at desc))[1],
-         left((array_agg(d.message order by d.ended_at desc))[1], 200), min(d.ended_at)
+         fn.start_of((array_agg(d.message order by d.ended_at desc))[1], 200), min(d.ended_at)
     from (select * from sluice.done_jobs x where x.state = 'failed' and x.state <> 'succeeded' and x.dismissed_at is null
           order by x.job_id desc limit 1000) d
    cross join lateral (select y.upstream from sluice.jobs y where y.id = d.job_id offset 0) j

@@ -72,7 +72,7 @@ for (const encoding of ['LATIN1', 'SQL_ASCII']) {
       '/200': '{"name":"Ł é 😀"}',
       '/201': '{"name":"é"}',
       '/202': JSON.stringify({ name: 'Ł'.repeat(50_000) }),
-      '/400': '{"message":"no Ł"}',
+      '/400': JSON.stringify({ message: `x${'Ł'.repeat(400)}` }),
       '/422': '{"message":"no \\u0141"}',
     };
     const api = createServer(({ url }, response) => {
@@ -91,5 +91,9 @@ for (const encoding of ['LATIN1', 'SQL_ASCII']) {
       const answer = await fetch(`${client.baseUrl}/v1/jobs/${id}/answer`);
       t.equal(await answer.text(), bodies[path]);
     }
+    const refused = ['a', 'b'].map((key) => ({ idempotency_key: key, path: '/401' }));
+    bodies['/401'] = bodies['/400']!;
+    const { batch_id } = await client.submit('api', refused);
+    await eventually('a stopped lane', async () => JSON.stringify(await client.batch(batch_id)).includes('"stopped"'));
   });
 }

@@ -40,8 +40,10 @@ export async function copyAccounts(
     [[...new Set(upstreams)]],
   );
   for (const { name } of withAccounts) {
-    const defined = await to.query('select from sluice.upstreams where name = $1', [name]);
-    if (defined.length === 0) return `the other cell has no upstream ${name}; create it there with "paused": true`;
+    const [here, there] = [await accountSecretsOf(from, name), await accountSecretsOf(to, name)];
+    if (there === undefined) return `the other cell has no upstream ${name}; create it there with "paused": true`;
+    // Otherwise a text that a customer has typed could be a secret there.
+    if (here !== there) return `the upstream ${name} differs in the other cell; set "account_secrets": ${here} there`;
   }
   for (const { name } of withAccounts) {
     let after: string | null = null;
@@ -49,6 +51,15 @@ export async function copyAccounts(
     while (after !== null);
   }
   return counts;
+}
+
+/** As JSON text, in alphabetical order. undefined: the cell has no such upstream. */
+async function accountSecretsOf(cell: Database, upstream: string): Promise<string | undefined> {
+  const [row] = await cell.query<{ names: string[] | null }>(
+    `select definition -> 'account_secrets' as names from sluice.upstreams where name = $1`,
+    [upstream],
+  );
+  return row && JSON.stringify(row.names && [...new Set(row.names)].sort());
 }
 
 /**

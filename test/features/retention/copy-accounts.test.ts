@@ -49,6 +49,20 @@ t.test('accounts are copied at once, and refresh tokens move when the old cell i
   t.same(server.refreshed, ['refresh-token-0', 'refresh-token-1']);
 });
 
+t.test('nothing is copied to a cell in which the plain text of an account would be a secret', async (t) => {
+  const { url } = await recordingServer(t);
+  const [old, young] = [await useVault(t, url), await useVault(t, url)];
+  const copy = () => copyAccounts(old.database, young.database, ['api']);
+  await old.putApi({ account_secrets: [] });
+  await old.putAccount('a', bearer(`\${API_KEY}`));
+  for (const account_secrets of [null, ['API_KEY']]) {
+    await young.putApi({ account_secrets });
+    t.match(await copy(), 'set "account_secrets": [] there');
+  }
+  await young.putApi({ account_secrets: [] });
+  t.match(await copy(), { copied: 1 });
+});
+
 t.test('nothing is copied to a cell without the upstream, or from a release without accounts', async (t) => {
   const { url } = await recordingServer(t);
   const [old, young] = [await useVault(t, url), await useVault(t, url)];

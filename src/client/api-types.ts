@@ -3782,6 +3782,17 @@ export type DeleteApiKeyData = unknown;
 
 export type GetMeData = Me;
 
+export interface GetUpstreamAliasesParams {
+  /** Name of the upstream */
+  name: string;
+}
+
+/** The aliases */
+export interface GetUpstreamAliasesData {
+  /** Their names */
+  aliases: string[];
+}
+
 export interface GetBatchParams {
   /**
    * Seconds to wait for the end of the batch: answers when it is `completed` or `cancelled`, or the time is up, with the batch as it stands then

@@ -19,6 +19,7 @@ import type {
   Explanation,
   FailureGroup,
   FailureGroups,
+  GetUpstreamAliasesData,
   Job,
   JobEvent,
   JobSummary,
@@ -361,6 +362,12 @@ export class SluiceClient {
   /** Dismisses a job that you no longer need. */
   dismissJob(jobId: string, options: CallOptions = {}): Promise<DismissedJob> {
     return this.call('POST', `${jobPath(jobId)}/dismiss`, { ...options, repeatable: true });
+  }
+
+  /** The names of the other upstreams with the same `base_url`, headers and credentials. */
+  async upstreamAliases(name: string, options: CallOptions = {}): Promise<string[]> {
+    const path = `/v1/upstreams/${encodeURIComponent(name)}/aliases`;
+    return (await this.call<GetUpstreamAliasesData>('GET', path, options)).aliases;
   }
 
   /** The receipt of a key. */

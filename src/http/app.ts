@@ -15,6 +15,7 @@ import { answerRoutes } from '../features/answers/routes.ts';
 import { batchFileRoutes } from '../features/batch-files/routes.ts';
 import { batchOperationRoutes } from '../features/batches/operation-routes.ts';
 import { batchReadRoutes } from '../features/batches/routes.ts';
+import { aliasRoute } from '../features/definitions/alias-route.ts';
 import { adminPresetRoutes } from '../features/definitions/preset-routes.ts';
 import { adminDefinitionRoutes } from '../features/definitions/routes.ts';
 import { batchFailureRoutes } from '../features/failures/batch-routes.ts';
@@ -155,6 +156,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
     adminOverviewRoutes(scope, deps);
     adminApiKeyRoutes(scope, deps);
     meRoutes(scope, deps);
+    aliasRoute(scope, deps);
     batchRoutes(scope, { ...deps, threads });
     batchReadRoutes(scope, { ...deps, threads });
     batchOperationRoutes(scope, deps);

@@ -46,6 +46,7 @@ t.test('every route of the document has a method, and no method asks for another
       client.getBatchFile('ID'),
       client.getBatchFileInfo('ID'),
     ],
+    client.upstreamAliases('ID'),
     client.getReceipt('ID'),
     client.putReceipt('ID'),
     client.lookUpReceipts(['ID']),

@@ -1,0 +1,32 @@
+/** Finds the upstreams that lead to the same account of the same API. A call to one of them has the effect of a call to the others. */
+import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
+import { isSameAddress, type Upstream } from '../../engine/definitions/definitions.ts';
+import { listStored, type Stored } from '../../engine/definitions/stored-definitions.ts';
+import type { DefinitionDependencies } from './change-definitions.ts';
+
+const pageSize = 1_000;
+
+/** The names of the other upstreams with the same `base_url`, headers and credentials. */
+export async function aliasesOf(deps: DefinitionDependencies, own: Stored<'upstreams'>): Promise<string[]> {
+  const isAlike = ({ name, definition }: Stored<'upstreams'>) =>
+    name !== own.name &&
+    isSameAddress(definition.base_url, own.definition.base_url) &&
+    headersOf(definition) === headersOf(own.definition);
+  const names: string[] = [];
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const page: Stored<'upstreams'>[] = await listStored(deps.database, 'upstreams', after, pageSize);
+    names.push(...page.filter(isAlike).map(({ name }) => name));
+    after = page[pageSize - 1]?.name;
+  }
+  const places = [own.name, ...names].map((upstream) => ({ upstream, partitionKey: '' }));
+  // null: there are none. undefined: they cannot be opened, so they may equal any others.
+  const [mine, ...others] = (await readCredentialStates(deps.database, places)).map(
+    (state, at) => state && deps.vault?.open(state.sealed, places[at]!),
+  );
+  return names.filter((_, at) => mine === undefined || others[at] === undefined || others[at] === mine);
+}
+
+function headersOf({ headers }: Upstream): string {
+  const lines = Object.entries(headers).map(([name, value]) => `${name.toLowerCase()}:${value}`);
+  return JSON.stringify(lines.sort());
+}

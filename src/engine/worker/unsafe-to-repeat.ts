@@ -1,6 +1,6 @@
 /**
  * Decides which jobs a crash can harm. A worker has at most one such job in doubt for each slot: the job keeps its slot until
- * its outcome is written, and its group gets no prefetched jobs. `outcome/settle.ts` decides what becomes of it after a crash.
+ * its outcome is written, and its group gets no prefetched jobs. `outcome/settle.ts` decides where such a job goes after a crash.
  */
 import type { Upstream } from '../definitions/definitions.ts';
 import { attemptsSpent, keyMayBeForgotten, mayActTwice, type SettledJob } from '../outcome/settle.ts';

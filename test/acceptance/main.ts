@@ -24,6 +24,7 @@ import { databases } from './databases.ts';
 import { distantDatabase } from './distant-database.ts';
 import { failover } from './failover.ts';
 import { fairShares } from './fair-shares.ts';
+import { fifoCost } from './fifo-cost.ts';
 import { killsWithoutKeys } from './kills-without-keys.ts';
 import { manyAccounts } from './many-accounts.ts';
 import { manyKeys } from './many-keys.ts';
@@ -51,6 +52,7 @@ const conditions: Readonly<Record<string, Condition>> = {
   answers,
   apis,
   'fair-shares': fairShares,
+  'fifo-cost': fifoCost,
   'token-quota': tokenQuota,
   'worker-slots': workerSlots,
   oauth,

@@ -85,6 +85,8 @@ declare
   names text[] := '{}';
   m fn.member;
   held fn.held_window[];
+  locked int[] := '{}';
+  rival sluice.lane_groups;
 begin
   k := row('{}', '{}', '{}', '{}', '{}', false, null);
   for nth in 1 .. fn.most_groups() loop
@@ -93,7 +95,7 @@ begin
     held := case when m.weight is not null and not (m.gate).busy and (m.gate).opens_at is null
                  then fn.hold_windows(fn.rules_of((m.lane_group).shared_limits || (m.lane_group).process_limits, names), '', c.memory) end;
     if held is null then
-      if (m.gate).opens_at is null then k.busy := true; else perform fn.close_group(groups[nth], m.gate); end if;
+      if (m.gate).opens_at is null then locked := locked || groups[nth]; else perform fn.close_group(groups[nth], m.gate); end if;
       k.left_out := k.left_out || groups[nth];
       continue;
     end if;
@@ -112,6 +114,13 @@ begin
   end loop;
   k.now_us := fn.clock_us();
   k.windows := fn.roll_windows(k.windows, k.now_us);
+  k.busy := locked <> '{}';
+  if k.busy and k.windows <> '{}' then
+    for rival in select * from sluice.lane_groups x where x.id = any (locked) loop
+      k.windows := fn.add_waiters(k.windows, rival.shared_limits || rival.process_limits, rival,
+                                  fn.held_back_lanes(rival.id) || fn.front_lanes(rival.id, fn.open_tenants(rival)), fn.at_us(k.now_us));
+    end loop;
+  end if;
   return fn.find_flows(k, c.memory);
 end $$;
 
@@ -134,7 +143,6 @@ declare
   tenants text[];
   contested text[];
   is_full boolean;
-  l sluice.lanes;
 begin
   if cardinality(k.members) > 1 then
     k.members := array(select m from unnest(k.members) m order by (m.lane_group).served_at, (m.lane_group).id);
@@ -154,9 +162,7 @@ begin
     end loop;
     if contested = '{}' then continue; end if;
     if windows <> '{}' and fn.may_hold_back(k.members[i]) then
-      foreach l in array fn.held_back_lanes(g.id) loop
-        k.windows := fn.add_waiter(k.windows, contested, k.members[i], l, v_now);
-      end loop;
+      k.windows := fn.add_waiters(k.windows, contested, g, fn.held_back_lanes(g.id), v_now);
     end if;
     k.turns := k.turns || (select jsonb_object_agg(n, coalesce((select (w.state).turns from unnest(windows) w where (w.rule).name = n),
                                                                p_memory -> 'groups' -> n, '{}')) from unnest(contested) n);

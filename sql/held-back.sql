@@ -1,5 +1,5 @@
 -- A lane is held back if only its FIFO order or its pace keeps its next job waiting. It cannot take its share of a window at
--- once, as other lanes can. So lanes that are ahead of it in the turn leave it the room that it can use before more room
+-- once, as other lanes can. So lanes that are ahead in the turn leave it the room that it can use before more room
 -- returns. A slow lane keeps little room, and a lane that has had its share keeps none.
 
 create function fn.holds_back(p_closed_by text) returns boolean language sql immutable as $$
@@ -44,19 +44,34 @@ begin
                 where fn.holds_back((x.lane).closed_by));
 end $$;
 
--- The windows with this lane as a waiter in those that p_contested names.
-create function fn.add_waiter(p_windows fn.held_window[], p_contested text[], m fn.member, l sluice.lanes, p_now timestamptz)
-returns fn.held_window[] language plpgsql as $$
+-- The windows with these lanes of a group as waiters, in those that p_contested names. A lane that is open counts too: its flow
+-- waits for a pace, or could not be judged because a settle has locked it.
+create function fn.add_waiters(p_windows fn.held_window[], p_contested text[], g sluice.lane_groups, p_lanes sluice.lanes[],
+  p_now timestamptz) returns fn.held_window[] language plpgsql as $$
 declare
+  weight float8 := fn.weight_of((select q.definition from sluice.queues q where q.name = g.queue));
+  l sluice.lanes;
   w fn.waiter;
 begin
-  for i in 1 .. cardinality(p_windows) loop
-    continue when (p_windows[i].rule).name <> all (p_contested) or cardinality(p_windows[i].waiters) >= 2 * fn.most_groups();
-    if w.lane_id is null then w := fn.waiter_of(m.lane_group, l, m.weight, p_now); end if;
-    w.cost := (fn.next_costs(l.id, p_windows[i:i]))[1];
-    if w.next_at > p_now and w.cost is not null then p_windows[i].waiters := p_windows[i].waiters || w; end if;
+  foreach l in array p_lanes loop
+    w := fn.waiter_of(g, l, weight, p_now);
+    continue when w.spacing_s is null or l.closed_by is not null and (w.next_at > p_now) is not true;
+    w.next_at := greatest(w.next_at, p_now);
+    for i in 1 .. cardinality(p_windows) loop
+      continue when (p_windows[i].rule).name <> all (p_contested) or cardinality(p_windows[i].waiters) >= 2 * fn.most_groups();
+      w.cost := (fn.next_costs(l.id, p_windows[i:i]))[1];
+      if w.cost is not null then p_windows[i].waiters := p_windows[i].waiters || w; end if;
+    end loop;
   end loop;
   return p_windows;
+end $$;
+
+-- The first open lane of each of these tenants.
+create function fn.front_lanes(p_group int, p_tenants text[]) returns sluice.lanes[] language plpgsql stable as $$
+begin
+  return array(select x.lane from unnest(p_tenants) t (tenant) cross join lateral (
+    select l as lane from sluice.lanes l where l.group_id = p_group and l.tenant = t.tenant and l.closed_by is null
+     order by l.virtual_time, l.id limit 1) x);
 end $$;
 
 -- The window with the room that lane l of flow f leaves to the waiters. It is the most that they would lack at any moment:

@@ -31,10 +31,8 @@ begin
   end if;
   r.busy := gate.busy;
   r.gate := gate;
-  if gate.closed_by = 'pace' and f.contested <> '{}' then
-    select * into l from sluice.lanes x where x.group_id = g.id and x.tenant = f.tenant and x.closed_by is null
-     order by x.virtual_time, x.id limit 1;
-    if found then r.windows := fn.add_waiter(r.windows, f.contested, m, l, v_now); end if;
+  if (gate.busy or gate.closed_by = 'pace') and f.contested <> '{}' then
+    r.windows := fn.add_waiters(r.windows, f.contested, g, fn.front_lanes(g.id, array[f.tenant]), v_now);
   end if;
   if gate.busy or gate.opens_at is not null then return r; end if;
   r.gate := fn.open_gate();
@@ -45,6 +43,9 @@ begin
                   order by x.virtual_time, x.id limit most for no key update skip locked);
   -- Another claim has locked all lanes.
   r.busy := lanes = '{}';
+  if r.busy and f.contested <> '{}' then
+    r.windows := fn.add_waiters(r.windows, f.contested, g, fn.front_lanes(g.id, array[f.tenant]), v_now);
+  end if;
   if m.has_lane_gates then closable := fn.lock_to_close(array(select x.id from unnest(lanes) x)); end if;
   -- Another lane can supply the probe of the whole upstream, but not the probe of a partition.
   gate.probe_needs_other_job := gate.probe_excludes_job is not null and cardinality(lanes) > 1;
@@ -78,7 +79,9 @@ begin
         r.costs[w] := r.costs[w] + t.costs[w];
       end loop;
     end if;
-    if t.is_held_back and f.contested <> '{}' then r.windows := fn.add_waiter(r.windows, f.contested, m, l, v_now); end if;
+    if (t.busy or t.is_held_back) and f.contested <> '{}' then
+      r.windows := fn.add_waiters(r.windows, f.contested, g, array(select x from sluice.lanes x where x.id = l.id), v_now);
+    end if;
     continue when t.busy or t.is_closed;
     if t.is_drained then
       -- The only lane stays open until a claim finds no job in it, so that it is not closed and opened for each job.

@@ -47,8 +47,7 @@ begin
   if not found then return false; end if;
   if not exists (
     select from (
-      select (select l from sluice.lanes l where l.group_id = g.id and l.tenant = t and l.closed_by is null order by l.virtual_time, l.id limit 1)
-        from unnest(fn.open_tenants(g)) t
+      select l from unnest(fn.front_lanes(g.id, fn.open_tenants(g))) l
       union all
       (select l from sluice.lanes l where l.group_id = g.id and l.closed_by <> 'empty' and l.opens_at < p_soon - interval '2 seconds'
         order by l.opens_at limit 1)) front (lane)

@@ -1,5 +1,7 @@
 /** FIFO and paced lanes: their share of a window, their order after a stop, and what a claim reads for them. */
+import pg from 'pg';
 import t from 'tap';
+import { fn } from '../../src/db/functions.ts';
 import type { ClaimedJob } from '../../src/engine/job.ts';
 import { stoppedLane } from '../support/claims.ts';
 import { readsOver } from '../support/rows-read.ts';
@@ -40,6 +42,25 @@ t.test('a paced upstream gets half of a window beside an upstream without a pace
   const paced = countOf(calls, { upstream: 'paced' });
   t.ok(calls.length >= 140, `${calls.length} of 160 calls`);
   t.ok(paced >= 0.42 * calls.length && paced <= 0.58 * calls.length, `${paced} of them paced`);
+});
+
+t.test('a paced upstream keeps its room while a settle has locked it', async (t) => {
+  const store = await useSteppedClaims(t);
+  await store.putUpstream('paced', { pace: 'even' });
+  await store.putLimit('shared', { limit: 40, per: 2, upstreams: ['api', 'paced'] });
+  for (const upstream of ['paced', 'api']) {
+    await store.addJobs({ count: 100, upstream });
+    await store.wait(0.001);
+  }
+  const first = await store.claimAll(32);
+  const settle = new pg.Client({ connectionString: store.connectionString });
+  await settle.connect();
+  await settle.query(`begin; select ${fn}.lock_upstream('paced')`);
+  await store.wait(0.3);
+  const meanwhile = await store.claimAll(32);
+  await settle.end();
+  const bulk = countOf([...first, ...meanwhile], { upstream: 'api' });
+  t.ok(bulk >= 15 && bulk <= 25, `${bulk} of 40 calls for the other upstream`);
 });
 
 t.test('a FIFO lane with slow calls keeps only the room that it can use', async (t) => {

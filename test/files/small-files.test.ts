@@ -55,6 +55,7 @@ t.test('the error message of a program makes no rows, and a table still does', a
     for (const name of ['a.json', 'a.JSONL', 'a.ndjson.gz']) t.equal(await kind(text, name), 'items');
   }
   t.match(await refusal('sh: jq: not found\nexit 1\n', { path: '/orders' }), /error message.*--header-row 1/);
+  t.equal(await kind(`id,log\n1,"It broke:\n${traceback.replaceAll('"', '""')}"\n`, 'reports.csv'), 'table');
   t.equal(await kind('email\na@example.com\n', 'a.csv'), 'table');
   t.equal(await kind('id,name\n1,a\n', 'a.json'), 'table');
 });

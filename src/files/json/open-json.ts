@@ -102,7 +102,9 @@ function layoutOf(head: string): 'lines' | 'values' | undefined {
   const lines = head.split(/[\r\n]+/, sampleSize);
   if (/^\{\s*(?:["}]|$)/.test(head)) return goesOn(lines[0]!) && lines.length > 1 ? 'values' : 'lines';
   // The program that should have written the lines has failed. The commas of its message would make a table.
-  if (lines.includes('Traceback (most recent call last):')) return 'lines';
+  const traceback = lines.indexOf('Traceback (most recent call last):');
+  // After an open quote, it is the text of a cell.
+  if (traceback !== -1 && lines.slice(0, traceback).join('').split('"').length % 2 === 1) return 'lines';
   // The first line can be broken like any other, or be a comment. In CSV, the quotes of an object would be doubled.
   const isObject = (line: string) => line.startsWith('{"') && membersOf(line) !== undefined;
   return lines.some((line) => isObject(line.trim())) || /^\{[^}]*$/.test(lines[0]!) ? 'lines' : undefined;

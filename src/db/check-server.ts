@@ -2,9 +2,11 @@
  * Checks at the start that Sluice can work with this server, database and role. Each refusal is one line that names the remedy.
  * The privileges that only a migration needs are left to migrate.ts.
  */
-// cspell:ignore relname relnamespace relkind deptype
+// cspell:ignore relname relnamespace relkind
+import { getTableName, is, Table } from 'drizzle-orm';
 import type pg from 'pg';
 import type { Queryable } from './database.ts';
+import * as schema from './schema.ts';
 
 /** Sluice uses `string_to_table` and `idle_session_timeout`. */
 const oldestVersion = 14;
@@ -57,17 +59,18 @@ export async function checkServer(client: pg.ClientBase): Promise<{ readonly los
 
 /** Throws UnfitDatabaseError if the role lacks a privilege of grants.ts on the migrated database. */
 export async function checkPrivileges(database: Queryable): Promise<void> {
-  // Identity columns need no privilege on their sequences.
+  // An administrator may have added tables. Identity columns need no privilege on their sequences.
+  const tables = Object.values(schema).flatMap((each) => (is(each, Table) ? [getTableName(each)] : []));
   const [missing] = await database.query<{ role: string; privilege: string; object: string }>(
     `select current_user::text as role, x.privilege, x.object from (
        select 'USAGE' as privilege, 'the schema sluice' as object where not has_schema_privilege('sluice', 'USAGE')
        union all
        select p, 'sluice.' || c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
         cross join unnest('{SELECT,INSERT,UPDATE,DELETE,USAGE}'::text[]) p
-        where n.nspname = 'sluice'
+        where n.nspname = 'sluice' and c.relname = any ($1::name[])
           and case when c.relkind = 'r' and p <> 'USAGE' then not has_table_privilege(c.oid, p)
-                   when c.relkind = 'S' and p = 'USAGE' then not has_sequence_privilege(c.oid, 'USAGE, UPDATE')
-                    and not exists (select from pg_depend d where d.objid = c.oid and d.deptype = 'i') end) x limit 1`,
+                   when c.relkind = 'S' and p = 'USAGE' then not has_sequence_privilege(c.oid, 'USAGE, UPDATE') end) x limit 1`,
+    [[...tables, schema.jobSequence.seqName]],
   );
   if (missing === undefined) return;
   const { role, privilege, object } = missing;

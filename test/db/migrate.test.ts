@@ -255,6 +255,14 @@ t.test('a role without CREATE', async (t) => {
     }
   });
 
+  t.test('needs no privilege on a table that an administrator has added', async (t) => {
+    const database = openDatabase({ connectionString: url.href, max: 1, logger });
+    t.teardown(() => database.close());
+    await rows('CREATE TABLE sluice.copy_of_jobs (id serial)');
+    await t.resolves(checkPrivileges(database));
+    await rows('DROP TABLE sluice.copy_of_jobs');
+  });
+
   t.test('is granted what the next version adds', async () => {
     await rows(`DROP SCHEMA ${fn} CASCADE`);
     await migrate(connectionString, logger);

@@ -3,11 +3,13 @@
  * at once. So the number of items, and what earlier runs did with them, are known only for the lines so far.
  */
 import { isUtf8 } from 'node:buffer';
+import { encodeLines } from '../../client/ndjson.ts';
 import { type PatienceOptions, patiently } from '../../client/patience.ts';
 import type { Calls } from '../../files/calls/calls.ts';
 import { type Plan, planSubmission } from '../../files/submission/plan-submission.ts';
 import type { Submission } from '../../files/submission/submission.ts';
 import type { ItemPipe } from '../item-pipe.ts';
+import { spoolWhileReading } from '../spool.ts';
 import { ownKeysChooser } from './own-keys.ts';
 
 /** What a run needs to know about its input after the plan is made. */
@@ -48,7 +50,7 @@ export function planPipe(
     }
   }
   const unused = { knownRows: 0, states: new Set<never>(), continuesAgain: false, madeWithOtherHeaders: 0 };
-  return { lines: lines(), idempotencyKey, attempts, succeeded, ...unused };
+  return { lines: spoolWhileReading(encodeLines(lines())), idempotencyKey, attempts, succeeded, ...unused };
 }
 
 const lineFeed = 0x0a;

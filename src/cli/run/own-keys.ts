@@ -141,14 +141,18 @@ function jobTest(
   test: (job: { readonly upstream: string; readonly partition_key: string | null }) => boolean | Promise<boolean>,
 ): JobTest {
   const results = new HashIndex();
+  const readBatches = new Set<string>();
   return async ({ job_id, idempotency_key }) => {
     const hash = hashOf(job_id);
     if (results.get(hash) === undefined) {
       const { value: found } = await client.listJobs({ idempotency_key }, { signal }).next();
       if (found === undefined) return undefined;
-      for await (const job of client.listJobs({ batch_id: found.batch_id }, { signal })) {
-        results.set(hashOf(job.job_id), Number(await test(job)));
-      }
+      // The batch of a pipe grows after it was read.
+      const jobs = readBatches.has(found.batch_id)
+        ? [found]
+        : client.listJobs({ batch_id: found.batch_id }, { signal });
+      for await (const job of jobs) results.set(hashOf(job.job_id), Number(await test(job)));
+      readBatches.add(found.batch_id);
     }
     const result = results.get(hash);
     return result === undefined ? undefined : result === 1;

@@ -28,7 +28,11 @@ begin
   w.spacing_s := greatest(w.spacing_s, l.call_s, 0.001);
   select date_part('epoch', p_now - r.admitted_at) into running_s from sluice.running_jobs r
    where r.counted and r.group_id = g.id and r.lane_id = l.id limit 1;
-  if not found then return w; end if;
+  if not found then
+    -- An older job is scheduled or held, so the lane cannot use its next start.
+    if l.closed_by = 'fifo' then w.next_at := null; end if;
+    return w;
+  end if;
   -- A call that has outlasted the one before it is expected to take as long again.
   w.pace := null;
   w.spacing_s := greatest(w.spacing_s, 2 * running_s * (running_s >= w.spacing_s)::int);

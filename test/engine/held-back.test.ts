@@ -73,6 +73,19 @@ t.test('a FIFO lane with slow calls keeps only the room that it can use', async 
   t.ok(calls.length >= 150, `${calls.length} of 180 calls`);
 });
 
+t.test('a paced FIFO lane whose first job waits for its next attempt keeps no room', async (t) => {
+  const store = await useSteppedClaims(t);
+  await store.putUpstream('api', { pace: 'even' });
+  await store.putQueue('ordered', { ordering: 'fifo' });
+  await store.putLimit('shared', { limit: 20, per: 2, by_partition: true, upstreams: ['api'] });
+  await store.addJobs({ count: 20, queue: 'ordered' });
+  const next = { kind: 'scheduled', reason: null, delayMs: 3_600_000 } as const;
+  await store.settle(await store.claimAll(1), { next, outcome: 'error', status: 408 });
+  await store.addJobs({ count: 100 });
+  const { length } = await runSteps(store, 8, 0.025);
+  t.ok(length >= 72, `${length} of 80 calls`);
+});
+
 t.test('in a stopped FIFO lane, no later job starts while the job that tries waits for its next attempt', async (t) => {
   const store = await useSteppedClaims(t);
   await store.putQueue('ordered', { ordering: 'fifo' });

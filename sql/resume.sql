@@ -57,3 +57,28 @@ create function fn.stopped_lanes(p_upstream text, p_partition text default null)
                  join sluice.lane_groups g on g.id = l.group_id
                 where g.upstream = p_upstream and (p_partition is null or l.partition_key = p_partition))
 $$;
+
+-- A person has resumed lanes with these partition keys: a refused grant is tried once more, and a failed fetch is repeated at once.
+-- A token on trial is dropped, because it may have stopped the lanes. p_partitions null: all.
+create function fn.resume_tokens(p_upstream text, p_partitions text[]) returns void language plpgsql as $$
+declare
+  v_keys text[];
+  v_key text;
+  resumed text[] := '{}';
+begin
+  if p_partitions is null then
+    v_keys := array(select x.partition_key from sluice.tokens x
+                     where x.upstream = p_upstream and (x.error is not null or x.trial_until is not null) order by 1);
+  else
+    v_keys := array(select distinct (fn.token_of(p_upstream, k)).partition_key from unnest(p_partitions) k order by 1);
+  end if;
+  foreach v_key in array v_keys loop
+    update sluice.tokens x
+       set refused_at = null, retry_at = null, failures = 0, status = null, error = null, trial_until = null,
+           access_token = case when x.trial_until is null then x.access_token end,
+           fetch_at = case when x.lease_id is not null then x.fetch_at end
+     where x.upstream = p_upstream and x.partition_key = v_key and (x.error is not null or x.trial_until is not null);
+    if found then resumed := resumed || v_key; end if;
+  end loop;
+  perform fn.wake_token_lanes(p_upstream, k) from unnest(resumed) k;
+end $$;

@@ -83,3 +83,50 @@ begin
   end if;
   return s.state;
 end $$;
+
+-- ---------------------------------------------------------------------------------------------- a 401
+
+-- Drops the tokens that got a 401. Returns the outcomes, with those jobs made ready whose 401 does not stop their lane.
+-- The next token is on trial until a call with it is accepted. A 401 is the second one if its token is on trial, or if it was
+-- fetched after the job's last 401. So neither an API that refuses all tokens nor one that refuses one job causes a loop.
+create function fn.settle_tokens(p_outcomes fn.outcome[], p_ended fn.ended[]) returns fn.outcome[] language plpgsql as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  c record;
+  e fn.ended;
+  t sluice.tokens;
+  is_current boolean;
+begin
+  for c in
+    select k.upstream, k.partition_key, bool_or(x.version = k.version and x.is_accepted) as is_accepted, k.version,
+           array_agg(x.ended) filter (where x.is_refused) as refused
+      from (select y as ended, o.upstream, o.token_version as version, o.next = 'stopped' and o.status = 401 as is_refused,
+                   o.answered and o.status <> 401 and o.status < 500 as is_accepted
+              from unnest(p_ended) y cross join unnest(p_outcomes[y.nth:y.nth]) o where o.token_version is not null) x
+      join sluice.lanes l on l.id = any (array[(x.ended).lane_id]) cross join fn.token_of(x.upstream, l.partition_key) k
+     where x.is_refused or x.is_accepted and k.trial_until is not null
+     group by k.upstream, k.partition_key, k.version order by 1, 2
+  loop
+    select * into t from sluice.tokens x where x.upstream = c.upstream and x.partition_key = c.partition_key for no key update;
+    if c.is_accepted and t.version = c.version and t.access_token is not null then t.trial_until := null; end if;
+    foreach e in array coalesce(c.refused, '{}') loop
+      is_current := t.version = p_outcomes[e.nth].token_version and t.access_token is not null;
+      continue when is_current and t.trial_until > v_now or fn.was_renewed_for(e, t);
+      if is_current then select null, 'infinity' into t.access_token, t.trial_until; end if;
+      p_outcomes[e.nth].next := 'ready';
+      p_outcomes[e.nth].answered := false;
+    end loop;
+    update sluice.tokens x set access_token = t.access_token, trial_until = t.trial_until
+     where x.upstream = t.upstream and x.partition_key = t.partition_key;
+  end loop;
+  return p_outcomes;
+end $$;
+
+-- Whether the job's call before this one got a 401 with the same credentials, and a token was fetched since.
+create function fn.was_renewed_for(e fn.ended, t sluice.tokens) returns boolean language plpgsql stable as $$
+begin
+  return coalesce((select a.status = 401 and a.ended_at < t.fetched_at
+                          and a.started_at > (select c.updated_at from sluice.accounts c
+                                               where c.upstream = t.upstream and c.partition_key = t.partition_key)
+                     from sluice.attempts a where a.job_id = e.job_id and a.started_at < e.admitted_at order by a.number desc limit 1), false);
+end $$;

@@ -23,9 +23,9 @@ export function usesOfAccount({ base_url, headers, credentials }: SecretHolder, 
   const uses = Object.entries(headers).flatMap(([name, text]) => usesIn(['headers', name], text, [api]));
   if (credentials == null) return uses;
   const originsOf = (field: string) => {
-    if (!isOAuth(credentials) || field === 'header') return [api];
+    if (!isOAuth(credentials) || field === 'header' || field === 'prefix') return [api];
     // The access token is worth as much as the grant that it is traded for. A customer may have chosen the host that gets it.
-    const isGrant = credentials.type === 'oauth2_client_credentials' || field === 'refresh_token';
+    const isGrant = credentials.type !== 'oauth2_refresh_token' || field === 'refresh_token';
     return [originOf(credentials.token_url), ...(isGrant && base_url !== null ? [api] : [])];
   };
   for (const [path, text] of textsOf(credentials)) {

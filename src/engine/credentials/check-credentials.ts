@@ -4,6 +4,7 @@ import { jsonPointer } from '../../system/json/schema-faults.ts';
 import { headerFault, secretPattern } from '../../system/request/request-rules.ts';
 import { baseUrlFaults, type CheckOptions, secretFaults } from '../definitions/check-upstream.ts';
 import type { Upstream } from '../definitions/definitions.ts';
+import { signingKeyOf } from '../tokens/assertion.ts';
 import { isSecret } from './fill-secrets.ts';
 import { type Credentials, isOAuth, textsOf } from './schema.ts';
 
@@ -19,13 +20,24 @@ export function checkCredentials(credentials: Credentials, upstream: Terms, opti
     faults.push(...at(['name'], headerFaults(masked(credentials.name), '', upstream)));
     faults.push(...at(['value'], headerFaults('authorization', credentials.value, {})));
   }
+  if (credentials.type === 'bearer')
+    faults.push(...at(['token'], headerFaults('authorization', credentials.token, {})));
   if (credentials.type === 'basic' && credentials.username.includes(':')) {
     faults.push(...at(['username'], [{ code: 'invalid', message: 'must not have a colon (RFC 7617)' }]));
   }
   if (isOAuth(credentials)) {
     faults.push(...at(['header'], headerFaults(masked(credentials.header), '', upstream)));
+    faults.push(...at(['prefix'], headerFaults('authorization', credentials.prefix ?? '', {})));
     const { token_url } = credentials;
     if (masked(token_url) === token_url) faults.push(...at(['token_url'], tokenUrlFaults(token_url, upstream)));
+  }
+  if (credentials.type === 'oauth2_jwt_bearer') {
+    const { private_key, client_id, client_secret } = credentials;
+    const key = masked(private_key) === private_key ? signingKeyOf(private_key) : undefined;
+    if (typeof key === 'string') faults.push(...at(['private_key'], [{ code: 'invalid', message: key }]));
+    if (client_secret !== undefined && client_id === undefined) {
+      faults.push(...at(['client_secret'], [{ code: 'invalid', message: 'needs client_id' }]));
+    }
   }
   return faults;
 }

@@ -1,10 +1,10 @@
-/** Opens the credentials of a claimed job, and makes the header of its call. Nothing that was opened is kept. */
+/** Opens the credentials of a claimed job, and makes the header or the parameter of its call. Nothing that was opened is kept. */
 import type { ClaimedAccount } from '../job.ts';
 import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
 import { refreshTokensIn } from '../tokens/grants.ts';
 import { fillCredentials, type Listed, type NotSent, type ReadSecret } from './fill-secrets.ts';
 import { type Credentials, headerNameOf, isOAuth } from './schema.ts';
-import { basicForms, valueForms } from './secret-forms.ts';
+import { basicForms, parameterForms, valueForms } from './secret-forms.ts';
 import { Vault } from './vault.ts';
 
 /** Where a call gets what it must not leave without. */
@@ -15,8 +15,9 @@ export interface SecretSources {
   readonly vault?: Vault | undefined;
 }
 
-export interface CredentialHeader {
-  /** In lower case. */
+export interface CallCredential {
+  readonly in: 'header' | 'query';
+  /** The name of a header is in lower case. */
   readonly name: string;
   readonly value: string;
 }
@@ -30,7 +31,7 @@ export function credentialHeader(
   { readSecret, vault = withoutKeys }: SecretSources,
   secrets: string[],
   listed: Listed,
-): CredentialHeader | NotSent {
+): CallCredential | NotSent {
   const open = (base64: string): string | NotSent => {
     const sealed = Buffer.from(base64, 'base64');
     const text = vault.open(sealed, { upstream, partitionKey: holder.partitionKey });
@@ -40,6 +41,10 @@ export function credentialHeader(
   if (typeof text !== 'string') return text;
   const credentials = fillCredentials(JSON.parse(text) as Credentials, readSecret, secrets, listed);
   if ('kind' in credentials) return credentials;
+  if (credentials.type === 'query') {
+    secrets.push(...parameterForms(credentials.name, credentials.value));
+    return { in: 'query', name: credentials.name, value: credentials.value };
+  }
   const name = headerNameOf(credentials);
 
   if (isOAuth(credentials)) {
@@ -52,13 +57,15 @@ export function credentialHeader(
     const rotated = holder.refreshToken && open(holder.refreshToken);
     secrets.push(...[token, credentials.client_secret, given].filter((each) => typeof each === 'string'));
     if (typeof rotated === 'string') secrets.push(...refreshTokensIn(rotated));
-    return { name, value: name === 'authorization' ? `Bearer ${token}` : token };
+    const { prefix = name === 'authorization' ? 'Bearer ' : '' } = credentials;
+    return { in: 'header', name, value: `${prefix}${token}` };
   }
-  if (credentials.type === 'header') {
-    secrets.push(...valueForms(credentials.value));
-    return { name, value: credentials.value };
+  if (credentials.type !== 'basic') {
+    const value = credentials.type === 'bearer' ? `Bearer ${credentials.token}` : credentials.value;
+    secrets.push(...valueForms(value));
+    return { in: 'header', name, value };
   }
   const pair = `${credentials.username}:${credentials.password}`;
   secrets.push(...basicForms(pair));
-  return { name, value: `Basic ${Buffer.from(pair).toString('base64')}` };
+  return { in: 'header', name, value: `Basic ${Buffer.from(pair).toString('base64')}` };
 }

@@ -55,9 +55,11 @@ export function fillCredentials<C extends Credentials>(
 ): C | NotSent {
   let missing: NotSent | undefined;
   const fill = (value: unknown): unknown => {
-    if (typeof value !== 'string') {
-      return Object.fromEntries(Object.entries(value as object).map(([name, each]) => [name, fill(each)]));
+    if (Array.isArray(value)) return value.map(fill);
+    if (typeof value === 'object' && value !== null) {
+      return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, fill(each)]));
     }
+    if (typeof value !== 'string') return value;
     const text = expandSecrets(value, readSecret, secrets, listed);
     if (typeof text !== 'string') missing ??= text;
     return text;

@@ -21,9 +21,10 @@ const oauthFields = {
     .refine((params) => Object.keys(params).length <= mostParams, `must have at most ${mostParams} members`)
     .default({})
     .describe('More parameters of the token request, such as `audience`'),
-  header: headerName
-    .default('authorization')
-    .describe('The header that carries the access token. In `authorization`, `Bearer` comes before the token'),
+  header: headerName.default('authorization').describe('The header that carries the access token'),
+  prefix: text
+    .optional()
+    .describe('The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none'),
   scope: text.optional().describe('The scopes to ask for, separated by spaces'),
 };
 
@@ -33,6 +34,15 @@ export const credentialsSchema = z
       type: z.literal('header').describe('A header with a fixed value'),
       name: headerName.default('authorization').describe('The name of the header'),
       value: filled.describe('Its whole value, such as `Bearer …`'),
+    }),
+    z.strictObject({
+      type: z.literal('bearer').describe('A fixed token in the Authorization header (RFC 6750)'),
+      token: filled.describe('The token, without `Bearer`'),
+    }),
+    z.strictObject({
+      type: z.literal('query').describe('A parameter of the URL with a fixed value'),
+      name: headerName.describe('The name of the parameter'),
+      value: filled.describe('Its value, not percent-encoded'),
     }),
     z.strictObject({
       type: z.literal('basic').describe('HTTP Basic authentication (RFC 7617)'),
@@ -50,11 +60,24 @@ export const credentialsSchema = z
       client_secret: text.optional().describe('The secret of the OAuth client; a public client has none'),
       refresh_token: filled.describe('The refresh token. If the provider rotates it, Sluice stores the new one'),
     }),
+    z.strictObject({
+      type: z.literal('oauth2_jwt_bearer').describe('Sluice fetches access tokens with a signed assertion (RFC 7523)'),
+      ...oauthFields,
+      issuer: filled.describe('The claim `iss`: the address of a service account, or the id of a client'),
+      private_key: filled.describe('The RSA key that signs the assertion with RS256, as PEM without a passphrase'),
+      subject: filled.optional().describe('The claim `sub`: the user to act for'),
+      audience: filled.optional().describe('The claim `aud`. Default: `token_url`'),
+      client_id: filled
+        .optional()
+        .describe('The id of the OAuth client, if the provider wants it beside the assertion'),
+      client_secret: filled.optional().describe('The secret of that client'),
+    }),
   ])
   .describe('Stored encrypted, and never returned. Any text can be a secret: `${NAME}`');
 
 export type Credentials = z.output<typeof credentialsSchema>;
 export type OAuthCredentials = Extract<Credentials, { token_url: string }>;
+export type JwtCredentials = Extract<Credentials, { type: 'oauth2_jwt_bearer' }>;
 
 export function isOAuth(credentials: Credentials): credentials is OAuthCredentials {
   return 'token_url' in credentials;
@@ -69,8 +92,9 @@ export function textsOf(credentials: Credentials): Array<[path: string[], text: 
   );
 }
 
-/** The header that carries them, in lower case. */
+/** The header that carries them, in lower case; empty: the URL carries them. */
 export function headerNameOf(credentials: Credentials): string {
-  if (credentials.type === 'basic') return 'authorization';
+  if (credentials.type === 'query') return '';
+  if (credentials.type === 'basic' || credentials.type === 'bearer') return 'authorization';
   return (isOAuth(credentials) ? credentials.header : credentials.name).toLowerCase();
 }

@@ -21,3 +21,19 @@ export function basicForms(pair: string): string[] {
   const isPlaceholder = password.length < shortestSecret || password === 'api_token' || password === 'x-oauth-basic';
   return [base64, base64.replace(/=+$/, ''), password, ...(isPlaceholder ? [pair, pair.slice(0, at)] : [])];
 }
+
+/**
+ * Of a parameter of the URL. A link or a redirect can hold the whole URL, encoded once more. With its name, a value is long enough
+ * to be redacted even if it is too short alone.
+ */
+export function parameterForms(name: string, value: string): string[] {
+  const sent = encodeParameter(value);
+  const asForm = new URLSearchParams({ '': value }).toString().slice(1);
+  const values = [value, sent, asForm, sent.replace(/%../g, (escaped) => escaped.toLowerCase())];
+  return value.length < shortestSecret ? values.map((each) => `${encodeParameter(name)}=${each}`) : values;
+}
+
+/** As a URL sends it. */
+export function encodeParameter(text: string): string {
+  return encodeURIComponent(text).replaceAll("'", '%27');
+}

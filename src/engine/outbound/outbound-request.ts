@@ -13,8 +13,9 @@ import { jsonPointer } from '../../system/json/schema-faults.ts';
 import { hasParentSegment } from '../../system/request/path-segments.ts';
 import { headerFault, pathProblem, splitQuery } from '../../system/request/request-rules.ts';
 import { isCallback } from '../callback.ts';
-import { credentialHeader, type SecretSources } from '../credentials/credential-header.ts';
+import { type CallCredential, credentialHeader, type SecretSources } from '../credentials/credential-header.ts';
 import { expandSecrets, listedFor, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
+import { encodeParameter } from '../credentials/secret-forms.ts';
 import type { Vault } from '../credentials/vault.ts';
 import type { Reconcile, Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob, KeySource, Method } from '../job.ts';
@@ -95,8 +96,8 @@ export function buildOutboundRequest(
   vault?: Vault,
 ): OutboundRequest | NotSent {
   const headers: Record<string, string> = { traceparent };
-  const secrets = declareHeaders(headers, job, upstream, { readSecret, vault });
-  if ('kind' in secrets) return secrets;
+  const declared = declareHeaders(headers, job, upstream, { readSecret, vault });
+  if ('kind' in declared) return declared;
   // A callback is JSON, even if its upstream takes forms.
   const type = isCallback(job) && isForm(headers['content-type']) ? undefined : headers['content-type'];
   const encoded = job.body === null ? null : encodeBody(job.body, job, type);
@@ -118,7 +119,7 @@ export function buildOutboundRequest(
     path,
     headers,
     body: encoded?.body ?? null,
-    secrets,
+    declared,
     timeoutMs: timeoutMs ?? upstream.timeout_ms,
   });
 }
@@ -135,8 +136,8 @@ export function buildReconcileRequest(
   vault?: Vault,
 ): OutboundRequest | NotSent {
   const headers: Record<string, string> = { traceparent };
-  const secrets = declareHeaders(headers, job, upstream, { readSecret, vault });
-  if ('kind' in secrets) return secrets;
+  const declared = declareHeaders(headers, job, upstream, { readSecret, vault });
+  if ('kind' in declared) return declared;
   delete headers['content-type'];
   headers['sluice-job-id'] = job.jobId;
   const { tenant, idempotencyKey: key, keySource, freshKeys } = job;
@@ -150,7 +151,7 @@ export function buildReconcileRequest(
     return { kind: 'not_sent', code: 'invalid_path', error };
   }
   const { timeout_ms: timeoutMs } = upstream;
-  return outboundRequest(job, upstream, readSecret, { method: 'GET', path, headers, body: null, secrets, timeoutMs });
+  return outboundRequest(job, upstream, readSecret, { method: 'GET', path, headers, body: null, declared, timeoutMs });
 }
 
 /** The outbound key replaces this text in the path of `reconcile`. */
@@ -165,12 +166,16 @@ function outboundRequest(
     path,
     headers,
     body,
-    secrets,
+    declared: { secrets, parameter },
     timeoutMs,
-  }: Pick<OutboundRequest, 'method' | 'headers' | 'body' | 'secrets' | 'timeoutMs'> & { readonly path: string },
+  }: Pick<OutboundRequest, 'method' | 'headers' | 'body' | 'timeoutMs'> & {
+    readonly path: string;
+    readonly declared: Declared;
+  },
 ): OutboundRequest | NotSent {
   const tls = upstream.tls && expandTls(upstream.tls, readSecret);
   if (tls !== null && 'kind' in tls) return tls;
+  const url = targetUrl(job.account?.baseUrl === undefined ? preparedOf(upstream) : baseOf(job.account.baseUrl), path);
   return {
     tls,
     proxy: upstream.proxy,
@@ -179,7 +184,7 @@ function outboundRequest(
     body,
     secrets,
     timeoutMs,
-    url: targetUrl(job.account?.baseUrl === undefined ? preparedOf(upstream) : baseOf(job.account.baseUrl), path),
+    url: parameter === undefined ? url : withParameter(url, parameter),
     idleTimeoutMs: upstream.idle_timeout_ms,
     connectTimeoutMs: upstream.connect_timeout_ms,
     keepBytes: upstream.answers.keep === 'full' ? upstream.answers.max_bytes : excerptBytes,
@@ -188,16 +193,20 @@ function outboundRequest(
   };
 }
 
-/**
- * Adds the headers of every call and of the item. Over them go the upstream's headers and credentials, and over those the account's.
- * Returns the secrets in them.
- */
+interface Declared {
+  /** Values to redact in the response. */
+  readonly secrets: readonly string[];
+  /** The credential, if the URL must carry it. */
+  readonly parameter: CallCredential | undefined;
+}
+
+/** Adds the headers of every call and of the item. Over them go the upstream's headers and credentials, and over those the account's. */
 function declareHeaders(
   headers: Record<string, string>,
   job: ClaimedJob,
   upstream: Upstream,
   sources: SecretSources,
-): readonly string[] | NotSent {
+): Declared | NotSent {
   const { account, holder } = job;
   headers['user-agent'] = userAgent;
   Object.assign(headers, job.headers);
@@ -206,7 +215,8 @@ function declareHeaders(
     holder && credentialHeader(holder, job.upstream, sources, secrets, listedFor(holder.partitionKey, upstream));
   if (credential !== undefined && 'kind' in credential) return credential;
   const ofAccount = account?.headers && new Map(inLowerCase(account.headers));
-  const carried = credential && (holder === account || !ofAccount?.has(credential.name)) ? credential : undefined;
+  const carried =
+    credential?.in === 'header' && (holder === account || !ofAccount?.has(credential.name)) ? credential : undefined;
   const { declared } = preparedOf(upstream);
   for (const [name, template] of ofAccount === undefined ? declared : new Map([...declared, ...ofAccount])) {
     // The secret of a header that is replaced need not be set.
@@ -219,7 +229,7 @@ function declareHeaders(
   if (carried !== undefined) headers[carried.name] = carried.value;
   // Without this header, a server may choose any coding (RFC 9110, 12.5.3).
   headers['accept-encoding'] = 'identity';
-  return secrets;
+  return { secrets, parameter: credential?.in === 'query' ? credential : undefined };
 }
 
 function inLowerCase(headers: Readonly<Record<string, string>>): [name: string, template: string][] {
@@ -248,6 +258,14 @@ function targetUrl(base: Base, path: string): URL {
   const url = new URL(`${base.prefix}${pathname}${search === '' ? '' : `?${search}`}`);
   base.last = { path, url };
   return url;
+}
+
+/** Returns a copy, because calls share `url`. The parameter replaces all others of its name, and the rest keep their bytes. */
+function withParameter(url: URL, { name, value }: CallCredential): URL {
+  const pairs = url.search.slice(1).split('&');
+  const others = pairs.filter((pair) => pair !== '' && !new URLSearchParams(`&${pair}`).has(name));
+  const query = [...others, `${encodeParameter(name)}=${encodeParameter(value)}`].join('&');
+  return new URL(`${url.origin}${url.pathname}?${query}`);
 }
 
 /** The parts of a `base_url`. */

@@ -9,8 +9,9 @@ import type { Vault } from '../credentials/vault.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { Sender } from '../outbound/send-request.ts';
 import { backoffMs } from '../outcome/retry-policy.ts';
+import { signAssertion } from './assertion.ts';
 import { type Grants, refreshTokenToSend, withRotated } from './grants.ts';
-import { buildTokenRequest, secretsOf } from './token-request.ts';
+import { buildTokenRequest, type SentCredentials, secretsOf } from './token-request.ts';
 import { delayed, type Failure, readTokenResponse } from './token-response.ts';
 import type { FetchEnd, TokenLease } from './token-store.ts';
 
@@ -52,7 +53,12 @@ export async function fetchToken(
     if (text === undefined) return cannot(vault.whyClosed(sealedGrants, 'PUT them with a new refresh_token'));
     grants = JSON.parse(text) as Grants;
   }
-  const sent = hasConsent ? { ...given, refresh_token: refreshTokenToSend(grants, given) } : given;
+  let sent: SentCredentials = hasConsent ? { ...given, refresh_token: refreshTokenToSend(grants, given) } : given;
+  if (given.type === 'oauth2_jwt_bearer') {
+    const assertion = await signAssertion(given, clock.wallMs());
+    if (typeof assertion !== 'string') return cannot(assertion.error);
+    sent = { ...given, assertion };
+  }
 
   await faultPoints.pass('token.leased');
   const request = buildTokenRequest(sent, upstream, readSecret, Math.ceil(lease.timeoutMs - elapsedMs()));

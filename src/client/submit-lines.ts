@@ -67,6 +67,8 @@ const path = '/v1/batches';
 const request = `POST ${path}`;
 /** If a connection disappears without notice, its stream holds the batch for 10 seconds. The attempts must last longer. */
 const inProgressWaitMs = 4_000;
+/** An accepted stream that has waited so long for its next line was working, although it got no new verdict. */
+const idleMs = 1_000;
 
 /**
  * The verdicts as they arrive. Nothing is sent before you iterate or call `end()`. If you stop iterating, the stream ends and the
@@ -83,6 +85,8 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   #summary: BatchProgress | undefined;
   /** The index of the next verdict. */
   #next = 0;
+  /** Whether the last stream broke while it only waited for its source. */
+  #wasIdle = false;
 
   constructor(transport: Transport, lines: Lines, options: SubmitLinesOptions) {
     checkNames('submitLines', options, optionNames, (name) =>
@@ -128,7 +132,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
           continue;
         }
         if (!this.#goesOnAfter(error)) throw error;
-        failures = this.#next > before ? 1 : failures + 1;
+        failures = this.#next > before || this.#wasIdle ? 1 : failures + 1;
         if (failures === 1) {
           sinceMs = systemClock.monotonicMs();
           onOutage?.(error);
@@ -166,6 +170,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     const abort = () => stop.abort(signal?.reason);
     signal?.addEventListener('abort', abort, { once: true });
     const sent = new Sent(typeof this.#lines === 'function' ? this.#lines() : this.#lines);
+    let acceptedAtMs = Infinity;
     try {
       signal?.throwIfAborted();
       const response = await transport.once('POST', path, {
@@ -179,11 +184,13 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
         signal: stop.signal,
       });
       await transport.checked('POST', path, response, stop.signal);
+      acceptedAtMs = systemClock.monotonicMs();
       this.#found(response.headers.get('sluice-batch-id'));
       yield* this.#read(response);
     } catch (error) {
       signal?.throwIfAborted();
       if (sent.failure !== undefined) throw sent.failure.error;
+      this.#wasIdle = systemClock.monotonicMs() - Math.max(acceptedAtMs, sent.waitsSinceMs) >= idleMs;
       throw error;
     } finally {
       signal?.removeEventListener('abort', abort);
@@ -226,6 +233,8 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
 class Sent {
   readonly #pieces: AsyncGenerator<Uint8Array>;
   failure: { readonly error: unknown } | undefined;
+  /** Infinity: it does not wait for the source. */
+  waitsSinceMs = Infinity;
 
   constructor(source: LineSource) {
     this.#pieces = encodeLines(source);
@@ -233,7 +242,12 @@ class Sent {
 
   async *pieces(): AsyncGenerator<Uint8Array> {
     try {
-      yield* this.#pieces;
+      for await (const piece of this.#pieces) {
+        this.waitsSinceMs = Infinity;
+        yield piece;
+        this.waitsSinceMs = systemClock.monotonicMs();
+      }
+      this.waitsSinceMs = Infinity;
     } catch (error) {
       this.failure = { error };
       throw error;

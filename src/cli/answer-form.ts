@@ -37,7 +37,9 @@ export const openaiForm: AnswerForm = {
     const { job_id, status, state, reason, complete } = line.answer;
     const id = JSON.stringify(job_id);
     const response = status === null ? 'null' : `{"status_code":${status},"request_id":${id},"body":${bodyOf(text)}}`;
-    const cut = { code: 'incomplete', message: 'the response is too long, so only its start is stored' };
+    const lack =
+      line.answer.body === null ? 'no response is stored' : 'the response is too long, so only its start is stored';
+    const cut = { code: 'incomplete', message: lack };
     const failed = { code: reason ?? state, message: messageOf(line.answer) };
     // A rule can fail a 2xx. Only `error` then shows the failure.
     const needsError = status === null || (is2xx(status) && state !== 'succeeded');

@@ -26,6 +26,25 @@ export async function failuresOf(
   return [...failureLines(groups, mostPrinted), ...list, ...(jobs.held > 0 ? retryFailed : [retry]), ...correct];
 }
 
+/** These reasons hold a job before its call. */
+const beforeTheCall = ['unknown_account', 'missing_secret'];
+const afterACall = ['outcome_unknown', 'replaced_outcome_unknown', 'upstream_changed'];
+
+/** Whether the call of a held job may have taken effect. */
+export async function heldInDoubt(
+  client: SluiceClient,
+  { batch_id, jobs }: BatchProgress,
+  signal: AbortSignal,
+): Promise<'none' | 'some' | 'all'> {
+  const groups = await client.batchFailures(batch_id, { signal });
+  const jobsWith = (reasons: readonly string[]) =>
+    groups.reduce((sum, group) => sum + (reasons.includes(group.reason ?? '') ? group.jobs : 0), 0);
+  const unsent = jobsWith(beforeTheCall);
+  if (unsent === 0) return 'all';
+  // The groups also count jobs that have ended, so the numbers alone prove nothing.
+  return unsent >= jobs.held && jobsWith(afterACall) === 0 ? 'none' : 'some';
+}
+
 /** `30 × stripe answered 422, for example: VAT id BAD3 is not valid (job 01a2…)`, the most frequent cause first. */
 export function failureLines(groups: readonly FailureGroup[], most = groups.length): string[] {
   const lines = groups.slice(0, most).map(({ jobs, upstream, reason, status, message, job_id }) => {

@@ -21,6 +21,7 @@ const optionsOf: Readonly<Record<string, string>> = {
   idempotency_key: '--derive-keys',
 };
 const missing: ReadonlySet<string> = new Set(['required', 'missing_idempotency_key']);
+const wrongFields: ReadonlySet<string> = new Set(['required', 'unknown_field']);
 
 const editedRow =
   'was edited and is not sent, because its earlier call has succeeded or is in flight. To send it anyway, run a table with only such rows, with --again';
@@ -40,7 +41,9 @@ export class FaultLines {
   }
 
   tell(line: number, { verdict, idempotency_key, errors = [], replayed }: LineVerdict): void {
-    if (replayed && verdict === 'rejected') this.#replayedRejected += 1;
+    // A line without a valid key or with wrong fields is rejected under every key of the submission.
+    const isBroken = idempotency_key === null || errors.some(({ code }) => wrongFields.has(code));
+    if (replayed && verdict === 'rejected' && !isBroken) this.#replayedRejected += 1;
     const reported = errors.slice(0, mostFaults).map(faultWords);
     if (errors.length > mostFaults) reported.push(`… and ${errors.length - mostFaults} more faults`);
     const isEdit = this.#unit === 'row' && errors[0]?.code === 'cannot_replace';

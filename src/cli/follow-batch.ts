@@ -8,7 +8,7 @@ import { SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { Patience } from '../client/patience.ts';
 import { credentialsPath } from '../engine/credentials/credentials-path.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
-import { failuresOf, shortMessage } from './failure-lines.ts';
+import { failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';
 import type { ProgressView } from './progress-view.ts';
 import { exitCodes } from './run-client-command.ts';
 
@@ -42,12 +42,14 @@ export async function followBatch(following: Following): Promise<BatchProgress> 
   }
 }
 
+/** The views that have reported an outage. A run from a pipe sends and follows at once, and both notice it. */
+const reported = new WeakSet<ProgressView>();
+
 /** Reports once that the service does not respond. */
 export function sayOnce(view: ProgressView): (error: Outage) => void {
-  let said = false;
   return ({ message }) => {
-    if (!said) view.say(`${message}; trying again for up to 5 minutes`);
-    said = true;
+    if (!reported.has(view)) view.say(`${message}; trying again for up to 5 minutes`);
+    reported.add(view);
   };
 }
 
@@ -100,10 +102,10 @@ export async function endOf(
   signal: AbortSignal,
   advice?: readonly string[],
 ): Promise<string[]> {
-  return [...resultOf(batch), ...(await failuresOf(client, batch, signal, advice))];
+  return [...(await resultOf(client, batch, signal)), ...(await failuresOf(client, batch, signal, advice))];
 }
 
-function resultOf(batch: BatchProgress): string[] {
+async function resultOf(client: SluiceClient, batch: BatchProgress, signal: AbortSignal): Promise<string[]> {
   const { batch_id, status, held_by } = batch;
   const states = stateWords(batch);
   const line = `batch ${batch_id} ${status}: ${states || 'no jobs'}`;
@@ -121,10 +123,12 @@ function resultOf(batch: BatchProgress): string[] {
           ]),
     ];
   }
-  return [
-    line,
-    `The remaining jobs are held, because their calls may have taken effect. Look at each cause before you retry`,
-  ];
+  const inDoubt = await heldInDoubt(client, batch, signal);
+  if (inDoubt === 'none') {
+    return [line, `The remaining jobs are held. Correct each cause, then run: sluice retry ${batch_id} --state held`];
+  }
+  const why = inDoubt === 'some' ? 'and some of their calls' : 'because their calls';
+  return [line, `The remaining jobs are held, ${why} may have taken effect. Look at each cause before you retry`];
 }
 
 async function isOver(batch: BatchProgress, following: Following): Promise<boolean> {

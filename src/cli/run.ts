@@ -42,7 +42,7 @@ Progress goes to stderr, the result to stdout.
 
 Exit codes:
   ${exitCodes.ok}    every row has a complete answer in the output
-  ${exitCodes.notAll}    a row was refused, a call did not succeed, or an answer is incomplete
+  ${exitCodes.notAll}    a row was refused, a call did not succeed, or an answer is incomplete or missing
   ${exitCodes.usage}    wrong arguments or environment; or a file cannot be read or written
   ${exitCodes.unreachable}    the service did not respond for 5 minutes, or none was found at the default address in 30 seconds
   ${exitCodes.refused}    refused: the API key has no access
@@ -96,8 +96,14 @@ export async function runFile(
   const defaults = defaultsFor(input, target, options);
   const isWhole = 'kind' in input;
   if (isWhole && options.dryRun) {
-    const seconds = await target.expectedSeconds(input, defaults, signal);
-    const result = await dryRunLines(input, { target: scope, method, path, headers: target.maskedHeaders, seconds });
+    const forecast = await target.forecast(input, defaults, signal);
+    const result = await dryRunLines(input, {
+      target: scope,
+      method,
+      path,
+      headers: target.maskedHeaders,
+      ...forecast,
+    });
     return { exitCode: exitCodes.ok, result };
   }
   const out = options.out!;

@@ -6,11 +6,12 @@
 import { Command } from 'commander';
 import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict } from '../client/index.ts';
 import type { Calls } from '../files/calls/calls.ts';
-import { dryRunLines, expectedSeconds } from '../files/submission/dry-run.ts';
+import { dryRunLines, forecastOf } from '../files/submission/dry-run.ts';
 import { submissionKey } from '../files/submission/submission.ts';
 import { print, printData } from '../system/terminal.ts';
 import { FaultLines } from './fault-lines.ts';
 import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
+import { invalidItems } from './invalid-items.ts';
 import type { ItemPipe } from './item-pipe.ts';
 import { type FileOptions, fileOptions, openCalls, openCallsOrPipe } from './open-calls.ts';
 import { openProgressView, type ProgressView } from './progress-view.ts';
@@ -90,8 +91,9 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       const open = { ...options, scope: options.upstream ?? '' };
       if (options.dryRun) {
         const calls = await openCalls(file, open, signal);
-        const seconds = await expectedSeconds(calls, client, defaultsFor(calls, options), signal);
-        print(await dryRunLines(calls, { ...options, target: open.scope, seconds }));
+        const defaults = defaultsFor(calls, options);
+        const forecast = await forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal);
+        print(await dryRunLines(calls, { ...options, target: open.scope, ...forecast }));
         return exitCodes.ok;
       }
       const input = await openCallsOrPipe(file, open, signal);

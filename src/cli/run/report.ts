@@ -1,7 +1,7 @@
 /** The result of a run for people: what went wrong, what to do next, and in the last line what was sent. Also its exit code. */
 import type { BatchProgress } from '../../client/index.ts';
 import { stateWords } from '../batch-progress.ts';
-import { failureLines, shortMessage } from '../failure-lines.ts';
+import { failureLines, heldInDoubt, shortMessage } from '../failure-lines.ts';
 import { endOf, exitCodeOf } from '../follow-batch.ts';
 import type { FirstFailures } from '../local/first-calls.ts';
 import { exitCodes } from '../run-client-command.ts';
@@ -21,10 +21,14 @@ const mostHeldRows = 20;
 export async function reportOf(run: Run, outcome: Outcome, api: string): Promise<Report> {
   const { calls, local, options, signal, view } = run;
   const { batch } = outcome;
-  const { good, incomplete } = outcome;
+  const { good, incomplete, unanswered } = outcome;
   if (incomplete > 0) {
     const advice = local ? 'they are too long to be stored' : 'raise answers.max_bytes of the upstream';
     view.say(`${incomplete} ${incomplete === 1 ? 'answer is' : 'answers are'} incomplete: ${advice}`);
+  }
+  if (unanswered > 0) {
+    const why = 'a receipt without a body ended the job, or its response is not stored';
+    view.say(`${counted(unanswered, 'job')} succeeded without an answer: ${why}. Do not send such a call again.`);
   }
   const missing = calls.total - good;
   const written = `${counted(good, 'complete answer')} in ${options.out}`;
@@ -78,7 +82,8 @@ async function causesWithoutService({ client, local, signal }: Run, batch: Batch
   return [...lines, ...adviceForRows(batch)];
 }
 
-async function heldRows({ client, calls }: Run, { batch_id, jobs }: BatchProgress): Promise<string[]> {
+async function heldRows({ client, calls }: Run, batch: BatchProgress): Promise<string[]> {
+  const { batch_id, jobs } = batch;
   if (jobs.held === 0) return [];
   const numbers: number[] = [];
   for await (const { index, verdict } of client.batchItems(batch_id, { state: 'held' }, { signal: uninterrupted })) {
@@ -86,5 +91,9 @@ async function heldRows({ client, calls }: Run, { batch_id, jobs }: BatchProgres
   }
   const more = numbers.length > mostHeldRows ? ' and more; the output has all of them' : '';
   const list = `${calls.unit}${numbers.length === 1 ? '' : 's'} ${numbers.slice(0, mostHeldRows).join(', ')}${more}`;
-  return [`Held: ${list}. A held call may have taken effect. Check that at the API; --retry-held sends it again.`];
+  const advice =
+    (await heldInDoubt(client, batch, uninterrupted)) !== 'none'
+      ? 'A held call may have taken effect. Check that at the API; --retry-held sends it again.'
+      : 'Correct the cause, and then add --retry-held.';
+  return [`Held: ${list}. ${advice}`];
 }

@@ -31,28 +31,29 @@ export interface Run extends Omit<Submission, 'calls'>, Connection {
 
 export interface Outcome extends Tally {
   readonly batch: BatchProgress;
-  /** The rows of the output that have succeeded, with a complete answer and with an incomplete one. */
+  /** The rows of the output that have succeeded, with a complete answer, with an incomplete one, and without one. */
   readonly good: number;
   readonly incomplete: number;
+  readonly unanswered: number;
 }
 
 /** Which rows of the output have succeeded. */
 class Successes {
-  /** 1: with a complete answer. 2: with an incomplete one. */
+  /** 1: with a complete answer. 2: with an incomplete one. 3: without one. */
   #rows = new Uint8Array(0);
 
   async *noting(entries: AsyncIterable<EntryText>): AsyncGenerator<EntryText> {
     for await (const entry of entries) {
-      const { index, state, complete } = entry.answer;
+      const { index, state, complete, body } = entry.answer;
       this.#rows = withRoomFor(this.#rows, index);
-      if (state === 'succeeded') this.#rows[index] = complete ? 1 : 2;
+      if (state === 'succeeded') this.#rows[index] = complete ? 1 : body === null ? 3 : 2;
       yield entry;
     }
   }
 
-  get counts(): Pick<Outcome, 'good' | 'incomplete'> {
+  get counts(): Pick<Outcome, 'good' | 'incomplete' | 'unanswered'> {
     const count = (kind: number) => this.#rows.reduce((sum, each) => sum + Number(each === kind), 0);
-    return { good: count(1), incomplete: count(2) };
+    return { good: count(1), incomplete: count(2), unanswered: count(3) };
   }
 }
 
@@ -91,8 +92,8 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   const patience = { onOutage: sayOnce(view), ...(signal.aborted ? { patienceMs: 0 } : { signal }) };
   const counted = () => tally(client, id, plan, signal.aborted ? uninterrupted : signal);
   const [batch, sums] = await patiently(async () => [await client.getBatch(id), await counted()] as const, patience);
-  const { good, incomplete } = successes.counts;
-  if (good + incomplete < calls.total)
+  const { good, incomplete, unanswered } = successes.counts;
+  if (good + incomplete + unanswered < calls.total)
     await output.write(successes.noting(entriesOf(client, id, calls.total, patience)));
   await output.close();
   return { batch, ...sums, ...successes.counts };

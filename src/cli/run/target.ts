@@ -4,8 +4,9 @@ import { usualPatienceMs } from '../../client/patience.ts';
 import { loadClientConfig } from '../../config.ts';
 import type { Calls } from '../../files/calls/calls.ts';
 import { hasPlaceholder } from '../../files/calls/template.ts';
-import { expectedSeconds } from '../../files/submission/dry-run.ts';
+import { callsWithout, type Forecast, forecastOf } from '../../files/submission/dry-run.ts';
 import { systemClock } from '../../system/clock.ts';
+import { invalidItems } from '../invalid-items.ts';
 import { planLocal } from '../local/plan.ts';
 import type { Local } from '../local/start-local.ts';
 import type { ProgressView } from '../progress-view.ts';
@@ -23,8 +24,8 @@ export interface Target {
   readonly itemHeaders: readonly string[];
   /** The headers that the engine adds, with their secrets masked. */
   readonly maskedHeaders: readonly string[];
-  /** undefined: unknown. Sends and stores nothing. */
-  expectedSeconds(calls: Calls, defaults: LineDefaults, signal: AbortSignal): Promise<number | undefined>;
+  /** Sends and stores nothing. */
+  forecast(calls: Calls, defaults: LineDefaults, signal: AbortSignal): Promise<Forecast>;
   connect(view: ProgressView, signal: AbortSignal): Promise<Connection>;
 }
 
@@ -60,9 +61,11 @@ function localTarget(options: RunOptions): Target {
     path: to?.path ?? options.path,
     itemHeaders: header.filter((each) => hasPlaceholder(each)),
     maskedHeaders: Object.entries(plan.maskedHeaders).map(([name, value]) => `${name}: ${value}`),
-    async expectedSeconds({ distinct }) {
+    async forecast(calls, defaults) {
+      const rejected = await invalidItems(calls, defaults);
+      const distinct = await callsWithout(calls, rejected);
       const waits = plan.rates.map(({ limit, per }) => (distinct <= limit ? 0 : (distinct / limit) * per));
-      return waits.length === 0 ? undefined : Math.max(...waits);
+      return { rejected, seconds: waits.length === 0 ? undefined : Math.max(...waits) };
     },
     async connect(view, signal) {
       const { startLocal } = await import('../local/start-local.ts');
@@ -95,7 +98,8 @@ function serviceTarget({ url, upstream, method, path, header = [] }: RunOptions)
     path,
     itemHeaders: header,
     maskedHeaders: [],
-    expectedSeconds: (calls, defaults, signal) => expectedSeconds(calls, client, defaults, signal),
+    forecast: async (calls, defaults, signal) =>
+      forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal),
     async connect(view, signal) {
       await waitForService(baseUrl, (url ?? loadClientConfig().url) !== undefined, view, signal);
       return { client };

@@ -4,8 +4,19 @@ import { type LineDefaults, type SluiceClient, SluiceConnectionError, SluiceErro
 import { secretPattern } from '../../system/request/request-rules.ts';
 import type { Calls } from '../calls/calls.ts';
 import { type Members, membersOf } from '../json/json-object.ts';
+import { HashIndex, hashOf } from './hash-index.ts';
 
-export interface DryRunOptions {
+/** What would happen to the calls. */
+export interface Forecast {
+  /** The expected time. undefined: unknown. */
+  readonly seconds?: number | undefined;
+  /** By index: 1 if the item would be rejected. */
+  readonly rejected?: Uint8Array;
+  /** Whether the service has rejected some of the first items, and has not seen the others. */
+  readonly mayRejectMore?: boolean;
+}
+
+export interface DryRunOptions extends Forecast {
   /** The origin, or the name of the upstream. */
   readonly target: string;
   /** For items without their own. */
@@ -13,8 +24,7 @@ export interface DryRunOptions {
   readonly path?: string | undefined;
   /** Headers that are not in the items, as the user typed them. */
   readonly headers?: readonly string[] | undefined;
-  /** The expected time, or else the rate from which it follows. */
-  readonly seconds?: number | undefined;
+  /** The rate from which the time follows, if `seconds` is unknown. */
   readonly perSecond?: number | undefined;
 }
 
@@ -32,7 +42,8 @@ export async function firstRequestLines(calls: Calls, options: DryRunOptions): P
     const members = membersOf(item);
     const [first, ...rest] =
       members === undefined ? ['not an item; it would be rejected'] : requestLines(members, options);
-    lines.push(`${calls.unit} ${calls.numberOf(index)}: ${first}`, ...rest.map((line) => `  ${line}`));
+    const verdict = members !== undefined && options.rejected?.[index] ? '; it would be rejected' : '';
+    lines.push(`${calls.unit} ${calls.numberOf(index)}: ${first}${verdict}`, ...rest.map((line) => `  ${line}`));
     if (++index === maxShown) break;
   }
   if (calls.total > index) lines.push(`… and ${calls.total - index} more`);
@@ -41,39 +52,72 @@ export async function firstRequestLines(calls: Calls, options: DryRunOptions): P
 
 export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise<string[]> {
   const lines = await firstRequestLines(calls, options);
-  const { distinct, total, unit } = calls;
-  const count = `${distinct} ${distinct === 1 ? 'call' : 'calls'}${distinct === total ? '' : ` for ${total} ${unit}s`}`;
+  const { unit } = calls;
+  const rejected = options.rejected?.reduce((sum, each) => sum + each, 0) ?? 0;
+  const total = calls.total - rejected;
+  const distinct = await callsWithout(calls, options.rejected);
+  const count = `${options.mayRejectMore ? 'at most ' : ''}${distinct} ${distinct === 1 ? 'call' : 'calls'}${distinct === total ? '' : ` for ${total} ${unit}s`}`;
   const seconds = options.seconds ?? (options.perSecond === undefined ? undefined : distinct / options.perSecond);
   const time = seconds === undefined ? 'the expected time is unknown' : `expected time: ${timeWords(seconds)}`;
-  return [...lines, `${count}; ${time}. Nothing was sent.`];
+  const refused = rejected === 0 ? [] : [`${rejected} ${unit}${rejected === 1 ? '' : 's'} would be rejected`];
+  return [...lines, `${[count, ...refused, ...(total === 0 ? [] : [time])].join('; ')}. Nothing was sent.`];
 }
 
-/**
- * Asks the service how long the calls would take. It stores nothing. Of a large file, it gets the first calls, and the time for the
- * others follows from them. undefined: the service does not know it, or cannot be asked.
- */
+/** The number of calls that the items make if the rejected ones are left out. */
+export async function callsWithout(calls: Calls, rejected: Uint8Array | undefined): Promise<number> {
+  if (!rejected?.includes(1)) return calls.distinct;
+  if (calls.distinct === calls.total) return rejected.reduce((left, each) => left - each, calls.total);
+  const distinct = new HashIndex();
+  let index = 0;
+  for await (const item of calls.items()) if (rejected[index++] === 0) distinct.set(hashOf(item));
+  return distinct.size;
+}
+
+/** undefined: the service does not know the time, or cannot be asked. */
 export async function expectedSeconds(
   calls: Calls,
   client: SluiceClient,
-  { derive_keys, correlation_id: _id, ...defaults }: LineDefaults,
-  signal?: AbortSignal,
+  defaults: LineDefaults,
 ): Promise<number | undefined> {
+  return (await forecastOf(calls, client, defaults, new Uint8Array(calls.total))).seconds;
+}
+
+/**
+ * Asks the service how long the calls would take, and which it would reject. It stores nothing. Of a large file, it gets the first
+ * calls, and the time for the others follows from them.
+ * @param invalid by index: 1 if the item is known to be rejected
+ */
+export async function forecastOf(
+  calls: Calls,
+  client: SluiceClient,
+  { derive_keys, correlation_id: _id, ...defaults }: LineDefaults,
+  invalid: Uint8Array,
+  signal?: AbortSignal,
+): Promise<Forecast> {
   const sample: string[] = [];
+  const indexes: number[] = [];
   let [read, length] = [0, 0];
   for await (const item of calls.items()) {
     length += item.length;
     if (read === sampleItems || length > sampleLength) break;
+    if (invalid[read] === 0 && membersOf(item) !== undefined) {
+      sample.push(item);
+      indexes.push(read);
+    }
     read += 1;
-    if (membersOf(item) !== undefined) sample.push(item);
   }
   const batch = `${JSON.stringify({ derive_keys, defaults }).slice(0, -1)},"items":[${sample.join(',')}]}`;
   try {
     // Unlike `client.dryRun`, this does not wait for a service that is not running.
     const request = { body: batch, query: { dry_run: true }, signal };
-    const { created_at, eta } = await client.call<DryRunAnswer>('POST', '/v1/batches', request);
-    return eta === null ? undefined : ((Date.parse(eta.at) - Date.parse(created_at)) / 1_000) * (calls.total / read);
+    const { created_at, eta, items, counts } = await client.call<DryRunAnswer>('POST', '/v1/batches', request);
+    const seconds =
+      eta === null ? undefined : ((Date.parse(eta.at) - Date.parse(created_at)) / 1_000) * (calls.total / read);
+    const rejected = invalid.slice();
+    for (const { index, verdict } of items) if (verdict === 'rejected') rejected[indexes[index]!] = 1;
+    return { seconds, rejected, mayRejectMore: counts.rejected > 0 && read < calls.total };
   } catch (error) {
-    if (error instanceof SluiceError || error instanceof SluiceConnectionError) return undefined;
+    if (error instanceof SluiceError || error instanceof SluiceConnectionError) return { rejected: invalid };
     throw error;
   }
 }

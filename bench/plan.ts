@@ -22,8 +22,8 @@ interface Flags {
 }
 
 const parts = ['rates', 'latency'];
-const fullSizes = { runs: 5, jobs: 30_000, latencyJobs: 100, waiting: 1_000_000, keys: 100_000 };
-const quickSizes = { runs: 1, jobs: 2_000, latencyJobs: 20, waiting: 10_000, keys: 2_000 };
+const fullSizes = { runs: 5, jobs: 30_000, latencyJobs: 100, waiting: 1_000_000, keys: 100_000, throttled: 5_000 };
+const quickSizes = { runs: 1, jobs: 2_000, latencyJobs: 20, waiting: 10_000, keys: 2_000, throttled: 200 };
 /** The slowest peers run a tenth of the jobs, and a rate needs more than a few calls. */
 const minJobs = 1_000;
 
@@ -44,7 +44,7 @@ export function readPlan(): Plan {
   const sizes = { ...(quick ? quickSizes : fullSizes), ...given };
   const isChosen = (name: string, all: string[]) => only.includes(name) || !only.some((each) => all.includes(each));
   // The loaded contenders are compared with the plain one.
-  if (only.includes('backlog') || only.includes('keys')) only.push('sluice');
+  if (['backlog', 'keys', 'throttled'].some((id) => only.includes(id))) only.push('sluice');
   const wanted = [...sluiceContenders(sizes), ...peers].filter(({ id }) => isChosen(id, ids));
   for (const { id, missing } of wanted) {
     if (missing && only.includes(id)) command.error(`error: ${id} cannot run: ${missing}`);

@@ -40,6 +40,7 @@ export function report({ rated, timed }: Measured, machine: Machine, rounds: num
     table('Sluice with a full database', loaded.length === 0 ? [] : [...plain, ...loaded], [
       ...phaseColumns('drain', 'calls per second'),
       ...plain.map((base) => ratioTo(base, (run) => run.drain.perSecond)),
+      ...plain.map((base) => ratioTo(base, (run) => run.drain.storeUs, 'store')),
     ]),
   ]
     .filter((section) => section !== '')
@@ -78,8 +79,8 @@ function ratioOf(ours: Series<Rates>, phase: PhaseName): Column<Rates> {
 }
 
 /** The figure of the row, divided by the figure of `base`. */
-function ratioTo<Run>(base: Series<Run>, figure: (run: Run) => number): Column<Run> {
-  return [`row ÷ ${base.contender.name}`, (row) => ratioCell(row, base, figure)];
+function ratioTo<Run>(base: Series<Run>, figure: (run: Run) => number, what = 'row'): Column<Run> {
+  return [`${what} ÷ ${base.contender.name}`, (row) => ratioCell(row, base, figure)];
 }
 
 function ratioCell<Run>(dividend: Series<Run>, divisor: Series<Run>, figure: (run: Run) => number): string {

@@ -2,6 +2,7 @@
  * Sluice as a contender. One process takes the jobs in over HTTP, with verdicts, while the upstream is paused. The same process
  * then works them off. A loaded contender fills its database once, and keeps it for all rounds.
  */
+import { SluiceClient } from '../src/client/index.ts';
 import type { UpstreamProcess } from '../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../src/system/clock.ts';
 import { batches, items } from './calls-to-make.ts';
@@ -12,6 +13,7 @@ import { timePosts } from './post-to-call.ts';
 import { declareRateLimit, declareUpstream, postAll, setPaused } from './service-client.ts';
 import type { BenchDatabase, Stage } from './stage.ts';
 import { newDatabase, postgresStore, type Store } from './store.ts';
+import { throttleAccounts } from './throttled-accounts.ts';
 
 /** Rare enough that the questions cost the upstream nothing. */
 const pollMs = 50;
@@ -23,11 +25,13 @@ export interface Loads {
   readonly waiting: number;
   /** Partition keys that have a job ready. */
   readonly keys: number;
+  /** Accounts that have had a 429. */
+  readonly throttled: number;
 }
 
 export const plainSluice: Contender = onEmptyDatabase('sluice', 'Sluice', async () => {});
 
-export function sluiceContenders({ waiting, keys }: Loads): Contender[] {
+export function sluiceContenders({ waiting, keys, throttled }: Loads): Contender[] {
   return [
     plainSluice,
     onEmptyDatabase('window', 'Sluice under a fleet window', (url) =>
@@ -45,7 +49,24 @@ export function sluiceContenders({ waiting, keys }: Loads): Contender[] {
         await postAll(url, batches('api', 'stock', keys, { ownKeys: true }));
       },
     }),
+    afterThrottles(throttled),
   ];
+}
+
+/** Each round fills a new database, because the new address of its upstream would end what Sluice has learned. */
+function afterThrottles(accounts: number): Contender {
+  return {
+    id: 'throttled',
+    name: `${inWords(accounts)} accounts have had a 429`,
+    kind: 'loaded',
+    timed: false,
+    async open(stage, upstream) {
+      const target = await newDatabase(stage);
+      const store = await postgresStore(stage, target);
+      const setUp = (url: string) => throttleAccounts(url, upstream, accounts);
+      return openService(stage, { target, store, upstream, setUp, ownKeys: false, hasCooldowns: true });
+    },
+  };
 }
 
 function onEmptyDatabase(id: string, name: string, setUp: SetUp): Contender {
@@ -90,21 +111,25 @@ interface ServiceRun {
   readonly upstream: UpstreamProcess;
   readonly setUp: SetUp;
   readonly ownKeys: boolean;
+  /** A resume of the upstream would end them, so the queue is paused instead. Their warnings are not shown. */
+  readonly hasCooldowns?: boolean;
 }
 
 let submissions = 0;
 
 async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender> {
-  const { target, store, upstream, setUp, ownKeys } = run;
-  const service = await stage.startService(target, { env: { SLUICE_CONCURRENCY: String(slots) } });
+  const { target, store, upstream, setUp, ownKeys, hasCooldowns = false } = run;
+  const service = await stage.startService(target, { env: { SLUICE_CONCURRENCY: String(slots) }, warns: hasCooldowns });
   const { url, pid } = service;
   await declareUpstream(url, 'api', upstream.url);
   await setUp(url, upstream);
+  const { queues } = new SluiceClient({ baseUrl: url }).admin;
+  const pause = (paused: boolean) => (hasCooldowns ? queues.put('default', { paused }) : setPaused(url, 'api', paused));
   return {
     pid,
     store,
     async prepare(label, count) {
-      await setPaused(url, 'api', true);
+      await pause(true);
       // A database that is kept must not get a key twice.
       submissions += 1;
       const bodies = batches('api', `${label}${submissions}`, count, { ownKeys });
@@ -112,9 +137,9 @@ async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender
     },
     async drain(count) {
       const goal = (await upstream.count()) + count;
-      await setPaused(url, 'api', false);
+      await pause(false);
       while ((await upstream.count()) < goal) await clock.sleep(pollMs);
-      await setPaused(url, 'api', true);
+      await pause(true);
       const isRunning = async () => (await target.database.query('select from sluice.running_jobs limit 1')).length > 0;
       while (await isRunning()) await clock.sleep(pollMs);
     },

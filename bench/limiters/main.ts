@@ -3,6 +3,7 @@
  * and a build: `node --import tsx bench/limiters/main.ts --help`. Exits with 1 if a case misses a criterion.
  */
 import { readFile, writeFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { OwnScope } from '../../test/support/scope.ts';
@@ -20,6 +21,7 @@ interface Options {
   readonly seconds: number;
   readonly together: number;
   readonly slots: number;
+  readonly dist?: string;
   readonly trace?: boolean;
   readonly markdown?: string;
   readonly svg?: string;
@@ -38,6 +40,7 @@ const program = new Command('bench/limiters/main.ts')
   .option('--seconds <n>', 'length of a run; a change of quota takes three times as long', count, 60)
   .option('--together <n>', 'cases that run at once', count, 4)
   .option('--slots <n>', 'worker slots of a case, in all replicas together', count, 32)
+  .option('--dist <folder>', "the `dist` folder of the build to measure (default: this checkout's)")
   .option('--trace', 'print the accepted and refused calls of each second')
   .option('--markdown <file>', 'write the table')
   .option('--svg <file>', 'write a plot of each case')
@@ -87,6 +90,7 @@ async function measure(): Promise<void> {
   const path = resultPath(`limiters-${at.replace(/\D/g, '').slice(0, 14)}.json`);
 
   await onStage(Math.ceil(minutes + 2 * rounds.length), async (stage) => {
+    if (options.dist !== undefined) stage.dist = resolve(options.dist);
     const machine = await describeMachine((await stage.createEmptyDatabase('machine')).database);
     console.log(`${machineInWords(machine)}\n${rounds.length} rounds, ${minutes.toFixed(1)} minutes of calls`);
     console.log(`results: ${path}\n${heading}`);

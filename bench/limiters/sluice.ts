@@ -25,7 +25,7 @@ export async function startFleet(
   scope: Scope,
   { replicas, setups, slots }: { readonly replicas: number; readonly setups: number; readonly slots: number },
 ): Promise<Fleet> {
-  const database = await stage.createDatabase(`limiters_${++fleets}`);
+  const database = await stage.createEmptyDatabase(`limiters_${++fleets}`);
   scope.teardown(() => stage.dropDatabase(database));
   const reserved = Math.ceil(slots / replicas);
   const env = { SLUICE_CONCURRENCY: String(setups * reserved + 1) };

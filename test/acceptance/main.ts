@@ -39,6 +39,7 @@ import { smallHeap } from './small-heap.ts';
 import { speed } from './speed.ts';
 import { tableUpload } from './table-upload.ts';
 import { tokenQuota } from './token-quota.ts';
+import { troubledAccounts } from './troubled-accounts.ts';
 import { upgrade } from './upgrade.ts';
 import { workerSlots } from './worker-slots.ts';
 
@@ -58,6 +59,7 @@ const conditions: Readonly<Record<string, Condition>> = {
   oauth,
   'many-accounts': manyAccounts,
   'account-sizes': accountSizes,
+  'troubled-accounts': troubledAccounts,
   upgrade,
   databases,
   failover,

@@ -155,7 +155,9 @@ begin
       leases := leases || json_build_object(
         'id', p_lease, 'atUs', fn.us_of(v_now), 'timeoutMs', fn.token_timeout_ms(u), 'upstream', fn.stored_upstream(u),
         'partitionKey', t.partition_key, 'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
-        'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations, 'failures', t.failures);
+        'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations, 'failures', t.failures, 'error', t.error,
+        'usableForMs', case when fn.is_usable(t, v_now)
+                            then (fn.us_of(least(t.usable_until, v_now + interval '1 day')) - fn.us_of(v_now)) / 1000 else 0 end);
       p_busy := p_busy || jsonb_build_object(u.name, fn.count_at(p_busy, u.name) + 1);
     end loop;
   end loop;

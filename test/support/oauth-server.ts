@@ -98,7 +98,9 @@ export async function startOAuthServer(
   };
 }
 
-/** How many token requests had a refresh token that the server had seen before. */
+/** How many token requests had a refresh token that the server had replaced. */
 export function repeatedRefreshTokens({ tokenRequests }: OAuthServer): number {
-  return tokenRequests.length - new Set(tokenRequests.map(({ refreshToken }) => refreshToken)).size;
+  return tokenRequests.filter(({ refreshToken }, at) =>
+    tokenRequests.slice(0, at).some((earlier) => earlier.status === 200 && earlier.refreshToken === refreshToken),
+  ).length;
 }

@@ -29,6 +29,8 @@ export type TokenResult = (({ readonly kind: 'success'; readonly accessToken: st
 export interface ResponseContext {
   /** A person has consented to the grant, so only a person can renew it. */
   readonly hasConsent: boolean;
+  /** False: a refusal only delays. Salesforce and Intuit also answer `invalid_grant` for troubles that pass. */
+  readonly mayRefuse: boolean;
   readonly secrets: readonly string[];
   readonly nowWallMs: number;
   readonly retryAfterCapMs: number;
@@ -36,8 +38,17 @@ export interface ResponseContext {
 
 /** Errors that say the grant is dead: the standard's, GitHub's and Slack's. */
 const deadGrant = new Set(['invalid_grant', 'bad_refresh_token', 'invalid_refresh_token']);
-/** Errors that pass, whatever their status. */
-const passing = new Set(['temporarily_unavailable', 'server_error', 'internal_error', 'slow_down', 'ratelimited']);
+/** With the other errors of RFC 6749, 5.2. Providers have many more, and most of those pass. */
+const refusals = new Set([
+  ...deadGrant,
+  'invalid_request',
+  'invalid_client',
+  'unauthorized_client',
+  'unsupported_grant_type',
+  'invalid_scope',
+]);
+/** Begins the stored error after a refusal that has not stopped the account. */
+const unconfirmed = 'Sluice will ask again, because the token endpoint refused the request with';
 const longestWords = 300;
 const longestLifeSeconds = 365 * 86_400;
 
@@ -68,25 +79,28 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
   const hidden = longEnough([accessToken ?? '', refreshToken ?? '']);
   const message = firstCharacters(redactText(redact(words), hidden), longestWords);
   const said = `${status}${words === '' ? '' : ` (${message})`}`;
-  if (status >= 500 || [408, 425, 429].includes(status) || passing.has(code) || (code === '' && !answer.complete)) {
-    const wait = parseRetryAfter(waitsInHeaders(answer.headers), {
-      responseDate: answer.headers.date,
-      nowMs: context.nowWallMs,
-      capMs: context.retryAfterCapMs,
-    });
-    return {
-      ...delayed(`The token endpoint answered ${said}`, status),
-      ...(wait.kind === 'delay' && { waitMs: wait.ms }),
-    };
+  const wait = parseRetryAfter(waitsInHeaders(answer.headers), {
+    responseDate: answer.headers.date,
+    nowMs: context.nowWallMs,
+    capMs: context.retryAfterCapMs,
+  });
+  const waits = wait.kind === 'delay' ? { waitMs: wait.ms } : {};
+  if (!refusals.has(code) || status >= 500 || [408, 425, 429].includes(status)) {
+    const isNoEndpoint = code === '' && (isRedirect(status) || status === 404 || status === 405);
+    const advice = isNoEndpoint ? '. Correct token_url with PUT' : '';
+    return { ...delayed(`The token endpoint answered ${said}${advice}`, status), ...waits };
   }
-  if (code === '' && (isRedirect(status) || status === 404 || status === 405)) {
-    return { kind: 'refused', status, error: `The token endpoint answered ${said}. Correct token_url with PUT` };
-  }
+  if (!context.mayRefuse) return { ...delayed(`${unconfirmed} ${said}`, status), ...waits };
   const error =
     deadGrant.has(code) && context.hasConsent
       ? `The account needs new consent: the token endpoint answered ${said}. PUT credentials with a new refresh_token`
       : `The token endpoint refused the credentials with ${said}. Correct them with PUT`;
   return { kind: 'refused', status, error };
+}
+
+/** Whether this error is a refusal that another one can confirm. */
+export function isUnconfirmed(error: string | null): boolean {
+  return error?.startsWith(unconfirmed) ?? false;
 }
 
 function isRedirect(status: number): boolean {

@@ -2,6 +2,8 @@
 import { v7 as newId } from 'uuid';
 import { type Database, promptMs } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
+import { codeOf } from '../../system/error-code.ts';
+import { asAscii } from '../../system/storable-text.ts';
 import type { StoredUpstream } from '../claim-jobs.ts';
 import type { Failure, Lifetime } from './token-response.ts';
 
@@ -21,6 +23,10 @@ export interface TokenLease {
   readonly rotations: number;
   /** Fetches in a row that failed. */
   readonly failures: number;
+  /** Why the last fetch failed; null: it did not. */
+  readonly error: string | null;
+  /** How long after `atUs` the stored access token may be used, up to a day; 0: there is none. */
+  readonly usableForMs: number;
 }
 
 export interface TokenLeases {
@@ -54,6 +60,18 @@ export async function leaseTokens(database: Database, { most, ofOneUpstream, bus
 
 /** May be repeated after an error. */
 export async function endFetch(database: Database, lease: TokenLease, end: FetchEnd): Promise<void> {
+  try {
+    await writeEnd(database, lease, end);
+  } catch (error) {
+    if (codeOf(error) !== untranslatableCharacter || end.kind === 'success') throw error;
+    await writeEnd(database, lease, { ...end, error: asAscii(end.error) });
+  }
+}
+
+/** The SQLSTATE for a character that the encoding of the database lacks. */
+const untranslatableCharacter = '22P05';
+
+async function writeEnd(database: Database, lease: TokenLease, end: FetchEnd): Promise<void> {
   const { id, atUs, partitionKey, credentialsVersion, rotations } = lease;
   const upstream = lease.upstream.name;
   const [row] = await database.query<{ revived: boolean }>(

@@ -117,14 +117,17 @@ t.test('a secret that is renewed during a token request stops no lane', async (t
 t.test('a renewed secret ends a refusal that has stopped no lane', async (t) => {
   const api = await setupClient(t);
   // As if a job had asked for the next token, and ended.
-  await api.database.query('update sluice.tokens set fetch_at = now()');
+  const ask = () =>
+    api.database.query('update sluice.tokens set fetch_at = now() where failures < 2 and lease_id is null');
+  api.provider.script.push(...api.provider.script);
+  await ask();
   const stop = await api.start();
   const refused = async () =>
     (await api.database.query('select from sluice.tokens where refused_at is not null')).length;
-  await eventually('the refusal', async () => (await refused()) === 1);
+  await eventually('the refusal', async () => (await ask()) && (await refused()) === 1);
   api.renew();
   await eventually('the end of the refusal', async () => (await refused()) === 0);
   await api.reach('succeeded', await api.add(['oauth']));
   await stop();
-  t.equal(api.provider.tokenRequests.length, 2);
+  t.equal(api.provider.tokenRequests.length, 3);
 });

@@ -33,6 +33,7 @@ const around = (sender: Sender): Sender => ({
 const options = { around, connectionString, vault, metrics, faultPoints, readSecret: () => 'secret: from+a variable' };
 const workers = [await startWorker(t, options), await startWorker(t, options)];
 const wake = () => workers.forEach((worker) => void worker.wake());
+const twice = (reply: Reply) => [reply, reply];
 const newName = () => randomBytes(6).toString('hex');
 
 interface Batch {
@@ -243,7 +244,7 @@ t.test('invalid_grant stops the lanes of one account, also later ones, until a P
   t.notMatch(JSON.stringify(batches), 'refresh-a-0');
   t.match(await run('b', 5), { jobs: { succeeded: 5 } });
   t.equal(await sweepStalls(database, newSweepCursor(), 100), 0);
-  t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-b-0']);
+  t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-0', 'refresh-b-0']);
   await put('a', provider.credentials('new'));
   t.match(await until(first, 'completed'), { jobs: { succeeded: 5 } });
   t.match(await until(later, 'completed'), { jobs: { succeeded: 1 } });
@@ -251,7 +252,7 @@ t.test('invalid_grant stops the lanes of one account, also later ones, until a P
 
 t.test('a refused client is tried again after a resume', async (t) => {
   const { provider, put, submit, until } = await setUp(t);
-  provider.script.push({ status: 401, body: { error: 'invalid_client' } });
+  provider.script.push(...twice({ status: 401, body: { error: 'invalid_client' } }));
   await put('a', provider.credentials('a'));
   const id = await submit('a', 2);
   t.match(await until(id, 'held'), { held_by: { status: 401, message: /invalid_client/ } });
@@ -261,15 +262,16 @@ t.test('a refused client is tried again after a resume', async (t) => {
 });
 
 t.test('a PUT of the same credentials ends a refusal that has stopped no lane', async (t) => {
-  const { provider, put, run, changeToken, hold, upstream } = await setUp(t);
+  const { provider, put, run, changeToken, upstream } = await setUp(t);
   await put('a', provider.credentials('a'));
   await run('a', 1);
-  await changeToken('refresh_at = now()');
-  provider.script.push({ status: 401, body: { error: 'invalid_client' } });
-  const held = hold('a');
-  await run('a', 1);
-  await held.reached;
-  held.open();
+  provider.script.push(...twice({ status: 401, body: { error: 'invalid_client' } }));
+  // The token is wanted although no job waits.
+  for (const failures of [1, 2]) {
+    await changeToken('usable_until = now(), refresh_at = now(), fetch_at = now()');
+    const failed = 'select from sluice.tokens where upstream = $1 and failures = $2';
+    await eventually('a failure', async () => (await database.query(failed, [upstream, failures])).length > 0);
+  }
   const refused = 'select from sluice.tokens where upstream = $1 and refused_at is not null';
   await eventually('the refusal', async () => (await database.query(refused, [upstream])).length > 0);
   await put('a', provider.credentials('a'));
@@ -363,13 +365,13 @@ t.test('a rotated token that arrives after its lease replaces the one that was r
   const id = await submit('a', 2);
   await held.reached;
   // This provider refuses an old token, but keeps the grant.
-  provider.script.push({ status: 400, body: { error: 'invalid_grant' } });
+  provider.script.push(...twice({ status: 400, body: { error: 'invalid_grant' } }));
   await changeToken('lease_until = null, fetch_at = null');
   await submit('a', 1);
   await until(id, 'held');
   held.open();
   t.match(await until(id, 'completed'), { jobs: { succeeded: 2 } });
-  t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-0', 'refresh-a-1']);
+  t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-0', 'refresh-a-0', 'refresh-a-1']);
 });
 
 t.test('a shutdown without a grace still stores the token of a fetch in progress', async (t) => {

@@ -39,11 +39,14 @@ declare
 begin
   if v_lanes = '{}' then return 0; end if;
   perform fn.pass_upstreams(array[p_upstream]);
-  if exists (select from sluice.stops s where s.lane_id = any (v_lanes)) then
+  if exists (select from sluice.stops s where s.lane_id = any (v_lanes) and s.state <> 'resumed') then
     perform fn.resume_lanes(v_lanes);
   else
     perform fn.wake_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is distinct from 'empty'));
   end if;
+  -- A new address may have ended a cooldown.
+  perform fn.reopen_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by = 'cooldown'));
+  perform fn.wake_groups_whole(array(select l.group_id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is null));
   return (select greatest(40, max(w.permit_ms)) from sluice.lane_groups g
             join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits) and w.partition_key in ('', p_partition)
            where g.upstream = p_upstream);

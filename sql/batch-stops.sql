@@ -7,7 +7,7 @@ declare
   b sluice.batches;
   ends record;
 begin
-  if not exists (select 1 from sluice.stops) then return; end if;
+  if not exists (select 1 from sluice.stops s where s.state <> 'resumed') then return; end if;
   select * into b from sluice.batches x where x.id = p_batch;
   select * into ends from fn.ends_of_batch(p_batch);
   return query

@@ -43,6 +43,8 @@ begin
       'more', c.has_more or c.bytes <= 0, 'short', c.needs_slots, 'busy', c.busy, 'nextInMs', fn.next_in_ms(c.retry_at, v_now),
       'tookMs', extract(epoch from clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
       'wantsToken', current_setting('sluice.wants_token', true) = 'on',
+      'partitioned', array(select g.id from sluice.lane_groups g
+                            where g.id = any (array(select distinct x.group_id from unnest(c.leases) x)) and g.partition_limits <> '{}'),
       'memory', c.memory, 'upstreams', fn.upstreams_of(c.leases)));
 end $$;
 
@@ -62,6 +64,9 @@ begin
   c.free := p ->> 'slots';
   c.used := p -> 'used';
   c.prefetch := p -> 'prefetch';
+  c.prefetching := p -> 'prefetching';
+  c.lanes := coalesce(p -> 'lanes', '{}');
+  c.slow := p -> 'slow';
   c.bytes := p ->> 'bytes';
   c.memory := p -> 'memory';
   -- A claim that reads many more lanes can outlast its own permits.

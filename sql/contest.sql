@@ -28,7 +28,7 @@ begin
     f := k.flows[nth];
     m := k.members[f.member];
     starts := least(p_starts, fn.slots_open_to(c, m.lane_group));
-    jobs := starts + case when m.tracks_in_flight or m.pace_mode is not null or starts + fn.count_of(c.used, f.group_id) = 0 then 0
+    jobs := starts + case when m.tracks_in_flight or m.is_paced or starts + fn.count_of(c.used, f.group_id) = 0 then 0
                           else fn.count_of(c.prefetch, f.group_id) end;
     -- The flow keeps its turn until the next offer.
     exit when jobs = 0 and p_starts = 0;
@@ -67,6 +67,8 @@ begin
     end if;
     k := fn.record_turn(k, nth, r);
     if not r.has_more then active := active - 1; end if;
+    c.lanes := r.lanes;
+    c.needs_slots := c.needs_slots or r.needs_slots is true;
     c.bytes := c.bytes - r.bytes;
     c.free := c.free - starts;
     p_starts := p_starts - starts;
@@ -106,7 +108,7 @@ begin
         groups := groups || fn.rivals_among(fn.groups_under(array[(held[i].rule).name::text]), groups);
       end if;
     end loop;
-    if m.pace_mode is not null then
+    if m.is_paced then
       groups := groups || fn.rivals_among(array(select g.id from sluice.lane_groups g where g.upstream = (m.lane_group).upstream), groups);
     end if;
     k.members := k.members || m;

@@ -32,12 +32,9 @@ $$;
 -- The slowest size of any account counts. If a limit is already closed for longer, this does not change it.
 create function fn.close_all_limits(p_now_us bigint) returns void language plpgsql as $$
 begin
-  insert into sluice.cooldowns as c (kind, name, partition_key, until, reason, at)
-  select 'limit', x.name, '', fn.at_us(max(fn.full_window_ends_us(r, p_now_us))), 'failover', fn.at_us(p_now_us)
-    from sluice.rate_limits x cross join fn.all_sizes(x) r where r."limit" > 0 and x.scope = 'fleet' group by x.name order by x.name
-      on conflict (kind, name, partition_key) do update
-         set until = excluded.until, reason = excluded.reason, status = null, header = null, job_id = null, at = excluded.at
-       where c.until < excluded.until;
+  perform fn.close_limit(y.name, '', y.until, 'failover', null)
+     from (select x.name, fn.at_us(max(fn.full_window_ends_us(r, p_now_us))) as until
+             from sluice.rate_limits x cross join fn.all_sizes(x) r where r."limit" > 0 and x.scope = 'fleet' group by x.name order by x.name) y;
 end $$;
 
 -- When a window is empty again that is full now.

@@ -1,4 +1,4 @@
--- The gate says whether a lane may start a call now. Pauses, cooldowns, paces, stops and the order of a queue each have a gate,
+-- The gate says whether a lane may start a call now. Pauses, targets, paces, stops and the order of a queue each have a gate,
 -- and fn.both combines them. A claim first judges what all lanes of a group share, and then each lane. Whether a window has room
 -- depends on the cost of the job; saved-room.sql judges that.
 
@@ -26,7 +26,7 @@ begin
   a.permit_ms := least(a.permit_ms, b.permit_ms);
   a.tracks_in_flight := a.tracks_in_flight or b.tracks_in_flight;
   -- A stop has checked that its lane has another job. That need not hold for the job that a cooldown excludes.
-  if b.probe_needs_other_job or a.probe_excludes_job is null then a.probe_excludes_job := b.probe_excludes_job; end if;
+  if b.probe_needs_other_job or a.probe_excludes is null then a.probe_excludes := b.probe_excludes; end if;
   a.probe_needs_other_job := a.probe_needs_other_job or b.probe_needs_other_job;
   a.probe_any_position := a.probe_any_position or b.probe_any_position;
   a.busy := a.busy or b.busy;
@@ -56,10 +56,9 @@ begin
   end loop;
   -- Read again under the locks, because a change may have been committed before they were taken.
   select y as lane_group, q.definition as queue, (u.definition->>'paused')::boolean as is_paused,
-         y.fifo or y.partition_limits <> '{}' or exists (select from sluice.stops)
-           or exists (select from sluice.cooldowns c where c.partition_key <> '') as has_lane_gates,
-         case when fn.pace_mode(u) = 'even' or exists (select from sluice.paces p where p.upstream = y.upstream and p.since is not null)
-              then nullif(fn.pace_mode(u), 'off') end as pace_mode,
+         case when fn.pace_mode(u) = 'even' or (select t.name from sluice.targets t where t.name = y.upstream and t.pace_since is not null
+                                                 order by t.name limit 1) is not null then nullif(fn.pace_mode(u), 'off') end as pace_mode,
+         (select a.upstream from sluice.accounts a where a.upstream = y.upstream and a.base_url is not null limit 1) is not null as has_hosts,
          y.partition_limits <> '{}'
            and (select a.partition_key from sluice.accounts a where a.limits is not null order by 1 limit 1) is not null as has_sizes,
          (select t.partition_key from sluice.tokens t where t.upstream = y.upstream order by 1 limit 1) is not null as has_tokens
@@ -69,36 +68,44 @@ begin
   g := x.lane_group;
   m.lane_group := g;
   m.weight := fn.weight_of(x.queue);
+  m.has_hosts := x.has_hosts;
+  m.has_targets := x.has_hosts or g.partition_limits <> '{}';
   m.gate := case when (x.queue->>'paused')::boolean then fn.closed_gate('infinity', 'queue_paused', g.queue)
                  when x.is_paused then fn.closed_gate('infinity', 'upstream_paused', g.upstream)
-                 else fn.judge_cooldowns(g, '', fn.at_us(fn.clock_us())) end;
+                 else fn.judge_group(m, fn.at_us(fn.clock_us())) end;
   m.partition_rules := fn.rules_of(g.partition_limits);
   m.tracks_in_flight := g.fifo or g.counted or (m.gate).tracks_in_flight;
-  m.has_lane_gates := x.has_lane_gates or x.has_tokens;
+  m.has_lane_gates := g.fifo or m.has_targets or x.has_tokens;
   m.has_tokens := x.has_tokens;
   m.may_close := false;
   m.pace_mode := x.pace_mode;
+  m.is_paced := x.pace_mode is not null and (x.pace_mode = 'even' or not m.has_targets);
   m.has_sizes := x.has_sizes;
   return m;
 end $$;
 
--- Cooldowns and the pace of the lane's partition, its order, and whether a response has stopped it.
+-- The rows of targets that all lanes of a group obey.
+create function fn.judge_group(m fn.member, p_now timestamptz) returns fn.gate language sql as $$
+  select fn.judge_targets(m.lane_group, case when not m.has_targets then '' end, case when not m.has_hosts then '' end, '', p_now)
+$$;
+
+-- The stop and the order of a lane, and the rows and the pace that its group has not judged.
 create function fn.judge_lane(m fn.member, l sluice.lanes, p_now timestamptz, p_wanted_ms float8) returns fn.gate language plpgsql as $$
 declare
   g sluice.lane_groups := m.lane_group;
   gate fn.gate := fn.open_gate();
-  has_stop boolean;
-  has_cooldown boolean;
+  s sluice.stops;
+  v_scope text := fn.partition_scope(l.partition_key);
+  v_host text;
 begin
-  select exists (select from sluice.stops s where s.lane_id = l.id),
-         exists (select from sluice.cooldowns c where c.partition_key = fn.partition_scope(l.partition_key)
-                    and (c.kind = 'upstream' and c.name = g.upstream or c.kind = 'limit' and c.name = any (g.shared_limits || g.partition_limits)))
-    into has_stop, has_cooldown;
-  if has_stop then gate := fn.judge_stop(g, l.id, p_now); end if;
-  if has_cooldown then gate := fn.both(gate, fn.judge_cooldowns(g, fn.partition_scope(l.partition_key), p_now)); end if;
+  select * into s from sluice.stops x where x.lane_id = l.id;
+  if found then gate := fn.judge_stop(g, s, p_now); end if;
   if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, gate, p_now)); end if;
-  if m.pace_mode is not null and g.partition_limits <> '{}' then
-    gate := fn.both(gate, fn.judge_pace(m, fn.cooldown_scope(g, l.partition_key), p_now, p_wanted_ms));
+  if not m.has_targets then return gate; end if;
+  if m.has_hosts then select r.scope, r.host into v_scope, v_host from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r; end if;
+  gate := fn.both(gate, fn.judge_targets(g, v_scope, v_host, fn.partition_scope(l.partition_key), p_now));
+  if m.pace_mode is not null and not (m.is_paced and v_scope = '') then
+    gate := fn.both(gate, fn.judge_pace(m, v_scope, p_now, p_wanted_ms));
   end if;
   return gate;
 end $$;
@@ -233,64 +240,10 @@ begin
       or (p_partition is not null and p_limit = any (g.partition_limits) and l.partition_key = p_partition));
 end $$;
 
--- ---------------------------------------------------------------------------------------------- cooldowns
-
--- The cooldowns of an upstream and of the limits that share theirs, for all lanes (partition '') or for one partition.
-create function fn.judge_cooldowns(g sluice.lane_groups, p_partition text, p_now timestamptz) returns fn.gate language plpgsql as $$
-declare
-  gate fn.gate := fn.open_gate();
-  d sluice.cooldowns;
-  calls bigint;
-begin
-  for d in
-    select * from sluice.cooldowns x
-     where x.partition_key = p_partition and (x.until > p_now or x.ramp is not null or x.quota_until is not null)
-       and (x.kind = 'upstream' and x.name = g.upstream
-            or x.kind = 'limit' and (x.name = any (g.shared_limits) or x.name = any (g.partition_limits)))
-  loop
-    if d.until > p_now then
-      gate := fn.both(gate, fn.closed_gate(d.until, 'cooldown', d.name));
-      continue;
-    end if;
-    -- After a cooldown, or near the end of the upstream's quota, only a few calls may be in flight. One claim at a time
-    -- counts them.
-    perform 1 from sluice.cooldowns x where x.kind = d.kind and x.name = d.name and x.partition_key = p_partition
-       for no key update skip locked;
-    if not found then return fn.busy_gate(); end if;
-    select fn.probes_left(x) into calls from sluice.cooldowns x
-     where x.kind = d.kind and x.name = d.name and x.partition_key = p_partition;
-    gate.calls := least(gate.calls, calls);
-    gate.tracks_in_flight := true;
-    -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one. After a
-    -- failed probe, fn.probe_place chooses the job, because the first jobs of the lane may all fail. FIFO keeps its order.
-    if d.ramp = 1 and not g.fifo then
-      gate.probe_excludes_job := d.job_id;
-      gate.probe_any_position := d.in_row > 1;
-    end if;
-    if calls < 1 then gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'probing', d.name)); end if;
-  end loop;
-  return gate;
-end $$;
-
--- How many calls may still start after a cooldown, or under the quota that the upstream has reported. null: any number.
-create function fn.probes_left(d sluice.cooldowns) returns bigint language plpgsql stable as $$
-declare
-  quota record := fn.quota_calls(d);
-begin
-  return (select least(d.ramp - count(*) filter (where j.admitted_at >= d.until),
-                       quota.calls - count(*) filter (where j.admitted_at >= quota.since))
-    from sluice.lane_groups g
-    join sluice.running_jobs j on j.counted and j.group_id = g.id
-    left join sluice.lanes l on d.partition_key <> '' and l.id = any (array[j.lane_id])
-   where case when d.kind = 'upstream' then g.upstream = d.name
-              else d.name = any (g.shared_limits) or d.name = any (g.partition_limits) end
-     and (d.partition_key = '' or fn.partition_scope(l.partition_key) = d.partition_key));
-end $$;
-
--- ---------------------------------------------------------------------------------------------- order and stops
+-- ---------------------------------------------------------------------------------------------- order
 
 -- A FIFO lane has one unfinished job at a time. It is closed by a running job, and by a scheduled or held job that is
--- older than the next one. p_stop: the gate of the lane's stop, which can pass over one job.
+-- older than the next one. p_stop: the gate of the lane's stop, which can pass over the refused jobs.
 create function fn.judge_order(g sluice.lane_groups, p_lane bigint, p_stop fn.gate, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
@@ -303,37 +256,9 @@ begin
   end if;
   select * into older from sluice.parked_jobs p where p.lane_id = p_lane order by p.seq limit 1;
   if found and older.seq < (select x.seq from sluice.ready_jobs x
-                             where x.lane_id = p_lane and (not p_stop.probe_needs_other_job or x.job_id <> p_stop.probe_excludes_job)
+                             where x.lane_id = p_lane and (not p_stop.probe_needs_other_job or x.job_id <> all (p_stop.probe_excludes))
                              order by x.rank, x.seq limit 1) then
     gate := fn.both(gate, fn.closed_gate(greatest(coalesce(older.due_at, 'infinity'), fn.recheck_at(p_now)), 'fifo', null));
-  end if;
-  return gate;
-end $$;
-
--- In a stopped lane, one other job may try. If it is refused too, the lane stays closed (stop.sql).
-create function fn.judge_stop(g sluice.lane_groups, p_lane bigint, p_now timestamptz) returns fn.gate language plpgsql as $$
-declare
-  gate fn.gate := fn.open_gate();
-  s sluice.stops;
-begin
-  select * into s from sluice.stops x where x.lane_id = p_lane;
-  if not found then return gate; end if;
-  if s.state = 'stopped' then
-    gate.after_seq := case when not g.fifo then fn.seq_past_stop(s) end;
-    if gate.after_seq is null then return fn.closed_gate('infinity', 'stopped', g.upstream); end if;
-    if s.later_jobs_pass then return gate; end if;
-  elsif not exists (select from sluice.ready_jobs r where r.lane_id = p_lane and r.job_id <> s.job_id) then
-    return fn.closed_gate('infinity', 'stopped', g.upstream);
-  else
-    gate.probe_excludes_job := s.job_id;
-    gate.probe_needs_other_job := true;
-  end if;
-  gate.calls := 1;
-  gate.tracks_in_flight := true;
-  if exists (select 1 from sluice.running_jobs r
-              where r.counted and r.group_id = g.id and r.lane_id = p_lane and r.admitted_at >= s.at) then
-    -- Not for ever, because the settle of that call may be ending the stop right now.
-    gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'stopped', g.upstream));
   end if;
   return gate;
 end $$;

@@ -22,7 +22,8 @@ begin
   w.virtual_time := l.virtual_time;
   select p.next_at, 1 / p.per_second, p.upstream || '/' || p.partition_key into w.next_at, w.spacing_s, w.pace
     from fn.paces_in_force(p_now) p
-   where p.upstream = g.upstream and p.partition_key collate "C" in ('', fn.cooldown_scope(g, l.partition_key))
+   where p.upstream = g.upstream and p.partition_key collate "C" = any (array['', fn.partition_scope(l.partition_key)])
+     and (p.status is null or p.partition_key = (select r.scope from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r))
    order by p.per_second, p.partition_key desc limit 1;
   if not g.fifo then return w; end if;
   w.spacing_s := greatest(w.spacing_s, l.call_s, 0.001);
@@ -121,12 +122,16 @@ begin
   return h;
 end $$;
 
--- Records how long the calls of FIFO lanes took. It is only an estimate, so locked lanes are skipped.
+-- Records how long the calls of FIFO lanes and of slow lanes take. It is only an estimate, so it skips small changes of a slow
+-- lane, and lanes that are locked.
 create function fn.note_call_times(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 begin
   update sluice.lanes x set call_s = c.call_s
-    from (select l.id, date_part('epoch', p_now - e.admitted_at) as call_s
-            from unnest(p_ended) e join sluice.lane_groups g on g.id = any (array[e.group_id]) and g.fifo
-            join sluice.lanes l on l.id = any (array[e.lane_id]) for no key update of l skip locked) c
+    from (select l.id, e.call_s
+            from (select y.lane_id, y.group_id, date_part('epoch', p_now - min(y.admitted_at)) as call_s from unnest(p_ended) y
+                   where y.charges is null or y.costs is not null group by 1, 2) e
+            join sluice.lane_groups g on g.id = any (array[e.group_id]) join sluice.lanes l on l.id = any (array[e.lane_id])
+           where g.fifo or greatest(e.call_s, l.call_s) >= fn.slow_s() and e.call_s not between coalesce(l.call_s, 0) / 2 and coalesce(l.call_s, 0) * 2
+             for no key update of l skip locked) c
    where x.id = any (array[c.id]);
 end $$;

@@ -57,7 +57,7 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
          j.correlation_id::text, x.group_id, fn.count_of(p_slots, x.group_id), x.prefetched, x.counted,
          date_part('epoch', x.starts_at) * 1000,
          case when j.partition_key <> '' and j.upstream = any ((select fn.upstreams_with_accounts(p_leases))::text[])
-              then fn.needs_account(j.upstream, j.partition_key, j.created_at) end, null::json
+              then fn.needs_account(j.upstream, j.partition_key, j.created_at) end, j.lane_id::float8, null::json
     from unnest(p_leases) x cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
 $$;
 

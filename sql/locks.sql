@@ -10,16 +10,6 @@ create function fn.lock_changes() returns void language sql as $$
   select pg_advisory_xact_lock(7305008)
 $$;
 
--- Held while a pace is read and written. A settle takes these locks before any other, in the order of their keys.
-create function fn.lock_pace(p_upstream text, p_partition text) returns void language plpgsql as $$
-begin
-  perform pg_advisory_xact_lock(7305010, hashtext(p_upstream || chr(10) || p_partition));
-end $$;
-
-create function fn.try_lock_pace(p_upstream text, p_partition text) returns boolean language sql as $$
-  select pg_try_advisory_xact_lock(7305010, hashtext(p_upstream || chr(10) || p_partition))
-$$;
-
 -- Held by each settle.
 create function fn.share_settles() returns void language plpgsql as $$
 begin
@@ -63,6 +53,28 @@ begin
     perform pg_advisory_xact_lock(7305003, hashtext(p_limits[i]));
   end loop;
 end $$;
+
+-- The lock of one partition of an upstream. Partitions share 1,024 locks, which bounds how many a transaction can hold.
+create function fn.partition_lock(p_upstream text, p_scope text) returns int language sql immutable as $$
+  select hashtext(p_upstream) # (hashtext(p_scope) & 1023)
+$$;
+
+create function fn.try_share_partition(p_upstream text, p_scope text) returns boolean language sql as $$
+  select pg_try_advisory_xact_lock_shared(7305011, fn.partition_lock(p_upstream, p_scope))
+$$;
+
+-- Held while targets or stops change. p_locks: in ascending order.
+create function fn.lock_partitions(p_locks int[]) returns void language plpgsql as $$
+begin
+  for i in 1 .. cardinality(p_locks) loop
+    perform pg_advisory_xact_lock(7305011, p_locks[i]);
+  end loop;
+end $$;
+
+-- Held by the one claim that counts the probes of a target, or gives out the starts of its pace.
+create function fn.try_lock_target(p_kind text, p_name text, p_scope text) returns boolean language sql as $$
+  select pg_try_advisory_xact_lock(7305010, hashtext(p_kind || p_name || chr(10) || p_scope))
+$$;
 
 -- Held while lane groups are created, and while a person moves jobs.
 create function fn.share_definitions() returns void language sql as $$

@@ -33,8 +33,8 @@ begin
       select x.kind, x.name, nullif(btrim(x.partition_key), '') as partition_key,
              count(*) over (partition by x.until <= p_now) as partitions, x.until, x.until <= p_now as probing,
              coalesce(x.until <= p_now and x.ramp > 1, false) as answered, x.reason, x.status, x.header
-        from (select * from sluice.cooldowns y
-               where y.kind = p_kind and y.name = p_name and (v_scopes is null or y.partition_key = any (v_scopes))
+        from (select * from fn.cooldowns() y
+               where y.kind = p_kind and y.name = p_name collate "C" and (v_scopes is null or y.partition_key collate "C" = any (v_scopes))
                  and (y.until > p_now or y.ramp is not null) order by y.partition_key limit 1000) x
        order by x.until <= p_now, x.partition_key <> '', x.until desc limit 1) c;
   if p_kind = 'limit' then

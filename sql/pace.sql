@@ -1,16 +1,16 @@
--- The pace: the rate at which the fleet spreads its calls to an upstream, or to one partition. It has the scope of a cooldown.
+-- The pace: the rate at which the fleet spreads its calls to a target. The controller sets it (src/engine/targets/pace.ts).
 --
 -- A claim gives each call a start time a few milliseconds ahead, and the worker waits for it. So the gaps between the calls do
--- not depend on how long each claim takes. A settle reports accepted and refused calls to the control rule (pace-rule.sql).
--- An upstream that refuses nothing has no row, unless its pace is `even`.
+-- not depend on how long each claim takes. Under `even`, the pace of the whole upstream applies to all its targets.
 
 -- The paces that hold calls back now. next_at: the earliest start of the next call.
 create function fn.paces_in_force(p_now timestamptz)
 returns table (upstream text, partition_key text, per_second float8, since timestamptz, status int, next_at timestamptz)
 language sql stable as $$
-  select p.upstream, p.partition_key, p.per_second, p.since, p.status, p.last_start_at + interval '1 second' / p.per_second
-    from sluice.paces p join sluice.upstreams u on u.name = p.upstream
-   where p.since is not null and p.until > p_now and (fn.pace_mode(u) = 'even' or fn.pace_mode(u) = 'auto' and p.status is not null)
+  select t.name, t.partition_key, t.per_second, t.pace_since, t.pace_status, t.last_start_at + interval '1 second' / t.per_second
+    from sluice.targets t join sluice.upstreams u on u.name = t.name
+   where t.pace_since is not null and t.pace_until > p_now
+     and (fn.pace_mode(u) = 'even' or fn.pace_mode(u) = 'auto' and t.pace_status is not null)
 $$;
 
 -- A stored definition may lack `pace`.
@@ -30,30 +30,17 @@ begin
                               where o.upstream = g.upstream and r.name <> all (o.shared_limits || o.partition_limits)));
 end $$;
 
--- The pace of a scope under today's definitions, whether it has a row or not.
-create function fn.read_pace(p_upstream text, p_partition text, p_mode text, p_stated float8, p_now timestamptz) returns sluice.paces
-language plpgsql stable as $$
+-- The row of a target with its pace under today's definitions. `per_second` is null if it has none.
+create function fn.pace_of(m fn.member, p_scope text, p_now timestamptz) returns sluice.targets language plpgsql stable as $$
 declare
-  p sluice.paces;
+  t sluice.targets;
 begin
-  select * into p from sluice.paces x where x.upstream = p_upstream and x.partition_key = p_partition;
-  if not found or p.until <= p_now then
-    p := row(p_upstream, p_partition, null, null, null, p.last_start_at, p_now, '{}');
-  end if;
-  p.per_second := case when p.status is not null then least(p.per_second, p_stated) when p_mode = 'even' then p_stated end;
-  return p;
+  select * into t from fn.target('upstream', (m.lane_group).upstream, p_scope);
+  if t.pace_until <= p_now then select null, null into t.pace_status, t.pace_since; end if;
+  t.per_second := case when t.pace_status is not null then least(t.per_second, fn.stated_rate(m.lane_group, p_scope))
+                       when m.pace_mode = 'even' then fn.stated_rate(m.lane_group, p_scope) end;
+  return t;
 end $$;
-
-create function fn.store_pace(p sluice.paces, p_now timestamptz) returns void language plpgsql as $$
-begin
-  p.since := case when p.per_second is not null then coalesce(p.since, p_now) end;
-  insert into sluice.paces select p.*
-      on conflict (upstream, partition_key) do update
-     set per_second = excluded.per_second, since = excluded.since, status = excluded.status, last_start_at = excluded.last_start_at,
-         until = excluded.until, control = excluded.control;
-end $$;
-
--- ---------------------------------------------------------------------------------------------- the claim
 
 -- The calls that the pace of a scope lets a claim admit. They start between a quarter and five eighths of the shortest permit
 -- from now: late enough for the claim to reach the worker, and early enough to be sent. p_wanted_ms: as in fn.judge_windows.
@@ -61,15 +48,15 @@ create function fn.judge_pace(m fn.member, p_partition text, p_now timestamptz, 
 declare
   lead interval := least(500, greatest(40, p_wanted_ms)) / 4 * interval '1 millisecond';
   gate fn.gate := fn.open_gate();
-  p sluice.paces;
+  p sluice.targets;
 begin
-  if m.pace_mode is null then return gate; end if;
-  if not fn.try_lock_pace((m.lane_group).upstream, p_partition) then return fn.busy_gate(); end if;
-  p := fn.read_pace((m.lane_group).upstream, p_partition, m.pace_mode, fn.stated_rate(m.lane_group, p_partition), p_now);
+  if m.pace_mode = 'auto' and (fn.pace_of(m, p_partition, p_now)).per_second is null then return gate; end if;
+  if not fn.try_lock_target('upstream', (m.lane_group).upstream, p_partition) then return fn.busy_gate(); end if;
+  p := fn.pace_of(m, p_partition, p_now);
   if p.per_second is null then return gate; end if;
   gate.spacing_s := 1 / p.per_second;
   gate.starts_at := greatest(p_now + lead, p.last_start_at + gate.spacing_s * interval '1 second');
-  if gate.starts_at > p_now + 2.5 * lead then return fn.closed_gate(gate.starts_at - 2 * lead, 'pace', p.upstream); end if;
+  if gate.starts_at > p_now + 2.5 * lead then return fn.closed_gate(gate.starts_at - 2 * lead, 'pace', (m.lane_group).upstream); end if;
   gate.calls := 1 + floor(date_part('epoch', p_now + 2.5 * lead - gate.starts_at) / gate.spacing_s);
   return gate;
 end $$;
@@ -89,18 +76,21 @@ create function fn.paced_start(p_gate fn.gate, p_index int) returns timestamptz 
   select p_gate.starts_at + p_index * p_gate.spacing_s * interval '1 second'
 $$;
 
--- Records the last start that a lane has taken, in the paces of its upstream and its partition.
+-- Records the last start that a lane has taken, in the pace of its target, and in that of its group if that is another one.
 create function fn.charge_paces(m fn.member, l sluice.lanes, p_last timestamptz, p_now timestamptz) returns void language plpgsql as $$
 declare
-  scope text;
-  p sluice.paces;
+  v_scope text;
+  t sluice.targets;
 begin
-  foreach scope in array array['', fn.cooldown_scope(m.lane_group, l.partition_key)] loop
-    continue when scope = p.partition_key;
-    p := fn.read_pace((m.lane_group).upstream, scope, m.pace_mode, fn.stated_rate(m.lane_group, scope), p_now);
-    continue when p.per_second is null;
-    p.last_start_at := p_last;
-    if p.status is null then p.until := greatest(p.until, p_last + (5 + 1 / p.per_second) * interval '1 second'); end if;
-    perform fn.store_pace(p, p_now);
+  for v_scope in select r.scope from fn.route_of((m.lane_group).upstream, (m.lane_group).partition_limits, l.partition_key) r union select '' where m.is_paced loop
+    t := fn.pace_of(m, v_scope, p_now);
+    continue when t.per_second is null;
+    insert into sluice.targets as x (kind, name, partition_key, per_second, pace_since, pace_status, last_start_at, pace_until)
+    values ('upstream', (m.lane_group).upstream, v_scope, t.per_second, coalesce(t.pace_since, p_now), t.pace_status, p_last,
+            greatest(t.pace_until, case when t.pace_status is null then p_last + (5 + 1 / t.per_second) * interval '1 second' end))
+        on conflict (name, partition_key, kind) do update
+       set per_second = excluded.per_second, pace_since = excluded.pace_since, pace_status = excluded.pace_status,
+           last_start_at = excluded.last_start_at, pace_until = excluded.pace_until,
+           memory = case when x.pace_until > p_now then x.memory else x.memory - 'pace' end;
   end loop;
 end $$;

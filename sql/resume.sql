@@ -1,6 +1,6 @@
--- Resumes what responses of an upstream have closed.
+-- What a person ends: stops, cooldowns and paces by a resume, and what Sluice has learned about an address by a new one.
 
--- Ends the stops of these lanes.
+-- Ends the stops of these lanes. Their credentials may still be wrong, so each sends one call first, with a new token.
 create function fn.resume_lanes(p_lanes bigint[]) returns void language plpgsql as $$
 declare
   v_upstream text;
@@ -11,10 +11,14 @@ begin
   loop
     perform fn.lock_upstream(v_upstream);
   end loop;
-  perform fn.resume_tokens(x.upstream, x.partitions)
+  perform fn.resume_tokens(y.upstream, y.partitions, true)
      from (select g.upstream, array_agg(distinct l.partition_key::text) as partitions
-             from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id where l.id = any (p_lanes) group by 1 order by 1) x;
-  delete from sluice.stops s where s.lane_id = any (p_lanes);
+             from sluice.stops s join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
+            where s.lane_id = any (p_lanes) and s.state <> 'resumed' group by 1 order by 1) y;
+  update sluice.stops s
+     set state = 'resumed', at = fn.at_us(fn.clock_us()), last_seq = null, later_jobs_pass = false, tries = 0, refused = '{}',
+         suspects = s.suspects || s.refused
+   where s.lane_id = any (p_lanes) and s.state <> 'resumed';
   perform fn.wake_lanes(p_lanes);
 end $$;
 
@@ -22,31 +26,25 @@ end $$;
 -- cooldown. p_partition null: all partitions.
 create function fn.resume_upstream(p_upstream text, p_partition text) returns void language plpgsql as $$
 declare
-  v_limits text[] := fn.limits_sharing_cooldown(p_upstream);
-  v_lanes bigint[];
+  v_limits text[] := array(select r.name::text from sluice.rate_limits r
+                            where r.shares_cooldown and r.deleted_at is null
+                              and exists (select from sluice.lane_groups g
+                                           where g.upstream = p_upstream and r.name = any (g.shared_limits || g.partition_limits))
+                            order by r.name);
   v_now timestamptz;
 begin
-  perform fn.lock_pace(p_upstream, coalesce(p_partition, ''));
   perform fn.lock_upstream(p_upstream);
   perform fn.lock_limits(v_limits);
   v_now := fn.at_us(fn.clock_us());
-  v_lanes := fn.stopped_lanes(p_upstream, p_partition);
-  -- A stopped lane also starts with one call, because its credentials may still be wrong.
-  insert into sluice.cooldowns as c (kind, name, partition_key, until, ramp, reason, status, job_id, at)
-  select distinct on (l.partition_key) 'upstream', p_upstream, l.partition_key, v_now, 1, 'stopped', s.status, s.job_id, s.at
-    from sluice.stops s join sluice.lanes l on l.id = s.lane_id
-   where s.lane_id = any (v_lanes) order by l.partition_key, s.at desc
-      on conflict (kind, name, partition_key) do update set ramp = 1;
   -- A limit that an operator has closed has no job_id, and stays closed.
-  update sluice.cooldowns c set until = v_now, ramp = 1, in_row = 0, quota_until = null
-   where (c.kind = 'upstream' and c.name = p_upstream or c.kind = 'limit' and c.name = any (v_limits) and c.job_id is not null)
-     and (p_partition is null or c.partition_key = p_partition) and (c.until > v_now or c.ramp is not null or c.quota_until is not null);
-  -- A settle that has locked the pace of another partition may be waiting for the lock of the upstream.
-  delete from sluice.paces p where p.ctid = any (array(
-    select x.ctid from sluice.paces x where x.upstream = p_upstream and (p_partition is null or x.partition_key = p_partition)
-       for update skip locked));
+  update sluice.targets t
+     set version = txid_current(), in_row = 0, until = v_now, quota_until = null,
+         ramp = case when t.until > v_now or t.ramp is not null or t.quota_until is not null then 1 end,
+         per_second = null, pace_since = null, pace_status = null, pace_until = null, last_start_at = null, memory = t.memory - 'pace'
+   where t.name = any (v_limits || p_upstream) and (p_partition is null or t.partition_key = p_partition)
+     and case t.kind when 'limit' then t.name = any (v_limits) and t.job_id is not null else t.name = p_upstream end;
   perform fn.resume_tokens(p_upstream, case when p_partition is not null then array[p_partition] end);
-  delete from sluice.stops s where s.lane_id = any (v_lanes);
+  perform fn.resume_lanes(fn.stopped_lanes(p_upstream, p_partition));
   perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = p_upstream) || fn.groups_under(v_limits));
 end $$;
 
@@ -55,30 +53,44 @@ create function fn.stopped_lanes(p_upstream text, p_partition text default null)
   select array(select s.lane_id from sluice.stops s
                  join sluice.lanes l on l.id = s.lane_id
                  join sluice.lane_groups g on g.id = l.group_id
-                where g.upstream = p_upstream and (p_partition is null or l.partition_key = p_partition))
+                where g.upstream = p_upstream and (p_partition is null or l.partition_key = p_partition) and s.state <> 'resumed')
 $$;
 
 -- A person has resumed lanes with these partition keys: a refused grant is tried once more, and a failed fetch is repeated at once.
--- A token on trial is dropped, because it may have stopped the lanes. p_partitions null: all.
-create function fn.resume_tokens(p_upstream text, p_partitions text[]) returns void language plpgsql as $$
+-- p_partitions null: all. p_drops: the lanes were stopped, so their access tokens are dropped.
+create function fn.resume_tokens(p_upstream text, p_partitions text[], p_drops boolean default false) returns void language plpgsql as $$
 declare
   v_keys text[];
   v_key text;
   resumed text[] := '{}';
 begin
   if p_partitions is null then
-    v_keys := array(select x.partition_key from sluice.tokens x
-                     where x.upstream = p_upstream and (x.error is not null or x.trial_until is not null) order by 1);
+    v_keys := array(select x.partition_key from sluice.tokens x where x.upstream = p_upstream and x.error is not null order by 1);
   else
     v_keys := array(select distinct (fn.token_of(p_upstream, k)).partition_key from unnest(p_partitions) k order by 1);
   end if;
   foreach v_key in array v_keys loop
     update sluice.tokens x
-       set refused_at = null, retry_at = null, failures = 0, status = null, error = null, trial_until = null,
-           access_token = case when x.trial_until is null then x.access_token end,
+       set refused_at = null, retry_at = null, failures = 0, status = null, error = null,
+           access_token = case when not p_drops then x.access_token end,
+           trial_until = case when p_drops and x.access_token is not null then 'infinity' else x.trial_until end,
            fetch_at = case when x.lease_id is not null then x.fetch_at end
-     where x.upstream = p_upstream and x.partition_key = v_key and (x.error is not null or x.trial_until is not null);
+     where x.upstream = p_upstream and x.partition_key = v_key and (x.error is not null or p_drops);
     if found then resumed := resumed || v_key; end if;
   end loop;
   perform fn.wake_token_lanes(p_upstream, k) from unnest(resumed) k;
 end $$;
+
+-- The address of an account has changed, or that of the upstream (p_account null). Only a throttle still holds.
+create function fn.forget_address(p_upstream text, p_account text) returns void language sql as $$
+  update sluice.targets t
+     set version = txid_current(), ramp = null, in_row = 0, outage_since = null, failed_job = null, quota_until = null, quota_left = null,
+         until = case when t.reason = 'throttled' then t.until else least(t.until, fn.at_us(fn.clock_us())) end,
+         per_second = null, pace_since = null, pace_status = null, pace_until = null, last_start_at = null,
+         memory = t.memory - 'pace' - 'failures'
+   where t.name = p_upstream and t.kind <> 'limit'
+     and case when p_account is not null then t.kind = 'upstream' and t.partition_key = p_account
+              when t.kind = 'host' then t.partition_key = ''
+              else not exists (select from sluice.accounts a
+                                where a.upstream = p_upstream and a.partition_key = t.partition_key and a.base_url is not null) end
+$$;

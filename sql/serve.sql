@@ -20,13 +20,18 @@ declare
   blocked int := 0;
   is_kept boolean := false;
   most int;
+  v_slow jsonb := c.slow -> (m.lane_group).upstream::text;
+  slow_slots int := fn.slots_of_slow_lanes(c, m);
+  -- Prefetched jobs show that the calls are fast.
+  shares_slots boolean := m.has_targets and (slow_slots is not null or fn.count_of(c.prefetching, g.id) = 0);
+  is_slow boolean;
   front float8;  -- the lowest time of the lanes that were served and have more jobs
 begin
-  r := row('{}', p_windows, array_fill(0, array[cardinality(p_windows)]), 0, false, false, false, 0, null, null, '{}');
+  r := row('{}', p_windows, array_fill(0, array[cardinality(p_windows)]), 0, false, false, false, 0, null, null, '{}', c.lanes, slow_slots < 1);
   -- An earlier turn may have used the calls that a cooldown allows.
-  if gate.tracks_in_flight then gate := fn.judge_cooldowns(g, '', v_now); end if;
+  if gate.tracks_in_flight then gate := fn.judge_group(m, v_now); end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, c.permit_ms));
-  if m.pace_mode is not null then
+  if m.is_paced then
     gate := fn.within_permit(fn.both(gate, fn.judge_pace(m, '', v_now, c.permit_ms)), g.upstream, v_now);
   end if;
   r.busy := gate.busy;
@@ -40,15 +45,18 @@ begin
   p_jobs := greatest(1, least(p_jobs, gate.calls, fn.least_room(p_windows)));
   most := greatest(k_most_blocked, least(p_jobs, c.lanes_left));
   lanes := array(select x from sluice.lanes x where x.group_id = g.id and x.tenant = f.tenant and x.closed_by is null
+                    and (r.needs_slots is not true or not fn.is_slow(x.id, x.call_s, v_slow, c.lanes))
+                    and fn.try_share_partition(g.upstream, fn.partition_scope(x.partition_key))
                   order by x.virtual_time, x.id limit most for no key update skip locked);
-  -- Another claim has locked all lanes.
-  r.busy := lanes = '{}';
+  -- Other transactions have locked all lanes.
+  r.busy := lanes = '{}' and r.needs_slots is not true;
   if r.busy and f.contested <> '{}' then
     r.windows := fn.add_waiters(r.windows, f.contested, g, fn.front_lanes(g.id, array[f.tenant]), v_now);
   end if;
+  m.has_lane_gates := m.has_lane_gates or exists (select from sluice.stops s where s.lane_id = any (array(select x.id from unnest(lanes) x)));
   if m.has_lane_gates then closable := fn.lock_to_close(array(select x.id from unnest(lanes) x)); end if;
   -- Another lane can supply the probe of the whole upstream, but not the probe of a partition.
-  gate.probe_needs_other_job := gate.probe_excludes_job is not null and cardinality(lanes) > 1;
+  gate.probe_needs_other_job := gate.probe_excludes is not null and cardinality(lanes) > 1;
   r.has_more := cardinality(lanes) = most;
 
   for i in 1 .. cardinality(lanes) loop
@@ -60,6 +68,13 @@ begin
        or gate.starts_at is not null and r.picks <> '{}' then
       r.has_more := true;
       exit;
+    end if;
+    if shares_slots then
+      is_slow := fn.is_slow(l.id, l.call_s, v_slow, r.lanes);
+      a.jobs := least(case when fn.count_of(c.prefetching, g.id) = 0 then fn.slots_of_lane(c, g, l, r.lanes, a.jobs) else a.jobs end,
+                      case when is_slow then slow_slots end);
+      r.needs_slots := r.needs_slots or a.jobs < 1;
+      continue when a.jobs < 1;
     end if;
     a.lanes := cardinality(lanes) - i + 1;
     a.lead := lanes[i + 1].virtual_time - l.virtual_time;
@@ -73,6 +88,11 @@ begin
     if t.picks <> '{}' then
       r.picks := r.picks || t.picks;
       r.bytes := r.bytes + t.bytes;
+      if shares_slots then
+        r.lanes := r.lanes || jsonb_build_object(l.id, jsonb_build_array(
+                     coalesce((r.lanes -> l.id::text ->> 0)::int, 0) + cardinality(t.picks), r.lanes -> l.id::text -> 1));
+        if is_slow then slow_slots := slow_slots - cardinality(t.picks); end if;
+      end if;
       r.tracks_in_flight := r.tracks_in_flight or t.tracks_in_flight;
       for w in 1 .. cardinality(p_windows) loop
         r.windows[w] := fn.charge(r.windows[w], p_now_us, gate.permit_ms, t.costs[w], cardinality(t.picks));
@@ -110,6 +130,7 @@ begin
 
   if r.picks = '{}' and (blocked > 0 or r.busy or r.retry_at is not null) then r.has_more := false; end if;
   if r.has_more or r.busy or is_kept or r.retry_at <= v_now then r.gate := fn.open_gate();
+  elsif blocked = 0 and r.needs_slots then r.gate := fn.open_gate();
   elsif blocked = 0 and r.retry_at is not null then r.gate := fn.closed_gate(r.retry_at, 'probing', g.upstream);
   elsif blocked = 0 then r.gate := fn.closed_gate('infinity', 'rest', null); end if;
   return r;

@@ -2,60 +2,45 @@
 -- appears in exactly one other table in the same statement. A job that goes back keeps its place. If the worker has lost
 -- its lease on a job, its outcome is only recorded with the attempt, which is `unknown`.
 
--- Returns the ids of the jobs that this worker still had. p_only_expired: writes only if its lease has expired.
-
-create function fn.settle(p_worker uuid, p_only_expired boolean, outcomes fn.outcome[], p_bodies bytea[]) returns uuid[] language plpgsql
+-- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must decide first:
+-- because it has not seen these outcomes (p_changes null) and they can change something, or because its state is outdated.
+-- p_request: SettleRequest (src/engine/settle-jobs.ts).
+create function fn.settle(p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb, out ids json, out state text)
+language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
 declare
-  outages fn.report[];
+  v_worker uuid := p_request ->> 'workerId';
+  v_lanes bigint[] := translate(p_request ->> 'lanes', '[]', '{}');
+  -- A change of the address holds the jobs that return after a possible effect, so it must wait for this settle.
+  v_returning text[] := array(select distinct o.upstream from unnest(outcomes) o where o.next in ('ready', 'scheduled') and o.effect);
+  v_now timestamptz;
   ended fn.ended[];
   settled uuid[];
 begin
-  if exists (select from unnest(outcomes) o where o.throttle_ms is not null or o.if_refused is not null)
-     or exists (select from sluice.paces p where p.upstream = any (array(select distinct o.upstream from unnest(outcomes) o))) then
-    outcomes := fn.adjust_paces(outcomes);
-  end if;
-  outages := fn.find_outages(outcomes);
-  perform fn.lock_for_outcomes(outcomes, array(select x.upstream from unnest(outages) x));
-  if p_only_expired and not fn.lock_expired_worker(p_worker) then return '{}'; end if;
-  if outages <> '{}' then outcomes := fn.excuse_failures(outcomes, outages); end if;
-  ended := fn.end_leases(p_worker, outcomes, fn.at_us(fn.clock_us()));
-  settled := array(select e.job_id from unnest(ended) e);
-  if exists (select from unnest(outcomes) o where o.token_version is not null) then outcomes := fn.settle_tokens(outcomes, ended); end if;
-  perform fn.settle_side_effects(outcomes, ended);
-  if outages <> '{}' then perform fn.close_for_outages(outcomes, ended, outages); end if;
-  if cardinality(settled) < cardinality(outcomes) then
-    settled := settled || fn.keep_late_outcomes(p_worker, outcomes, settled);
-  end if;
-  if cardinality(p_bodies) > 0 then perform fn.store_bodies(p_worker, outcomes, p_bodies); end if;
-  return settled;
-end $$;
-
--- A settle that writes a cooldown or a stop must wait for the claims at the upstream. It takes all these locks first, in
--- the order of the names, so that two settles never wait for each other. p_closing: upstreams that this settle closes for
--- an outage.
-create function fn.lock_for_outcomes(p_outcomes fn.outcome[], p_closing text[]) returns void language plpgsql as $$
-declare
-  growing boolean := exists (select 1 from sluice.cooldowns y where y.ramp is not null or y.in_row > 0)
-                     or exists (select 1 from sluice.stops);
-  u record;
-begin
   -- Cancelling a batch waits for the current settles (src/engine/cancel-jobs.ts).
   perform fn.share_settles();
-  for u in
-    select o.upstream, bool_or(o.throttle_ms is not null or o.next = 'stopped' or o.quota_left = 0 or o.upstream = any (p_closing)) as alone
-      from unnest(p_outcomes) o
-     where o.throttle_ms is not null or o.next = 'stopped' or o.quota_left is not null or o.upstream = any (p_closing)
-        or growing and o.answered or o.next in ('ready', 'scheduled') and o.effect
-     group by o.upstream order by o.upstream
-  loop
-    if u.alone then
-      perform fn.lock_upstream(u.upstream);
-      perform fn.lock_limits(fn.limits_sharing_cooldown(u.upstream));
-    else
-      perform fn.share_upstream(u.upstream);
-    end if;
-  end loop;
+  if p_changes is not null or v_returning <> '{}' then perform fn.lock_for_changes(p_changes, v_returning); end if;
+  if (case when p_changes is null then fn.has_state(v_lanes, (p_request ->> 'quota')::int, (p_request ->> 'hasTokens')::boolean)
+           else not (p_changes ->> 'overwrites')::boolean and not fn.is_unchanged(p_changes) end) then
+    state := fn.read_state(v_worker, array(select o.job_id from unnest(outcomes) o), translate(p_request ->> 'refused', '[]', '{}')::uuid[]);
+    return;
+  end if;
+  ids := '[]';
+  if (p_request ->> 'onlyExpired')::boolean and not fn.lock_expired_worker(v_worker) then return; end if;
+  v_now := fn.at_us(fn.clock_us());
+  ended := fn.end_leases(v_worker, outcomes, v_now);
+  settled := array(select e.job_id from unnest(ended) e);
+  if p_changes is not null then
+    perform fn.store_verdicts(p_changes, v_now);
+    perform fn.store_stops(p_changes);
+  end if;
+  perform fn.settle_side_effects(ended, v_now);
+  if p_changes is not null then perform fn.store_targets(p_changes); end if;
+  if cardinality(settled) < cardinality(outcomes) then
+    settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
+  end if;
+  if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
+  ids := to_json(settled);
 end $$;
 
 -- Whether the lease of this worker has expired. The row is locked first, so a renewal waits, and then finds its jobs gone.
@@ -71,14 +56,14 @@ declare
   ended fn.ended[];
 begin
   with job as (
-    delete from sluice.running_jobs r using unnest(p_outcomes) with ordinality as o
+    delete from sluice.running_jobs r using unnest(p_outcomes) o
      where r.job_id = any (array[o.job_id]) and r.epoch = o.epoch and r.worker_id = p_worker
     returning -- If the call may have had its effect, and the upstream has moved since, a person must decide.
               case when o.next in ('done', 'held') then o.next
                    when (o.effect or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at) then 'held'
-                   when o.next = 'stopped' then 'ready' else o.next end as goes_to,
+                   else o.next end as goes_to,
               o.outcome, o.verdict, r.job_id, r.lane_id, r.group_id, r.rank, r.seq, r.cost, r.epoch, r.counted, r.admitted_at,
-              r.eligible_at, r.expires_at, o.ordinality, o.next, o.state, o.reason, o.evidence, o.status, o.delay_ms, o.charged,
+              r.eligible_at, r.expires_at, o.next, o.state, o.reason, o.evidence, o.status, o.delay_ms, o.charged,
               r.calls + (o.outcome is not null)::int as calls,
               r.attempts_used + (o.charged = 'attempt')::int as attempts_used,
               r.throttles + (o.charged = 'throttle')::int as throttles,
@@ -130,7 +115,7 @@ begin
            j.retry_after_ms::bigint, coalesce(j.capped, false), j.rule, j.message, j.excerpt, coalesce(j.truncated, false), decode(j.sha256, 'hex'), j.error,
            j.costs, j.content_type, j.headers
       from job j where j.outcome is not null)
-  select coalesce(array_agg(row(j.ordinality, j.job_id, j.lane_id, j.group_id, j.next, j.admitted_at, j.counted, j.cost, j.charges, j.costs)::fn.ended), '{}')
+  select coalesce(array_agg(row(j.job_id, j.lane_id, j.group_id, j.next, j.admitted_at, j.counted, j.cost, j.charges, j.costs)::fn.ended), '{}')
     into ended from job j;
   return ended;
 end $$;
@@ -157,17 +142,11 @@ begin
 end $$;
 
 -- What the ended calls mean for other jobs. Most calls mean nothing for them, so this reads only the outcomes.
-create function fn.settle_side_effects(p_outcomes fn.outcome[], p_ended fn.ended[]) returns void language plpgsql as $$
+create function fn.settle_side_effects(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   returned bigint[];
   tracked bigint[];
   charged fn.ended[];
-  growing boolean := exists (select 1 from sluice.cooldowns y where y.ramp is not null or y.in_row > 0);
-  stopped boolean := exists (select 1 from sluice.stops);
-  -- The job may have ended with its last throttle.
-  throttled boolean := exists (select 1 from unnest(p_outcomes) x where x.throttle_ms is not null or x.quota_left is not null);
-  e fn.ended;
-  o fn.outcome;
 begin
   select array_agg(distinct x.lane_id) filter (where x.next <> 'done'), array_agg(distinct x.lane_id) filter (where x.tracked),
          array_agg(x) filter (where x.charges is not null)
@@ -179,20 +158,10 @@ begin
   elsif returned is not null then
     perform fn.wake_lanes(returned);
   end if;
-  if tracked is not null then perform fn.note_call_times(p_ended, fn.at_us(fn.clock_us())); end if;
-  if returned is null and not growing and not stopped and not throttled then return; end if;
-
-  foreach e in array p_ended loop
-    o := p_outcomes[e.nth];
-    if o.next = 'stopped' then perform fn.stop_lane(e, o);
-    elsif stopped and o.answered then perform fn.end_stop(e); end if;
-    if growing and o.answered then perform fn.grow_after_cooldown(e); end if;
-    if o.throttle_ms is not null then perform fn.throttle(e, o);
-    elsif o.quota_left is not null then perform fn.note_quota(e, o); end if;
-  end loop;
+  perform fn.note_call_times(p_ended, p_now);
   if returned is not null then
     perform fn.cancel_returned(array(select x.job_id from unnest(p_ended) x where x.next not in ('done', 'held')),
-                               (select min(x.admitted_at) from unnest(p_ended) x), fn.at_us(fn.clock_us()));
+                               (select min(x.admitted_at) from unnest(p_ended) x), p_now);
   end if;
 end $$;
 

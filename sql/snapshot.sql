@@ -147,7 +147,7 @@ returns table (kind text, name text, partition_key text, partitions bigint, unti
                reason text, status int, header text, job_id uuid, at timestamptz) language sql stable as $$
   select distinct on (c.kind, c.name) c.kind, c.name::text, nullif(btrim(c.partition_key), ''), count(*) over (partition by c.kind, c.name),
          c.until, c.until <= p_now, c.until <= p_now and c.ramp > 1, c.reason, c.status, c.header, c.job_id, c.at
-    from sluice.cooldowns c where c.until > p_now or c.ramp is not null
+    from fn.cooldowns() c where c.until > p_now or c.ramp is not null
    order by c.kind, c.name, c.partition_key <> '', c.until desc
 $$;
 
@@ -161,14 +161,13 @@ language sql stable as $$
      order by x.status is null, x.partition_key <> '', x.per_second limit 1) p
 $$;
 
--- For each upstream, the newest call that could not be sent, among the last calls of these jobs: the probe of an outage, jobs
+-- For each upstream, the newest call that could not be sent, among the last calls of these jobs: jobs
 -- that failed lately with no success since, and the jobs that are retried next.
 create function fn.unsent_calls(p_now timestamptz)
 returns table (upstream text, error text, job_id uuid, at timestamptz) language sql stable as $$
   select distinct on (j.upstream) j.upstream::text, fn.start_of(a.error, 400), a.job_id, a.ended_at
-    from ((select c.job_id from sluice.cooldowns c where c.reason = 'outage' and c.ramp = 1 limit 100)
-          union
-          (select f.job_id from sluice.recent_failures f where f.at > p_now - interval '1 hour' order by f.at desc limit 100)
+    from ((select t.failed_job as job_id from sluice.targets t where t.failed_job is not null and t.changed_at > p_now - interval '1 hour'
+            order by t.changed_at desc limit 200)
           union
           (select p.job_id from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 100)) x
    cross join lateral (select * from sluice.attempts y where y.job_id = x.job_id order by y.number desc limit 1) a

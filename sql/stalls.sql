@@ -75,9 +75,9 @@ begin
   now_us := fn.clock_us();
   own := fn.roll_windows(shared || own, now_us);
   gate := fn.both(fn.both(m.gate, fn.judge_windows(own, now_us, 0)), fn.judge_lane(m, l, fn.at_us(now_us), 0));
-  gate := fn.both(gate, fn.judge_pace(m, '', fn.at_us(now_us), 0));
+  if m.is_paced then gate := fn.both(gate, fn.judge_pace(m, '', fn.at_us(now_us), 0)); end if;
   -- The probe after a cooldown is not the next job, and may need more room.
-  if gate.probe_excludes_job is not null and 'window' in (l.closed_by, (m.lane_group).closed_by) then return false; end if;
+  if gate.probe_excludes is not null and 'window' in (l.closed_by, (m.lane_group).closed_by) then return false; end if;
   costs := fn.next_costs(l.id, own);
   return not gate.busy and gate.opens_at is null and costs is not null and ((fn.wait_for_room(own, costs, now_us)).gate).opens_at is null;
 end $$;

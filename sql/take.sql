@@ -45,8 +45,9 @@ begin
       settle_from := coalesce(settle_from, '{}') || jsonb_build_object((h.rule).name, (h.rule).settle_from);
     end if;
   end loop;
-  if p_gate.probe_any_position then
-    start := fn.probe_place(l.id, p_gate.probe_excludes_job);
+  -- The try of a stopped lane excludes more jobs than such a place allows for.
+  if p_gate.probe_any_position and cardinality(p_gate.probe_excludes) = 1 then
+    start := fn.probe_place(l.id, p_gate.probe_excludes[1]);
     if start.seq is not null then
       marked := true;
       at_rank := start.rank;
@@ -58,11 +59,11 @@ begin
       from sluice.ready_jobs x cross join lateral (select y.body, y.costs from sluice.jobs y where y.id = x.job_id offset 0) b
      where x.lane_id = l.id and (x.rank, x.seq) > (at_rank, at_seq) and (x.expires_at is null or x.expires_at > p_now)
        and x.seq > coalesce(p_gate.after_seq, -1)
-     order by x.rank, x.seq limit most + 1 + (p_gate.probe_excludes_job is not null)::int for update of x skip locked);
+     order by x.rank, x.seq limit most + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) for update of x skip locked);
   t.is_drained := not marked and p_gate.after_seq is null and cardinality(found_jobs) <= most;
-  if p_gate.probe_excludes_job is not null and (p_gate.probe_needs_other_job or cardinality(found_jobs) > 1) then
-    t.is_drained := t.is_drained and p_gate.probe_excludes_job <> all (array(select x.job_id from unnest(found_jobs) x));
-    found_jobs := array(select x from unnest(found_jobs) x where x.job_id <> p_gate.probe_excludes_job);
+  if p_gate.probe_excludes is not null and (p_gate.probe_needs_other_job or cardinality(found_jobs) > 1) then
+    t.is_drained := t.is_drained and not p_gate.probe_excludes && array(select x.job_id from unnest(found_jobs) x);
+    found_jobs := array(select x from unnest(found_jobs) x where x.job_id <> all (p_gate.probe_excludes));
   end if;
 
   foreach j in array found_jobs loop

@@ -80,14 +80,14 @@ language plpgsql stable as $$
 begin
   return coalesce(
     (select array_agg((w.rule).name::text) from unnest(p_windows) w where (w.state).full_until > p_now),
-    (select array[(w.rule).name::text] from unnest(p_windows) w where m.pace_mode is null
+    (select array[(w.rule).name::text] from unnest(p_windows) w where not m.is_paced
       order by (w.state).used::float8 / fn.turn_capacity(w.rule) desc limit 1),
     array[fn.own_turns(m)]);
 end $$;
 
 -- The name under which a worker remembers the turns at the pace of an upstream, or at the slots of a group.
 create function fn.own_turns(m fn.member) returns text language sql stable as $$
-  select case when m.pace_mode is not null then '@' || (m.lane_group).upstream else '#' || (m.lane_group).id end
+  select case when m.is_paced then '@' || (m.lane_group).upstream else '#' || (m.lane_group).id end
 $$;
 
 create function fn.turn_capacity(r sluice.rate_limits) returns bigint language sql immutable as $$

@@ -8,7 +8,7 @@ create type fn.gate as (
   closed_by text,         -- why it is closed
   closed_name text,
   tracks_in_flight boolean,  -- something counts the calls in flight, so the leases must be countable
-  probe_excludes_job uuid,   -- the next call should be for another job than this one …
+  probe_excludes uuid[],     -- the next call should be for another job than these …
   probe_needs_other_job boolean,  -- … and if there is no other job, no call starts
   probe_any_position boolean,     -- the next call may be for any job of the lane, not only for the first
   after_seq bigint,       -- only later jobs may start
@@ -59,11 +59,14 @@ create type fn.wait as (
 -- A group in a contest. Its weight is null if it could not be locked.
 create type fn.member as (
   lane_group sluice.lane_groups, weight float8, gate fn.gate, partition_rules sluice.rate_limits[], tracks_in_flight boolean,
-  has_lane_gates boolean, -- windows, stops, cooldowns or an order may close single lanes
+  has_lane_gates boolean, -- windows, targets, tokens or an order may close single lanes
   may_close boolean,      -- the claim holds the lock of the group (wake.sql)
   has_tokens boolean,     -- the upstream or one of its accounts has OAuth credentials (token.sql)
   has_sizes boolean,      -- accounts may size its windows (account-limits.sql)
-  pace_mode text          -- `auto` or `even`; null: no pace is in force at the upstream
+  has_hosts boolean,      -- accounts of the upstream have addresses of their own
+  has_targets boolean,    -- its lanes may belong to different targets (targets.sql)
+  pace_mode text,         -- `auto` or `even`; null: no pace is in force at the upstream
+  is_paced boolean        -- all its lanes share the pace of the whole upstream
 );
 
 create type fn.contest as (
@@ -111,7 +114,9 @@ create type fn.flow_result as (
   busy boolean,
   visited int,            -- lanes
   gate fn.gate, retry_at timestamptz,
-  emptied bigint[]        -- lanes without a ready job after this turn
+  emptied bigint[],       -- lanes without a ready job after this turn
+  lanes jsonb,            -- as in the claim, after this turn
+  needs_slots boolean     -- a lane has had its share of the slots
 );
 
 -- A job that a claim has leased, without its request.
@@ -132,6 +137,8 @@ create type fn.claim_state as (
   free int,               -- slots
   used jsonb,             -- slots, by group
   prefetch jsonb,         -- how many jobs the worker takes beyond its free slots, by group
+  prefetching jsonb,      -- by group: 1 if its calls are fast enough for that
+  lanes jsonb, slow jsonb, -- Shares (src/engine/claim-jobs.ts)
   bytes bigint,           -- memory for request bodies; the first job may be larger
   memory jsonb,           -- what the worker keeps between its claims: its buckets, and the turns at its slots
   lanes_left int,         -- how many more lanes this claim may read
@@ -151,13 +158,13 @@ create type fn.claimed as (
   "partitionKey" text, "idempotencyKey" text, "keySource" text, method text, path text, headers json, body text,
   "bodyIsText" boolean, "bodyIsBase64" boolean, "payloadVersion" text, "maxAttempts" int, "timeoutMs" int, cost int, costs jsonb, "freshKeys" int, "settleFrom" jsonb,
   "correlationId" text, "groupId" int, "groupSlots" int, prefetched boolean, counted boolean, "startsAtMs" float8, "needsAccount" boolean,
-  about json
+  "laneId" float8, about json
 );
 
--- How a call ended, and where its job goes, as src/engine/outcome/settle.ts decides. Times start before the claim was sent.
+-- How a call ended, and where its job goes, as the worker has decided. Times start before the claim was sent.
 create type fn.outcome as (
   job_id uuid, epoch int, upstream text,
-  next text,              -- done, ready, scheduled, held or stopped
+  next text,              -- done, ready, scheduled or held
   state text, reason text, evidence text, delay_ms float8,
   outcome text,           -- null: no attempt is recorded
   charged text, status int, sent_after_ms float8, ended_after_ms float8, retry_after_ms float8, capped boolean,
@@ -166,69 +173,24 @@ create type fn.outcome as (
   rule int,               -- the rule of the upstream that decided
   effect boolean,         -- the call may have had its effect
   unknown boolean,        -- the effect of the call is unknown
-  answered boolean,       -- a response came that was not a throttle
-  throttle_ms float8,     -- for a throttle: how long to wait; -1: the response did not say it
-  throttle_header text,
   unused boolean,         -- the call surely never left, so its permit goes back
   verdict text,           -- for a reconcile call: its result
   costs jsonb,            -- what the call has cost, by rate limit, if the response says it
-  quota_left int,         -- how many calls the upstream would still take, if the response says it
-  quota_size int, quota_ms float8, quota_header text,
   content_type text,      -- of the response; null: application/json
   missing text,           -- `incomplete`: a part of the response is not stored; `none`: nothing is; null: everything is
   body int,               -- the place of its body in the array of long bodies; null: the excerpt has the whole body
-  headers text,           -- of the response, as JSON
-  token_version int,      -- of the OAuth token of the call; null: it had none
-  outage jsonb,           -- the upstream's definition of an outage, if the call failed as calls do in one
-  if_refused text,        -- for a 503 that may be a refusal: IfRefused (src/engine/outcome/refusal.ts) …
-  accepted_ago_ms float8  -- … and how long ago the upstream last accepted a call of this worker
+  headers text            -- of the response, as JSON
 );
 
--- The state of the control rule of a pace (pace-rule.sql). Times are seconds since 1970.
-create type fn.pace as (
-  per_second float8,      -- null: no pace is in force
-  status int,             -- of the refusal that lowered it last; null: none has
-  until_s float8,         -- when all this is forgotten
-  debt float8,            -- grows with each refusal, and shrinks with each accepted call; below 0, refusals look random
-  noise float8,           -- refusals for each accepted call that do not depend on the rate
-  in_row bigint,          -- accepted calls since the last refusal
-  refused_job uuid,       -- of the last refusal
-  refused_rate float8,    -- the pace at that time; null: none has been refused
-  throttled_sent_s float8, -- when the first of the last throttled calls was sent
-  lowered_s float8,
-  accepted bigint,        -- calls since then …
-  spent_s float8,         -- … and the time that they took
-  refused_s float8,       -- the first refusal that no accepted call has followed
-  closed_s float8,        -- the last time from a refusal to an accepted call
-  accepted_s float8,      -- when the last one ended …
-  accepted_rate float8,   -- … and the pace at that time
-  pause_until_s float8,   -- no call starts before
-  longest_gap_s float8,   -- between two accepted calls, with only 503s in between
-  doubt_since float8,     -- the first 503 that no accepted call has explained
-  fall_steps int, fall_accepted bigint, fall_best float8  -- see fn.lower_pace
-);
-
-create type fn.pace_event as (
-  nth bigint,             -- the place among the outcomes
-  job_id uuid,
-  earlier_calls int,      -- of the job, that spent an attempt or a throttle
-  kind text,              -- accepted, throttled or unavailable
-  status int, admitted_s float8, sent_s float8, now_s float8
-);
-
--- What a call shows about its upstream or partition: a failure as in an outage, or a success (outage.sql).
-create type fn.report as (
-  nth bigint,             -- the place among the outcomes
-  job_id uuid, call int, upstream text, partition_key text,
-  is_first boolean,       -- no call of the job has failed before
-  is_last boolean,        -- the job has no attempt left
-  outage jsonb,           -- as in the outcome; null: the call succeeded
-  worked_until timestamptz -- of a success: failures before this time are no outage
+-- What a settle must lock for one change (targets.sql).
+create type fn.needed_lock as (
+  kind text, name text,
+  scope text,             -- null: no partition
+  is_whole boolean        -- claims of the whole upstream must obey the change
 );
 
 -- A lease that a settle has ended.
 create type fn.ended as (
-  nth bigint,             -- the place among the outcomes
   job_id uuid, lane_id bigint, group_id int, next text, admitted_at timestamptz, tracked boolean, cost int,
   charges text,           -- charges to correct (fn.charge_marks); null: none
   costs jsonb             -- what the call has cost, by rate limit; null: nothing, because it never left

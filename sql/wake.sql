@@ -48,6 +48,12 @@ create function fn.wake_all(p_groups int[]) returns void language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 begin
   perform fn.reopen_lanes(array(select l.id from sluice.lanes l where l.group_id = any (p_groups) and l.closed_by <> 'empty'));
+  perform fn.wake_groups_whole(p_groups);
+end $$;
+
+-- Wakes these groups, also from a cooldown.
+create function fn.wake_groups_whole(p_groups int[]) returns void language plpgsql as $$
+begin
   update sluice.lane_groups x set opens_at = least(x.opens_at, fn.at_us(fn.clock_us())), closed_by = null, closed_name = null
    where x.id = any (array(select g.id from sluice.lane_groups g
                             where g.id = any (p_groups) and g.closed_by not in ('queue_paused', 'upstream_paused')

@@ -133,7 +133,6 @@ async function start(
     logger,
     faultPoints,
     onEndedJobs: (ended) => journal.jobsEnded(ended),
-    onLoweredPace: (pace) => journal.paceLowered(pace),
   });
   journal.readFrom(database);
   opened.push(() => database.close());

@@ -69,7 +69,6 @@ const upwards: Readonly<Record<string, string>> = {
   // The types of columns, and of what the database reports in notices.
   'src/db/schema.ts': 'engine',
   'src/db/ended-jobs.ts': 'engine',
-  'src/db/lowered-pace.ts': 'engine',
 };
 
 function partOf(path: string): string {

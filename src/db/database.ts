@@ -15,7 +15,6 @@ import { Semaphore } from '../system/semaphore.ts';
 import { Client, type ClientConfig } from './client.ts';
 import { type EndedJobs, readEndedJobs } from './ended-jobs.ts';
 import { firstFree } from './first-free.ts';
-import { type LoweredPace, readLoweredPace } from './lowered-pace.ts';
 import { beginWithSettings, liftTransactionTimeout, sessionSettings } from './settings.ts';
 
 /** How long things may take, in milliseconds. */
@@ -110,8 +109,6 @@ export interface DatabaseOptions {
   readonly faultPoints?: FaultPoints;
   /** Jobs that a statement has ended without the outcome of a call. */
   readonly onEndedJobs?: (ended: EndedJobs) => void;
-  /** A pace that a statement has begun or lowered. */
-  readonly onLoweredPace?: (pace: LoweredPace) => void;
 }
 
 /** Opens a pool. It connects when it is first used, so this never fails. */
@@ -124,7 +121,6 @@ export function openDatabase({
   limits: changed = {},
   faultPoints = noFaultPoints,
   onEndedJobs,
-  onLoweredPace,
 }: DatabaseOptions): Database {
   const limits = { ...usualLimits, ...changed };
   // The pool has one time limit for a turn and for a connect; a connect gets its own, shorter one.
@@ -152,8 +148,6 @@ export function openDatabase({
       if (notice.routine === 'SyncRepWaitForLSN') unreplicated.add(client);
       const ended = readEndedJobs(notice);
       if (ended !== undefined) onEndedJobs?.(ended);
-      const pace = readLoweredPace(notice);
-      if (pace !== undefined) onLoweredPace?.(pace);
       // `raise warning` in sql/.
       if (notice.code === '01000') logger.warn({ warning: notice.message }, 'a warning of the database');
     });

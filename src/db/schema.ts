@@ -161,6 +161,7 @@ export const accounts = sluice.table(
   (t) => [
     primaryKey({ name: 'accounts_pkey', columns: [t.upstream, t.partitionKey] }),
     index('accounts_with_limits').on(t.partitionKey).where(sql`${t.limits} is not null`),
+    index('accounts_with_hosts').on(t.upstream).where(sql`${t.baseUrl} is not null`),
   ],
 );
 
@@ -208,8 +209,10 @@ export const tokens = sluice.table(
     leaseId: uuid('lease_id'),
     /** After a failed fetch, the next one begins no earlier. */
     retryAt: instant('retry_at'),
-    /** Until then, a 401 is the second one (sql/token.sql); null: a call was accepted since the last 401. */
+    /** Until then, the token is new, and its refusal counts towards a stop; null: a call was accepted since the last refusal. */
     trialUntil: instant('trial_until'),
+    /** Until then, a job that is refused while others succeed causes no fetch. */
+    quietUntil: instant('quiet_until'),
     /** Of the response to the last fetch, if that failed. */
     status: smallint('status'),
     /** Fetches in a row that failed. */
@@ -318,12 +321,11 @@ export const laneGroups = sluice.table(
 );
 
 /**
- * Lanes that an answer has stopped (a 401, or a rule of the upstream), with the evidence. `asking`: one other job may try.
- * `stopped`: a person or a changed definition has to resume the lane. See sql/stop.sql.
+ * Lanes that an answer has stopped (a 401, or a rule of the upstream), with the evidence. See src/engine/targets/stop.ts.
  */
 export const stops = sluice.table('stops', {
   laneId: bigint('lane_id', { mode: 'number' }).primaryKey(),
-  state: text('state', { enum: ['asking', 'stopped'] }).notNull(),
+  state: text('state', { enum: ['asking', 'stopped', 'resumed'] }).notNull(),
   /** The job whose answer stopped the lane. */
   jobId: uuid('job_id').notNull(),
   status: smallint('status'),
@@ -334,6 +336,12 @@ export const stops = sluice.table('stops', {
   lastSeq: bigint('last_seq', { mode: 'number' }),
   /** Such a job got a different response, so the later jobs run as usual. */
   laterJobsPass: boolean('later_jobs_pass').notNull().default(false),
+  /** Jobs that were refused since the stop began. They fail if the job that tries is accepted. */
+  refused: uuid('refused').array().notNull().default(sql`'{}'`),
+  /** Jobs that were refused with earlier credentials. A try avoids them. */
+  suspects: uuid('suspects').array().notNull().default(sql`'{}'`),
+  /** Tries that were refused. */
+  tries: integer('tries').notNull().default(0),
 });
 
 export const lanes = sluice.table(
@@ -359,7 +367,7 @@ export const lanes = sluice.table(
     fromRank: integer('from_rank'),
     fromSeq: bigint('from_seq', { mode: 'number' }),
     fromUntil: instant('from_until'),
-    /** Of a FIFO lane: how long its last call took, in seconds (sql/held-back.sql). */
+    /** Of a FIFO lane or a slow one: how long its calls take, in seconds (sql/held-back.sql, sql/slots.sql). */
     callS: doublePrecision('call_s'),
   },
   (t) => [
@@ -405,55 +413,98 @@ export const rateWindows = sluice.table(
   (t) => [index('rate_windows_name').on(t.limitName, t.partitionKey)],
 );
 
-/** A closed upstream, limit or partition, with the reason: a throttle, an outage, a quota, a failover or an operator. */
-export const cooldowns = sluice.table(
-  'cooldowns',
+/**
+ * What responses have said about a target, a host or a limit: the state of the controller (src/engine/targets). A healthy one has
+ * no row.
+ */
+export const targets = sluice.table(
+  'targets',
   {
-    kind: text('kind', { enum: ['upstream', 'limit'] }).notNull(),
+    kind: text('kind', { enum: ['upstream', 'host', 'limit'] }).notNull(),
+    /** Of the upstream or the limit. */
     name: exactText('name').notNull(),
-    /** Empty: all partitions. A space: the jobs without a partition key. */
+    /** Empty: the whole. A space: the jobs without a partition key. For a host: its origin, unless that is the upstream's. */
     partitionKey: exactText('partition_key').notNull().default(''),
-    until: instant('until').notNull(),
+    /** The transaction that last changed it, unless that was a claim or an intake. */
+    version: bigint('version', { mode: 'number' }).notNull().default(0),
+    changedAt: instant('changed_at').notNull().default(clock),
+    /** No call starts before. */
+    until: instant('until').notNull().default(longAgo),
     /** How many calls admitted since `until` may be in flight; null: full rate. */
     ramp: integer('ramp'),
     /** Consecutive throttles or failed probes. */
     inRow: integer('in_row').notNull().default(0),
-    reason: text('reason').notNull(),
+    /** Why it last closed, and the evidence. The probe avoids this job. */
+    reason: text('reason').notNull().default(''),
     status: integer('status'),
     header: text('header'),
     jobId: uuid('job_id'),
-    at: instant('at').notNull(),
+    at: instant('at').notNull().default(longAgo),
     /** When an outage began that no success has ended; null: there is none. */
     outageSince: instant('outage_since'),
-    /** What the upstream has said about its own quota, if it is short; see sql/quota.sql. */
+    /** The job that failed last, if no call has succeeded since. */
+    failedJob: uuid('failed_job'),
+    /** What the upstream has said about its own quota, if it is short. */
     quotaLeft: integer('quota_left'),
     quotaSize: integer('quota_size'),
     quotaUntil: instant('quota_until'),
     quotaAt: instant('quota_at'),
     /** `quotaLeft` counts the calls that were admitted before. */
     quotaFrom: instant('quota_from'),
+    /** The pace, and since when it is in force; null: none is. */
+    perSecond: doublePrecision('per_second'),
+    paceSince: instant('pace_since'),
+    /** Of the refusal that last lowered the pace; null: `"pace": "even"` has set it. */
+    paceStatus: integer('pace_status'),
+    /** When the pace is forgotten, unless another call is refused. */
+    paceUntil: instant('pace_until'),
+    /** When the last call that was admitted may start. */
+    lastStartAt: instant('last_start_at'),
+    /** What only the controller reads. */
+    memory: jsonb('memory').notNull().default({}),
+  },
+  (t) => [
+    primaryKey({ name: 'targets_pkey', columns: [t.name, t.partitionKey, t.kind] }),
+    index('targets_paced').on(t.name).where(sql`${t.paceSince} is not null`),
+  ],
+);
+
+// Never read. Replicas of data format 3 use these three tables when they accept jobs and end their calls during an upgrade.
+
+export const cooldowns = sluice.table(
+  'cooldowns',
+  {
+    kind: text('kind', { enum: ['upstream', 'limit'] }).notNull(),
+    name: exactText('name').notNull(),
+    partitionKey: exactText('partition_key').notNull().default(''),
+    until: instant('until').notNull(),
+    ramp: integer('ramp'),
+    inRow: integer('in_row').notNull().default(0),
+    reason: text('reason').notNull(),
+    status: integer('status'),
+    header: text('header'),
+    jobId: uuid('job_id'),
+    at: instant('at').notNull(),
+    outageSince: instant('outage_since'),
+    quotaLeft: integer('quota_left'),
+    quotaSize: integer('quota_size'),
+    quotaUntil: instant('quota_until'),
+    quotaAt: instant('quota_at'),
+    quotaFrom: instant('quota_from'),
   },
   (t) => [primaryKey({ name: 'cooldowns_pkey', columns: [t.kind, t.name, t.partitionKey] })],
 );
 
-/** The rate at which the fleet spreads its calls to an upstream, or to one partition: see sql/pace.sql. */
 export const paces = sluice.table(
   'paces',
   {
     upstream: exactText('upstream').notNull(),
-    /** As in `cooldowns`. */
     partitionKey: exactText('partition_key').notNull().default(''),
-    /** null: no pace is in force, and the row only collects refusals. */
     perSecond: doublePrecision('per_second'),
-    /** Since when calls are spread; null with `perSecond`. */
     since: instant('since'),
-    /** Of the refusal that last lowered the pace; null: `"pace": "even"` has set it. */
     status: integer('status'),
-    /** When the last call that was admitted may start. */
     lastStartAt: instant('last_start_at'),
-    /** When the pace is forgotten, unless another call is refused. */
     until: instant('until').notNull(),
-    /** What the control rule has learned (`fn.pace` in sql/types.sql). */
     control: jsonb('control').notNull(),
   },
   (t) => [
@@ -462,19 +513,14 @@ export const paces = sluice.table(
   ],
 );
 
-/** Calls that failed since the last success, one for each job: see sql/outage.sql. */
 export const recentFailures = sluice.table(
   'recent_failures',
   {
     upstream: exactText('upstream').notNull(),
-    /** Empty: counted for the whole upstream. */
     partitionKey: exactText('partition_key').notNull().default(''),
     jobId: uuid('job_id').notNull(),
-    /** Number of the job's first attempt that failed since then. */
     firstCall: integer('first_call').notNull(),
-    /** The job had spent no attempt before; only such jobs count. */
     isFirst: boolean('is_first').notNull(),
-    /** When it last failed. */
     at: instant('at').notNull(),
   },
   (t) => [primaryKey({ name: 'recent_failures_pkey', columns: [t.upstream, t.partitionKey, t.jobId] })],
@@ -958,7 +1004,7 @@ export const workers = sluice.table(
   },
   // Says which versions may use the database: without a lease, a worker cannot claim jobs. A migration that older versions could
   // not survive raises the number (CONTRIBUTING.md).
-  (t) => [check('workers_version', sql`${t.version} >= 31`)],
+  (t) => [check('workers_version', sql`${t.version} >= 38`)],
 );
 
 /** Figures of the whole service, refreshed every few seconds by one process; see sql/snapshot.sql. One row for each version. */

@@ -22,6 +22,26 @@ export interface ClaimRequest {
   readonly permitMs?: number;
   /** Memory that the worker has for bodies, in bytes; it gets one job at least. */
   readonly bytes?: number;
+  /** A function, because most requests are only made to see whether the worker can take anything. */
+  readonly shares?: () => Shares;
+}
+
+/** How the targets of upstreams use the slots of a worker (`worker/slot-shares.ts`). */
+export interface Shares {
+  /** By group: 1 if its calls are so fast that the worker prefetches its jobs. */
+  readonly prefetching: Record<number, 1>;
+  /** By lane: its jobs in this worker, and for how many seconds its oldest call has run. */
+  readonly lanes: Record<number, readonly [jobs: number, seconds: number]>;
+  /** By upstream, if it has slow and fast calls. */
+  readonly slow: Record<string, SlowLanes>;
+}
+
+export interface SlowLanes {
+  /** A lane is slow if its calls take this many seconds, unless it is the fastest. */
+  readonly fromS: number;
+  readonly fastest: number;
+  /** The share of the slots that slow lanes may hold together. */
+  readonly share: number;
 }
 
 /** A queue at an upstream, and what a worker has for it. */
@@ -56,6 +76,8 @@ export interface Claim {
   readonly leaseLost: boolean;
   /** The claim has asked for an OAuth token to be fetched. */
   readonly wantsToken?: boolean | null;
+  /** The groups of these jobs in which each partition is a target. */
+  readonly partitioned: readonly number[];
 }
 
 /** What belongs to one worker: its buckets for limits with the scope `process`, and the turns at its slots. Only claims change it. */
@@ -96,6 +118,7 @@ const emptyClaim: Claim = {
   more: false,
   short: false,
   leaseLost: false,
+  partitioned: [],
 };
 
 /** The most body bytes in one claim, so that it does not hold up the process or the connection for long. */
@@ -133,6 +156,7 @@ function requestJson(request: ClaimRequest, claimId: string): string {
     memory,
     used: byGroup('slots'),
     prefetch: byGroup('prefetch'),
+    ...request.shares?.(),
   });
 }
 

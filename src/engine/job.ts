@@ -97,6 +97,7 @@ export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
   /** When a pace lets the call start, in milliseconds since 1970 by the database's clock; null: at once. */
   readonly startsAtMs: number | null;
   readonly slotWaitMs: number;
+  readonly laneId: number;
   /** The queue at the upstream (a lane group). */
   readonly groupId: number;
   /** How many calls the group may have at once in this worker. */

@@ -29,7 +29,7 @@ import { ifRefused } from './outcome/refusal.ts';
 import { asksFirst, decideSettlement, refuseLateResend, type Settlement } from './outcome/settle.ts';
 import { messageOfAnswer } from './outcome/upstream-message.ts';
 import { packBody } from './packed-body.ts';
-import type { ResponseToStore, SettleRow } from './settle-jobs.ts';
+import type { ResponseToStore, SettleRow } from './settle-row.ts';
 
 export interface RunAttemptDependencies extends SecretSources {
   readonly sender: Sender;
@@ -232,6 +232,7 @@ function toRow(
     jobId: job.jobId,
     epoch: job.epoch,
     upstream: job.upstream,
+    laneId: job.laneId,
     status: answer?.status ?? null,
     sentAfterMs: result !== null && 'sentAfterMs' in result ? result.sentAfterMs : null,
     endedAfterMs,

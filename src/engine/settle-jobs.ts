@@ -9,94 +9,28 @@ import { fn } from '../db/functions.ts';
 import { recordWriter } from '../db/record-literal.ts';
 import { codeOf } from '../system/error-code.ts';
 import { asAscii } from '../system/storable-text.ts';
-import type { Upstream } from './definitions/definitions.ts';
-import type { Costs } from './items/estimate-cost.ts';
-import type { ClaimedJob } from './job.ts';
-import type { QuotaLeft } from './outcome/rate-headers.ts';
-import type { IfRefused } from './outcome/refusal.ts';
-import { type Settlement, spendNothing } from './outcome/settle.ts';
-import { upstreamMessage } from './outcome/upstream-message.ts';
 import { packBody } from './packed-body.ts';
+import { messageOfRow, type SettleRow } from './settle-row.ts';
+import { refusalKindOf } from './targets/blame.ts';
+import { type Reaction, react } from './targets/controller.ts';
+import { parseState, writeChanges } from './targets/stored-state.ts';
 
-/** What is stored of a response besides its excerpt. */
-export interface ResponseToStore {
-  /** Its Content-Type; null: application/json. */
-  readonly contentType: string | null;
-  /** JSON text of the headers that an answer keeps; null: there are none. */
-  readonly headers?: string | null;
-  /** The result of `packBody`, which replaces the excerpt. null: the excerpt has the whole body. */
-  readonly packed: Buffer | null;
-  /** The text has another charset or a byte order mark. The excerpt is then stored too, because receipts keep no content type. */
-  readonly isConverted?: boolean;
-  /** What the upstream says about a call that did not succeed. */
-  readonly message?: string | null;
-  /** `none`: the upstream's definition wants nothing stored. null: everything is. */
-  readonly missing: 'incomplete' | 'none' | null;
-}
+export type { SettleRow };
 
-/** One ended call, and what was decided about it. Durations start before the claim query left. */
-export interface SettleRow extends Settlement {
-  readonly jobId: string;
-  readonly epoch: number;
-  readonly upstream: string;
-  /** The HTTP status of the response, also for a reconcile call. */
-  readonly status: number | null;
-  readonly sentAfterMs: number | null;
-  readonly endedAfterMs: number | null;
-  readonly excerpt: string | null;
-  readonly truncated: boolean;
-  /** In hex. */
-  readonly sha256: string | null;
-  /** null: there was no response, or it answered a reconcile call. */
-  readonly response: ResponseToStore | null;
-  /** The upstream's definition of an outage, if the call failed as calls do in an outage. */
-  readonly outage: Upstream['outage'];
-  /** What becomes of the job if its 503 is a refusal; null: it cannot be one. */
-  readonly ifRefused: IfRefused | null;
-  /** With `ifRefused`: how long ago the upstream last accepted a call of this worker. */
-  readonly acceptedAgoMs?: number;
-  /** Of the OAuth token of the call, if it had one. */
-  readonly tokenVersion?: number;
-  /** The call surely never left, so the permit goes back to its windows. */
-  readonly permitUnused: boolean;
-  /** What the call has cost, by rate limit. null: the response does not say it. */
-  readonly costs: Costs | null;
-  /** The quota that the response reports, or null. */
-  readonly quota: QuotaLeft | null;
-}
-
-/** The fields of a row without a response. */
-export const noResponse = {
-  status: null,
-  sentAfterMs: null,
-  endedAfterMs: null,
-  excerpt: null,
-  truncated: false,
-  sha256: null,
-  response: null,
-  outage: null,
-  ifRefused: null,
-  permitUnused: false,
-  costs: null,
-  quota: null,
-} as const;
-
-/** Returns a job to its place as if it had not been claimed. */
-export function returnUnstarted(job: Pick<ClaimedJob, 'jobId' | 'epoch' | 'upstream' | 'outcomeUnknown'>): SettleRow {
-  const { jobId, epoch, upstream } = job;
-  return { ...noResponse, ...spendNothing(job, null), jobId, epoch, upstream, permitUnused: true };
-}
-
-/** The upstream's own message about the call; null: there is none. */
-export function messageOfRow({ response, excerpt }: SettleRow): string | null {
-  return response?.message ?? upstreamMessage(excerpt);
-}
+/** After this many conflicts with other replicas, a settle overwrites their changes, so that a distant replica is not starved. */
+const mostConflicts = 4;
+/** Longer bodies are not sent on the chance that the controller has nothing to decide. */
+const mostBytesOnChance = 262_144;
 
 export interface SettleOptions {
   /** For the reaper: write only if the worker's lease has expired. */
   readonly onlyExpired?: boolean;
   /** The time limit. After a timeout, the rows may still be written; writing them again is harmless. */
   readonly withinMs?: number;
+  /** Called after the write, if the controller has seen the outcomes. */
+  readonly onReaction?: (reaction: Reaction) => void;
+  /** For the jitter of cooldowns. Default: `Math.random`. */
+  readonly random?: () => number;
 }
 
 /**
@@ -140,13 +74,95 @@ async function inAnyEncoding(row: SettleRow): Promise<SettleRow> {
   };
 }
 
+/** Most settles are one statement. If the outcomes can change a target or a stop, the controller decides between two. */
 async function writeRows(
   database: Database,
   workerId: string,
   rows: readonly SettleRow[],
-  { onlyExpired = false, withinMs }: SettleOptions,
+  options: SettleOptions,
 ): Promise<Set<string>> {
-  const points = onlyExpired
+  const request = requestOf(workerId, rows, options);
+  const bytes = rows.reduce((sum, { response }) => sum + (response?.packed?.length ?? 0), 0);
+  const readsFirst = request.refused.length > 0 || bytes > mostBytesOnChance;
+  let result = readsFirst
+    ? await readState(database, request, rows, options)
+    : await write(database, request, rows, null, options);
+  let reaction: Reaction | undefined;
+  for (let conflicts = 0; result.state !== null; conflicts += 1) {
+    const state = parseState(result.state);
+    reaction = react(state, rows, options.random ?? Math.random);
+    result = await write(
+      database,
+      request,
+      reaction.rows,
+      writeChanges(reaction, state.nowMs, conflicts >= mostConflicts),
+      options,
+    );
+  }
+  if (reaction !== undefined) options.onReaction?.(reaction);
+  return new Set(result.ids);
+}
+
+interface SettleRequest {
+  readonly workerId: string;
+  readonly onlyExpired: boolean;
+  readonly lanes: readonly number[];
+  /** Ids of the jobs whose calls were refused. */
+  readonly refused: readonly string[];
+  /** The lowest quota that a response reports; null: none does. */
+  readonly quota: number | null;
+  readonly hasTokens: boolean;
+}
+
+/** `state` is not null if nothing was written. */
+interface Result {
+  readonly ids: readonly string[] | null;
+  readonly state: string | null;
+}
+
+function requestOf(
+  workerId: string,
+  rows: readonly SettleRow[],
+  { onlyExpired = false }: SettleOptions,
+): SettleRequest {
+  const lanes = new Set<number>();
+  const refused: string[] = [];
+  let quota: number | null = null;
+  let hasTokens = false;
+  for (const row of rows) {
+    if (row.laneId === undefined) continue;
+    lanes.add(row.laneId);
+    if (row.ifRefused !== null || refusalKindOf(row) !== null) refused.push(row.jobId);
+    if (row.quota !== null && row.quota.resetMs > 0) quota = Math.min(quota ?? Infinity, row.quota.calls);
+    hasTokens ||= row.tokenVersion !== undefined;
+  }
+  return { workerId, onlyExpired, lanes: [...lanes], refused, quota, hasTokens };
+}
+
+async function readState(
+  database: Database,
+  { workerId, refused }: SettleRequest,
+  rows: readonly SettleRow[],
+  { withinMs }: SettleOptions,
+): Promise<Result> {
+  const [result] = await database.query<Result>(
+    `select null as ids, ${fn}.read_state($1::uuid, $2::uuid[], $3::uuid[]) as state`,
+    [workerId, rows.map(({ jobId }) => jobId), refused],
+    'read-state',
+    withinMs === undefined ? {} : { withinMs },
+  );
+  return result!;
+}
+
+/** @param changes null: the controller has not seen these outcomes */
+async function write(
+  database: Database,
+  request: SettleRequest,
+  rows: readonly SettleRow[],
+  changes: string | null,
+  { withinMs }: SettleOptions,
+): Promise<Result> {
+  const points = request.onlyExpired
     ? ({ before: 'reaper.before_settle', after: 'reaper.after_settle' } as const)
     : ({
         before: 'settle.before',
@@ -154,13 +170,13 @@ async function writeRows(
       } as const);
   const bodies: Buffer[] = [];
   const outcomes = rows.map((row) => writeOutcome(row, bodies));
-  const [settled] = await database.query<{ ids: string[] }>(
-    `select to_json(${fn}.settle($1::uuid, $2::boolean, $3::text[]::${fn}.outcome[], $4::bytea[])) as ids`,
-    [workerId, onlyExpired, textArray(outcomes), byteaArray(bodies)],
+  const [result] = await database.query<Result>(
+    `select * from ${fn}.settle($1::jsonb, $2::text[]::${fn}.outcome[], $3::bytea[], $4::jsonb)`,
+    [JSON.stringify(request), textArray(outcomes), byteaArray(bodies), changes],
     'settle',
     { ...points, ...(withinMs === undefined ? {} : { withinMs }) },
   );
-  return new Set(settled!.ids);
+  return result!;
 }
 
 /** Writes a value of `fn.outcome`. Adds the packed body, if there is one, to `bodies`. */
@@ -168,7 +184,7 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   job_id: (row) => row.jobId,
   epoch: (row) => row.epoch,
   upstream: (row) => row.upstream,
-  next: ({ next }) => next.kind,
+  next: ({ next }) => (next.kind === 'stopped' ? 'ready' : next.kind),
   state: ({ next }) => (next.kind === 'done' ? next.state : null),
   reason: ({ next }) => ('reason' in next ? next.reason : null),
   evidence: ({ next }) => (next.kind === 'done' ? next.evidence : null),
@@ -188,22 +204,11 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   rule: (row) => row.rule,
   effect: (row) => row.mayHaveHadEffect,
   unknown: (row) => row.outcomeUnknown,
-  answered: (row) => row.answeredWithoutThrottle,
-  throttle_ms: ({ throttle }) => (throttle === null ? null : (throttle.delayMs ?? -1)),
-  throttle_header: ({ throttle }) => throttle?.header ?? null,
   unused: (row) => row.permitUnused,
   verdict: (row) => row.reconciliation,
   costs: ({ costs }) => costs && JSON.stringify(costs),
-  quota_left: ({ quota }) => quota?.calls ?? null,
-  quota_size: ({ quota }) => quota?.size ?? null,
-  quota_ms: ({ quota }) => quota?.resetMs ?? null,
-  quota_header: ({ quota }) => quota?.header ?? null,
   content_type: ({ response }) => response?.contentType ?? null,
   missing: ({ response }) => response?.missing ?? null,
   body: ({ response }, bodies) => (response?.packed ? bodies.push(response.packed) : null),
   headers: ({ response }) => response?.headers ?? null,
-  token_version: (row) => row.tokenVersion ?? null,
-  outage: ({ outage }) => outage && JSON.stringify(outage),
-  if_refused: (row) => row.ifRefused,
-  accepted_ago_ms: (row) => row.acceptedAgoMs ?? null,
 });

@@ -1,6 +1,6 @@
 /**
- * Deletes idle rows: lanes of partition keys without jobs, windows without counts, deleted limits without windows, and old
- * cooldowns. Each call deletes a limited number of rows and continues through the table by its key. It skips locked rows.
+ * Deletes idle rows: lanes of partition keys without jobs, windows without counts, deleted limits without windows, and idle
+ * targets. Each call deletes a limited number of rows and continues through the table by its key. It skips locked rows.
  * A deleted row is created again when it is needed: lanes by the intake, windows by the claim.
  */
 
@@ -91,28 +91,22 @@ export async function sweepWindows(
   return swept.length;
 }
 
-/** Deletes cooldowns and recorded failures that are older than `idleSeconds`. Returns how many. */
-export async function sweepCooldowns(
-  database: Database,
-  { idleSeconds, most }: { idleSeconds: number; most: number },
-): Promise<number> {
+/**
+ * Deletes the rows of targets that have had no calls for a while. Refusals that no success has followed and the size of a quota
+ * are kept for a day, and a ramp for ten minutes. Returns how many.
+ */
+export async function sweepTargets(database: Database, most: number): Promise<number> {
   const swept = await database.query(
-    `delete from sluice.cooldowns c using (
-       select x.kind, x.name, x.partition_key from sluice.cooldowns x
-        where greatest(x.until, x.quota_until) < clock_timestamp() - make_interval(secs => $1::float8)
-        order by x.kind, x.name, x.partition_key limit $2::int for update skip locked) gone
-      where c.kind = gone.kind and c.name = gone.name and c.partition_key = gone.partition_key
-     returning c.name`,
-    [idleSeconds, most],
-  );
-  const failures = await database.query(
-    `delete from sluice.recent_failures f where f.ctid = any (array(
-       select x.ctid from sluice.recent_failures x
-        where x.at < clock_timestamp() - make_interval(secs => $1::float8) limit $2::int for update skip locked))
+    `delete from sluice.targets t where t.ctid = any (array(
+       select x.ctid from sluice.targets x
+        where coalesce(x.pace_until < clock_timestamp(), true)
+          and greatest(x.until, x.quota_until, x.changed_at) < clock_timestamp()
+              - case when x.memory ? 'unproven' or x.quota_until is not null then interval '1 day' else interval '10 minutes' end
+        limit $1::int for update skip locked))
      returning true`,
-    [idleSeconds, most],
+    [most],
   );
-  return swept.length + failures.length;
+  return swept.length;
 }
 
 /** Deletes the stops of lanes that were deleted. Returns how many. */
@@ -127,17 +121,6 @@ export async function sweepStops(database: Database, most: number): Promise<numb
     .limit(most)
     .for('update', { skipLocked: true });
   return (await db.delete(stops).where(inArray(laneId, left)).returning({ laneId })).length;
-}
-
-/** Deletes paces that are forgotten. Returns how many. */
-export async function sweepPaces(database: Database, most: number): Promise<number> {
-  const swept = await database.query(
-    `delete from sluice.paces p where p.ctid = any (array(
-       select x.ctid from sluice.paces x where x.until < clock_timestamp() limit $1::int for update skip locked))
-     returning p.upstream`,
-    [most],
-  );
-  return swept.length;
 }
 
 /** Wakes lanes and groups that are closed although a job could start, among the next `most` (sql/stalls.sql). Returns how many. */

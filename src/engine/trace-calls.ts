@@ -16,7 +16,7 @@ import type { Database } from '../db/database.ts';
 import type { Upstream } from './definitions/definitions.ts';
 import type { ClaimedJob } from './job.ts';
 import type { CallTracer } from './run-attempt.ts';
-import type { SettleRow } from './settle-jobs.ts';
+import type { SettleRow } from './settle-row.ts';
 import { readTraceparent } from './traceparent.ts';
 
 /** The number of batches whose submitter is remembered. The oldest one is removed first. */

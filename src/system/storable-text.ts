@@ -15,3 +15,8 @@ export function withoutNul(text: string): string {
 export function asAscii(text: string): string {
   return text.replace(/\P{ASCII}/gu, '?');
 }
+
+/** For a text in JSON. */
+export function storable(text: string): string {
+  return text.replace(/[\0\p{Surrogate}]/gu, '\ufffd');
+}

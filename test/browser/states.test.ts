@@ -38,8 +38,8 @@ async function setup(t: Test) {
     if (name === 'maps') {
       // So slow that no call starts, and nothing changes the pace.
       await database.query(
-        `insert into sluice.paces (upstream, per_second, since, status, last_start_at, until, control)
-         values ('maps', 1.0 / 600, now(), 429, now(), now() + interval '1 hour', '{}')`,
+        `insert into sluice.targets (kind, name, per_second, pace_since, pace_status, last_start_at, pace_until, memory)
+         values ('upstream', 'maps', 1.0 / 600, now(), 429, now(), now() + interval '1 hour', '{}')`,
       );
     }
     const items = Array.from({ length: 20 }, (_, n) => ({ idempotency_key: `${name}-${n}`, path: `/${name}` }));

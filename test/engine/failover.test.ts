@@ -82,7 +82,7 @@ t.test('each algorithm waits for as long as a full window counts', async (t) => 
   const noon = Date.UTC(2026, 11, 1, 12) * 1000;
   await store.database.query(`select ${fn}.close_all_limits($1)`, [noon]);
   const rows = await store.database.query<{ name: string; seconds: number }>(
-    `select name, (${fn}.us_of(until) - $1::bigint) / 1000000.0::float8 as seconds from sluice.cooldowns order by name`,
+    `select name, (${fn}.us_of(until) - $1::bigint) / 1000000.0::float8 as seconds from sluice.targets order by name`,
     [noon],
   );
   const waits = Object.fromEntries(rows.map(({ name, seconds }) => [name, Math.round(seconds)]));

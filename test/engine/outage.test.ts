@@ -1,4 +1,4 @@
-/** Outages of an upstream (sql/outage.sql): when failures are one, what it closes, and what becomes of the jobs. */
+/** Outages of an upstream (src/engine/targets/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
 import t from 'tap';
 import type { SettleRow } from '../../src/engine/settle-jobs.ts';
 import { type Claims, heldUnknown, useClaims } from '../support/claims.ts';
@@ -36,7 +36,7 @@ async function setup(t: Parameters<typeof useClaims>[0], count: number) {
 
 const cooldowns = ({ database }: Claims) =>
   database.query<{ partition_key: string; ramp: number; seconds: number }>(
-    `select partition_key, ramp, extract(epoch from until - at)::float8 as seconds from sluice.cooldowns where reason = 'outage'`,
+    `select partition_key, ramp, extract(epoch from until - at)::float8 as seconds from sluice.targets where reason = 'outage'`,
   );
 const spent = async ({ database }: Claims) => {
   const [row] = await database.query<{ used: number; charged: number }>(
@@ -199,14 +199,18 @@ t.test('at one call a second, no job uses up its attempts while every call fails
   t.same(await spent(store), { used: 0, charged: 0 });
 });
 
-t.test('a few jobs that fail together, or one alone, use up their attempts', async (t) => {
-  for (const count of [1, 2]) {
+t.test('a few jobs that fail together with a 500, or one alone, use up their attempts', async (t) => {
+  for (const [count, status, ended] of [
+    [1, 503, 1],
+    [2, 500, 2],
+    [2, 503, 0],
+  ] as const) {
     const store = await setup(t, count);
     for (let attempt = 1; attempt <= 5; attempt += 1) {
-      await store.settle((await store.claim(2)).jobs, attempt === 5 ? exhausted : failed);
+      await store.settle((await store.claim(2)).jobs, { ...(attempt === 5 ? exhausted : failed), status });
       await store.wait(1);
     }
-    t.equal((await store.database.query('select from sluice.done_jobs')).length, count);
+    t.equal((await store.database.query('select from sluice.done_jobs')).length, ended, `${count} with ${status}`);
   }
 });
 

@@ -1,8 +1,9 @@
-/** The pace as a gate, and what a 503 spends (sql/pace.sql, sql/refusals.sql). test/simulation/pace.test.ts tests its rule. */
+/** The pace as a gate, and what a 503 spends (sql/pace.sql, src/engine/targets/pace.ts). test/simulation/pace.test.ts tests its rule. */
 import t, { type Test } from 'tap';
 import { fn } from '../../src/db/functions.ts';
+import { settleJobs } from '../../src/engine/settle-jobs.ts';
 import { resumeUpstreamNow } from '../../src/engine/stopped-lanes.ts';
-import { newWorker, throttledFor, unavailable } from '../support/claims.ts';
+import { newWorker, settleRow, throttledFor, unavailable } from '../support/claims.ts';
 import { countOf, type SteppedClaims, useSteppedClaims } from '../support/stepped-claims.ts';
 
 const exhausted = {
@@ -19,7 +20,7 @@ async function setup(t: Test, upstream: object = {}) {
     ...store,
     column,
     paced: () => column(`select partition_key from ${fn}.paces_in_force(${fn}.at_us(${fn}.clock_us())) order by 1`),
-    outages: () => column(`select partition_key from sluice.cooldowns where reason = 'outage'`),
+    outages: () => column(`select partition_key from sluice.targets where reason = 'outage'`),
     /** Of 20 calls, the first succeeds and the others end with `fields`. */
     async refuseClump(fields: object, partitionKey?: string) {
       await store.addJobs({ count: 20, ...(partitionKey && { partitionKey }) });
@@ -64,12 +65,12 @@ t.test('an upstream that refuses nothing, or only one call, keeps no row', async
   const store = await setup(t);
   await store.addJobs({ count: 40 });
   await store.settle(await store.claimAll(10).then((jobs) => jobs.slice(1)));
-  t.same(await store.column('select 1 from sluice.paces'), []);
+  t.same(await store.column('select 1 from sluice.targets'), []);
   await store.addJobs({ count: 20 });
   await store.settle((await store.claim(1)).jobs, throttledFor(100));
-  t.same(await store.column('select per_second from sluice.paces'), [null]);
+  t.same(await store.column('select per_second from sluice.targets'), [null]);
   await store.run(1);
-  t.same(await store.column('select 1 from sluice.paces'), []);
+  t.same(await store.column('select 1 from sluice.targets'), []);
 });
 
 t.test('503s beside a success spend throttles, end no job and are no outage', async (t) => {
@@ -83,6 +84,17 @@ t.test('503s beside a success spend throttles, end no job and are no outage', as
   );
   await store.wait(0.5);
   t.equal((await store.run(0.25, 0.01)).length, 4, 'calls in 250 ms');
+});
+
+t.test('the settle that begins a pace reports it for the log', async (t) => {
+  const store = await setup(t);
+  await store.addJobs({ count: 20 });
+  const rows = (await store.claimAll(20)).map((job) => settleRow(job, throttledFor(100)));
+  const slowed: unknown[] = [];
+  await settleJobs(store.database, store.workerId, rows, {
+    onReaction: (reaction) => slowed.push(...reaction.slowed.map(({ name, per_second }) => [name, per_second])),
+  });
+  t.strictSame(slowed, [['api', 10]]);
 });
 
 t.test('such a 503 ends a job that has no throttle left, or only one attempt', async (t) => {
@@ -167,7 +179,7 @@ t.test('a refusal can be settled after a limit was lowered under a pace', async 
   await store.putLimit('second', { limit: 10, per: 1, upstreams: ['api'] });
   await store.wait(2);
   await store.settle((await store.claim(1)).jobs, throttledFor(100));
-  t.same(await store.column('select per_second from sluice.paces'), [9.75]);
+  t.same(await store.column('select per_second from sluice.targets'), [9.75]);
 });
 
 t.test('no paced call is planned after the end of its fixed window', async (t) => {

@@ -20,7 +20,7 @@ t.test('after an answer that nothing is left, no call starts until the reset', a
   await store.settle([first!], { quota: left(0, 3) });
   await store.settle([later!], { quota: left(7, 3) });
   t.equal((await store.claim(10)).jobs.length, 0, 'an answer that was under way does not open it');
-  const rows = await store.database.query('select reason, header, job_id from sluice.cooldowns');
+  const rows = await store.database.query('select reason, header, job_id from sluice.targets');
   t.same(rows, [{ reason: 'quota_used', header: 'r=0;t=3', job_id: first!.jobId }]);
   await store.setClock(start + 2.99 * second);
   t.equal((await store.claim(10)).jobs.length, 0);
@@ -90,7 +90,7 @@ t.test('the largest quota, and a wait with NUL, do not keep a job running', asyn
     throttle: { delayMs: null, header: '1\0' },
   });
   t.same(await store.database.query('select job_id from sluice.running_jobs'), []);
-  t.same(await store.database.query('select header from sluice.cooldowns'), [{ header: '1\ufffd' }]);
+  t.same(await store.database.query('select header from sluice.targets'), [{ header: '1\ufffd' }]);
 });
 
 t.test('a success without a quota ends the wait for the first answer, but lifts no reported quota', async (t) => {

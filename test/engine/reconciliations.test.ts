@@ -135,7 +135,7 @@ t.test(
     await store.setClock(now);
     const [job] = (await store.claim(1)).jobs;
     await store.settle([job!], throttled);
-    t.match(await store.database.query('select name, status, header, job_id, ramp from sluice.cooldowns'), [
+    t.match(await store.database.query('select name, status, header, job_id, ramp from sluice.targets'), [
       { name: 'api', status: 429, header: '2', job_id: job!.jobId, ramp: 1 },
     ]);
     t.equal((await store.claim(10)).jobs.length, 0);

@@ -23,7 +23,7 @@ interface StoredCooldown {
 function cooldowns({ database }: Claims): Promise<StoredCooldown[]> {
   return database.query<StoredCooldown>(
     `select kind, name, partition_key, round((extract(epoch from until) - ${fn}.clock_us() / 1000000.0)::numeric, 3)::float8 as left_s,
-            ramp, in_row, header from sluice.cooldowns order by kind, name, partition_key`,
+            ramp, in_row, header from sluice.targets order by kind, name, partition_key`,
   );
 }
 
@@ -386,7 +386,7 @@ t.test('a write whose answer was lost comes again: it is told as written, and ch
   };
   const everything = async () => [
     await store.database.query('select * from sluice.attempts order by job_id, number'),
-    await store.database.query('select * from sluice.cooldowns'),
+    await store.database.query('select * from sluice.targets'),
     await stateTables(store),
   ];
   const ids = jobs.map((job) => job.jobId);
@@ -463,7 +463,7 @@ t.test('after a cooldown of a partition one probe goes out, whichever tenant has
   await store.putLimit('account', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
   await store.addJobs({ count: 5, partitionKey: 'shared' });
   await store.settle((await store.claim(1)).jobs, throttledFor(1));
-  await database.query(`update sluice.cooldowns set until = clock_timestamp() - interval '1 millisecond'`);
+  await database.query(`update sluice.targets set until = clock_timestamp() - interval '1 millisecond'`);
   await database.query(
     `with lane as (
        insert into sluice.lanes (group_id, tenant, partition_key) select group_id, 'other', partition_key from sluice.lanes

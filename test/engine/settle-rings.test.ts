@@ -35,7 +35,7 @@ t.test('two upstreams are throttled at once under a limit that shares its cooldo
   await waiting(store, 2);
   await session.query(`select pg_advisory_unlock(7305003, hashtext('both'))`);
   t.equal((await first).size + (await second).size, 2);
-  t.equal((await store.database.query('select 1 from sluice.cooldowns')).length, 3);
+  t.equal((await store.database.query('select 1 from sluice.targets')).length, 3);
 });
 
 t.test('a probe succeeds while a call from before the cooldown is throttled', async (t) => {
@@ -54,7 +54,7 @@ t.test('a probe succeeds while a call from before the cooldown is throttled', as
 
   const session = holder(t, store);
   await session.query('begin');
-  await session.query('select 1 from sluice.cooldowns for update');
+  await session.query('select 1 from sluice.targets for update');
   const late = store.settle([early[1]!], throttledFor(2000));
   await waiting(store, 1);
   const good = store.settle(probe);

@@ -87,13 +87,23 @@ t.test('a claim closes such a lane only for a moment while an intake is adding a
   t.same(forGood, { closed_by: 'stopped', for_good: true });
 });
 
-t.test('calls that were in flight when the lane stopped count as the question', async (t) => {
+t.test('calls that were in flight when the lane stopped decide nothing', async (t) => {
   const store = await setup(t, 4);
   const { jobs } = await store.claim(3);
   await store.settle(jobs.slice(0, 1), stoppedLane);
-  t.same(await keys(store.claim(10)), ['k4'], 'calls from before the stop do not take the place of the question');
   await store.settle(jobs.slice(1, 2), stoppedLane);
-  t.same(await stops(store), [{ state: 'stopped', status: 401 }]);
+  await store.settle(jobs.slice(2));
+  t.same(await stops(store), [{ state: 'asking', status: 401 }]);
+  const trying = (await store.claim(10)).jobs;
+  t.strictSame(
+    trying.map((job) => job.idempotencyKey),
+    ['k4'],
+  );
+  await store.settle(trying);
+  t.same(await stops(store), []);
+  t.same(await store.database.query(`select count(*)::int from sluice.done_jobs where state = 'failed'`), [
+    { count: 2 },
+  ]);
 });
 
 t.test('a job that is throttled again while others succeed waits alone, and closes nothing', async (t) => {

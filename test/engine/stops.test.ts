@@ -84,7 +84,9 @@ t.test('held_by is the stopped lane in which jobs of the batch wait; a resume op
   t.match(await send('POST', `/v1/batches/${second.id}/resume`), { status: 200, body: { status: 'completed' } });
   t.same(await claim(9), [], 'that batch has nothing there');
   t.match(await send('POST', `/v1/batches/${first.id}/resume`), { status: 200, body: { held_by: null } });
-  t.same(await claim(9), ['a1', 'a2']);
+  t.same(await claim(9), ['a2'], 'first a job that was never refused');
+  await settle();
+  t.same(await claim(9), ['a1']);
   await settle();
   t.match(await read(`/v1/batches/${first.id}`), { status: 'completed', held_by: null });
   t.match(await send('POST', `/v1/batches/${first.id}/resume`), { status: 200, body: { status: 'completed' } });
@@ -191,8 +193,10 @@ t.test('a lane counts as stopped while no other job can try', async (t) => {
 t.test('explain shows no stop for a later job with other headers', async (t) => {
   const { batch, read, claim, settle } = await setup(t);
   await batch(item('a1'), item('a2'));
-  await claim(2);
-  await settle(stoppedLane);
+  for (let call = 0; call < 2; call += 1) {
+    await claim(1);
+    await settle(stoppedLane);
+  }
   const same = await batch(item('b1'));
   const other = await batch(item('c1', { headers: { authorization: 'Bearer new' } }));
   t.match(await read(`/v1/jobs/${same.jobs[0]}/explain`), { runnable: false, waiting_on: [{ kind: 'stopped' }] });

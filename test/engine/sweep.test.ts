@@ -3,7 +3,7 @@ import t from 'tap';
 import { openDatabase } from '../../src/db/database.ts';
 import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { settleJobs } from '../../src/engine/settle-jobs.ts';
-import { newSweepCursor, sweepCooldowns, sweepLanes, sweepStalls, sweepWindows } from '../../src/engine/sweep.ts';
+import { newSweepCursor, sweepLanes, sweepStalls, sweepTargets, sweepWindows } from '../../src/engine/sweep.ts';
 import { deleteDefinition } from '../../src/features/definitions/manage-definitions.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { newWorker, settleRow, throttledFor, useClaims, waitsForALock } from '../support/claims.ts';
@@ -90,9 +90,15 @@ t.test('a deleted limit goes once its windows are empty, an old cooldown once no
   await store.setClock((await store.clockUs()) + 300_000_000);
   await sweepWindows(database, newSweepCursor(), { most: 100 });
   t.equal(await limits(), 0);
-  t.equal(await sweepCooldowns(database, { idleSeconds: 3600, most: 10 }), 0);
-  await database.query(`update sluice.cooldowns set until = clock_timestamp() - interval '2 hours'`);
-  t.equal(await sweepCooldowns(database, { idleSeconds: 3600, most: 10 }), 1);
+  const age = (time: string) =>
+    database.query(
+      'update sluice.targets set until = now() - $1::interval, pace_until = now(), changed_at = now() - $1::interval',
+      [time],
+    );
+  await age('2 hours');
+  t.equal(await sweepTargets(database, 10), 0, 'no success has followed the throttle');
+  await age('25 hours');
+  t.equal(await sweepTargets(database, 10), 1);
 });
 
 t.test('a lane that gets a job for later while a sweep looks at it stays', async (t) => {

@@ -27,6 +27,7 @@ export function claimedJob(overrides: Partial<ClaimedJob> = {}): ClaimedJob {
     settleFrom: null,
     costs: null,
     slotWaitMs: 0,
+    laneId: 1,
     groupId: 1,
     groupSlots: 32,
     prefetched: false,

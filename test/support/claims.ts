@@ -60,6 +60,12 @@ export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Pro
   const deps = definitionDependencies(database);
   const workerId = await newWorker(database);
   const memories = new Map<string, ClaimMemory>();
+  // The same jitter in each run.
+  let drawn = 12_345;
+  const random = () => {
+    drawn = (drawn * 48_271) % 2_147_483_647;
+    return drawn / 2_147_483_647;
+  };
   const claimOnce = async (worker: string, slots: number) => {
     const claim = await claimJobs(database, { workerId: worker, slots, memory: memories.get(worker) ?? {} });
     memories.set(worker, claim.memory);
@@ -99,6 +105,7 @@ export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Pro
         database,
         worker,
         jobs.map((job) => settleRow(job, fields)),
+        { random },
       ),
     async setClock(us) {
       await database.query(`select set_config('sluice.now_us', $1, false)`, [us === 0 ? '' : String(us)]);
@@ -194,6 +201,7 @@ export function settleRow(job: ClaimedJob, fields: Partial<SettleRow> = {}): Set
     jobId: job.jobId,
     epoch: job.epoch,
     upstream: job.upstream,
+    laneId: job.laneId,
     next: { kind: 'done', state: 'succeeded', reason: null, evidence: 'response' },
     outcome: 'success',
     charge: 'attempt',

@@ -88,7 +88,7 @@ const corruptions: ReadonlyArray<readonly [rule: Invariant, what: string, sql: s
     'a queue was resumed and its group was not told',
     `update sluice.queues set definition = definition || '{"paused": false}' where name = 'paused'`,
   ],
-  ['claimable', 'a group outlasts its cooldown', `update sluice.cooldowns set until = now() where name = 'slow'`],
+  ['claimable', 'a group outlasts its cooldown', `update sluice.targets set until = now() where name = 'slow'`],
   ['claimable', 'an upstream is gone', `delete from sluice.upstreams where name = 'slow'`],
   [
     'coverage',

@@ -90,10 +90,10 @@ broken (rule, subject, detail) as (
               else false end
          then 'its group is closed for ever by ' || coalesce(l.group_closed_by, 'nothing')
        when l.closed_by = 'cooldown' and l.opens_at > clock_timestamp() and not exists (
-              select 1 from sluice.cooldowns c where c.name = l.closed_name and c.until >= l.opens_at)
+              select 1 from sluice.targets c where c.name = l.closed_name and c.until >= l.opens_at)
          then 'it is closed by a cooldown that does not last as long'
        when l.group_closed_by = 'cooldown' and l.group_opens_at > clock_timestamp() and not exists (
-              select 1 from sluice.cooldowns c where c.name = l.group_closed_name and c.until >= l.group_opens_at)
+              select 1 from sluice.targets c where c.name = l.group_closed_name and c.until >= l.group_opens_at)
          then 'its group is closed by a cooldown that does not last as long'
        when l.opens_at < 'infinity' and l.opens_at > clock_timestamp() and l.closed_by = 'window'
             and not l.closed_name = any (l.limits)

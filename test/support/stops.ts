@@ -16,8 +16,8 @@ export async function stopLaneOf(
 ): Promise<void> {
   await database.query(
     `with stop as (
-       insert into sluice.stops (lane_id, state, job_id, status, message, at)
-       select j.lane_id, $2, j.id, $3, $4, clock_timestamp() from sluice.jobs j where j.id = $1 returning lane_id)
+       insert into sluice.stops (lane_id, state, job_id, status, message, at, refused)
+       select j.lane_id, $2, j.id, $3, $4, clock_timestamp(), array[j.id] from sluice.jobs j where j.id = $1 returning lane_id)
      update sluice.lanes l set opens_at = 'infinity', closed_by = 'stopped' from stop where l.id = stop.lane_id`,
     [jobId, state, status, message],
   );

@@ -52,7 +52,6 @@ export async function startWorker(t: Test, options: WorkerOptions): Promise<Work
     applicationName: 'worker',
     faultPoints,
     onEndedJobs: (ended) => journal.jobsEnded(ended),
-    onLoweredPace: (pace) => journal.paceLowered(pace),
   });
   journal.readFrom(database);
   const sender = createSender({ clock: systemClock, connectionsPerOrigin: concurrency, faultPoints });

@@ -42,6 +42,7 @@ export async function moveAccount(
        from sluice.upstreams u where u.name = a.upstream and a.upstream = $1 and a.partition_key = $2`,
     [...key, hasMoved],
   );
+  if (hasMoved) await client.query(`select ${fn}.forget_address($1, $2)`, key);
   if (hasMoved && locked.length > 0)
     await client.query(`select ${fn}.hold_sent_jobs(${fn}.lanes_of_account($1, $2))`, key);
 }

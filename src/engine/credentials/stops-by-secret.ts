@@ -74,7 +74,7 @@ function readStops(database: Database, after: string): Promise<Stop[]> {
             case when a.credentials is null then '' else a.partition_key end as "partitionKey",
             date_part('epoch', clock_timestamp() - least(s.at, (
               select max(x.started_at) from sluice.attempts x where x.job_id = s.job_id and x.status = s.status))) * 1000 as "ageMs"
-       from (select * from sluice.stops x where x.lane_id > $1 order by x.lane_id limit ${pageLanes}) s
+       from (select * from sluice.stops x where x.lane_id > $1 and x.state <> 'resumed' order by x.lane_id limit ${pageLanes}) s
        left join sluice.lanes l on l.id = s.lane_id
        left join sluice.lane_groups g on g.id = l.group_id
        left join sluice.upstreams u on u.name = g.upstream

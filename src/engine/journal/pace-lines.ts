@@ -2,7 +2,7 @@
  * Decides which changes of a pace are logged. The first one is logged at once. The search for the rate then makes many
  * adjustments, so a later one is logged only at a flush, and only if it differs much from the last line.
  */
-import type { LoweredPace } from '../../db/lowered-pace.ts';
+import type { LoweredPace } from '../windows/pace-in-force.ts';
 
 /** The number of remembered upstreams and partitions. The oldest one is removed first. */
 const mostRemembered = 1_000;

@@ -5,16 +5,16 @@
 
 import type { Database } from '../../db/database.ts';
 import type { EndedJobs } from '../../db/ended-jobs.ts';
-import type { LoweredPace } from '../../db/lowered-pace.ts';
 import type { Clock } from '../../system/clock.ts';
 import { LineLimit } from '../../system/line-limit.ts';
 import type { Logger } from '../../system/logger.ts';
 import type { Metrics } from '../../system/metrics.ts';
 import type { ClaimedJob, Verdict } from '../job.ts';
 import { type Health, type HealthSign, UpstreamHealth } from '../outcome/upstream-health.ts';
-import type { SettleRow } from '../settle-jobs.ts';
-import { messageOfRow } from '../settle-jobs.ts';
+import type { SettleRow } from '../settle-row.ts';
+import { messageOfRow } from '../settle-row.ts';
 import type { FetchEnd, TokenLease } from '../tokens/token-store.ts';
+import type { LoweredPace } from '../windows/pace-in-force.ts';
 import { describePace } from '../windows/pace-in-force.ts';
 import { readFailedJobs } from './failed-jobs.ts';
 import { PaceLines } from './pace-lines.ts';
@@ -123,8 +123,9 @@ export class WorkJournal {
       if (row.sentAfterMs !== null)
         metrics.observe('sluice_attempt_duration_seconds', seconds, { upstream: row.upstream });
     }
-    // The first 401 of a job only renews its token.
-    if (row.tokenVersion !== undefined && row.status === 401 && job.calls === job.attemptsUsed + job.throttles) return;
+    // The first refusal of a job only renews its token.
+    if (row.tokenVersion !== undefined && row.next.kind === 'stopped' && job.calls === job.attemptsUsed + job.throttles)
+      return;
     const sign = signOf(row);
     if (sign !== null) this.#watch(job, row, sign);
   }

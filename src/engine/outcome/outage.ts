@@ -1,4 +1,4 @@
-/** Which calls count towards an outage of their upstream. Whether there is one is decided across all replicas, in sql/outage.sql. */
+/** Which calls count towards an outage of their upstream. Whether there is one is decided across all replicas, in src/engine/targets/outage.ts. */
 import { cancelledCode, missingSecretCode } from './outcome.ts';
 import type { SettledCall, Settlement } from './settle.ts';
 

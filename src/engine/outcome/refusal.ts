@@ -1,6 +1,6 @@
 /**
  * Many rate limiters refuse a call with 503. Whether a 503 is such a refusal depends on the other calls of the fleet, so the
- * database decides it (sql/refusals.sql). This file decides what then becomes of the job.
+ * controller decides it (src/engine/targets/pace.ts). This file decides what then becomes of the job.
  */
 
 import { isCallback } from '../callback.ts';

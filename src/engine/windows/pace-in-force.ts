@@ -15,6 +15,9 @@ export interface PaceInForce extends PaceRate {
   readonly next_us: number | null;
 }
 
+/** A pace that a refusal has begun or lowered. */
+export type LoweredPace = Omit<PaceInForce, 'next_us'>;
+
 /** For example `slowed to 18 per second, because the API refused faster calls`. */
 export function describePace({ per_second, status }: PaceRate): string {
   return status === null

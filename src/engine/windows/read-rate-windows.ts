@@ -82,15 +82,15 @@ export async function readWindows(database: Database, names: readonly WindowName
          join sluice.lanes l on l.group_id = c.id and (not c.by_partition or l.partition_key = c.partition_key)),
      closing as materialized (
        select a.place, x.*, 0 as rank from asked a
-         join sluice.cooldowns x on x.kind = 'limit' and x.name = a.limit_name and x.partition_key in ('', ${fn}.partition_scope(a.partition_key))
+         join ${fn}.cooldowns() x on x.kind = 'limit' and x.name = a.limit_name collate "C" and x.partition_key collate "C" in ('', ${fn}.partition_scope(a.partition_key))
         where x.until > clock_timestamp() or x.ramp is not null
        union all
        (select distinct on (c.place, c.upstream) c.place, x.*, 1 from covered c
-         join sluice.cooldowns x on x.kind = 'upstream' and x.name = c.upstream and x.partition_key in ('', ${fn}.partition_scope(c.partition_key))
+         join ${fn}.cooldowns() x on x.kind = 'upstream' and x.name = c.upstream and x.partition_key collate "C" in ('', ${fn}.partition_scope(c.partition_key))
         where (x.until > clock_timestamp() or x.ramp is not null)
           and not exists (select 1 from covered o where o.place = c.place and not exists (
-                select 1 from sluice.cooldowns y where y.kind = 'upstream' and y.name = o.upstream
-                   and y.partition_key in ('', ${fn}.partition_scope(o.partition_key)) and (y.until > clock_timestamp() or y.ramp is not null)))
+                select 1 from ${fn}.cooldowns() y where y.kind = 'upstream' and y.name = o.upstream
+                   and y.partition_key collate "C" in ('', ${fn}.partition_scope(o.partition_key)) and (y.until > clock_timestamp() or y.ramp is not null)))
          order by c.place, c.upstream, x.until desc))
      select a.limit_name as limit, a.partition_key as "partitionKey", ${fn}.clock_us() as "nowUs", ${windowStateJson} as state,
             coalesce(w.paused, false) as paused, a.size, w.permit_ms as "permitMs",

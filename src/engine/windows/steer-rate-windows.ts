@@ -7,7 +7,7 @@ import { and, eq } from 'drizzle-orm';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { orm } from '../../db/orm.ts';
-import { cooldowns, rateWindows } from '../../db/schema.ts';
+import { rateWindows, targets } from '../../db/schema.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import { type Actor, recordPause } from '../definitions/pauses.ts';
 
@@ -73,9 +73,9 @@ export async function resetWindow(
       where r.name = $1::text and x.limit_name = r.name and ($2::text is null or x.partition_key = $2)`,
     [limit, partitionKey],
   );
-  const { kind, name, reason } = cooldowns;
+  const { kind, name, reason } = targets;
   await orm(client)
-    .delete(cooldowns)
+    .delete(targets)
     .where(and(eq(kind, 'limit'), eq(name, limit), eq(reason, 'failover')));
 }
 
@@ -88,7 +88,7 @@ export async function closeWindow(
 ): Promise<void> {
   await lockLimit(client, limit);
   await client.query(
-    `select ${fn}.extend_cooldown('limit', $1::text, $2::text, $3::float8, clock_timestamp(), $4::text, null, null, null)`,
-    [limit, partitionKey, seconds * 1000, reason],
+    `select ${fn}.close_limit($1::text, $2::text, ${fn}.at_us(${fn}.clock_us()) + make_interval(secs => $3::float8), $4::text, 1)`,
+    [limit, partitionKey, seconds, reason],
   );
 }

@@ -10,7 +10,9 @@ import type { Clock } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { type SettleRow, settleJobs } from '../settle-jobs.ts';
+import { settleJobs } from '../settle-jobs.ts';
+import type { SettleRow } from '../settle-row.ts';
+import type { Reaction } from '../targets/controller.ts';
 import type { AnswerMemory } from './answer-memory.ts';
 
 /** Outcomes in one write. */
@@ -47,7 +49,7 @@ export interface SettlerOptions {
   /** Counts the responses that are not written yet. */
   readonly memory: AnswerMemory;
   /** Called after each write. `stale`: outcomes of jobs that another worker has taken over. */
-  readonly onSettled: (rows: readonly SettleRow[], stale: readonly SettleRow[]) => void;
+  readonly onSettled: (rows: readonly SettleRow[], stale: readonly SettleRow[], reaction?: Reaction) => void;
   /** The database refuses this outcome. It is tried again. */
   readonly onRefused: (row: SettleRow) => void;
 }
@@ -205,12 +207,17 @@ export class Settler {
 
   async #write(rows: readonly SettleRow[], withinMs: number): Promise<void> {
     const { database, workerId, memory, onSettled } = this.#options;
-    const settled = await settleJobs(database, workerId, rows, { withinMs });
+    let reaction: Reaction | undefined;
+    const onReaction = (decided: Reaction) => {
+      reaction = decided;
+    };
+    const settled = await settleJobs(database, workerId, rows, { withinMs, onReaction });
     this.#writing = [];
     memory.give(rows.reduce((bytes, row) => bytes + bodyBytes(row), 0));
     onSettled(
       rows.filter((row) => settled.has(row.jobId)),
       rows.filter((row) => !settled.has(row.jobId)),
+      reaction && { ...reaction, rows: reaction.rows.filter((row) => settled.has(row.jobId)) },
     );
   }
 }

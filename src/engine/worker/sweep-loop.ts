@@ -7,7 +7,7 @@ import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { sweepClaimsAhead } from '../leases.ts';
-import { newSweepCursor, sweepCooldowns, sweepLanes, sweepPaces, sweepStops, sweepWindows } from '../sweep.ts';
+import { newSweepCursor, sweepLanes, sweepStops, sweepTargets, sweepWindows } from '../sweep.ts';
 
 /** The rows of one step, which takes some tens of milliseconds. */
 const most = 1_000;
@@ -16,7 +16,6 @@ const usualPauseMs = 30_000;
 const searchShare = 0.02;
 /** An idle lane is kept for this time, so that it need not be created again for each job. */
 const idleLaneSeconds = 60;
-const oldCooldownSeconds = 86_400;
 
 export interface SweepOptions {
   readonly database: Database;
@@ -77,8 +76,7 @@ function tasksOf({ database, chores }: SweepOptions): Record<string, Task> {
     stops: { step: () => sweepStops(database, most) },
     windows: { step: () => sweepWindows(database, cursor, { most }), hasMore: () => cursor.window.limit !== '' },
     claims_ahead: { step: () => sweepClaimsAhead(database, most) },
-    cooldowns: { step: () => sweepCooldowns(database, { idleSeconds: oldCooldownSeconds, most }) },
-    paces: { step: () => sweepPaces(database, most) },
+    targets: { step: () => sweepTargets(database, most) },
     streams: { step: () => chores.closeSilentStreams(database, most) },
   };
 }

@@ -20,7 +20,8 @@ import type { WorkJournal } from '../journal/work-journal.ts';
 import { deregisterWorker, heldJobs, releaseJob, releasePrefetched, releasePrefetchedExcept } from '../leases.ts';
 import type { Sender } from '../outbound/send-request.ts';
 import { type RunAttemptDependencies, runAttempt } from '../run-attempt.ts';
-import { returnUnstarted, type SettleRow } from '../settle-jobs.ts';
+import { returnUnstarted, type SettleRow } from '../settle-row.ts';
+import type { Reaction } from '../targets/controller.ts';
 import { TokenLoop } from '../tokens/token-loop.ts';
 import { AnswerMemory } from './answer-memory.ts';
 import { ClaimLoop, type TimedClaim } from './claim-loop.ts';
@@ -30,7 +31,9 @@ import { Heartbeat } from './heartbeat.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
 import { type Chores, maintain } from './maintenance.ts';
 import { bucketLevels } from './process-buckets.ts';
+import { SeenResponses, targetOf } from './seen-responses.ts';
 import { Settler } from './settler.ts';
+import { SlotShares } from './slot-shares.ts';
 import { Slots } from './slots.ts';
 import { isUnsafeToRepeat } from './unsafe-to-repeat.ts';
 
@@ -76,6 +79,7 @@ interface Held {
   readonly job: ClaimedJob;
   /** Its key in `#held`. */
   readonly lease: string;
+  readonly target: string;
   /** undefined: its upstream is no longer defined, so the job goes back. */
   readonly upstream: Upstream | undefined;
   /** Ends the call. An object, because an AbortSignal for each call is slow. */
@@ -108,8 +112,8 @@ export class WorkerPool {
   readonly #freeing = new WeakSet<SettleRow>();
   readonly #upstreams: KnownUpstreams;
   readonly #databaseTime = new DatabaseTime();
-  /** When each upstream last accepted a call. */
-  readonly #acceptedAtMs = new Map<string, number>();
+  readonly #responses: SeenResponses;
+  readonly #shares: SlotShares;
   readonly #slots: Slots<Held>;
   readonly #pace: ClaimPace;
   readonly #answers: AnswerMemory;
@@ -135,6 +139,8 @@ export class WorkerPool {
     const identity = { workerId, host: hostname(), pid: process.pid, concurrency };
     this.#upstreams = new KnownUpstreams(options.mayIgnoreKeys);
     this.#pace = new ClaimPace(clock);
+    this.#responses = new SeenResponses(clock);
+    this.#shares = new SlotShares(clock, concurrency);
     this.#answers = new AnswerMemory(options.memory);
     this.#heartbeat = new Heartbeat({
       database,
@@ -152,8 +158,9 @@ export class WorkerPool {
       logger,
       workerId,
       memory: this.#answers,
-      onSettled: (rows, stale) => this.#onSettled(rows, stale),
+      onSettled: (rows, stale, reaction) => this.#onSettled(rows, stale, reaction),
       onRefused: (row) => {
+        this.#responses.written(leaseOf(row));
         if (!this.#held.get(leaseOf(row))?.isUnsafe) this.#freeSlot(leaseOf(row));
       },
     });
@@ -287,20 +294,25 @@ export class WorkerPool {
       return;
     }
     const upstreams = this.#upstreams.read(claim.upstreams);
-    const held = jobs.map((job): Held => {
-      const upstream = upstreams.get(job.upstream);
-      return {
-        job,
-        lease: leaseOf(job),
-        upstream,
-        cancel: { aborted: false },
-        startedAtMs,
-        startedWallMs,
-        goodForMs: job.permitMs ?? this.#pace.unlimitedMs(job.groupId),
-        prefetchId: job.prefetched ? prefetchId : null,
-        isUnsafe: upstream !== undefined && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
-      };
-    });
+    const stopped = this.#responses.stoppedLanesSince(startedAtMs);
+    for (const job of jobs) if (stopped.has(job.laneId)) this.#settler.add(returnUnstarted(job));
+    const held = jobs
+      .filter(({ laneId }) => !stopped.has(laneId))
+      .map((job): Held => {
+        const upstream = upstreams.get(job.upstream);
+        return {
+          job,
+          lease: leaseOf(job),
+          target: targetOf(job, upstream, claim.partitioned),
+          upstream,
+          cancel: { aborted: false },
+          startedAtMs,
+          startedWallMs,
+          goodForMs: job.permitMs ?? this.#pace.unlimitedMs(job.groupId),
+          prefetchId: job.prefetched ? prefetchId : null,
+          isUnsafe: upstream !== undefined && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
+        };
+      });
     for (const each of held) this.#hold(each);
     const prefetched = held.filter(({ job }) => job.prefetched);
     this.#slots.addFirst(held.filter(({ job, isUnsafe }) => !job.prefetched && isUnsafe));
@@ -366,7 +378,15 @@ export class WorkerPool {
     if (slots <= kept && groups.every(({ prefetch }) => prefetch === 0)) return null;
     if (bytes === 0 && this.#held.size > 0) return null;
     const { permitMs } = this.#pace;
-    return { workerId: this.workerId, slots, groups, permitMs, bytes, memory: this.#claimMemory };
+    return {
+      workerId: this.workerId,
+      slots,
+      groups,
+      permitMs,
+      bytes,
+      memory: this.#claimMemory,
+      shares: () => this.#shares.describe(this.#pace.groups.filter((id) => this.#pace.prefetch(id) > 0)),
+    };
   }
 
   /** Jobs that wait for a slot, or whose call is in progress. */
@@ -376,6 +396,7 @@ export class WorkerPool {
 
   #hold(held: Held): void {
     this.#held.set(held.lease, held);
+    this.#shares.taken(held.job);
     this.#options.memory.add(memoryOwner, bytesOf(held));
   }
 
@@ -385,6 +406,7 @@ export class WorkerPool {
     if (held === undefined) return undefined;
     this.#held.delete(lease);
     this.#ended.delete(lease);
+    this.#shares.given(held.job);
     this.#options.memory.give(memoryOwner, bytesOf(held));
     return held;
   }
@@ -405,7 +427,7 @@ export class WorkerPool {
         : runAttempt(job, upstream, terms, this.#options);
     const inTime = () => (job.startsAtMs === null ? attempt() : this.#waitUntil(job.startsAtMs).then(attempt));
     const ended = job.prefetched && held.isUnsafe ? this.#releaseJob(held).then(inTime) : inTime();
-    void ended.then((row) => this.#end(held, withToken(this.#withAccepted(row), job)));
+    void ended.then((row) => this.#end(held, withToken(this.#responses.note(held.lease, held.target, row), job)));
   }
 
   #waitUntil(databaseMs: number): Promise<void> {
@@ -413,14 +435,6 @@ export class WorkerPool {
     const waitMs = this.#databaseTime.toMonotonicMs(databaseMs) - clock.monotonicMs();
     // A start lies within a permit, unless the database's clock has jumped.
     return clock.sleep(Math.min(Math.max(0, waitMs), this.#pace.permitMs));
-  }
-
-  /** The database does not record successes until a call is refused, so it must hear of the last one. */
-  #withAccepted(row: SettleRow): SettleRow {
-    const nowMs = this.#options.clock.monotonicMs();
-    if (row.outcome === 'success') this.#acceptedAtMs.set(row.upstream, nowMs);
-    const acceptedAtMs = row.ifRefused === null ? undefined : this.#acceptedAtMs.get(row.upstream);
-    return acceptedAtMs === undefined ? row : { ...row, acceptedAgoMs: nowMs - acceptedAtMs };
   }
 
   /**
@@ -441,6 +455,7 @@ export class WorkerPool {
     this.#answers.end(held);
     if (row.outcome === null && job.permitMs !== null && !cancel.aborted) this.#expired(job);
     this.#pace.ended(job.groupId);
+    this.#shares.ended(job, row);
     this.#options.journal.callEnded(job, row);
     if (job.counted || row.costs !== null) this.#freeing.add(row);
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
@@ -452,14 +467,16 @@ export class WorkerPool {
       return;
     }
     this.#ended.add(held.lease);
-    if (stopsOthers(row)) this.#returnWaiting(job.upstream);
+    if (stopsOthers(row)) this.#returnWaiting(held, row);
     if (this.#unfinished === 0) this.#onIdle?.();
   }
 
-  /** Returns the jobs of an upstream whose calls have not started. */
-  #returnWaiting(upstream: string): void {
-    this.#slots.clear(({ job }) => job.upstream === upstream);
-    for (const { job, cancel } of this.#releasing) if (job.upstream === upstream) cancel.aborted = true;
+  /** Returns the jobs that this outcome stops, if their calls have not started: of its lane, or of its target. */
+  #returnWaiting({ job: { laneId }, target }: Held, { next }: SettleRow): void {
+    const isStopped = (other: Held) =>
+      next.kind === 'stopped' ? other.job.laneId === laneId : other.target === target;
+    this.#slots.clear(isStopped);
+    for (const other of this.#releasing) if (isStopped(other)) other.cancel.aborted = true;
   }
 
   #logAttempt({ job, startedAtMs }: Held, row: SettleRow): void {
@@ -508,9 +525,13 @@ export class WorkerPool {
     this.#options.journal.permitsExpired(1);
   }
 
-  #onSettled(rows: readonly SettleRow[], stale: readonly SettleRow[]): void {
+  #onSettled(rows: readonly SettleRow[], stale: readonly SettleRow[], reaction?: Reaction): void {
     const { journal, valve } = this.#options;
-    journal.settled(rows);
+    const decided = reaction?.rows ?? rows;
+    journal.settled(decided);
+    for (const { name, partition_key, per_second, pace_status } of reaction?.slowed ?? []) {
+      journal.paceLowered({ upstream: name, partition_key, per_second: per_second!, status: pace_status });
+    }
     if (valve !== undefined && valve.mostJobs !== Infinity) {
       valve.settled(rows);
       this.#claims.wake();
@@ -518,7 +539,11 @@ export class WorkerPool {
     const waited = this.#waitsForWrites;
     const written = [...rows, ...stale];
     // A claim that was in progress when the call ended may have brought more jobs.
-    for (const row of written.filter(stopsOthers)) this.#returnWaiting(row.upstream);
+    for (const row of written.filter(stopsOthers)) {
+      const held = this.#held.get(leaseOf(row));
+      if (held !== undefined) this.#returnWaiting(held, row);
+      this.#responses.written(leaseOf(row));
+    }
     for (const lease of this.#ended.size + this.#unknown.size > 0 ? written.map(leaseOf) : []) {
       this.#unknown.delete(lease);
       this.#freeSlot(lease);
@@ -530,8 +555,9 @@ export class WorkerPool {
     // Claims may have waited for this write, or for the memory of these responses.
     if (waited || rows.some(({ response }) => response?.packed)) this.#claims.slotFreed();
     if (rows.some((row) => this.#freeing.has(row))) this.#claims.wake();
-    // A returned job may be ready at once, or earlier than the next planned claim. A corrected cost can make room for any worker.
-    if (rows.some((row) => row.next.kind !== 'done' || row.costs !== null)) {
+    // A returned job may be ready at once, or earlier than the next planned claim. A corrected cost can make room for any worker,
+    // and so can the end of a stop.
+    if (decided.some((row) => row.next.kind !== 'done' || row.costs !== null) || reaction?.stops.length) {
       this.#claims.wake();
       this.#options.notifyWorkers?.();
     }
@@ -595,7 +621,7 @@ function bytesOf({ job: { body } }: Held): number {
   return body?.length ?? 0;
 }
 
-/** Whether other calls to the upstream must not start after this outcome. */
+/** Whether other calls of the lane or the target must not start after this outcome. */
 function stopsOthers({ throttle, ifRefused, next, quota }: SettleRow): boolean {
   return throttle !== null || ifRefused !== null || next.kind === 'stopped' || quota?.calls === 0;
 }

@@ -184,7 +184,7 @@ async function readState(database: Database): Promise<StateRow> {
             array(select u.name from sluice.upstreams u where u.definition ->> 'pace' = 'even') as "evenUpstreams",
             coalesce((select jsonb_agg(jsonb_build_object('kind', c.kind, 'name', c.name, 'partitionKey', c.partition_key,
                                                           'untilUs', ${fn}.us_of(c.until)))
-                        from (select * from sluice.cooldowns y where y.until > ${fn}.at_us(${fn}.clock_us())
+                        from (select * from ${fn}.cooldowns() y where y.until > ${fn}.at_us(${fn}.clock_us())
                                order by y.until desc limit $1) c), '[]') as cooldowns`,
     [mostLanes],
     'eta-state',

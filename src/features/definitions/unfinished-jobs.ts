@@ -45,6 +45,7 @@ export async function moveUpstream(
   if (!hasOtherHeader && isSameAddress(from.base_url, to.base_url)) return;
   await client.query(`select ${fn}.lock_upstream($1)`, [name]);
   await client.query(`select ${fn}.lock_definitions()`);
+  if (!isSameAddress(from.base_url, to.base_url)) await client.query(`select ${fn}.forget_address($1, null)`, [name]);
   const moved = { targetChangedAt: clockTime };
   await orm(client).update(upstreams).set(moved).where(eq(upstreams.name, name));
   if (hasOtherHeader) {

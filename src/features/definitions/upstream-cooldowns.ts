@@ -1,5 +1,6 @@
 /** The current cooldowns of upstreams, for operators. */
 import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
 
 export interface UpstreamCooldown {
   readonly upstream: string;
@@ -31,8 +32,8 @@ export async function readUpstreamCooldowns(
             c.until, c.reason, c.status, c.header, c.job_id as "jobId", c.at
        from unnest($1::text[]) u (name)
       cross join lateral (
-        select * from sluice.cooldowns x
-         where x.kind = 'upstream' and x.name = u.name and (x.until > clock_timestamp() or x.ramp is not null)
+        select * from ${fn}.cooldowns() x
+         where x.kind = 'upstream' and x.name = u.name collate "C" and (x.until > clock_timestamp() or x.ramp is not null)
          order by x.until desc, x.partition_key limit $2) c`,
     [upstreams, mostShown],
   );

@@ -70,7 +70,6 @@ export const summaryColumns = `
        else nullif(greatest(ready.eligible_at,
                             case when lane.closed_by is not null and lane.opens_at > clock_timestamp() then lane.opens_at end,
                             case when lane_group.opens_at > clock_timestamp() then lane_group.opens_at end,
-                            (select max(c.until) from sluice.cooldowns c
-                              where c.kind = 'upstream' and c.name = lane_group.upstream and c.until > clock_timestamp()
-                                and c.partition_key in ('', ${fn}.partition_scope(lane.partition_key)))),
+                            case when ready.eligible_at is not null then
+                              (select max(c.until) from ${fn}.targets_over(array[lane.id]) c where c.until > clock_timestamp()) end),
                    'infinity') end as "nextEligibleAt"`;

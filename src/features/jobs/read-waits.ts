@@ -38,7 +38,7 @@ export async function readWait(
       ahead: await readAhead(client, place),
       fifo: queue?.ordering === 'fifo' ? await readOrder(client, jobId, place) : null,
       windows: await readWindows(client, place, rateLimits),
-      cooldowns: await readCooldowns(client, place, [...rateLimits.keys()]),
+      cooldowns: await readCooldowns(client, place),
       paces: await readPacesOver(client, [place], place.nowUs),
       workers: await readWorkers(client),
     };
@@ -98,7 +98,7 @@ async function readPlace(client: TransactionClient, tenant: string, jobId: strin
 async function readStop(client: TransactionClient, jobId: string, { laneId }: Place): Promise<WaitFacts['stop']> {
   const [stop] = await client.query<LaneStop>(
     `select ${fn}.reported_stop_state(s) as state, s.job_id as "jobId", s.status, s.message, s.at
-       from sluice.stops s where s.lane_id = $1 and not ${fn}.passes_stop(s, $2)`,
+       from sluice.stops s where s.lane_id = $1 and s.state <> 'resumed' and not ${fn}.passes_stop(s, $2)`,
     [laneId, jobId],
     'read-stop',
   );
@@ -178,19 +178,13 @@ async function readWindows(
   });
 }
 
-function readCooldowns(
-  client: TransactionClient,
-  { upstream, partitionKey }: Place,
-  limits: readonly string[],
-): Promise<CooldownFacts[]> {
+function readCooldowns(client: TransactionClient, { laneId }: Place): Promise<CooldownFacts[]> {
   return client.query<CooldownFacts>(
-    `select c.name, nullif(btrim(c.partition_key), '') as "partitionKey", ${fn}.us_of(c.until) as "untilUs",
-            case when c.ramp is not null or c.quota_until is not null then ${fn}.probes_left(c) end as room, c.reason, c.status
-       from sluice.cooldowns c
-      where c.partition_key in ('', ${fn}.partition_scope($3))
-        and ((c.kind = 'upstream' and c.name = $1) or (c.kind = 'limit' and c.name = any ($2::text[])))
-      order by c.until desc, c.kind, c.name, c.partition_key`,
-    [upstream, limits, partitionKey ?? ''],
+    `select c.name, case when c.kind <> 'host' then nullif(btrim(c.partition_key), '') end as "partitionKey",
+            ${fn}.us_of(c.until) as "untilUs", c.reason, c.status,
+            case when c.ramp is not null or c.quota_until is not null then ${fn}.probes_left(c) end as room
+       from ${fn}.targets_over(array[$1::bigint]) c order by c.until desc, c.kind, c.name, c.partition_key`,
+    [laneId],
     'read-cooldowns-over-job',
   );
 }

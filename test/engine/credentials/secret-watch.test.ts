@@ -24,7 +24,8 @@ async function setup(t: Test, duringCall: (renew: () => void) => void = () => {}
   await api.putAccount('sealed', { credentials: { type: 'header', value: `\${API_KEY}` } });
   const stopsOf = () =>
     api.database.query<{ key: string; at: Date }>(
-      'select l.partition_key as key, s.at from sluice.stops s join sluice.lanes l on l.id = s.lane_id order by 1',
+      `select l.partition_key as key, s.at from sluice.stops s join sluice.lanes l on l.id = s.lane_id
+        where s.state <> 'resumed' order by 1`,
     );
   return {
     ...api,

@@ -1,6 +1,5 @@
 /** The log says once that calls are slowed, and does not describe a rate limiter's 503s as failing calls. */
 import t from 'tap';
-import { openDatabase } from '../../../src/db/database.ts';
 import { WorkJournal } from '../../../src/engine/journal/work-journal.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { createLogger } from '../../../src/system/logger.ts';
@@ -18,20 +17,10 @@ function setup() {
   return { time, lines, logger, journal, lower };
 }
 
-t.test('a notice of the database becomes a line', async (t) => {
-  const { lines, logger, journal } = setup();
-  const { connectionString } = await useClaims(t);
-  const database = openDatabase({
-    connectionString,
-    max: 1,
-    logger,
-    onLoweredPace: (pace) => journal.paceLowered(pace),
-  });
+t.test('a lowered pace becomes a line', async (t) => {
+  const { lines, journal } = setup();
   const pace = { upstream: 'api', partition_key: 'acme', per_second: 18, status: 429 };
-  await database.query(
-    `do $$ begin raise notice 'sluice: pace lowered' using detail = '${JSON.stringify(pace)}'; end $$`,
-  );
-  await database.close();
+  journal.paceLowered(pace);
   t.match(lines, [
     { ...pace, msg: 'calls to the upstream are slowed to 18 per second, because the API refused faster calls' },
   ]);

@@ -27,7 +27,7 @@ async function setup(t: Test, jobs: number) {
     start: () => startWorker(t, { connectionString: intake.connectionString, awake: true }),
     outage: () =>
       eventually('an outage', async () => {
-        const rows = await intake.database.query(`select 1 from sluice.cooldowns where reason = 'outage'`);
+        const rows = await intake.database.query(`select 1 from sluice.targets where reason = 'outage'`);
         return rows.length > 0;
       }),
     async problems(until: (problems: Problem[]) => boolean) {

@@ -40,7 +40,7 @@ t.test(
       await startWorker(t, { connectionString: intake.connectionString });
     // On a busy machine, the time alone could pass before enough calls have failed to make it an outage.
     probeFailed = await eventually('a probe to fail', async () => {
-      const rows = await intake.database.query(`select 1 from sluice.cooldowns where reason = 'outage' and in_row > 1`);
+      const rows = await intake.database.query(`select 1 from sluice.targets where reason = 'outage' and in_row > 1`);
       return rows.length > 0;
     });
     const batch = async () => (await intake.get<{ status: string }>(`/v1/batches/${body.batch_id}`)).body;
@@ -64,5 +64,5 @@ t.test('jobs with a short time limit of their own cannot cause an outage', async
   );
   await startWorker(t, { connectionString: intake.connectionString });
   await eventually('all calls to end', async () => (await intake.count('attempts')) >= 20);
-  t.equal(await intake.count('cooldowns'), 0);
+  t.equal(await intake.count('targets'), 0);
 });

@@ -161,7 +161,7 @@ t.test('a 429 to a question closes the upstream until its time: nothing at all i
   await eventually('the question was throttled', () => upstream.log.requests.length === 2);
   await eventually(
     'the cooldown is there',
-    async () => (await store.database.query('select 1 from sluice.cooldowns')).length > 0,
+    async () => (await store.database.query('select 1 from sluice.targets')).length > 0,
   );
   await store.addJobs({ count: 5 });
   const done = await ended(store, 6);

@@ -104,7 +104,7 @@ t.test('each form closes the upstream for what it says, to the millisecond, and 
         retry_after_capped: boolean;
       }>(
         `select extract(epoch from c.until - c.at)::float8 * 1000 as wait_ms, a.charged, a.outcome, a.retry_after_capped
-           from sluice.cooldowns c join sluice.attempts a on a.job_id = c.job_id
+           from sluice.targets c join sluice.attempts a on a.job_id = c.job_id
           where c.name = $1 and a.number = 1`,
         [`form-${i}`],
       );
@@ -165,7 +165,7 @@ t.test(
     t.ok(states[0]!.left_s! <= 601, 'a backoff with full jitter');
     // On a busy machine the end of the attempt is on record some time after its answer.
     t.ok(states[1]!.wait_s! >= 40 && states[1]!.left_s! <= 52, `as told: ${states[1]!.wait_s} s`);
-    t.same(await store.database.query('select name from sluice.cooldowns'), []);
+    t.same(await store.database.query('select name from sluice.targets where ramp is not null'), []);
   },
 );
 
@@ -221,7 +221,7 @@ t.test('a success closes an upstream whose quota it uses up, and its usage corre
   const seen = await eventually('the upstream is closed', async () => {
     const rows = await store.database.query(
       `select extract(epoch from c.until - c.at)::float8 as wait_s, c.reason, c.status, c.header, w.used, a.costs
-         from sluice.cooldowns c join sluice.attempts a on a.job_id = c.job_id, sluice.rate_windows w where c.until > c.at`,
+         from sluice.targets c join sluice.attempts a on a.job_id = c.job_id, sluice.rate_windows w where c.until > c.at`,
     );
     return rows[0];
   });

@@ -367,7 +367,7 @@ t.test('a job shows its attempts, its lease while it runs, and the answer that e
     'after the cooldown',
   );
 
-  await intake.database.query('delete from sluice.cooldowns');
+  await intake.database.query('delete from sluice.targets');
   await intake.database.query(`update sluice.lane_groups set opens_at = clock_timestamp(), closed_by = null`);
   await intake.database.query(`update sluice.lanes set opens_at = clock_timestamp(), closed_by = null`);
   const [claimed] = (await claimJobs(intake.database, { workerId: worker, slots: 1 })).jobs;

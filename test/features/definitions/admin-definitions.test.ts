@@ -235,7 +235,7 @@ t.test('an upstream shows its cooldowns: cooling, probing, and not what is over'
   await call('PUT', '/admin/upstreams/quiet', mail);
   const job = '0199b6a0-0000-7000-8000-000000000001';
   await database.query(
-    `insert into sluice.cooldowns (kind, name, partition_key, until, ramp, reason, status, header, job_id, at) values
+    `insert into sluice.targets (kind, name, partition_key, until, ramp, reason, status, header, job_id, at) values
        ('upstream', 'mail', '',       clock_timestamp() + interval '1 hour', null, 'retry_after', 429, '3600', $1, clock_timestamp()),
        ('upstream', 'mail', 'acct_1', clock_timestamp() - interval '1 second', 2, 'retry_after', 503, null, $1, clock_timestamp()),
        ('upstream', 'mail', 'acct_2', clock_timestamp() - interval '1 second', null, 'retry_after', 429, '1', $1, clock_timestamp()),

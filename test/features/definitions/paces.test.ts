@@ -34,10 +34,10 @@ async function setup(t: Test) {
       perSecond: number,
       { upstream = 'api', key = '', status = 429 as number | null, agoS = 0, forS = 600 } = {},
     ) {
-      await database.query('delete from sluice.paces where upstream = $1 and partition_key = $2', [upstream, key]);
+      await database.query('delete from sluice.targets where name = $1 and partition_key = $2', [upstream, key]);
       await database.query(
-        `insert into sluice.paces (upstream, partition_key, per_second, since, status, last_start_at, until, control)
-         values ($1, $2, $3, ${now}, $4, ${now} - $5 * interval '1 second', ${now} + $6 * interval '1 second', '{}')`,
+        `insert into sluice.targets (kind, name, partition_key, per_second, pace_since, pace_status, last_start_at, pace_until, memory)
+         values ('upstream', $1, $2, $3, ${now}, $4, ${now} - $5 * interval '1 second', ${now} + $6 * interval '1 second', '{}')`,
         [upstream, key, perSecond, status, agoS, forS],
       );
     },
@@ -150,11 +150,10 @@ t.test('a paced upstream is down only until a call has a response again', async 
   await submit(itemsOf(1));
   await pace(18, { status: 503 });
   await database.query(
-    `insert into sluice.cooldowns (kind, name, partition_key, until, ramp, in_row, reason, at)
-     values ('upstream', 'api', '', ${now} - interval '1 second', 1, 1, 'outage', ${now})`,
+    `update sluice.targets set until = ${now} - interval '1 second', ramp = 1, in_row = 1, reason = 'outage', at = ${now}`,
   );
   t.match(await read('/admin/overview'), { summary: /^api is down/, upstreams: [{ state: 'probing' }] });
-  await database.query('update sluice.cooldowns set ramp = 2');
+  await database.query('update sluice.targets set ramp = 2');
   t.match(await read('/admin/overview'), { summary: /^Calls to api are slowed/, upstreams: [{ state: 'slowed' }] });
 });
 
@@ -163,8 +162,8 @@ t.test('many paced partitions make one series, one notice and a bounded list', a
   await submit(itemsOf(1));
   t.same(await metric('sluice_pace_per_second'), []);
   await database.query(
-    `insert into sluice.paces (upstream, partition_key, per_second, since, status, until, control)
-     select 'api', 'account-' || n, n + 2, ${now}, 429, ${now} + interval '1 hour', '{}' from generate_series(1, 1500) n`,
+    `insert into sluice.targets (kind, name, partition_key, per_second, pace_since, pace_status, pace_until, memory)
+     select 'upstream', 'api', 'account-' || n, n + 2, ${now}, 429, ${now} + interval '1 hour', '{}' from generate_series(1, 1500) n`,
   );
   t.same(await metric('sluice_pace_per_second'), ['sluice_pace_per_second{upstream="api"} 3']);
   t.match((await read('/admin/overview')).problems, {

@@ -101,7 +101,7 @@ t.test('it ends stops, with one call for each partition; others of the upstream 
   await settle(await claim(1));
   t.match(await resume('api'), { status: 200 });
   t.same((await claim(9)).map(({ partitionKey }) => partitionKey).sort(), ['a', 'b', 'c', 'c']);
-  t.same(await database.query('select 1 from sluice.stops'), []);
+  t.same(await database.query('select distinct state from sluice.stops'), [{ state: 'resumed' }]);
 });
 
 t.test('after a pause alone all go on at once; an unknown upstream is a 404', async (t) => {

@@ -65,7 +65,7 @@ t.test('budgets start anew, calls and epoch go on, the key stays, the place too'
   await store.addJobs({ count: 1 });
   const first = await claimOne(store);
   await store.settle([first], throttledFor(1));
-  await store.database.query('delete from sluice.cooldowns');
+  await store.database.query('delete from sluice.targets');
   await store.database.query('update sluice.lane_groups set opens_at = clock_timestamp(), closed_by = null');
   await store.settle([await claimOne(store)], failed);
   await store.addJobs({ count: 1 });

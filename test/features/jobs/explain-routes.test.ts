@@ -97,13 +97,13 @@ t.test(
     t.match(waiting_on, [{ kind: 'cooldown', name: 'api', partition_key: null, detail: /429/ }]);
     within(t, waiting_on[0].until, 30);
 
-    await database.query(`update sluice.cooldowns set until = clock_timestamp()`);
+    await database.query(`update sluice.targets set until = clock_timestamp()`);
     t.same((await explain(2)).waiting_on, [], 'over: whatever the lane was closed for, a probe may go');
     await database.query(`update sluice.lane_groups set opens_at = clock_timestamp()`);
     t.equal((await claim(5)).jobs.length, 1);
     t.match((await explain(3)).waiting_on, [{ kind: 'cooldown', name: 'api', until: null, detail: /coming back/ }]);
 
-    await database.query('delete from sluice.cooldowns');
+    await database.query('delete from sluice.targets');
     await putLimit('wide', { limit: 1_000, per: 60, upstreams: ['api'] });
     await inTransaction(database, (client) =>
       closeWindow(client, { limit: 'wide', partitionKey: '' }, 20, 'maintenance'),

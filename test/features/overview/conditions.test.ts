@@ -88,10 +88,10 @@ t.test('an obstacle of an upstream is also the condition of its limit and its ba
   await s.send('POST', '/admin/upstreams/api/resume');
   await everywhere('probing', /^Calls to api start again step by step/);
 
-  await s.database.query(`update sluice.cooldowns set reason = 'outage'`);
+  await s.database.query(`update sluice.targets set reason = 'outage'`);
   await everywhere('outage', /^api is down/);
 
-  await s.database.query('delete from sluice.cooldowns');
+  await s.database.query('delete from sluice.targets');
   for (let i = 0; i < 2; i += 1) await s.answer(1, { ...stoppedLane, excerpt: '{"error":"Invalid API key"}' });
   await everywhere('stopped', /^api refuses all calls \(401.*\)\.$/);
 });
@@ -110,8 +110,8 @@ t.test('an upstream is slowed only while it has calls to make', async (t) => {
   const s = await setup(t);
   const id = await s.submit(1);
   await s.database.query(
-    `insert into sluice.paces (upstream, per_second, since, status, until, control)
-     values ('api', 18, now(), 429, now() + interval '1 hour', '{}')`,
+    `insert into sluice.targets (kind, name, per_second, pace_since, pace_status, pace_until, memory)
+     values ('upstream', 'api', 18, now(), 429, now() + interval '1 hour', '{}')`,
   );
   const slowed = await s.upstream();
   t.match(slowed, { state: 'slowed', cause: /^Calls to api are slowed to 18 per second/ });

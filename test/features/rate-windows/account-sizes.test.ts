@@ -54,7 +54,7 @@ t.test('a limit without a size limits only accounts that have one, also after a 
   t.same([await starts('sized'), await starts('plain')], [2, 10]);
   t.match(await database.query(`select * from ${fn}.window_levels(now())`), [{ capacity: 2, remaining: 0 }]);
   await database.query(`select ${fn}.close_all_limits(${fn}.clock_us())`);
-  t.same(await database.query('select name, reason from sluice.cooldowns'), [{ name: 'each', reason: 'failover' }]);
+  t.same(await database.query('select name, reason from sluice.targets'), [{ name: 'each', reason: 'failover' }]);
 });
 
 t.test("a bucket has the limit's burst unless the account has one, also after a refund and a reset", async (t) => {

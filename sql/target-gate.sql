@@ -1,0 +1,95 @@
+-- The gates of targets and stops. They only read what the controller has stored (targets.sql).
+
+-- The rows with these keys (fn.target_keys). A claim judges once what all lanes of a group share, and the rest for each lane.
+create function fn.judge_targets(g sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz) returns fn.gate
+language plpgsql as $$
+declare
+  gate fn.gate := fn.open_gate();
+  t sluice.targets;
+begin
+  for t in
+    select x.* from fn.target_keys(g.upstream, p_scope, p_host, g.shared_limits || g.partition_limits, array[p_limit_scope]) k
+     cross join lateral fn.target(k.kind, k.name, k.partition_key) x
+  loop
+    if t.until > p_now then
+      gate := fn.both(gate, fn.closed_gate(t.until, 'cooldown', t.name));
+      continue;
+    end if;
+    if t.kind = 'upstream' and t.failed_job is not null and p_scope <> '' then gate := fn.both(gate, fn.yield_probe(g, p_scope, p_now)); end if;
+    continue when t.ramp is null and t.quota_until is null;
+    -- After a cooldown, or near the end of the upstream's quota, only a few calls may be in flight.
+    if not fn.try_lock_target(t.kind, t.name, t.partition_key) then return fn.busy_gate(); end if;
+    gate.calls := least(gate.calls, fn.probes_left(t));
+    gate.tracks_in_flight := true;
+    -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one. After a
+    -- failed probe, fn.probe_place chooses the job, because the first jobs of the lane may all fail. FIFO keeps its order.
+    if t.ramp = 1 and t.job_id is not null and t.kind <> 'host' and not g.fifo then
+      gate.probe_excludes := array[t.job_id];
+      gate.probe_any_position := t.in_row > 1;
+    end if;
+    if gate.calls < 1 then gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'probing', t.name)); end if;
+  end loop;
+  return gate;
+end $$;
+
+-- A target that has failed leaves the probe of its host to those that have not, for a moment.
+create function fn.yield_probe(g sluice.lane_groups, p_scope text, p_now timestamptz) returns fn.gate language plpgsql stable as $$
+declare
+  v_until timestamptz := (select h.until + interval '250 milliseconds' from fn.route_of(g.upstream, g.partition_limits, btrim(p_scope)) r
+                           cross join lateral fn.target('host', g.upstream, r.host) h where h.ramp = 1);
+begin
+  return case when v_until > p_now then fn.closed_gate(v_until, 'probing', g.upstream) else fn.open_gate() end;
+end $$;
+
+-- How many calls may still start after a cooldown, or under the quota that the upstream has reported. null: any number.
+create function fn.probes_left(t sluice.targets) returns bigint language plpgsql stable as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_groups int[] := case t.kind when 'limit' then fn.groups_under(array[t.name::text collate "default"])
+                                else array(select g.id from sluice.lane_groups g where g.upstream = t.name) end;
+  v_lanes bigint[];
+  quota_calls int;
+begin
+  if t.partition_key <> '' and t.kind <> 'host' then
+    v_lanes := array(select l.id from unnest(v_groups) g (id) cross join lateral (
+                       select x.id from sluice.lanes x where x.group_id = g.id and x.partition_key = btrim(t.partition_key) offset 0) l);
+  else
+    v_lanes := array(
+      select l.id from (select distinct j.lane_id from sluice.running_jobs j where j.counted and j.group_id = any (v_groups)) j
+        join sluice.lanes l on l.id = any (array[j.lane_id]) join sluice.lane_groups g on g.id = any (array[l.group_id])
+       cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
+       where t.partition_key = case t.kind when 'upstream' then r.scope when 'host' then r.host else '' end);
+  end if;
+  if t.quota_until is not null and exists (select from sluice.upstreams u where u.name = t.name and u.definition ->> 'rate_headers' <> 'off') then
+    quota_calls := case when t.quota_until <= v_now then t.quota_size
+                        else coalesce(t.quota_left, 2 ^ floor(extract(epoch from v_now - t.quota_at))) end;
+  end if;
+  return (select least(t.ramp - count(*) filter (where j.admitted_at >= t.until),
+                       quota_calls - count(*) filter (where j.admitted_at >= case when t.quota_until > v_now then t.quota_from else t.quota_until end))
+            from sluice.running_jobs j where j.counted and j.group_id = any (v_groups) and j.lane_id = any (v_lanes));
+end $$;
+
+-- Where a claim looks for the next probe. Jobs that have failed may always fail, so it prefers a job that was never called.
+-- Bad jobs come in runs, so it tries the last job first. Then it searches from a random place, and from the head of the lane.
+-- Without such a job, it returns the random place.
+create function fn.probe_place(p_lane bigint, p_not uuid) returns fn.candidate language plpgsql as $$
+declare
+  -- Keeps the claim short in a long lane.
+  k_most_read constant int := 1000;
+  place fn.candidate := fn.random_place(p_lane, p_not);
+  fresh sluice.ready_jobs;
+begin
+  select * into fresh from (
+    (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank desc, x.seq desc limit 1)
+    union all
+    (select * from sluice.ready_jobs x where x.lane_id = p_lane and (x.rank, x.seq) > (place.rank, place.seq)
+      order by x.rank, x.seq limit k_most_read)
+    union all
+    (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit k_most_read)) j
+   where j.calls = 0 limit 1;
+  if found then
+    place.rank := fresh.rank;
+    place.seq := fresh.seq - 1;
+  end if;
+  return place;
+end $$;

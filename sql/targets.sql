@@ -1,0 +1,294 @@
+-- Targets: what an answer says something about. The target of a lane is its account if that has an origin of its own, else its
+-- partition if a limit counts by partition, else its upstream. A lane also obeys the rows of its host and of its limits.
+--
+-- The controller (src/engine/targets) decides what the rows say. These functions read its state and store its changes, always
+-- by key. A healthy target has no row, so its settles skip the controller.
+
+-- The `partition_key` of the row of one partition. An empty one stands for the whole, so jobs without a key get a space, which
+-- no key can be.
+create function fn.partition_scope(p_partition_key text) returns text language sql immutable as $$
+  select case when p_partition_key = '' then ' ' else p_partition_key end
+$$;
+
+create function fn.origin_of(p_url text) returns text language sql immutable as $$
+  select regexp_replace(lower(substring(p_url from '^[^/]*//[^/?#]*')), '^(https://.*):443$|^(http://.*):80$', '\1\2')
+$$;
+
+-- The `partition_key` of the target of a lane, and that of its host, which is empty for the origin of the upstream. Returns a
+-- set, so that PostgreSQL can plan it as a part of the calling query.
+create function fn.route_of(p_upstream text, p_partition_limits text[], p_key text) returns table (scope text, host text)
+language sql stable as $$
+  select case when x.origin is not null or p_partition_limits <> '{}' then fn.partition_scope(p_key) else '' end, coalesce(x.origin, '')
+    from (select (select nullif(fn.origin_of(a.base_url), fn.origin_of((select u.definition ->> 'base_url' from sluice.upstreams u
+                                                                          where u.name = p_upstream)))
+                    from sluice.accounts a where a.upstream = p_upstream and a.partition_key = p_key and a.base_url is not null)
+                 as origin offset 0) x
+$$;
+
+-- The keys of the rows of a target, of a host, and of these limits for these partitions.
+create function fn.target_keys(p_upstream text, p_scope text, p_host text, p_limits text[], p_limit_scopes text[])
+returns table (kind text, name text, partition_key text) language sql stable as $$
+  select 'upstream', p_upstream collate "C", p_scope collate "C"
+  union all select 'host', p_upstream, p_host
+  union all select 'limit', n, k from unnest(p_limits) n, unnest(p_limit_scopes) k
+  offset 0
+$$;
+
+create function fn.target(p_kind text, p_name text, p_partition text) returns setof sluice.targets language sql stable as $$
+  select * from sluice.targets t where t.name = p_name collate "C" and t.partition_key = p_partition collate "C" and t.kind = p_kind offset 0
+$$;
+
+-- The rows that these lanes obey. A row can occur several times.
+create function fn.targets_over(p_lanes bigint[]) returns setof sluice.targets language sql stable as $$
+  select t.* from sluice.lanes l join sluice.lane_groups g on g.id = any (array[l.group_id])
+   cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
+   cross join lateral fn.target_keys(g.upstream, r.scope, r.host, g.shared_limits || g.partition_limits,
+                                     array['', fn.partition_scope(l.partition_key)]) k
+   cross join lateral fn.target(k.kind, k.name, k.partition_key) t
+   where l.id = any (p_lanes)
+$$;
+
+-- The rows as the API shows them: an outage of the upstream's own host is one of the whole upstream.
+create function fn.cooldowns() returns table (kind text, name text, partition_key text, until timestamptz, ramp int, reason text,
+  status int, header text, job_id uuid, at timestamptz) language sql stable as $$
+  select case t.kind when 'limit' then 'limit' else 'upstream' end, t.name, t.partition_key, t.until, t.ramp, t.reason, t.status, t.header,
+         t.job_id, t.at
+    from sluice.targets t where t.kind <> 'host' or t.partition_key = ''
+$$;
+
+-- ---------------------------------------------------------------------------------------------- reading
+
+-- Whether the outcomes of these lanes can change anything, even if no call was refused.
+-- p_quota: the lowest quota that their responses report. p_has_tokens: a call had an OAuth token.
+create function fn.has_state(p_lanes bigint[], p_quota int, p_has_tokens boolean) returns boolean language plpgsql stable as $$
+begin
+  if exists (select from fn.targets_over(p_lanes)) or exists (select from sluice.stops s where s.lane_id = any (p_lanes)) then return true; end if;
+  if p_quota is not null and p_quota < (select sum(w.concurrency) from sluice.workers w) then return true; end if;
+  if not p_has_tokens then return false; end if;
+  return exists (select from sluice.lanes l join sluice.lane_groups g on g.id = any (array[l.group_id])
+                   join sluice.tokens t on t.upstream = g.upstream and t.partition_key = any (array['', l.partition_key])
+                  where l.id = any (p_lanes) and t.trial_until is not null);
+end $$;
+
+-- State (src/engine/targets/state.ts) for these jobs, as far as the worker still has them. p_refused: those that were refused.
+create function fn.read_state(p_worker uuid, p_jobs uuid[], p_refused uuid[]) returns text language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+begin
+  return (
+    with lease as materialized (
+      select r.*, r.job_id = any (p_refused) as is_refused from sluice.running_jobs r where r.job_id = any (p_jobs) and r.worker_id = p_worker),
+    lane as materialized (select r.lane_id as id, bool_or(r.is_refused) as is_refused from lease r group by 1)
+    select json_build_object(
+      'nowMs', fn.ms_of(v_now), 'slots', (select coalesce(sum(w.concurrency), 0) from sluice.workers w),
+      'leases', array(
+        select json_build_object(
+                 'jobId', r.job_id, 'epoch', r.epoch, 'laneId', r.lane_id, 'seq', r.seq, 'admittedMs', fn.ms_of(r.admitted_at), 'calls', r.calls,
+                 'spent', r.attempts_used + r.throttles, 'throttles', r.throttles,
+                 'maxAttempts', case when r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
+                 'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id) end)
+          from lease r),
+      'lanes', array(select fn.lane_state(x.id, x.is_refused, v_now) from lane x),
+      'targets', array(select distinct on (t.name, t.partition_key, t.kind) t from (select array_agg(x.id) as ids from lane x) y
+                        cross join lateral fn.targets_over(y.ids) t)));
+end $$;
+
+create function fn.ms_of(t timestamptz) returns float8 language sql immutable as $$
+  select fn.us_of(t) / 1000::float8
+$$;
+
+-- The first refusal of each kind since the job was accepted, or since a person retried it.
+create function fn.first_refusals(p_job uuid) returns json language plpgsql stable as $$
+begin
+  return (
+    select json_object_agg(x.kind, json_build_object('number', x.number, 'status', x.status, 'wasSent', x.sent_at is not null,
+                                                     'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at)))
+      from (select distinct on (k.kind) k.kind, a.* from sluice.attempts a
+             cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
+                                             when a.outcome = 'rejected' and a.charged = 'none' then 'stop'
+                                             when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
+             where a.job_id = p_job and k.kind is not null
+               and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')
+             order by k.kind, a.number) x);
+end $$;
+
+create function fn.lane_state(p_lane bigint, p_is_refused boolean, p_now timestamptz) returns json language plpgsql stable as $$
+begin
+  return (
+    select json_build_object(
+             'id', l.id, 'upstream', g.upstream, 'scope', r.scope, 'host', r.host, 'isFifo', g.fifo, 'paceMode', fn.pace_mode(u),
+             'maxAttempts', coalesce((u.definition #>> '{retry,max_attempts}')::int, 5),
+             'limits', array(select json_build_object('kind', 'limit', 'name', x.name, 'partition_key', k,
+                                                      'sharesCooldown', x.shares_cooldown and x.by_partition = (k <> ''))
+                               from sluice.rate_limits x, unnest(array['', fn.partition_scope(l.partition_key)]) k
+                              where x.name = any (g.shared_limits || g.partition_limits)),
+             'statedRate', case when p_is_refused or exists (select from fn.target('upstream', g.upstream, r.scope))
+                                then fn.stated_rate(g, r.scope) end,
+             'movedMs', fn.ms_of(greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)),
+             'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at)),
+             'stop', s.stop, 'stopVersion', s.version,
+             'hasUntried', p_is_refused and fn.has_other_job(l.id, coalesce((s.stop).refused, '{}')),
+             'hasUncalled', p_is_refused and exists (select from (select j.calls - j.throttles as calls from sluice.ready_jobs j where j.lane_id = l.id
+                                                                   order by j.rank, j.seq limit 100) y where y.calls = 0),
+             'token', case when fn.is_oauth(a) or fn.is_oauth(own) then (
+               select json_build_object('upstream', t.upstream, 'partition_key', t.partition_key, 'version', t.version,
+                                        'isFetching', t.lease_id is not null, 'isDropped', t.access_token is null,
+                                        'isNew', coalesce(t.trial_until > p_now, false), 'isUnproven', t.trial_until is not null,
+                                        'quietUntilMs', fn.ms_of(t.quiet_until))
+                 from fn.token_of(g.upstream, l.partition_key) t where t.upstream is not null) end)
+      from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id join sluice.upstreams u on u.name = g.upstream
+     cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
+      left join sluice.accounts a on a.upstream = g.upstream and a.partition_key = nullif(l.partition_key, '')
+      left join sluice.accounts own on own.upstream = g.upstream and own.partition_key = ''
+      left join lateral (select x as stop, x.xmin::text as version from sluice.stops x where x.lane_id = l.id) s on true
+     where l.id = p_lane);
+end $$;
+
+-- ---------------------------------------------------------------------------------------------- storing
+-- p: the changes of the controller (src/engine/targets/stored-state.ts).
+
+-- Takes the locks of a settle, each kind in the order of its keys, so that two settles never wait for each other. A change that
+-- claims must obey waits for the claims in progress, so that none admits a call after its commit. p_shared: more upstreams.
+create function fn.lock_for_changes(p jsonb, p_shared text[]) returns void language plpgsql as $$
+declare
+  x record;
+  needs fn.needed_lock[] := array(
+    select row(t.kind, t.name, case t.kind when 'host' then '@' else '' end || t.partition_key,
+               t.holds_calls and (t.kind = 'host' or t.partition_key = ''))::fn.needed_lock
+      from jsonb_to_recordset(p -> 'targets') t (kind text, name text, partition_key text, holds_calls boolean)
+    union all
+    select row('upstream', g.upstream, fn.partition_scope(l.partition_key), false)::fn.needed_lock
+      from jsonb_to_recordset(p -> 'stops') s (lane_id bigint) join sluice.lanes l on l.id = any (array[s.lane_id])
+      join sluice.lane_groups g on g.id = any (array[l.group_id])
+    union all
+    select row('upstream', u, null, false)::fn.needed_lock from unnest(p_shared) u);
+begin
+  for x in select n.name, bool_or(n.is_whole) as is_whole from unnest(needs) n where n.kind <> 'limit' group by 1 order by 1 loop
+    if x.is_whole then perform fn.lock_upstream(x.name); else perform fn.share_upstream(x.name); end if;
+  end loop;
+  perform fn.lock_limits(array(select n.name from unnest(needs) n where n.kind = 'limit' group by 1 order by n.name collate "C"));
+  perform fn.lock_partitions(array(select distinct fn.partition_lock(n.name, n.scope) from unnest(needs) n
+                                    where n.kind <> 'limit' and n.scope is not null order by 1));
+end $$;
+
+-- Whether the rows that these changes replace are still those that the controller has read.
+create function fn.is_unchanged(p jsonb) returns boolean language plpgsql as $$
+begin
+  return not exists (select from jsonb_to_recordset(p -> 'targets') c (kind text, name text, partition_key text, version bigint)
+                      where c.version <> coalesce((select t.version from fn.target(c.kind, c.name, c.partition_key) t), 0))
+     and not exists (select from jsonb_to_recordset(p -> 'stops') c (lane_id bigint, version text)
+                      where c.version is distinct from (select s.xmin::text from sluice.stops s where s.lane_id = c.lane_id));
+end $$;
+
+create function fn.store_targets(p jsonb) returns void language plpgsql as $$
+declare
+  change jsonb;
+  t sluice.targets;
+  old sluice.targets;
+begin
+  for change in select jsonb_array_elements(p -> 'targets') loop
+    t := jsonb_populate_record(null::sluice.targets, change);
+    delete from sluice.targets x where x.name = t.name and x.partition_key = t.partition_key and x.kind = t.kind returning * into old;
+    -- A change that overwrites a newer one must not shorten its cooldown.
+    if old.version <> t.version and old.until > t.until then t := old;
+    elsif (change ->> 'is_healthy')::boolean then continue; end if;
+    t.last_start_at := greatest(t.last_start_at, old.last_start_at);
+    t.version := txid_current();
+    t.changed_at := fn.at_us(fn.clock_us());
+    insert into sluice.targets select t.* on conflict do nothing;
+    -- Under "auto", calls are counted only while a quota is short. Skips locked rows, because a settle deletes them.
+    update sluice.running_jobs r set counted = true
+     where (change ->> 'begins_quota')::boolean and r.job_id = any (array(
+       select j.job_id from sluice.running_jobs j join sluice.lane_groups g on g.id = j.group_id
+        where g.upstream = t.name and not j.counted for no key update of j skip locked));
+  end loop;
+end $$;
+
+-- What the changes mean for jobs and tokens. A refund skips a job that another transaction moves; if it fails again in the
+-- outage, it gets the refund then.
+create function fn.store_verdicts(p jsonb, p_now timestamptz) returns void language plpgsql as $$
+declare
+  x record;
+  v_failed uuid[] := array(select jsonb_array_elements_text(p -> 'failed')::uuid);
+begin
+  for x in select * from jsonb_to_recordset(p -> 'refunds') r ("jobId" uuid, "firstCall" int) loop
+    perform fn.give_back_attempts(x."jobId", x."firstCall");
+  end loop;
+  if v_failed <> '{}' then
+    v_failed := fn.end_jobs(fn.take_ready(v_failed), 'failed', 'rejected_by_upstream', p_now);
+    update sluice.done_jobs d
+       set evidence = 'response',
+           (status, message) = (select a.status, a.message from sluice.attempts a where a.job_id = d.job_id order by a.number desc limit 1)
+     where d.job_id = any (v_failed);
+  end if;
+  for x in
+    select * from jsonb_to_recordset(p -> 'tokens')
+                  t (upstream text, partition_key text, version int, "isDropped" boolean, "isUnproven" boolean, "quietUntilMs" float8)
+     order by t.upstream collate "C", t.partition_key collate "C"
+  loop
+    update sluice.tokens t
+       set access_token = case when not x."isDropped" then t.access_token end, quiet_until = to_timestamp(x."quietUntilMs" / 1000),
+           trial_until = case when x."isDropped" or t.access_token is null then 'infinity' when x."isUnproven" then t.trial_until end
+     where t.upstream = x.upstream and t.partition_key = x.partition_key and t.version = x.version;
+  end loop;
+end $$;
+
+-- Returns to an unfinished job the attempts that it has spent since this call.
+create function fn.give_back_attempts(p_job uuid, p_first_call int) returns void language plpgsql as $$
+declare
+  spent int := (select count(*) from sluice.attempts a where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt');
+begin
+  if spent = 0 then return; end if;
+  update sluice.running_jobs r set attempts_used = r.attempts_used - spent
+   where r.ctid = (select x.ctid from sluice.running_jobs x where x.job_id = p_job for no key update skip locked);
+  if not found then
+    update sluice.parked_jobs r set attempts_used = r.attempts_used - spent
+     where r.ctid = (select x.ctid from sluice.parked_jobs x where x.job_id = p_job for no key update skip locked);
+  end if;
+  if not found then
+    update sluice.ready_jobs r set attempts_used = r.attempts_used - spent
+     where r.ctid = (select x.ctid from sluice.jobs j join sluice.ready_jobs x on x.lane_id = j.lane_id and x.rank = j.rank and x.seq = j.seq
+                      where j.id = p_job for no key update of x skip locked);
+  end if;
+  if found then
+    update sluice.attempts a set charged = 'none' where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt';
+  end if;
+end $$;
+
+create function fn.store_stops(p jsonb) returns void language plpgsql as $$
+begin
+  delete from sluice.stops s where s.lane_id = any (array(select (c ->> 'lane_id')::bigint from jsonb_array_elements(p -> 'stops') c));
+  insert into sluice.stops
+  select (jsonb_populate_record(null::sluice.stops, c || case when c ? 'holds' then jsonb_build_object('last_seq', (
+            select max((fn.ends_of_batch(j.batch_id)).last_seq) from jsonb_array_elements_text(c -> 'holds') h
+              join sluice.jobs j on j.id = any (array[h::uuid]))) else '{}' end)).*
+    from jsonb_array_elements(p -> 'stops') c where c ? 'state';
+end $$;
+
+-- ---------------------------------------------------------------------------------------------- other writers
+
+-- Closes a limit, or one of its partitions. A longer cooldown stays. p_ramp: 1 if a probe follows.
+create function fn.close_limit(p_limit text, p_partition text, p_until timestamptz, p_reason text, p_ramp int) returns void
+language sql as $$
+  insert into sluice.targets as t (kind, name, partition_key, version, until, ramp, reason, at)
+  values ('limit', p_limit, p_partition, txid_current(), p_until, p_ramp, p_reason, fn.at_us(fn.clock_us()))
+      on conflict (name, partition_key, kind) do update
+     set version = excluded.version, until = excluded.until, ramp = coalesce(excluded.ramp, t.ramp), reason = excluded.reason,
+         status = null, header = null, job_id = null, at = excluded.at
+   where t.until < excluded.until
+$$;
+
+-- If an upstream was not called lately, its quota is unknown until the first response. So at first, only one call may be in
+-- flight. The number doubles after each second without a response. Under "auto", the upstream may report no quota at all, so the
+-- wait is half a second at most.
+create function fn.expect_quota(p_upstreams text[]) returns void language plpgsql as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+begin
+  insert into sluice.targets (kind, name, quota_size, quota_until, quota_at, quota_from)
+  select 'upstream', u.name, 2147483647,
+         v_now + case when u.definition ->> 'rate_headers' = 'auto' then interval '0.5 seconds' else interval '10 seconds' end, v_now, v_now
+    from sluice.upstreams u where u.name = any (p_upstreams) and u.definition ->> 'rate_headers' <> 'off'
+      on conflict do nothing;
+end $$;

@@ -1,0 +1,171 @@
+/**
+ * The controller: one pure function from the stored state and the new outcomes to the next state. It decides all that a
+ * response means for other calls, and has the last word on the job itself. The settle stores its result if the state is unchanged.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { SettleRow } from '../settle-row.ts';
+import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
+import { grow, throttle } from './cooldown.ts';
+import { excuse, fail, succeed } from './outage.ts';
+import { adjustPace } from './pace.ts';
+import { noteQuota } from './quota.ts';
+import {
+  type Call,
+  type Failure,
+  healthyTarget,
+  type Lane,
+  type State,
+  type Stop,
+  type Target,
+  type TargetKey,
+  type Token,
+} from './state.ts';
+import { accept, refuse } from './stop.ts';
+
+export interface Reaction {
+  /** The outcomes to write, in their order. */
+  readonly rows: readonly SettleRow[];
+  readonly targets: readonly { readonly before: Target; readonly after: Target }[];
+  /** `stop` null: the lane is open. */
+  readonly stops: readonly { readonly lane: Lane; readonly stop: Stop | null }[];
+  readonly tokens: readonly Token[];
+  /** Jobs that get back the attempts that they have spent in an outage. */
+  readonly refunds: readonly Failure[];
+  /** Refused jobs that fail, because another job of their lane was accepted. */
+  readonly failed: readonly string[];
+  /** Targets whose pace a refusal has begun or lowered. */
+  readonly slowed: readonly Target[];
+}
+
+export function react(state: State, rows: readonly SettleRow[], random: () => number): Reaction {
+  const lanes = new Map(state.lanes.map((lane) => [lane.id, lane]));
+  const leases = new Map(state.leases.map((lease) => [`${lease.jobId}/${lease.epoch}`, lease]));
+  const placed = rows.map((row): Call | undefined => {
+    const lease = leases.get(`${row.jobId}/${row.epoch}`);
+    return lease === undefined || row.laneId === undefined
+      ? undefined
+      : { ...lease, lane: lanes.get(lease.laneId)!, nowMs: state.nowMs, random01: random(), row };
+  });
+  const calls = placed.filter((call) => call !== undefined);
+  const ofTargets = reactAtTargets(state, calls);
+  const ofLanes = reactInLanes(calls);
+  return { rows: rows.map((row, nth) => placed[nth]?.row ?? row), ...ofTargets, ...ofLanes };
+}
+
+function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 'targets' | 'refunds' | 'slowed'> {
+  const targets = new Drafts(state.targets);
+  // What the old address has answered says nothing about the new one. Only its throttles still hold.
+  const current = new Set(calls.filter(({ lane, admittedMs }) => (lane.movedMs ?? 0) <= admittedMs));
+  const byTarget = new Map<Target, Call[]>();
+  for (const call of current) {
+    const target = targets.ofLane(call.lane);
+    byTarget.set(target, [...(byTarget.get(target) ?? []), call]);
+  }
+  const slowed = [...byTarget].filter(([target, own]) => adjustPace(target, own)).map(([target]) => target);
+  const excused = new Map<string, Failure>();
+  const down = new Set<Target>();
+  for (const [nth, call] of calls.entries()) {
+    const { lane, row } = call;
+    const [target, host] = [targets.ofLane(lane), targets.hostOf(lane)];
+    const kind = refusalKindOf(row);
+    if (kind === 'throttle') {
+      throttle(
+        target,
+        lane.limits.flatMap((limit) => (limit.sharesCooldown ? targets.get(limit) : [])),
+        call,
+      );
+      continue;
+    }
+    if (!current.has(call)) continue;
+    if (isSuccess(row)) {
+      noteSuccess(target, call);
+      for (const level of [target, host]) succeed(level, call);
+    }
+    const inOutage =
+      kind === 'failure' ? fail(target, lane.scope === '' ? null : host, call, isFollowed(calls, nth)) : null;
+    if (inOutage !== null) down.add(target);
+    for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
+    if (inOutage === null && row.answeredWithoutThrottle) {
+      for (const level of [target, host, ...lane.limits.map((limit) => targets.get(limit))]) grow(level, call);
+    }
+    if (row.quota !== null) noteQuota(target, call, state.slots);
+  }
+  for (const call of current) {
+    const isInOutage = excused.has(call.jobId) || down.has(targets.ofLane(call.lane));
+    if (isInOutage && refusalKindOf(call.row) === 'failure') excuse(call);
+  }
+  return {
+    targets: targets.changes(),
+    refunds: [...excused.values()].filter(({ firstCall }) => firstCall !== null),
+    slowed,
+  };
+}
+
+/** Errors often come back faster than successes, so a run of them within one settle shows nothing. */
+function isFollowed(calls: readonly Call[], nth: number): boolean {
+  const { lane, nowMs } = calls[nth]!;
+  const isSameTarget = (other: Lane) => other.upstream === lane.upstream && other.scope === lane.scope;
+  return calls.some(
+    (call, at) =>
+      at > nth && isSameTarget(call.lane) && isSuccess(call.row) && call.admittedMs + surelyWorkedMs >= nowMs,
+  );
+}
+
+function reactInLanes(calls: readonly Call[]): Pick<Reaction, 'stops' | 'tokens' | 'failed'> {
+  const stops = new Map(calls.map(({ lane }) => [lane, lane.stop]));
+  const tokens = new Map<string, { before: Token; after: Token }>();
+  const failed: string[] = [];
+  for (const call of calls) {
+    const { lane } = call;
+    const key = `${lane.upstream}/${lane.token?.partition_key}`;
+    if (lane.token !== null && !tokens.has(key)) tokens.set(key, { before: lane.token, after: { ...lane.token } });
+    const token = call.row.tokenVersion === undefined ? null : (tokens.get(key)?.after ?? null);
+    const stop = stops.get(lane) ?? null;
+    const next =
+      refusalKindOf(call.row) === 'stop' ? { stop: refuse(stop, token, call), failed: [] } : accept(stop, token, call);
+    stops.set(lane, next.stop);
+    failed.push(...next.failed);
+  }
+  return {
+    stops: [...stops].filter(([lane, stop]) => stop !== lane.stop).map(([lane, stop]) => ({ lane, stop })),
+    tokens: [...tokens.values()]
+      .filter(({ before, after }) => !isDeepStrictEqual(before, after))
+      .map(({ after }) => after),
+    failed,
+  };
+}
+
+/** Copies of the targets, which the rules change. */
+class Drafts {
+  readonly #stored: ReadonlyMap<string, Target>;
+  readonly #drafts = new Map<string, { before: Target; after: Target }>();
+
+  constructor(stored: readonly Target[]) {
+    this.#stored = new Map(stored.map((target) => [nameOf(target), target]));
+  }
+
+  ofLane({ upstream, scope }: Lane): Target {
+    return this.get({ kind: 'upstream', name: upstream, partition_key: scope });
+  }
+
+  hostOf({ upstream, host }: Lane): Target {
+    return this.get({ kind: 'host', name: upstream, partition_key: host });
+  }
+
+  get(key: TargetKey): Target {
+    const name = nameOf(key);
+    if (!this.#drafts.has(name)) {
+      const before = this.#stored.get(name) ?? healthyTarget(key);
+      this.#drafts.set(name, { before, after: { ...before, memory: { ...before.memory } } });
+    }
+    return this.#drafts.get(name)!.after;
+  }
+
+  changes(): Reaction['targets'] {
+    return [...this.#drafts.values()].filter(({ before, after }) => JSON.stringify(before) !== JSON.stringify(after));
+  }
+}
+
+function nameOf({ kind, name, partition_key }: TargetKey): string {
+  return `${kind}/${name}/${partition_key}`;
+}

@@ -1,0 +1,172 @@
+/**
+ * What the controller reads and writes. Targets, stops and tokens have the names of their columns (src/db/schema.ts), and their
+ * times are milliseconds since 1970 by the database's clock. `fn.read_state` in sql/targets.sql supplies the values.
+ */
+import type { SettleRow } from '../settle-row.ts';
+import type { Pace } from './pace-rule.ts';
+
+export interface TargetKey {
+  readonly kind: 'upstream' | 'host' | 'limit';
+  readonly name: string;
+  readonly partition_key: string;
+}
+
+export interface Target extends TargetKey {
+  /** 0: the target has no row, or no settle has written it. */
+  readonly version: number;
+  until: number;
+  ramp: number | null;
+  in_row: number;
+  reason: string;
+  status: number | null;
+  header: string | null;
+  job_id: string | null;
+  at: number;
+  outage_since: number | null;
+  failed_job: string | null;
+  quota_left: number | null;
+  quota_size: number | null;
+  quota_until: number | null;
+  quota_at: number | null;
+  quota_from: number | null;
+  per_second: number | null;
+  pace_since: number | null;
+  pace_status: number | null;
+  pace_until: number | null;
+  last_start_at: number | null;
+  /** No claim reads this. */
+  memory: {
+    /** The first and the last of the refusals that no success has followed. */
+    unproven?: readonly [firstMs: number, lastMs: number] | undefined;
+    failures?: readonly Failure[] | undefined;
+    pace?: Partial<Pace> | undefined;
+  };
+}
+
+/** A job whose calls have failed since the last success. */
+export interface Failure {
+  readonly jobId: string;
+  readonly laneId: number;
+  readonly scope: string;
+  /** The number of the first call whose attempt an outage gives back. null: it gives none back. */
+  readonly firstCall: number | null;
+  readonly firstMs: number;
+  readonly lastMs: number;
+  readonly hasEnded: boolean;
+}
+
+export interface Stop {
+  state: 'asking' | 'stopped' | 'resumed';
+  job_id: string;
+  status: number | null;
+  message: string | null;
+  at: number;
+  last_seq: number | null;
+  later_jobs_pass: boolean;
+  refused: readonly string[];
+  suspects: readonly string[];
+  tries: number;
+  /** The stop holds the batches of these jobs. The database derives `last_seq` from them. */
+  holds?: readonly string[];
+}
+
+export interface Token {
+  readonly upstream: string;
+  readonly partition_key: string;
+  readonly version: number;
+  /** A fetch is in progress, and may have ended this token at the provider. */
+  readonly isFetching: boolean;
+  isDropped: boolean;
+  /** It was fetched because of a refusal, no call has succeeded with it, and it has not aged. */
+  isNew: boolean;
+  isUnproven: boolean;
+  /** Until then, a refusal that other jobs can explain fetches no token. */
+  quietUntilMs: number | null;
+}
+
+export interface Lane {
+  readonly id: number;
+  readonly upstream: string;
+  /** The `partition_key` of its target, and of its host. */
+  readonly scope: string;
+  readonly host: string;
+  readonly limits: readonly (TargetKey & { readonly sharesCooldown: boolean })[];
+  readonly isFifo: boolean;
+  readonly paceMode: 'auto' | 'even' | 'off';
+  /** Calls per second that the limits allow; null: they state none. */
+  readonly statedRate: number | null;
+  readonly maxAttempts: number;
+  /** When its address or idempotency header, and when its credentials, last changed. */
+  readonly movedMs: number | null;
+  readonly credentialsMs: number | null;
+  readonly stop: Stop | null;
+  readonly stopVersion: string | null;
+  /** A ready job has not been refused since the stop began. */
+  readonly hasUntried: boolean;
+  /** One of its next jobs has had no call. */
+  readonly hasUncalled: boolean;
+  readonly token: Token | null;
+}
+
+export type RefusalKind = 'throttle' | 'failure' | 'stop';
+
+export interface Refusal {
+  readonly number: number;
+  readonly status: number | null;
+  readonly wasSent: boolean;
+  readonly admittedMs: number;
+  readonly endedMs: number;
+}
+
+/** What the database knows about a call that has ended. */
+export interface Lease {
+  readonly jobId: string;
+  readonly epoch: number;
+  readonly laneId: number;
+  readonly seq: number;
+  readonly admittedMs: number;
+  /** Of the job's earlier calls. */
+  readonly calls: number;
+  readonly spent: number;
+  readonly throttles: number;
+  /** These two are read only for refused calls. */
+  readonly maxAttempts: number | null;
+  readonly firstRefusals: Partial<Record<RefusalKind, Refusal>> | null;
+}
+
+export interface State {
+  readonly nowMs: number;
+  /** The worker slots of the fleet. */
+  readonly slots: number;
+  readonly leases: readonly Lease[];
+  readonly lanes: readonly Lane[];
+  readonly targets: readonly Target[];
+}
+
+/** A call on its way through the controller, which may replace its `row`. */
+export interface Call extends Lease {
+  readonly lane: Lane;
+  readonly nowMs: number;
+  /** Uniform in [0, 1). */
+  readonly random01: number;
+  row: SettleRow;
+}
+
+export function healthyTarget({ kind, name, partition_key }: TargetKey): Target {
+  const closure = { until: 0, ramp: null, in_row: 0, reason: '', status: null, header: null, job_id: null, at: 0 };
+  const quota = { quota_left: null, quota_size: null, quota_until: null, quota_at: null, quota_from: null };
+  const pace = { per_second: null, pace_since: null, pace_status: null, pace_until: null, last_start_at: null };
+  const outage = { outage_since: null, failed_job: null };
+  return { kind, name, partition_key, version: 0, ...closure, ...quota, ...pace, ...outage, memory: {} };
+}
+
+/** Whether a claim has to obey anything in this row. */
+export function holdsCalls({ until, ramp, quota_until, per_second }: Target, nowMs: number): boolean {
+  return until > nowMs || ramp !== null || quota_until !== null || per_second !== null;
+}
+
+/** Such a target needs no row. */
+export function isHealthy(target: Target, nowMs: number): boolean {
+  const remembers = Object.values(target.memory).some((value) => value !== undefined);
+  return !holdsCalls(target, nowMs) && !remembers && target.in_row === 0 && target.outage_since === null;
+}

@@ -1,0 +1,94 @@
+/**
+ * Stopped lanes. After a 401, or another response that means `stop`, probably no call of the lane can succeed.
+ *
+ * - `asking`: one job that was not refused may try. If it succeeds, only the refused jobs fail.
+ * - `stopped`: it was refused too. The stop holds the refused batches, and a later job with other headers may try once.
+ * - `resumed`: the credentials may be new, so one call goes out at a time until one succeeds. No job fails for the old refusals.
+ *
+ * With OAuth, a refusal first replaces the token. Only the refusal of a new token stops the lane.
+ */
+import { messageOfRow } from '../settle-row.ts';
+import { isSuccess, isToBlame } from './blame.ts';
+import type { Call, Stop, Token } from './state.ts';
+
+/** After a job was refused while others succeeded with the same token, such refusals fetch no token for this time … */
+const quietMs = 60_000;
+/** … unless this many tries in a row are refused too. */
+const triesOfOldToken = 3;
+/** A claim reads past these jobs to find one that was never refused. */
+const mostSuspects = 512;
+
+/** The stop after a refusal. null: the lane stays open. */
+export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop | null {
+  const { jobId, row, nowMs, lane } = call;
+  if (stop?.state === 'stopped') {
+    if (call.seq <= (stop.last_seq ?? Infinity)) return stop;
+    return { ...stop, job_id: jobId, later_jobs_pass: false, holds: [stop.job_id, jobId] };
+  }
+  if (row.next.kind !== 'stopped' || hasOldCredentials(token, call) || token?.isFetching) {
+    return stop?.state === 'asking' ? stop : resumed(stop, call, stop?.at ?? nowMs);
+  }
+  if (isToBlame(call, 'stop', stop === null ? undefined : -Infinity)) {
+    call.row = {
+      ...row,
+      next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
+    };
+    if (token !== null) token.quietUntilMs = nowMs + quietMs;
+    return null;
+  }
+  const isTry = stop !== null && call.admittedMs >= stop.at;
+  if (stop?.state === 'resumed' && !isTry) return resumed(stop, call, stop.at);
+  const asking =
+    stop?.state === 'asking' ? stop : { ...resumed(stop, call, nowMs), ...evidenceOf(call), state: 'asking' as const };
+  const tries = asking.tries + Number(isTry && asking === stop);
+  const next = { ...asking, refused: [...asking.refused, jobId], tries };
+  if (token === null || token.isNew)
+    return tries === 0 ? next : { ...next, state: 'stopped', holds: [next.job_id, jobId] };
+  if ((token.quietUntilMs ?? 0) > nowMs && tries < triesOfOldToken && lane.hasUntried) {
+    return isTry ? { ...next, at: nowMs } : next;
+  }
+  Object.assign(token, { isDropped: true, isUnproven: true });
+  return resumed(next, call, nowMs);
+}
+
+/** The stop after a response that is no refusal. `failed`: the refused jobs that it shows to be to blame. */
+export function accept(
+  stop: Stop | null,
+  token: Token | null,
+  call: Call,
+): { stop: Stop | null; failed: readonly string[] } {
+  const { row, lane, seq } = call;
+  // A 5xx, a throttle or a timeout says nothing about the credentials.
+  const isAccepted =
+    isSuccess(row) ||
+    (row.answeredWithoutThrottle && row.outcome !== 'unknown' && (row.status ?? 500) < 500 && row.outage === null);
+  if (!isAccepted || hasOldCredentials(token, call)) return { stop, failed: [] };
+  if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
+  if (stop?.state === 'stopped') {
+    const opens = !stop.later_jobs_pass && seq > (stop.last_seq ?? Infinity);
+    return { stop: opens ? { ...stop, later_jobs_pass: true, last_seq: seq - 1 } : stop, failed: [] };
+  }
+  if (stop === null || call.admittedMs < stop.at) return { stop, failed: [] };
+  // A PUT resumes lanes only after its commit. If this call had the new credentials, it says nothing about the refused jobs.
+  const failed = (lane.credentialsMs ?? 0) > stop.at ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
+  if (token !== null && failed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
+  return { stop: null, failed };
+}
+
+function hasOldCredentials(token: Token | null, { lane, admittedMs, row }: Call): boolean {
+  return (
+    (lane.credentialsMs ?? 0) > admittedMs ||
+    (token !== null && (token.isDropped || token.version !== row.tokenVersion))
+  );
+}
+
+/** `fn.resume_lanes` in sql/resume.sql writes the same state for a person. */
+function resumed(stop: Stop | null, call: Call, at: number): Stop {
+  const suspects = [...new Set([...(stop?.suspects ?? []), ...(stop?.refused ?? []), call.jobId])].slice(-mostSuspects);
+  const fresh = { state: 'resumed', last_seq: null, later_jobs_pass: false, refused: [], tries: 0 } as const;
+  return { ...(stop ?? evidenceOf(call)), ...fresh, suspects, at };
+}
+
+function evidenceOf({ jobId, row }: Call): Pick<Stop, 'job_id' | 'status' | 'message'> {
+  return { job_id: jobId, status: row.status, message: messageOfRow(row) };
+}

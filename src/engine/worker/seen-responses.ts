@@ -1,0 +1,49 @@
+/** What a worker knows about targets and lanes before the database does. */
+import type { Clock } from '../../system/clock.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import type { ClaimedJob } from '../job.ts';
+import type { SettleRow } from '../settle-row.ts';
+
+/** A success matters for some seconds, and few targets have one in that time. */
+const mostTargets = 10_000;
+
+/** Names the target of a job, as `fn.route_of` finds it. @param partitioned groups under a limit by partition */
+export function targetOf(job: ClaimedJob, upstream: Upstream | undefined, partitioned: readonly number[]): string {
+  const ownUrl = job.account?.baseUrl;
+  const hasOwnOrigin =
+    ownUrl !== undefined && upstream !== undefined && new URL(ownUrl).origin !== new URL(upstream.base_url).origin;
+  return hasOwnOrigin || partitioned.includes(job.groupId) ? `${job.upstream}/${job.partitionKey ?? ''}` : job.upstream;
+}
+
+export class SeenResponses {
+  readonly #clock: Clock;
+  readonly #acceptedAtMs = new Map<string, number>();
+  /** By lease: responses that stop their lane. */
+  readonly #stops = new Map<string, { readonly laneId: number; writtenAtMs: number }>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Returns the row to write. The database does not record successes until a call is refused, so a 503 brings the last one. */
+  note(lease: string, target: string, row: SettleRow): SettleRow {
+    if (row.next.kind === 'stopped') this.#stops.set(lease, { laneId: row.laneId!, writtenAtMs: Infinity });
+    if (row.outcome === 'success') {
+      if (this.#acceptedAtMs.size >= mostTargets) this.#acceptedAtMs.clear();
+      this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
+    }
+    const acceptedAtMs = row.ifRefused === null ? undefined : this.#acceptedAtMs.get(target);
+    return acceptedAtMs === undefined ? row : { ...row, acceptedAgoMs: this.#clock.monotonicMs() - acceptedAtMs };
+  }
+
+  written(lease: string): void {
+    const stop = this.#stops.get(lease);
+    if (stop !== undefined) stop.writtenAtMs = this.#clock.monotonicMs();
+  }
+
+  /** Lanes with a refusal that a claim of this time may not have seen. Call it once for each claim. */
+  stoppedLanesSince(claimedAtMs: number): ReadonlySet<number> {
+    for (const [lease, { writtenAtMs }] of this.#stops) if (writtenAtMs <= claimedAtMs) this.#stops.delete(lease);
+    return new Set(Array.from(this.#stops.values(), ({ laneId }) => laneId));
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * Measures how the lanes of each upstream use the slots of this worker, so that a claim can share them between its targets
+ * (sql/slots.sql). Slow lanes leave twice the slots that the fast ones use, and at least an eighth. If the fast lanes use them all,
+ * their room doubles, until each lane has an equal share of the slots' time.
+ */
+import type { Clock } from '../../system/clock.ts';
+import type { Shares, SlowLanes } from '../claim-jobs.ts';
+import type { ClaimedJob } from '../job.ts';
+import type { SettleRow } from '../settle-row.ts';
+
+/** As `fn.slow_s`. */
+const shortestSlowMs = 250;
+/** Calls of one API differ in length, so only a much longer one counts as slow. */
+const slowFactor = 8;
+/** A lane has work if it has had a call within this time, or twice this time. */
+const periodMs = 15_000;
+/** The use of slots is an average over about this time. */
+const averageMs = 2_000;
+const mostCountedLanes = 10_000;
+
+interface Period {
+  readonly beganMs: number;
+  readonly fastLanes: Set<number>;
+  readonly slowLanes: Set<number>;
+  fastest: { readonly ms: number; readonly laneId: number } | null;
+}
+
+interface Use {
+  periods: readonly [current: Period, last: Period];
+  /** Slots that fast calls used on average, at `atMs`. */
+  fastSlots: number;
+  atMs: number;
+}
+
+export class SlotShares {
+  readonly #clock: Clock;
+  readonly #size: number;
+  /** Only upstreams whose jobs have had partition keys. */
+  readonly #uses = new Map<string, Use>();
+  /** Since when the worker has each job. */
+  readonly #held = new Map<ClaimedJob, number>();
+
+  constructor(clock: Clock, size: number) {
+    this.#clock = clock;
+    this.#size = size;
+  }
+
+  taken(job: ClaimedJob): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (job.partitionKey !== null && !this.#uses.has(job.upstream)) {
+      this.#uses.set(job.upstream, { periods: [newPeriod(nowMs), newPeriod(nowMs)], fastSlots: 0, atMs: nowMs });
+    }
+    this.#held.set(job, nowMs);
+  }
+
+  given(job: ClaimedJob): void {
+    this.#held.delete(job);
+  }
+
+  ended({ upstream, laneId }: ClaimedJob, { sentAfterMs, endedAfterMs, outcome }: SettleRow): void {
+    const use = this.#uses.get(upstream);
+    if (use === undefined || endedAfterMs === null || outcome === null) return;
+    const ms = endedAfterMs - (sentAfterMs ?? 0);
+    const [period] = this.#now(use).periods;
+    // A refusal is fast, whatever the other calls of its lane take.
+    if (outcome === 'success' && ms < (period.fastest?.ms ?? Infinity)) period.fastest = { ms, laneId };
+    const isSlow = ms >= slowFromMs(use);
+    if (!isSlow) use.fastSlots += ms / averageMs;
+    const lanes = isSlow ? period.slowLanes : period.fastLanes;
+    if (lanes.size < mostCountedLanes) lanes.add(laneId);
+  }
+
+  /** @param prefetching groups whose jobs the worker prefetches */
+  describe(prefetching: readonly number[]): Shares {
+    const nowMs = this.#clock.monotonicMs();
+    const hasSlowCalls = new Set<string>();
+    for (const [name, use] of this.#uses) {
+      if (this.#now(use).periods.some(({ slowLanes }) => slowLanes.size > 0)) hasSlowCalls.add(name);
+    }
+    // In the order of their claims, so the first job of a lane is its oldest.
+    for (const [{ upstream }, sinceMs] of this.#held) {
+      if (nowMs - sinceMs < shortestSlowMs) break;
+      hasSlowCalls.add(upstream);
+    }
+    const slow: Shares['slow'] = {};
+    for (const name of hasSlowCalls) {
+      const lanes = this.#slowLanesOf(this.#uses.get(name));
+      if (lanes !== null) slow[name] = lanes;
+    }
+    const lanes: Shares['lanes'] = {};
+    for (const [{ laneId, groupId, upstream }, sinceMs] of this.#held) {
+      if (prefetching.includes(groupId) && !Object.hasOwn(slow, upstream)) continue;
+      const [jobs, seconds] = lanes[laneId] ?? [0, (nowMs - sinceMs) / 1000];
+      lanes[laneId] = [jobs + 1, seconds];
+    }
+    return { prefetching: Object.fromEntries(prefetching.map((groupId) => [groupId, 1])), lanes, slow };
+  }
+
+  /** null: no call has succeeded lately, so no lane is slower than another. */
+  #slowLanesOf(use: Use | undefined): SlowLanes | null {
+    const fastest = use === undefined ? null : fastestOf(use);
+    if (use === undefined || fastest === null) return null;
+    const count = (lanes: 'fastLanes' | 'slowLanes') => Math.max(1, ...use.periods.map((period) => period[lanes].size));
+    const equalShare = count('slowLanes') / (count('slowLanes') + count('fastLanes'));
+    const share = Math.min(7 / 8, Math.max(equalShare, 1 - (2 * use.fastSlots) / this.#size));
+    return { fromS: slowFromMs(use) / 1000, fastest: fastest.laneId, share };
+  }
+
+  /** Lets the averages and periods age. */
+  #now(use: Use): Use {
+    const nowMs = this.#clock.monotonicMs();
+    use.fastSlots *= Math.exp((use.atMs - nowMs) / averageMs);
+    use.atMs = nowMs;
+    const ageMs = nowMs - use.periods[0].beganMs;
+    if (ageMs >= periodMs) use.periods = [newPeriod(nowMs), ageMs < 2 * periodMs ? use.periods[0] : newPeriod(nowMs)];
+    return use;
+  }
+}
+
+function newPeriod(beganMs: number): Period {
+  return { beganMs, fastLanes: new Set(), slowLanes: new Set(), fastest: null };
+}
+
+function fastestOf({ periods: [{ fastest: current }, { fastest: last }] }: Use): Period['fastest'] {
+  return (current?.ms ?? Infinity) <= (last?.ms ?? Infinity) ? current : last;
+}
+
+function slowFromMs(use: Use): number {
+  return Math.max(shortestSlowMs, slowFactor * (fastestOf(use)?.ms ?? 0));
+}

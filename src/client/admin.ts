@@ -2,6 +2,7 @@
 import type {
   Account,
   AccountDefinitionInput,
+  AccountPatchInput,
   ApiKey,
   ApiKeyRequestInput,
   CoolDownRateWindowPayload,
@@ -179,25 +180,28 @@ export interface Accounts {
   get(upstream: string, partitionKey: string, options?: CallOptions): Promise<Account>;
   /** Creates or replaces an account. Without `credentials`, the stored ones stay; null removes them. */
   put(upstream: string, partitionKey: string, account: AccountDefinitionInput, options?: CallOptions): Promise<Account>;
+  /** Changes only the members that `patch` names, also inside `credentials`. null removes a member. */
+  patch(upstream: string, partitionKey: string, patch: AccountPatchInput, options?: CallOptions): Promise<Account>;
   delete(upstream: string, partitionKey: string, options?: CallOptions): Promise<void>;
 }
 
 function accounts(transport: Transport): Accounts {
-  const of = (upstream: string, partitionKey?: string) => {
+  const path = (upstream: string) => `/admin/upstreams/${encodeURIComponent(upstream)}/accounts`;
+  const at = (upstream: string, partitionKey: string) => {
     // A URL drops such a segment, and the request would reach another route.
     if (partitionKey === '.' || partitionKey === '..') {
       throw new TypeError(`a URL cannot name the account "${partitionKey}"; define it in the config file`);
     }
-    return definitions<Account, AccountDefinitionInput>(
-      transport,
-      `/admin/upstreams/${encodeURIComponent(upstream)}/accounts`,
-    );
+    return `${path(upstream)}/${encodeURIComponent(partitionKey)}`;
   };
   return {
-    list: (upstream, options) => of(upstream).list(options),
-    get: async (upstream, key, options) => of(upstream, key).get(key, options),
-    put: async (upstream, key, account, options) => of(upstream, key).put(key, account, options),
-    delete: async (upstream, key, options) => of(upstream, key).delete(key, options),
+    list: (upstream, options = {}) => itemsOf<Account>(transport, path(upstream), {}, options),
+    get: async (upstream, key, options) => transport.call('GET', at(upstream, key), options),
+    put: async (upstream, key, body, options) => transport.call('PUT', at(upstream, key), { ...options, body }),
+    patch: async (upstream, key, body, options) => transport.call('PATCH', at(upstream, key), { ...options, body }),
+    delete: async (upstream, key, options) => {
+      await transport.call('DELETE', at(upstream, key), options);
+    },
   };
 }
 

@@ -103,6 +103,139 @@ export interface AccountDefinitionInput {
   credentials?: (CredentialsInput | CredentialsStateInput) | null;
 }
 
+/** The members to change. Objects merge by member, and null removes a member or restores its default */
+export interface AccountPatchInput {
+  /** The only tenant whose items may name the account */
+  tenant?: string | null;
+  /** Replaces the upstream's; null: that of the upstream */
+  base_url?: string | null;
+  /** Sent with every call, and replace the upstream's headers of the same names. Stored and shown as written */
+  headers?: Partial<Record<string, string | null>> | null;
+  /** The sizes that rate limits with `by_partition` have for this account, by their names */
+  limits?: Partial<
+    Record<
+      string,
+      {
+        /** Starts per period; 0 pauses the account. Default: that of the rate limit */
+        limit?: number | null;
+        /** For `token_bucket`: the size of the bucket. Default: that of the rate limit */
+        burst?: number | null;
+      } | null
+    >
+  > | null;
+  /** null removes them */
+  credentials?:
+    | (
+        | {
+            /** A header with a fixed value */
+            type?: "header" | null;
+            /** The name of the header */
+            name?: string | null;
+            /** Its whole value, such as `Bearer …` */
+            value?: string | null;
+          }
+        | {
+            /** A fixed token in the Authorization header (RFC 6750) */
+            type?: "bearer" | null;
+            /** The token, without `Bearer` */
+            token?: string | null;
+          }
+        | {
+            /** A parameter of the URL with a fixed value */
+            type?: "query" | null;
+            /** The name of the parameter */
+            name?: string | null;
+            /** Its value, not percent-encoded */
+            value?: string | null;
+          }
+        | {
+            /** HTTP Basic authentication (RFC 7617) */
+            type?: "basic" | null;
+            /** The user name, without a colon */
+            username?: string | null;
+            /** The password; empty if the API takes its key as the user name */
+            password?: string | null;
+          }
+        | {
+            /** Sluice fetches access tokens with the secret of a client */
+            type?: "oauth2_client_credentials" | null;
+            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            token_url?: string | null;
+            /** The id of the OAuth client */
+            client_id?: string | null;
+            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+            client_auth?: "basic" | "body" | null;
+            /** The format of the body of the token request */
+            token_request?: "form" | "json" | null;
+            /** More parameters of the token request, such as `audience` */
+            params?: Partial<Record<string, string | null>> | null;
+            /** The header that carries the access token */
+            header?: string | null;
+            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            prefix?: string | null;
+            /** The scopes to ask for, separated by spaces */
+            scope?: string | null;
+            /** The secret of the OAuth client */
+            client_secret?: string | null;
+          }
+        | {
+            /** Sluice fetches access tokens with a refresh token */
+            type?: "oauth2_refresh_token" | null;
+            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            token_url?: string | null;
+            /** The id of the OAuth client */
+            client_id?: string | null;
+            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+            client_auth?: "basic" | "body" | null;
+            /** The format of the body of the token request */
+            token_request?: "form" | "json" | null;
+            /** More parameters of the token request, such as `audience` */
+            params?: Partial<Record<string, string | null>> | null;
+            /** The header that carries the access token */
+            header?: string | null;
+            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            prefix?: string | null;
+            /** The scopes to ask for, separated by spaces */
+            scope?: string | null;
+            /** The secret of the OAuth client; a public client has none */
+            client_secret?: string | null;
+            /** The refresh token. If the provider rotates it, Sluice stores the new one */
+            refresh_token?: string | null;
+          }
+        | {
+            /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
+            type?: "oauth2_jwt_bearer" | null;
+            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            token_url?: string | null;
+            /** The id of the OAuth client, if the provider wants it beside the assertion */
+            client_id?: string | null;
+            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+            client_auth?: "basic" | "body" | null;
+            /** The format of the body of the token request */
+            token_request?: "form" | "json" | null;
+            /** More parameters of the token request, such as `audience` */
+            params?: Partial<Record<string, string | null>> | null;
+            /** The header that carries the access token */
+            header?: string | null;
+            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            prefix?: string | null;
+            /** The scopes to ask for, separated by spaces */
+            scope?: string | null;
+            /** The claim `iss`: the address of a service account, or the id of a client */
+            issuer?: string | null;
+            /** The RSA key that signs the assertion with RS256, as PEM without a passphrase */
+            private_key?: string | null;
+            /** The claim `sub`: the user to act for */
+            subject?: string | null;
+            /** The claim `aud`. Default: `token_url` */
+            audience?: string | null;
+            /** The secret of that client */
+            client_secret?: string | null;
+          }
+      )
+    | null;
+}
+
 /** The answer to one item */
 export type AnswerLine =
   | {
@@ -775,6 +908,32 @@ export type CredentialsInput =
       value: string;
     }
   | {
+      /** A fixed token in the Authorization header (RFC 6750) */
+      type: "bearer";
+      /**
+       * The token, without `Bearer`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token: string;
+    }
+  | {
+      /** A parameter of the URL with a fixed value */
+      type: "query";
+      /**
+       * The name of the parameter
+       * @minLength 1
+       * @maxLength 256
+       */
+      name: string;
+      /**
+       * Its value, not percent-encoded
+       * @minLength 1
+       * @maxLength 8192
+       */
+      value: string;
+    }
+  | {
       /** HTTP Basic authentication (RFC 7617) */
       type: "basic";
       /**
@@ -819,12 +978,17 @@ export type CredentialsInput =
        */
       params?: Partial<Record<string, string>>;
       /**
-       * The header that carries the access token. In `authorization`, `Bearer` comes before the token
+       * The header that carries the access token
        * @minLength 1
        * @maxLength 256
        * @default "authorization"
        */
       header?: string;
+      /**
+       * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+       * @maxLength 8192
+       */
+      prefix?: string;
       /**
        * The scopes to ask for, separated by spaces
        * @maxLength 8192
@@ -868,12 +1032,17 @@ export type CredentialsInput =
        */
       params?: Partial<Record<string, string>>;
       /**
-       * The header that carries the access token. In `authorization`, `Bearer` comes before the token
+       * The header that carries the access token
        * @minLength 1
        * @maxLength 256
        * @default "authorization"
        */
       header?: string;
+      /**
+       * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+       * @maxLength 8192
+       */
+      prefix?: string;
       /**
        * The scopes to ask for, separated by spaces
        * @maxLength 8192
@@ -890,6 +1059,84 @@ export type CredentialsInput =
        * @maxLength 8192
        */
       refresh_token: string;
+    }
+  | {
+      /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
+      type: "oauth2_jwt_bearer";
+      /**
+       * The token endpoint. The same addresses are allowed as for `base_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token_url: string;
+      /**
+       * The id of the OAuth client, if the provider wants it beside the assertion
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_id?: string;
+      /**
+       * Where the token request has the id and the secret: in its Authorization header, or in its body
+       * @default "basic"
+       */
+      client_auth?: "basic" | "body";
+      /**
+       * The format of the body of the token request
+       * @default "form"
+       */
+      token_request?: "form" | "json";
+      /**
+       * More parameters of the token request, such as `audience`
+       * @default {}
+       */
+      params?: Partial<Record<string, string>>;
+      /**
+       * The header that carries the access token
+       * @minLength 1
+       * @maxLength 256
+       * @default "authorization"
+       */
+      header?: string;
+      /**
+       * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+       * @maxLength 8192
+       */
+      prefix?: string;
+      /**
+       * The scopes to ask for, separated by spaces
+       * @maxLength 8192
+       */
+      scope?: string;
+      /**
+       * The claim `iss`: the address of a service account, or the id of a client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      issuer: string;
+      /**
+       * The RSA key that signs the assertion with RS256, as PEM without a passphrase
+       * @minLength 1
+       * @maxLength 8192
+       */
+      private_key: string;
+      /**
+       * The claim `sub`: the user to act for
+       * @minLength 1
+       * @maxLength 8192
+       */
+      subject?: string;
+      /**
+       * The claim `aud`. Default: `token_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      audience?: string;
+      /**
+       * The secret of that client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_secret?: string;
     };
 
 /** Stored credentials without their values. Send it back in a PUT to keep them */
@@ -897,9 +1144,12 @@ export interface CredentialsState {
   /** The kind of credentials */
   type:
     | "header"
+    | "bearer"
+    | "query"
     | "basic"
     | "oauth2_client_credentials"
-    | "oauth2_refresh_token";
+    | "oauth2_refresh_token"
+    | "oauth2_jwt_bearer";
   /** Grows when a PUT changes them */
   version: number;
   /** When the token endpoint refused them for good, so that you must PUT new ones; null: it has not */
@@ -913,9 +1163,12 @@ export interface CredentialsStateInput {
   /** The kind of credentials */
   type:
     | "header"
+    | "bearer"
+    | "query"
     | "basic"
     | "oauth2_client_credentials"
-    | "oauth2_refresh_token";
+    | "oauth2_refresh_token"
+    | "oauth2_jwt_bearer";
   /** Grows when a PUT changes them */
   version: number;
   /** When the token endpoint refused them for good, so that you must PUT new ones; null: it has not */
@@ -3535,6 +3788,15 @@ export interface DeleteAccountParams {
 }
 
 export type DeleteAccountData = unknown;
+
+export interface PatchAccountParams {
+  /** Name of the upstream */
+  name: string;
+  /** The partition key of its items, percent-encoded */
+  partitionKey: string;
+}
+
+export type PatchAccountData = Account;
 
 export interface ListRateWindowsParams {
   /** `next_cursor` of the page before */

@@ -33,7 +33,7 @@ export interface ApiRequest extends CallOptions {
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly query?: Query | undefined;
-  /** Whether repeating the call is safe. Default: true for GET, PUT and DELETE, false for POST. */
+  /** Whether repeating the call is safe. Default: false for POST, otherwise true. */
   readonly repeatable?: boolean;
 }
 

@@ -45,7 +45,7 @@ import { refuseOtherCharsets } from './charset.ts';
 import { Cursors } from './cursor-seal.ts';
 import { addCursors } from './cursors.ts';
 import { createErrorHandler } from './error-handler.ts';
-import { bodyLimits, limitProblem } from './json-limits.ts';
+import { addJsonParser } from './json-parser.ts';
 import { addLoadShedding, type LoadLimits } from './load-shedding.ts';
 import { addRequestLog } from './request-log.ts';
 import { refuseUnknownParameters, refuseUnreadBodies, requestValidator } from './request-validation.ts';
@@ -111,7 +111,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
   app.setErrorHandler(handleError);
   // Bodies are JSON or nothing: a form that another site submits is never read.
   app.removeContentTypeParser('text/plain');
-  addJsonParser(app);
+  addJsonParser(app, 'application/json');
 
   const shutdown = refuseWhenClosing(app);
   const methodsOf = watchMethods(app);
@@ -168,18 +168,6 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
     receiptRoutes(scope, deps);
   });
   return app;
-}
-
-/** Checks the limits before it parses. Accepts an empty body, because many clients always send a content type. */
-function addJsonParser(app: FastifyInstance): void {
-  const parse = app.getDefaultJsonParser('error', 'error');
-  app.removeContentTypeParser('application/json');
-  app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, body, done) => {
-    const problem = limitProblem(body as string, bodyLimits);
-    if (problem !== null) done(problem);
-    else if (body.length === 0) done(null, undefined);
-    else parse(request, body as string, done);
-  });
 }
 
 /** While connections drain, a request that comes on one of them is answered at once, and the connection ends. */

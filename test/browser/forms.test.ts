@@ -1,10 +1,12 @@
 /** The first run and the forms for definitions in Chromium, at a width of 360 px. `SCREENSHOTS=folder` keeps a picture of each. */
-import { randomBytes } from 'node:crypto';
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../support/database.ts';
+import { eventually } from '../support/eventually.ts';
 import { startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
+import { recordingServer } from '../support/vault-api.ts';
 import { openBrowser } from './browser.ts';
 
 const markup = '<img src=x onerror=alert(1)>';
@@ -218,6 +220,50 @@ t.test('an account is created, found by its key, and deleted once no job needs i
   await remove();
   await sees(`Deleted ${key}.`);
   t.match(await ask('GET', path), { code: 'not_found' });
+});
+
+t.test('an account gets each kind of credentials, and one new value needs none of the others', async (t) => {
+  t.setTimeout(120_000);
+  const server = await recordingServer(t);
+  const path = '/admin/upstreams/shops/accounts/shop';
+  await ask('PUT', '/admin/upstreams/shops', { base_url: server.url, allow_private_addresses: true });
+  await ask('PUT', path, { headers: { 'x-plan': 'free', 'x-trial': 'yes' } });
+  await page.goto(`${url}/#/upstreams/shops?account=shop`);
+  /** Returns the next call that the API gets for the account. */
+  const save = async (choice: string, values: Record<string, string>, place?: string) => {
+    await field('Credentials').selectOption(choice);
+    for (const [label, text] of Object.entries(values)) await field(label).fill(text);
+    if (place !== undefined) await check(t, place);
+    await field('Tenant').press('Enter');
+    await field(Object.keys(values)[0]!).waitFor({ state: 'detached' });
+    const seen = server.calls.length;
+    const item = { idempotency_key: `shop-${seen}`, upstream: 'shops', path: '/', partition_key: 'shop' };
+    await ask('POST', '/v1/batches', { items: [item] });
+    await eventually('the API has the call', async () => server.calls.length > seen);
+    return server.calls[seen]!;
+  };
+
+  t.equal((await save('bearer', { Token: 'one' })).headers.authorization, 'Bearer one');
+  t.equal((await save('query', { Parameter: 'key', Value: 'two' })).url, '/?key=two');
+  await page.locator('.facts').getByText('Key in the address').waitFor();
+  t.equal((await save('change', { Value: 'three' })).url, '/?key=three');
+
+  const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  const pem = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+  const address = { 'Token address': server.grant.token_url };
+  const signed = { ...address, Issuer: 'robot', 'Private key': pem, 'Text before the token': ' ' };
+  t.equal((await save('oauth2_jwt_bearer', signed, 'service-account')).headers.authorization, 'access-token-1');
+  const grant = { ...address, 'Client id': 'app', 'Refresh token': 'first', 'Text before the token': 'Token ' };
+  t.equal((await save('oauth2_refresh_token', grant)).headers.authorization, 'Token access-token-2');
+
+  await page.locator('.facts').getByText('OAuth refresh token').waitFor();
+  await page.getByText('More settings').click();
+  await field('Other fields, as JSON').fill('{ "headers": { "x-plan": "gold" }, "limits": {} }');
+  await ask('PATCH', path, { headers: { 'x-team': 'a' } });
+  const { headers } = await save('change', { 'Refresh token': 'second' }, 'single-values');
+  t.equal(headers.authorization, 'Token access-token-3');
+  t.same(server.refreshed.slice(1), ['first', 'second']);
+  t.strictSame((await ask('GET', path)).headers, { 'x-plan': 'gold', 'x-team': 'a' });
 });
 
 t.test('a new upstream has no idempotency header, and a limit can change its algorithm', async (t) => {

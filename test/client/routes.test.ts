@@ -53,6 +53,7 @@ t.test('every route of the document has a method, and no method asks for another
     ...[upstreams, rateLimits, queues].flatMap((kind) => [kind.get('ID'), kind.put('ID', none), kind.delete('ID')]),
     ...[upstreams, queues].flatMap((kind) => [kind.pause('ID'), kind.resume('ID')]),
     ...[accounts.get('ID', 'ID'), accounts.put('ID', 'ID', none), accounts.delete('ID', 'ID')],
+    accounts.patch('ID', 'ID', none),
     ...[apiKeys.get('ID'), apiKeys.create(none), apiKeys.delete('ID')],
     ...[
       admin.rateWindow('ID'),

@@ -29,6 +29,7 @@ function kindOf(upstream: string): Kind {
       { member: 'tenant', label: 'Tenant', placeholder: 'default', hint: 'Only its items may use the account.' },
     ],
     hasCredentials: true,
+    canPatch: true,
     othersHint: 'Its headers, and its own sizes, as in "limits": { "per-shop": { "limit": 20 } }.',
     link: (account) => link('upstreams', upstream, { account }),
   };

@@ -10,10 +10,12 @@ type Type = CredentialsState['type'];
 
 const pointer = '/credentials';
 const keep = '';
+const change = 'change';
 const remove = 'remove';
+const unchanged = 'as stored';
 
+const tokenUrl: Member = { member: 'token_url', label: 'Token address' };
 const client: readonly Member[] = [
-  { member: 'token_url', label: 'Token address' },
   { member: 'client_id', label: 'Client id' },
   { member: 'client_secret', label: 'Client secret', kind: 'secret' },
 ];
@@ -24,7 +26,7 @@ const tokenRequest: readonly Member[] = [
     label: 'The id and the secret go into',
     kind: 'choice',
     options: [
-      ['', 'the Authorization header'],
+      ['basic', 'the Authorization header'],
       ['body', 'the body'],
     ],
   },
@@ -33,20 +35,36 @@ const tokenRequest: readonly Member[] = [
     label: 'Format of the token request',
     kind: 'choice',
     options: [
-      ['', 'form'],
+      ['form', 'form'],
       ['json', 'JSON'],
     ],
   },
   { member: 'header', label: 'Header that carries the token', placeholder: 'authorization' },
+  {
+    member: 'prefix',
+    label: 'Text before the token',
+    hint: 'Optional. End it with a space if the API needs one. Type only a space to send no text, not even “Bearer”.',
+  },
   { member: 'params', label: 'More parameters', kind: 'json', placeholder: '{ "audience": "…" }' },
 ];
 
 const types: Record<Type, { readonly title: string; readonly members: readonly Member[] }> = {
+  bearer: {
+    title: 'Bearer token',
+    members: [{ member: 'token', label: 'Token', kind: 'secret', hint: 'Without the word “Bearer”.' }],
+  },
   header: {
     title: 'Token in a header',
     members: [
       { member: 'name', label: 'Header', placeholder: 'authorization' },
       { member: 'value', label: 'Value', kind: 'secret', hint: 'The whole value, with “Bearer” if the API needs it.' },
+    ],
+  },
+  query: {
+    title: 'Key in the address',
+    members: [
+      { member: 'name', label: 'Parameter', hint: 'Its name, such as api_key.' },
+      { member: 'value', label: 'Value', kind: 'secret' },
     ],
   },
   basic: {
@@ -56,25 +74,50 @@ const types: Record<Type, { readonly title: string; readonly members: readonly M
       { member: 'password', label: 'Password', kind: 'secret' },
     ],
   },
-  oauth2_client_credentials: { title: 'OAuth client', members: [...client, ...tokenRequest] },
+  oauth2_client_credentials: { title: 'OAuth client', members: [tokenUrl, ...client, ...tokenRequest] },
   oauth2_refresh_token: {
     title: 'OAuth refresh token',
-    members: [...client, { member: 'refresh_token', label: 'Refresh token', kind: 'secret' }, ...tokenRequest],
+    members: [
+      tokenUrl,
+      ...client,
+      { member: 'refresh_token', label: 'Refresh token', kind: 'secret' },
+      ...tokenRequest,
+    ],
+  },
+  oauth2_jwt_bearer: {
+    title: 'OAuth service account',
+    members: [
+      tokenUrl,
+      { member: 'issuer', label: 'Issuer', hint: 'The address of the service account, or the id of the client.' },
+      {
+        member: 'private_key',
+        label: 'Private key',
+        kind: 'secret_lines',
+        hint: 'An RSA key as PEM, without a passphrase.',
+      },
+      { member: 'subject', label: 'Subject', hint: 'Optional. The user to act for.' },
+      { member: 'audience', label: 'Audience', placeholder: 'the token address' },
+      ...client.map((member) => ({ ...member, hint: 'Optional. Few providers want it beside the key.' })),
+      ...tokenRequest,
+    ],
   },
 };
 
-export function CredentialFields({
-  form,
-  stored,
-}: {
+interface CredentialProps {
   readonly form: FormState;
   readonly stored: CredentialsState | null;
-}) {
+  /** Whether single values can change while the others stay. */
+  readonly canPatch: boolean;
+}
+
+export function CredentialFields({ form, stored, canPatch }: CredentialProps) {
   const options = [
     [keep, stored === null ? 'None' : 'Keep the stored credentials'],
+    ...(stored !== null && canPatch ? [[change, 'Change single values'] as const] : []),
     ...Object.entries(types).map(([type, { title }]) => [type, stored === null ? title : `Replace: ${title}`] as const),
     ...(stored === null ? [] : [[remove, 'Remove them'] as const]),
   ] as const;
+  const choice = form.typed.value[pointer];
   return (
     <>
       <Field
@@ -83,28 +126,53 @@ export function CredentialFields({
         label="Credentials"
         kind="choice"
         options={options}
-        hint="Sluice stores them encrypted and never shows them again."
+        hint={
+          choice === change
+            ? 'Fill in only what is new. An empty field keeps its stored value.'
+            : 'Sluice stores them encrypted and never shows them again.'
+        }
         onChange={() => forget(form, `${pointer}/`)}
       />
-      {types[form.typed.value[pointer] as Type]?.members.map(({ member, ...look }) => (
-        <Field key={member} form={form} name={`${pointer}/${member}`} {...look} />
+      {membersOf(choice, stored).map(({ member, ...look }) => (
+        <Field
+          key={member}
+          form={form}
+          name={`${pointer}/${member}`}
+          initial={look.options?.[0]?.[0] ?? ''}
+          {...look}
+        />
       ))}
     </>
   );
 }
 
-/** The member `credentials` of a PUT: undefined to keep them. Throws InvalidInput. */
-export function typedCredentials({ typed: { value: typed } }: FormState): Definition | null | undefined {
-  const type = typed[pointer] ?? keep;
-  if (type === keep) return undefined;
-  if (type === remove) return null;
-  const members = types[type as Type].members.map((member) => {
+/** The member `credentials` of a request: undefined to keep them, and without `type` for a PATCH of single values. Throws InvalidInput. */
+export function typedCredentials(
+  { typed: { value: typed } }: FormState,
+  stored: CredentialsState | null = null,
+): Definition | null | undefined {
+  const choice = typed[pointer] ?? keep;
+  if (choice === keep) return undefined;
+  if (choice === remove) return null;
+  const type = choice === change ? stored?.type : choice;
+  const members = membersOf(choice, stored).flatMap((member) => {
     const name = `${pointer}/${member.member}`;
     const text = typed[name] ?? '';
+    if (text === '' && (choice === change || type !== 'basic')) return [];
     // A user name or a password may be empty, or end in a space.
-    return [member.member, type === 'basic' ? text : memberOf(member, text, name)];
+    if (type === 'basic') return [[member.member, text]];
+    return [[member.member, member.member === 'prefix' ? text.trimStart() : memberOf(member, text, name)]];
   });
-  return { type, ...Object.fromEntries(members) };
+  return { ...(choice !== change && { type }), ...Object.fromEntries(members) };
+}
+
+function membersOf(choice: string | undefined, stored: CredentialsState | null): readonly Member[] {
+  if (choice !== change || stored === null) return types[choice as Type]?.members ?? [];
+  return types[stored.type].members.map(({ options, ...member }) => ({
+    ...member,
+    placeholder: unchanged,
+    ...(options && { options: [['', unchanged], ...options] }),
+  }));
 }
 
 /** The type of stored credentials, and whether their grant still works. */

@@ -15,7 +15,7 @@ import { checkName, exists, pathOf, saveEdits } from './definitions.ts';
 import { Field } from './field.tsx';
 import { Form, type FormState, forget, InvalidInput, otherMembers, useForm } from './form.tsx';
 import { type Member, memberOf, objectIn, textOf } from './members.ts';
-import type { Definition } from './merge.ts';
+import { type Definition, mergePatch } from './merge.ts';
 
 export interface Kind {
   /** `upstream` */
@@ -25,6 +25,8 @@ export interface Kind {
   readonly key: Member;
   readonly members: readonly Member[];
   readonly hasCredentials: boolean;
+  /** Whether the service takes a PATCH of it. */
+  readonly canPatch?: boolean;
   /** Says what the JSON can hold. */
   readonly othersHint: string;
   /** The address of its page. */
@@ -67,12 +69,15 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
   if (Object.keys(form.typed.value).length === 0) shown.current = stored as Definition;
   const run = async () => {
     said.value = null;
-    await saveEdits(
-      pathOf(kind.collection, name),
-      shown.current,
-      edited(kind, shown.current, form),
-      typedCredentials(form),
-    );
+    const path = pathOf(kind.collection, name);
+    const definition = edited(kind, shown.current, form);
+    const credentials = typedCredentials(form, credentialsOf(shown.current));
+    // Only a PUT replaces credentials whole: a patch would keep stored values that the page cannot see.
+    if (kind.canPatch && credentials?.type === undefined) {
+      await call('PATCH', path, { body: { ...mergePatch(shown.current, definition), credentials } });
+    } else {
+      await saveEdits(path, shown.current, definition, credentials);
+    }
     forget(form);
     said.value = { text: `Saved ${name}.`, failed: false };
     refresh();
@@ -121,7 +126,7 @@ function Fields({ kind, shown, form }: { readonly kind: Kind; readonly shown: De
           <Field key={member} form={form} name={`/${member}`} initial={textOf(shown[member])} {...look} />
         ))}
       {kind.hasCredentials && (
-        <CredentialFields form={form} stored={(shown.credentials ?? null) as CredentialsState | null} />
+        <CredentialFields form={form} stored={credentialsOf(shown)} canPatch={kind.canPatch ?? false} />
       )}
       <details>
         <summary>More settings</summary>
@@ -163,6 +168,10 @@ function withFields({ members }: Kind, shown: Definition, { typed }: FormState):
     if (when?.(definition) === false) definition[member] = when(shown) ? undefined : shown[member];
   }
   return definition;
+}
+
+function credentialsOf({ credentials = null }: Definition): CredentialsState | null {
+  return credentials as CredentialsState | null;
 }
 
 function isOther({ members }: Kind, name: string): boolean {

@@ -5,7 +5,7 @@ import type { FormState } from './form.tsx';
 export interface FieldLook {
   readonly label: string;
   /** Default: a line of text. `names` ticks some of the options, and joins them with spaces. */
-  readonly kind?: 'number' | 'secret' | 'tick' | 'choice' | 'names' | 'json';
+  readonly kind?: 'number' | 'secret' | 'tick' | 'choice' | 'names' | 'json' | 'secret_lines';
   readonly options?: ReadonlyArray<readonly [value: string, label: string]>;
   readonly hint?: string | undefined;
   readonly placeholder?: string;
@@ -95,12 +95,14 @@ export function Field(props: FieldProps) {
             </option>
           ))}
         </select>
-      ) : kind === 'json' ? (
+      ) : kind === 'json' || kind === 'secret_lines' ? (
         <textarea
           {...text}
           placeholder={placeholder}
+          class={kind === 'secret_lines' ? 'masked' : undefined}
+          autocomplete="off"
           spellcheck={false}
-          rows={Math.min(16, value.split('\n').length + 2)}
+          rows={Math.min(kind === 'json' ? 16 : 3, value.split('\n').length + 2)}
         />
       ) : (
         <input

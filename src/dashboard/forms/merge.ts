@@ -17,6 +17,16 @@ export function merge(shown: unknown, edited: unknown, newest: unknown): unknown
   return Object.fromEntries(members.filter(([, value]) => value !== undefined));
 }
 
+/** The JSON merge patch (RFC 7396) that names only what differs between `shown` and `edited`. */
+export function mergePatch(shown: Definition, edited: Definition): Definition {
+  const members = Object.keys({ ...shown, ...edited }).flatMap((name) => {
+    const [from, to] = [own(shown, name), own(edited, name)];
+    if (JSON.stringify(from) === JSON.stringify(to)) return [];
+    return [[name, isObject(from) && isObject(to) ? mergePatch(from, to) : (to ?? null)]];
+  });
+  return Object.fromEntries(members);
+}
+
 /** A header can have the name `constructor`. */
 function own(object: Definition, name: string): unknown {
   return Object.hasOwn(object, name) ? object[name] : undefined;

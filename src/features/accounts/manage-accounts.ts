@@ -1,10 +1,12 @@
 /** Reads and changes accounts for operators. Every function throws ProblemError `not_found` for an unknown upstream. */
 import { eq } from 'drizzle-orm';
+import type { Queryable } from '../../db/database.ts';
 import { orm } from '../../db/orm.ts';
 import { upstreams } from '../../db/schema.ts';
-import { inTransaction } from '../../db/transaction.ts';
+import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import { hasUnfinishedJobs } from '../../engine/accounts/account-jobs.ts';
 import { checkAccount, limitsNamedBy } from '../../engine/accounts/check-account.ts';
+import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
 import { foreignSecretsOfAccount } from '../../engine/accounts/foreign-secrets.ts';
 import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
 import {
@@ -14,14 +16,18 @@ import {
   removeAccount,
   type StoredAccount,
 } from '../../engine/accounts/stored-accounts.ts';
-import type { Place } from '../../engine/credentials/vault.ts';
+import { openCredentials } from '../../engine/credentials/store-credentials.ts';
+import { type Place, Vault } from '../../engine/credentials/vault.ts';
+import type { Upstream } from '../../engine/definitions/definitions.ts';
 import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
+import { isObject, membersOf } from '../../engine/definitions/sound-fields.ts';
 import { highestRevision, readDefinitions } from '../../engine/definitions/stored-definitions.ts';
-import { ProblemError, quoted } from '../../system/errors.ts';
+import { type Fault, ProblemError, quoted } from '../../system/errors.ts';
 import { refuseFaults } from '../definitions/change-definitions.ts';
 import { type DefinitionDependencies, getDefinition } from '../definitions/manage-definitions.ts';
 import { withoutShownCredentials } from '../definitions/shown-credentials.ts';
 import { publishAccounts, writeAccount } from './change-account.ts';
+import { patchedAccount } from './patched-account.ts';
 
 export async function getAccount(deps: DefinitionDependencies, place: Place): Promise<StoredAccount> {
   await getDefinition(deps, 'upstreams', place.upstream);
@@ -45,34 +51,38 @@ export async function putAccount(
   place: Place,
   body: unknown,
 ): Promise<{ created: boolean; stored: StoredAccount }> {
-  const { database, secrets } = deps;
-  const { name, definition: upstream } = await getDefinition(deps, 'upstreams', place.upstream);
-  const definition = await withoutShownCredentials(database, place, body);
-  const rateLimits = await readDefinitions(database, 'rate_limits', limitsNamedBy(definition));
-  const faults = checkAccount(
-    place.partitionKey,
-    definition,
-    { upstreamName: name, upstream, rateLimits },
-    { secrets },
-  );
-  const subject = `the account ${quoted(place.partitionKey)}`;
-  refuseFaults(subject, faults);
-  const change = await inTransaction(database, async (client) => {
-    const kept = await orm(client)
-      .select({ name: upstreams.name })
-      .from(upstreams)
-      .where(eq(upstreams.name, name))
-      .for('key share');
-    if (kept.length === 0) throw new ProblemError('not_found', 'the upstream has just been deleted');
-    const scope = { database: client, vault: deps.vault, name, upstream };
-    const approve = async (account: SecretHolder) =>
-      refuseFaults(subject, await foreignSecretsOfAccount(scope, place.partitionKey, account));
-    const written = await writeAccount(deps, client, place, definition, await highestRevision(client), approve);
-    await reviewDifferences(client, 'accounts', filedNameOf(place), written.after, definition);
-    return written;
-  });
-  await publishAccounts(deps, [change]);
+  const upstream = await getDefinition(deps, 'upstreams', place.upstream);
+  const definition = await withoutShownCredentials(deps.database, place, body);
+  refuseFaults(subjectOf(place), await faultsOf(deps, deps.database, place, upstream.definition, definition));
+  const change = await storeAccount(deps, place, upstream.definition, async () => definition);
   return { created: change.before === undefined, stored: change.after };
+}
+
+/**
+ * Changes the members that a JSON merge patch names. The account is locked from the read to the write, so concurrent changes lose
+ * nothing. Throws ProblemError `not_found`, and as `putAccount`.
+ */
+export async function patchAccount(deps: DefinitionDependencies, place: Place, body: unknown): Promise<StoredAccount> {
+  const { vault = new Vault([]) } = deps;
+  const { definition: upstream } = await getDefinition(deps, 'upstreams', place.upstream);
+  const change = await storeAccount(deps, place, upstream, async (client) => {
+    const before = found(await lockAccount(client, place, 'no key update'));
+    const patch = await withoutShownCredentials(client, place, body);
+    const [state] = isObject(membersOf(patch).credentials) ? await readCredentialStates(client, [place]) : [];
+    const credentials = state ? openCredentials(vault, state.sealed, place) : undefined;
+    const definition = patchedAccount(before.definition, credentials, patch);
+    // The sizes of a deleted rate limit stay in the account, and must not block a new token.
+    const sizes = Object.entries(before.definition.limits).filter(([name]) => limitsNamedBy(patch).includes(name));
+    const checked = patchedAccount({ ...before.definition, limits: Object.fromEntries(sizes) }, credentials, patch);
+    const faults = await faultsOf(deps, client, place, upstream, checked);
+    if (state && !credentials && faults.some(({ pointer }) => pointer?.startsWith('/credentials/'))) {
+      const message = vault.whyClosed(state.sealed, 'send them complete');
+      faults.unshift({ pointer: '/credentials', code: 'invalid', message });
+    }
+    refuseFaults(subjectOf(place), faults);
+    return definition;
+  });
+  return change.after;
 }
 
 /** Throws ProblemError `in_use` while unfinished jobs have the account's partition key. */
@@ -90,6 +100,48 @@ export async function deleteAccount(deps: DefinitionDependencies, place: Place):
     return stored;
   });
   await publishAccounts(deps, [{ ...place, before, after: undefined }]);
+}
+
+async function faultsOf(
+  { secrets }: DefinitionDependencies,
+  database: Queryable,
+  place: Place,
+  upstream: Upstream,
+  definition: unknown,
+): Promise<Fault[]> {
+  const rateLimits = await readDefinitions(database, 'rate_limits', limitsNamedBy(definition));
+  const context = { upstreamName: place.upstream, upstream, rateLimits };
+  return checkAccount(place.partitionKey, definition, context, { secrets });
+}
+
+/** @param define returns the checked account. It runs in the transaction of the change */
+async function storeAccount(
+  deps: DefinitionDependencies,
+  place: Place,
+  upstream: Upstream,
+  define: (client: TransactionClient) => Promise<unknown>,
+): ReturnType<typeof writeAccount> {
+  const change = await inTransaction(deps.database, async (client) => {
+    const kept = await orm(client)
+      .select({ name: upstreams.name })
+      .from(upstreams)
+      .where(eq(upstreams.name, place.upstream))
+      .for('key share');
+    if (kept.length === 0) throw new ProblemError('not_found', 'the upstream has just been deleted');
+    const definition = await define(client);
+    const scope = { database: client, vault: deps.vault, name: place.upstream, upstream };
+    const approve = async (account: SecretHolder) =>
+      refuseFaults(subjectOf(place), await foreignSecretsOfAccount(scope, place.partitionKey, account));
+    const written = await writeAccount(deps, client, place, definition, await highestRevision(client), approve);
+    await reviewDifferences(client, 'accounts', filedNameOf(place), written.after, definition);
+    return written;
+  });
+  await publishAccounts(deps, [change]);
+  return change;
+}
+
+function subjectOf({ partitionKey }: Place): string {
+  return `the account ${quoted(partitionKey)}`;
 }
 
 function found(stored: StoredAccount | undefined): StoredAccount {

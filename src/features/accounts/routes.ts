@@ -1,21 +1,29 @@
-/** The accounts of an upstream: list, read, put, delete. Bodies are checked by the use case, whose errors have codes of their own. */
+/** The accounts of an upstream: list, read, put, patch, delete. Bodies are checked by the use case, whose errors have codes of their own. */
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { StoredAccount } from '../../engine/accounts/stored-accounts.ts';
 import type { Place } from '../../engine/credentials/vault.ts';
+import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import type { DefinitionDependencies } from '../definitions/change-definitions.ts';
 import { withoutReadOnly } from '../definitions/read-only-members.ts';
 import { added } from '../definitions/schemas.ts';
 import { showCredentials } from '../definitions/shown-credentials.ts';
-import { deleteAccount, getAccount, pageOfAccounts, putAccount } from './manage-accounts.ts';
-import { accountParameters, putAccountSchema, storedAccountSchema, upstreamParameter } from './schemas.ts';
+import { deleteAccount, getAccount, pageOfAccounts, patchAccount, putAccount } from './manage-accounts.ts';
+import {
+  accountParameters,
+  patchAccountSchema,
+  putAccountSchema,
+  storedAccountSchema,
+  upstreamParameter,
+} from './schemas.ts';
 
 const path = '/admin/upstreams/:name/accounts';
 const config = { scope: 'admin' } as const;
 const tags = ['definitions'];
+const mergePatch = 'application/merge-patch+json';
 const readOnly = new Set(Object.keys(added));
 
 export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
@@ -70,7 +78,7 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
         operationId: 'putAccount',
         summary: 'Create or replace an account',
         description:
-          'Once this request returns, every replica admits calls with the new account, and its stopped lanes try again. You may send back the response of a GET; that keeps the credentials.',
+          'Once this request returns, every replica admits calls with the new account, and its stopped lanes try again. You may send back the response of a GET; that keeps the credentials. A field that you omit gets its default, so use PATCH to change single fields.',
         tags,
         params: accountParameters,
         body: putAccountSchema,
@@ -79,11 +87,36 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
       },
     },
     async ({ params, body }, reply) => {
-      const inPath = { upstream: params.name, partition_key: params.partition_key };
-      const { created, stored } = await putAccount(deps, placeOf(params), withoutReadOnly(body, inPath, readOnly));
+      const { created, stored } = await putAccount(deps, placeOf(params), writableOf(body, params));
       return reply.code(created ? 201 : 200).send((await show(deps, [stored]))[0]!);
     },
   );
+
+  // A scope of its own, so that no other route takes a merge patch for a whole body.
+  app.register(async (scope) => {
+    addJsonParser(scope, mergePatch);
+    const media = { schema: patchAccountSchema };
+    scope.withTypeProvider<ZodTypeProvider>().patch(
+      `${path}/:partition_key`,
+      {
+        config,
+        validatorCompiler: validatorButForBody,
+        schema: {
+          operationId: 'patchAccount',
+          summary: 'Change single fields of an account',
+          description:
+            'A JSON merge patch (RFC 7396), also of the stored credentials. It has the checks and the effects of a PUT of the result.',
+          tags,
+          params: accountParameters,
+          body: { content: { [mergePatch]: media, 'application/json': media } },
+          errors: ['invalid_definition'],
+          response: { 200: storedAccountSchema.describe('Changed') },
+        },
+      },
+      async ({ params, body }) =>
+        (await show(deps, [await patchAccount(deps, placeOf(params), writableOf(body, params))]))[0]!,
+    );
+  });
 
   typed.delete(
     `${path}/:partition_key`,
@@ -108,6 +141,10 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
 
 function placeOf({ name, partition_key }: z.output<typeof accountParameters>): Place {
   return { upstream: name, partitionKey: partition_key };
+}
+
+function writableOf(body: unknown, { name, partition_key }: z.output<typeof accountParameters>): unknown {
+  return withoutReadOnly(body, { upstream: name, partition_key }, readOnly);
 }
 
 async function show(

@@ -1,6 +1,7 @@
 /** Accounts as the admin API takes and shows them. */
 import { z } from 'zod';
 import { accountSchema } from '../../engine/accounts/account.ts';
+import { credentialsSchema } from '../../engine/credentials/schema.ts';
 import { sample } from '../../http/schemas.ts';
 import { added } from '../definitions/schemas.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from '../definitions/shown-credentials.ts';
@@ -18,6 +19,21 @@ export const putAccountSchema = accountSchema.extend({ credentials: putCredentia
   description: 'What differs for the jobs with one partition key at an upstream',
   examples: [{ ...example, credentials: { type: 'header', name: 'x-access-token', value: '${API_KEY}' } }],
 });
+
+const credentialsPatchSchema = z
+  .union(credentialsSchema.options.map(patchOf))
+  .describe('Merged into the stored credentials. A new `type` keeps only the members that it has too');
+
+export const patchAccountSchema = z
+  .strictObject({
+    ...membersOfPatch(accountSchema),
+    credentials: credentialsPatchSchema.nullable().optional().describe('null removes them'),
+  })
+  .meta({
+    id: 'AccountPatch',
+    description: 'The members to change. Objects merge by member, and null removes a member or restores its default',
+    examples: [{ credentials: { value: 'the-new-token' } }],
+  });
 
 export const storedAccountSchema = z
   .object({
@@ -42,3 +58,21 @@ export const storedAccountSchema = z
       },
     ],
   });
+
+/** Describes a merge patch of `schema`: it has no defaults, and each member may be missing or null. */
+function patchOf(schema: z.ZodType): z.ZodType {
+  if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodNullable) {
+    return patchOf(schema.unwrap() as z.ZodType);
+  }
+  if (schema instanceof z.ZodRecord) return z.record(schema.keyType, patchOf(schema.valueType as z.ZodType).nullable());
+  return schema instanceof z.ZodObject ? z.strictObject(membersOfPatch(schema)) : schema;
+}
+
+function membersOfPatch({ shape }: z.ZodObject): Record<string, z.ZodType> {
+  return Object.fromEntries(
+    Object.entries<z.ZodType>(shape).map(([name, member]) => [
+      name,
+      patchOf(member).nullable().optional().meta({ description: member.description }),
+    ]),
+  );
+}

@@ -25,7 +25,7 @@ export interface Kind {
   readonly key: Member;
   readonly members: readonly Member[];
   readonly hasCredentials: boolean;
-  /** Whether the service takes a PATCH of it. */
+  /** Whether its path takes a PATCH. */
   readonly canPatch?: boolean;
   /** Says what the JSON can hold. */
   readonly othersHint: string;

@@ -227,7 +227,7 @@ only(
 
 t.test('the rules are pure: they wait for nothing, draw nothing, and know no machine', async (t) => {
   for (const { path, code } of src.filter((source) =>
-    /^src\/(engine\/(outcome|items)|system\/json)\//.test(source.path),
+    /^src\/(engine\/(outcome|items|targets)|system\/json)\//.test(source.path),
   )) {
     t.notMatch(code, /\b(await|async|Math\.random|randomBytes|randomUUID|process\.|fetch\()/, path);
     const modules = [...code.matchAll(/from '(node:[\w/]+|pg|undici|fastify|pino)'/g)].map((match) => match[1]);

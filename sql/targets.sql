@@ -126,7 +126,7 @@ begin
              'statedRate', case when p_is_refused or exists (select from fn.target('upstream', g.upstream, r.scope))
                                 then fn.stated_rate(g, r.scope) end,
              'movedMs', fn.ms_of(greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)),
-             'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at)),
+             'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at, u.updated_at)),
              'stop', s.stop, 'stopVersion', s.version,
              'hasUntried', p_is_refused and fn.has_other_job(l.id, coalesce((s.stop).refused, '{}')),
              'hasUncalled', p_is_refused and exists (select from (select j.calls - j.throttles as calls from sluice.ready_jobs j where j.lane_id = l.id

@@ -96,7 +96,7 @@ export interface Lane {
   /** Calls per second that the limits allow; null: they state none. */
   readonly statedRate: number | null;
   readonly maxAttempts: number;
-  /** When its address or idempotency header, and when its credentials, last changed. */
+  /** When its address or idempotency header, and when its account or upstream, last changed. */
   readonly movedMs: number | null;
   readonly credentialsMs: number | null;
   readonly stop: Stop | null;

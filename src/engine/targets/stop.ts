@@ -61,7 +61,10 @@ export function accept(
   // A 5xx, a throttle or a timeout says nothing about the credentials.
   const isAccepted =
     isSuccess(row) ||
-    (row.answeredWithoutThrottle && row.outcome !== 'unknown' && (row.status ?? 500) < 500 && row.outage === null);
+    (row.answeredWithoutThrottle &&
+      (row.outcome === 'rejected' || row.outcome === 'error') &&
+      (row.status ?? 500) < 500 &&
+      row.outage === null);
   if (!isAccepted || hasOldCredentials(token, call)) return { stop, failed: [] };
   if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
   if (stop?.state === 'stopped') {

@@ -159,7 +159,6 @@ t.test('a patch of a stored account', async (t) => {
 
 t.test('a patch while jobs run', async (t) => {
   const { server, api, patch } = await setup(t);
-  await api.putApi({ retry: { base_ms: 600_000, cap_ms: 600_000 } });
   await api.work();
 
   await t.test('keeps a rotated refresh token until it names a new one', async (t) => {
@@ -188,6 +187,7 @@ t.test('a patch while jobs run', async (t) => {
   });
 
   await t.test('holds a job that was sent to the old address', async (t) => {
+    await api.putApi({ retry: { base_ms: 600_000, cap_ms: 600_000 } });
     await api.putAccount('moves', {});
     const ids = await api.add(['moves']);
     await eventually('the job was sent', async () => server.calls.some(({ url }) => url === '/moves'));

@@ -22,6 +22,7 @@ import { callRate } from './call-rate.ts';
 import { cells } from './cells.ts';
 import { databases } from './databases.ts';
 import { distantDatabase } from './distant-database.ts';
+import { djangoOauth } from './django-oauth.ts';
 import { failover } from './failover.ts';
 import { fairShares } from './fair-shares.ts';
 import { fifoCost } from './fifo-cost.ts';
@@ -57,6 +58,7 @@ const conditions: Readonly<Record<string, Condition>> = {
   'token-quota': tokenQuota,
   'worker-slots': workerSlots,
   oauth,
+  'django-oauth': djangoOauth,
   'many-accounts': manyAccounts,
   'account-sizes': accountSizes,
   'troubled-accounts': troubledAccounts,

@@ -110,3 +110,38 @@ t.test("a new address of an account ends the quota that the account's old host r
   t.equal((await stage.completed(waiting)).jobs.succeeded, 5);
   t.equal(moved.calls.length, 5);
 });
+
+t.test('three replicas do not deadlock while an API goes up and down', async (t) => {
+  let arrived = 0;
+  let downAfter = 40;
+  const host = await recordingServer(t, async () => {
+    arrived += 1;
+    const isDown = arrived > downAfter;
+    await clock.sleep(arrived % 3);
+    return { status: isDown ? 503 : 200 };
+  });
+  const outage = { failures: 2 };
+  const stage = await useStage(t, host.url, {
+    outage,
+    retry: { max_attempts: 20, base_ms: 1, cap_ms: 1 },
+    pace: 'off',
+  });
+  await stage.putLimit('each', { limit: null, by_partition: true, upstreams: ['api'] });
+  const [{ name }] = (await stage.database.query('select current_database() as name')) as [{ name: string }];
+  await stage.database.query(`alter database ${name} set deadlock_timeout = '20ms'`);
+  for (const key of ['a', 'b', 'c', 'd']) await stage.addJobs(key, 150, { partition_key: key });
+
+  await withWorkers(stage, Array(3).fill({ concurrency: 16 }), async (wake) => {
+    for (let outages = 0; outages < 8; outages += 1) {
+      await eventually('an outage', async () => {
+        wake();
+        return arrived > downAfter + 3 && (await stage.upstream()).cooldowns.length > 0;
+      });
+      // Enough successes for the calls of all replicas to return.
+      downAfter = arrived + 40;
+      await stage.send('POST', '/admin/upstreams/api/resume');
+    }
+  });
+  const counted = 'select deadlocks::int from pg_stat_database where datname = current_database()';
+  t.same(await stage.database.query(counted), [{ deadlocks: 0 }]);
+});

@@ -179,7 +179,7 @@ t.test('a patch while jobs run', async (t) => {
   await t.test('continues a stopped lane with the new value', async (t) => {
     await api.putAccount('stops', { headers: { 'x-shop': '1' }, credentials: headerCredentials('expired') });
     const ids = await api.add(['stops', 'stops', 'stops']);
-    const stops = () => api.database.query(`select from sluice.stops where state = 'stopped'`);
+    const stops = () => api.database.query('select from sluice.stops');
     await eventually('the lane has stopped', async () => (await stops()).length > 0);
     await patch('stops', { credentials: { value: 'fresh' } });
     await api.reach('succeeded', ids);

@@ -89,7 +89,7 @@ begin
                  'maxAttempts', case when r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
                  'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id) end)
           from lease r),
-      'lanes', array(select fn.lane_state(x.id, x.is_refused, v_now) from lane x),
+      'lanes', array(select fn.lane_state(x.id, x.is_refused, p_jobs, v_now) from lane x),
       'targets', array(select distinct on (t.name, t.partition_key, t.kind) t from (select array_agg(x.id) as ids from lane x) y
                         cross join lateral fn.targets_over(y.ids) t)));
 end $$;
@@ -113,7 +113,7 @@ begin
              order by k.kind, a.number) x);
 end $$;
 
-create function fn.lane_state(p_lane bigint, p_is_refused boolean, p_now timestamptz) returns json language plpgsql stable as $$
+create function fn.lane_state(p_lane bigint, p_is_refused boolean, p_jobs uuid[], p_now timestamptz) returns json language plpgsql stable as $$
 begin
   return (
     select json_build_object(
@@ -128,7 +128,9 @@ begin
              'movedMs', fn.ms_of(greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)),
              'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at, u.updated_at)),
              'stop', s.stop, 'stopVersion', s.version,
-             'hasUntried', p_is_refused and fn.has_other_job(l.id, coalesce((s.stop).refused, '{}')),
+             'hasUntried', p_is_refused and (fn.is_oauth(a) or fn.is_oauth(own))
+                           and (fn.has_other_job(l.id, coalesce((s.stop).refused, '{}'))
+                                or exists (select from sluice.running_jobs j where j.lane_id = l.id and j.job_id <> all (p_jobs))),
              'hasUncalled', p_is_refused and exists (select from (select j.calls - j.throttles as calls from sluice.ready_jobs j where j.lane_id = l.id
                                                                    order by j.rank, j.seq limit 100) y where y.calls = 0),
              'token', case when fn.is_oauth(a) or fn.is_oauth(own) then (

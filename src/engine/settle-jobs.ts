@@ -8,7 +8,7 @@ import type { Database } from '../db/database.ts';
 import { fn } from '../db/functions.ts';
 import { recordWriter } from '../db/record-literal.ts';
 import { codeOf } from '../system/error-code.ts';
-import { asAscii } from '../system/storable-text.ts';
+import { asAscii, untranslatableCharacter } from '../system/storable-text.ts';
 import { packBody } from './packed-body.ts';
 import { messageOfRow, type SettleRow } from './settle-row.ts';
 import { refusalKindOf } from './targets/blame.ts';
@@ -52,9 +52,6 @@ export async function settleJobs(
     return writeRows(database, workerId, [await inAnyEncoding(rows[0]!)], options);
   }
 }
-
-/** The SQLSTATE for a character that the encoding of the database lacks. */
-const untranslatableCharacter = '22P05';
 
 /** Every database can store this row. The body stays exact, because it is stored as bytes. Other texts are reduced to ASCII. */
 async function inAnyEncoding(row: SettleRow): Promise<SettleRow> {

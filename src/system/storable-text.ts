@@ -11,6 +11,9 @@ export function withoutNul(text: string): string {
   return text.includes('\0') ? text.replaceAll('\0', '\ufffd') : text;
 }
 
+/** The SQLSTATE for a character that the encoding of the database lacks. */
+export const untranslatableCharacter = '22P05';
+
 /** For a database whose encoding is not UTF8. Each other character becomes a question mark. */
 export function asAscii(text: string): string {
   return text.replace(/\P{ASCII}/gu, '?');

@@ -69,7 +69,7 @@ async function revokeOne(scene: Scene, { client }: Fleet, server: OAuthServer): 
     `${title} ${advice}`,
   );
   const tried = server.tokenRequests.filter(({ status }) => status !== 200).length;
-  scene.check(tried === 1, 'the dead grant is tried once', `${tried} refused token requests`);
+  scene.check(tried >= 2, 'a second request confirms the dead grant', `${tried} refused token requests`);
   const startMs = clock.monotonicMs();
   await connectAccount(client, server, revoked);
   const ended = await client.waitForBatch(batchId, 60_000);

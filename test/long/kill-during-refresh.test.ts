@@ -15,8 +15,8 @@ import { startService } from '../support/service.ts';
 const scenarios: Readonly<Record<Extract<FaultPoint, `token.${string}`>, readonly [seen: number, survives: boolean]>> =
   {
     'token.leased': [1, true],
-    'token.sent': [2, false],
-    'token.before_write': [2, false],
+    'token.sent': [3, false],
+    'token.before_write': [3, false],
     'token.after_write': [1, true],
   };
 

@@ -123,11 +123,15 @@ export class WorkJournal {
       if (row.sentAfterMs !== null)
         metrics.observe('sluice_attempt_duration_seconds', seconds, { upstream: row.upstream });
     }
-    // The first refusal of a job only renews its token.
-    if (row.tokenVersion !== undefined && row.next.kind === 'stopped' && job.calls === job.attemptsUsed + job.throttles)
-      return;
+    // Such a refusal may only renew the token.
+    if (row.tokenVersion !== undefined && row.next.kind === 'stopped') return;
     const sign = signOf(row);
     if (sign !== null) this.#watch(job, row, sign);
+  }
+
+  /** The refusal of a call with a token has stopped its lane. */
+  tokenRefused(job: ClaimedJob, row: SettleRow): void {
+    this.#watch(job, row, 'stop');
   }
 
   tokenFetched({ upstream: { name: upstream }, partitionKey, failures }: TokenLease, end: FetchEnd): void {

@@ -7,7 +7,7 @@
  * test/simulation/pace.test.ts runs the rule against models of rate limiters.
  */
 
-/** The names are those of the stored JSON. Times are seconds since 1970. */
+/** The stored JSON has the same names. Times are seconds since 1970. */
 export interface Pace {
   /** null: no pace is in force. */
   per_second: number | null;

@@ -101,7 +101,7 @@ export interface Lane {
   readonly credentialsMs: number | null;
   readonly stop: Stop | null;
   readonly stopVersion: string | null;
-  /** A ready job has not been refused since the stop began. */
+  /** A job that was not refused since the stop began is ready, or runs and is no part of this settle. */
   readonly hasUntried: boolean;
   /** One of its next jobs has had no call. */
   readonly hasUncalled: boolean;

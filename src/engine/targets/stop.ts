@@ -44,10 +44,11 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   const next = { ...asking, refused: [...asking.refused, jobId], tries };
   if (token === null || token.isNew)
     return tries === 0 ? next : { ...next, state: 'stopped', holds: [next.job_id, jobId] };
-  if ((token.quietUntilMs ?? 0) > nowMs && tries < triesOfOldToken && lane.hasUntried) {
-    return isTry ? { ...next, at: nowMs } : next;
-  }
-  Object.assign(token, { isDropped: true, isUnproven: true });
+  const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
+  if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
+  else if (lane.hasUntried) return isTry ? { ...next, at: nowMs } : next;
+  // No other job can show who is to blame, so this one waits until a token may be fetched.
+  else call.row = { ...row, next: { kind: 'scheduled', reason: null, delayMs: quietForMs } };
   return resumed(next, call, nowMs);
 }
 

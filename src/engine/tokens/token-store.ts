@@ -3,7 +3,7 @@ import { v7 as newId } from 'uuid';
 import { type Database, promptMs } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { codeOf } from '../../system/error-code.ts';
-import { asAscii } from '../../system/storable-text.ts';
+import { asAscii, untranslatableCharacter } from '../../system/storable-text.ts';
 import type { StoredUpstream } from '../claim-jobs.ts';
 import type { Failure, Lifetime } from './token-response.ts';
 
@@ -67,9 +67,6 @@ export async function endFetch(database: Database, lease: TokenLease, end: Fetch
     await writeEnd(database, lease, { ...end, error: asAscii(end.error) });
   }
 }
-
-/** The SQLSTATE for a character that the encoding of the database lacks. */
-const untranslatableCharacter = '22P05';
 
 async function writeEnd(database: Database, lease: TokenLease, end: FetchEnd): Promise<void> {
   const { id, atUs, partitionKey, credentialsVersion, rotations } = lease;

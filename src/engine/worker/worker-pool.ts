@@ -541,8 +541,12 @@ export class WorkerPool {
     // A claim that was in progress when the call ended may have brought more jobs.
     for (const row of written.filter(stopsOthers)) {
       const held = this.#held.get(leaseOf(row));
-      if (held !== undefined) this.#returnWaiting(held, row);
       this.#responses.written(leaseOf(row));
+      if (held === undefined) continue;
+      this.#returnWaiting(held, row);
+      const stop = reaction?.stops.find(({ lane }) => lane.id === row.laneId)?.stop;
+      if (row.tokenVersion !== undefined && row.next.kind === 'stopped' && stop && stop.state !== 'resumed')
+        journal.tokenRefused(held.job, row);
     }
     for (const lease of this.#ended.size + this.#unknown.size > 0 ? written.map(leaseOf) : []) {
       this.#unknown.delete(lease);

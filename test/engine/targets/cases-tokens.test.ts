@@ -59,13 +59,20 @@ for (const { refusal, rule } of [
   });
 }
 
-t.test('jobs that always get a 401 cause at most one more token request', async (t) => {
-  const { stage, issued } = await setup(t, { reply: ({ job }) => ({ status: job % 10 === 5 ? 401 : 200 }) });
-  const id = await stage.addJobs('job', 100);
-  await stage.work({ concurrency: 1 });
-  t.has(await stage.atRest(id), { jobs: { succeeded: 90, failed: 10 }, held_by: null });
-  t.ok(issued() <= 2, `${issued()} token requests`);
-});
+for (const concurrency of [1, 32]) {
+  t.test(`jobs that always get a 401 cause at most one more token request (slots: ${concurrency})`, async (t) => {
+    const count = concurrency === 1 ? 100 : 300;
+    const { stage, issued } = await setup(t, {
+      reply: ({ job }) => ({ status: job % 10 === 5 && job < count ? 401 : 200 }),
+    });
+    // Only a call that starts after the last refusal can show that the job is to blame.
+    const more = 4 * concurrency;
+    const id = await stage.addJobs('job', count + more);
+    await stage.work({ concurrency });
+    t.has(await stage.atRest(id), { jobs: { succeeded: count * 0.9 + more, failed: count * 0.1 }, held_by: null });
+    t.ok(issued() <= 2, `${issued()} token requests`);
+  });
+}
 
 t.test('if each refresh ends the old token, the calls that were in flight are repeated', async (t) => {
   const overtaken = new Map<number, number>();

@@ -99,6 +99,6 @@ function begins({ kind, memory: { failures = [] } }: Target, call: Call, own: Fa
   if (isLasting && call.lane.hasUncalled && !call.lane.isFifo) return true;
   const areDown = isLasting && isUnavailable(refusalOf(call));
   const isApart = ({ firstMs, lastMs, hasEnded }: Failure) =>
-    Math.abs(firstMs - own.firstMs) > apartMs || (hasEnded && lastMs < own.firstMs);
+    Math.abs(firstMs - own.firstMs) > apartMs || (hasEnded && lastMs <= own.firstMs);
   return failures.some((other) => other.jobId !== own.jobId && (areDown || isApart(other)));
 }

@@ -1,10 +1,12 @@
 /**
  * Shows that the simulation notices mistakes. It puts one deliberate fault at a time into the SQL of its own database, and
- * runs seeds until one fails. An argument selects the faults whose names contain it.
+ * runs seeds until one fails. The faults of `targets/faults.ts` follow.
+ * An argument selects the faults whose names contain it.
  */
 import { createFunctions, fn } from '../../src/db/functions.ts';
 import { drawScenario, drawWithAccounts } from './draw.ts';
-import { withSimulation } from './simulation.ts';
+import { type Failure, withSimulation } from './simulation.ts';
+import { catchFault, targetFaults } from './targets/faults.ts';
 
 interface Fault {
   readonly name: string;
@@ -92,9 +94,9 @@ function replacement({ name, of, right }: Fault, text: string): string {
 
 await withSimulation(async (simulation) => {
   const { database } = simulation.store;
-  for (const fault of faults.filter(({ name }) => name.includes(process.argv[2] ?? ''))) {
-    let verdict: string | undefined;
-    for (let nth = 1; nth <= mostSeeds && verdict === undefined; nth += 1) {
+  for (const fault of faults.filter(isSelected)) {
+    let caught: Failure | null = null;
+    for (let nth = 1; nth <= mostSeeds && caught === null; nth += 1) {
       const seed =
         fault.firstSeed === undefined ? nth : fault.firstSeed + (fault.firstSeed === 10 ? 10 : 20) * (nth - 1);
       const scenario = fault.withAccounts ? drawWithAccounts(seed) : drawScenario(seed);
@@ -104,9 +106,20 @@ await withSimulation(async (simulation) => {
       await database.query(replacement(fault, fault.right));
       // An error, or a seed that fails without the fault too, shows nothing.
       if (failure === null || failure.violation.promised === 'no error' || (await simulation.run(scenario))) continue;
-      verdict = `caught by seed ${scenario.seed}, ${failure.violation.message}`;
+      caught = failure;
     }
-    console.log(`${fault.name}: ${verdict ?? `NOT CAUGHT by ${mostSeeds} seeds`}`);
-    if (verdict === undefined) process.exitCode = 1;
+    report(fault.name, caught);
   }
+  for (const fault of targetFaults.filter(isSelected))
+    report(fault.name, await catchFault(simulation, fault, mostSeeds));
 });
+
+function isSelected({ name }: { name: string }): boolean {
+  return name.includes(process.argv[2] ?? '');
+}
+
+function report(name: string, caught: Failure | null): void {
+  const verdict = caught && `caught by seed ${caught.scenario.seed}, ${caught.violation.message}`;
+  console.log(`${name}: ${verdict ?? `NOT CAUGHT by ${mostSeeds} seeds`}`);
+  if (caught === null) process.exitCode = 1;
+}

@@ -25,6 +25,11 @@ export type Promised =
   | 'right end'
   | 'bounded wait'
   | 'equal shares'
+  | 'targets are separate'
+  | 'a bad job stops no other'
+  | 'an outage fails one job'
+  | 'sent at most once'
+  | 'Retry-After holds'
   | 'no error';
 
 /** A sliding window keeps a margin, saved room stands idle for a moment, and a run ends within a period. */

@@ -1,12 +1,14 @@
 /**
  * Runs the simulation for a range of seeds: `--from 1 --seeds 10000`. `--shrink` makes each failure small and prints its
  * steps. `--scenario JSON` runs a scenario that was printed. `--accounts` draws scenarios in which accounts size the limits.
- * `--step 20` takes every twentieth seed, and so one kind of scenario.
+ * `--step 20` takes every twentieth seed, and so one kind of scenario. `--targets` draws scenarios in which an API throttles,
+ * fails and refuses calls.
  */
 import { parseArgs } from 'node:util';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { shrink } from './shrink.ts';
 import { describe, withSimulation } from './simulation.ts';
+import { drawTargets } from './targets/draw.ts';
 
 const { values } = parseArgs({
   options: {
@@ -15,12 +17,13 @@ const { values } = parseArgs({
     step: { type: 'string', default: '1' },
     shrink: { type: 'boolean', default: false },
     accounts: { type: 'boolean', default: false },
+    targets: { type: 'boolean', default: false },
     scenario: { type: 'string' },
   },
 });
 const [from, seeds] = [Number(values.from), values.scenario === undefined ? Number(values.seeds) : 1];
 if (!Number.isInteger(from) || !Number.isInteger(seeds)) throw new Error('--from and --seeds must be whole numbers');
-const draw = values.accounts ? drawWithAccounts : drawScenario;
+const draw = values.targets ? drawTargets : values.accounts ? drawWithAccounts : drawScenario;
 
 await withSimulation(async (simulation) => {
   const startMs = performance.now();

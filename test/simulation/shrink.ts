@@ -1,13 +1,17 @@
 /** Makes a failing scenario smaller for as long as it breaks the same invariant. */
-import type { Scenario } from './scenario.ts';
 import type { Failure, Simulation } from './simulation.ts';
+
+type Scenario = Failure['scenario'];
 
 /** Fields that a scenario is valid without. */
 const optional = new Set(
   `paced weight ordering burst scope by_partition shares_cooldown max_in_flight cost_from settle_from partitionKey priority
-   cost costs estimate actual runInMs expiresInMs callMs outcomes`.split(/\s+/),
+   cost costs estimate actual runInMs expiresInMs callMs outcomes bad once oauth base_url lifeS endsOld pace`.split(
+    /\s+/,
+  ),
 );
-const lists = new Set(['events', 'workers', 'outcomes']);
+const lists = new Set(['events', 'workers', 'outcomes', 'troubles']);
+const maps = new Set(['limits', 'accounts']);
 
 export async function shrink(simulation: Simulation, first: Failure): Promise<Failure> {
   let failure = first;
@@ -26,7 +30,8 @@ export async function shrink(simulation: Simulation, first: Failure): Promise<Fa
 
 function smaller(scenario: Scenario): Scenario[] {
   const scenarios = variants(scenario, '') as Scenario[];
-  if (scenario.contest === undefined) return scenarios.filter(({ workers }) => workers.length > 0);
+  if ('troubles' in scenario || scenario.contest === undefined)
+    return scenarios.filter(({ workers }) => workers.length > 0);
   if (scenario.contest.rates !== undefined) return [];
   // Other changes could remove the bottleneck, without which a contest promises nothing.
   return scenarios.filter(({ events }) => events.length < scenario.events.length);
@@ -45,7 +50,7 @@ function variants(value: unknown, key: string): unknown[] {
   const fields = Object.entries(value).reverse();
   return [
     ...fields
-      .filter(([name]) => key === 'limits' || optional.has(name))
+      .filter(([name]) => maps.has(key) || optional.has(name))
       .map(([name]) => Object.fromEntries(Object.entries(value).filter(([other]) => other !== name))),
     ...fields.flatMap(([name, field]) => variants(field, name).map((to) => ({ ...value, [name]: to }))),
   ];

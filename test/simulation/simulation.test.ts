@@ -2,9 +2,11 @@ import t from 'tap';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { shrink } from './shrink.ts';
 import { describe, Simulation } from './simulation.ts';
+import { drawTargets } from './targets/draw.ts';
 
 /** Seeds beyond the first 80 that have found a fault. */
 const revealing = [655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
+const revealingOfTargets = [82];
 
 t.test('in the scenarios of 80 seeds, and of 15 with accounts, the scheduler keeps every invariant', async (t) => {
   const simulation = await Simulation.open(t);
@@ -15,3 +17,15 @@ t.test('in the scenarios of 80 seeds, and of 15 with accounts, the scheduler kee
   for (let seed = 1; seed <= 15; seed += 1) failure ??= await simulation.run(drawWithAccounts(seed));
   t.equal(failure && describe(await shrink(simulation, failure)), null);
 });
+
+t.test(
+  'in the scenarios of 40 seeds with throttles, outages and stops, the targets keep every invariant',
+  async (t) => {
+    const simulation = await Simulation.open(t);
+    let failure = null;
+    for (const seed of [...Array.from({ length: 40 }, (_, nth) => nth + 1), ...revealingOfTargets]) {
+      failure ??= await simulation.run(drawTargets(seed));
+    }
+    t.equal(failure && describe(await shrink(simulation, failure)), null);
+  },
+);

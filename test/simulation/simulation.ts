@@ -3,10 +3,12 @@ import type { Test } from 'tap';
 import { type Claims, useClaims } from '../support/claims.ts';
 import { Violation } from './invariants.ts';
 import type { Scenario } from './scenario.ts';
+import type { TargetScenario } from './targets/scenario.ts';
+import { type Tampering, TargetWorld } from './targets/world.ts';
 import { World } from './world.ts';
 
 export interface Failure {
-  readonly scenario: Scenario;
+  readonly scenario: Scenario | TargetScenario;
   readonly violation: Violation;
   readonly trace: readonly string[];
 }
@@ -36,15 +38,16 @@ export class Simulation {
   }
 
   /** null: every invariant held. */
-  async run(scenario: Scenario): Promise<Failure | null> {
+  async run(scenario: Failure['scenario'], tampering: Tampering = {}): Promise<Failure | null> {
     await this.#empty();
-    const world = new World(this.store, scenario);
+    const world =
+      'troubles' in scenario ? new TargetWorld(this.store, scenario, tampering) : new World(this.store, scenario);
     try {
       await world.run();
       return null;
     } catch (error) {
       const violation = error instanceof Violation ? error : new Violation('no error', String(error));
-      return { scenario, violation, trace: world.trace };
+      return { scenario, violation, trace: world.fleet.trace };
     }
   }
 

@@ -1,0 +1,71 @@
+/** Deliberate faults, one for each invariant of targets. They change what Sluice is told, and so fit any controller. */
+import type { Promised } from '../invariants.ts';
+import type { Failure, Simulation } from '../simulation.ts';
+import { drawTargets } from './draw.ts';
+import type { TargetScenario } from './scenario.ts';
+import type { Tampering } from './world.ts';
+
+interface TargetFault extends Tampering {
+  readonly name: string;
+  readonly breaks: Promised;
+  /** Other scenarios hardly show it, and are not run. */
+  suits(scenario: TargetScenario): boolean;
+}
+
+export const targetFaults: readonly TargetFault[] = [
+  {
+    name: 'an account with its own origin is no target',
+    breaks: 'targets are separate',
+    suits: ({ limits, troubles }) => !('each' in limits) && troubles.some(({ at }) => at.startsWith('account')),
+    stored: (scenario) => ({
+      ...scenario,
+      accounts: Object.fromEntries(
+        Object.entries(scenario.accounts).map(([key, { base_url: _, ...rest }]) => [key, rest]),
+      ),
+    }),
+  },
+  {
+    name: 'each throttle counts as the first of its job',
+    breaks: 'a bad job stops no other',
+    suits: ({ events, troubles }) => troubles.length === 0 && events.some(({ bad }) => bad?.retryAfterS !== undefined),
+    row: (row) => (row.throttle === null ? row : { ...row, outcome: 'rejected' }),
+  },
+  {
+    name: 'no failure counts towards an outage',
+    breaks: 'an outage fails one job',
+    suits: hasOutage,
+    row: (row) => ({ ...row, outage: null }),
+  },
+  {
+    name: 'an outage repeats a job with one attempt',
+    breaks: 'sent at most once',
+    suits: (scenario) => hasOutage(scenario) && scenario.events.some(({ once }) => once),
+    row: (row) => (row.outage === null ? row : { ...row, mayHaveHadEffect: false }),
+  },
+  {
+    name: 'a cooldown lasts nine tenths of Retry-After',
+    breaks: 'Retry-After holds',
+    suits: ({ troubles }) => troubles.some(({ kind }) => kind === 'throttle'),
+    row: (row) =>
+      row.throttle?.delayMs ? { ...row, throttle: { ...row.throttle, delayMs: 0.9 * row.throttle.delayMs } } : row,
+  },
+];
+
+/** The first run that breaks the fault's own invariant, and passes without the fault. null: there is none. */
+export async function catchFault(
+  simulation: Simulation,
+  fault: TargetFault,
+  mostSeeds: number,
+): Promise<Failure | null> {
+  for (let seed = 1; seed <= mostSeeds; seed += 1) {
+    const scenario = drawTargets(seed);
+    if (!fault.suits(scenario)) continue;
+    const failure = await simulation.run(scenario, fault);
+    if (failure?.violation.promised === fault.breaks && (await simulation.run(scenario)) === null) return failure;
+  }
+  return null;
+}
+
+function hasOutage({ troubles }: TargetScenario): boolean {
+  return troubles.some(({ kind }) => kind === 'outage');
+}

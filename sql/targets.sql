@@ -86,6 +86,7 @@ begin
         select json_build_object(
                  'jobId', r.job_id, 'epoch', r.epoch, 'laneId', r.lane_id, 'seq', r.seq, 'admittedMs', fn.ms_of(r.admitted_at), 'calls', r.calls,
                  'spent', r.attempts_used + r.throttles, 'throttles', r.throttles,
+                 'createdMs', case when r.counted then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
                  'maxAttempts', case when r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
                  'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id) end)
           from lease r),

@@ -6,7 +6,7 @@
 import type { BatchProgress, Outage, SluiceClient } from '../client/index.ts';
 import { SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { Patience } from '../client/patience.ts';
-import { credentialsPath } from '../engine/credentials/credentials-path.ts';
+import { credentialsRequest } from '../engine/credentials/credentials-request.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
 import { failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';
 import type { ProgressView } from './progress-view.ts';
@@ -119,7 +119,7 @@ async function resultOf(client: SluiceClient, batch: BatchProgress, signal: Abor
       ...(partition_key === null
         ? []
         : [
-            `If ${shortMessage(partition_key)} is an account, new credentials continue its jobs: PUT ${credentialsPath(upstream, partition_key)}`,
+            `If ${shortMessage(partition_key)} is an account, new credentials continue its jobs: ${credentialsRequest(upstream, partition_key)}`,
           ]),
     ];
   }

@@ -67,6 +67,23 @@ t.test('without another job the lane waits for one that comes', async (t) => {
   t.same(await keys(store.claim(10)), ['k2']);
 });
 
+t.test('if a job that came after the stop succeeds, the refused jobs get one more call before they fail', async (t) => {
+  const store = await setup(t, 2);
+  await store.settle((await store.claim(2)).jobs, stoppedLane);
+  await store.addJobs({ count: 1, partitionKey: 'a' });
+  await store.settle((await store.claim(10)).jobs);
+  const { jobs } = await store.claim(10);
+  t.equal(jobs.length, 2);
+  await store.settle(jobs.slice(0, 1));
+  await store.settle(jobs.slice(1), stoppedLane);
+  t.same(await store.database.query('select state from sluice.done_jobs order by 1'), [
+    { state: 'failed' },
+    { state: 'succeeded' },
+    { state: 'succeeded' },
+  ]);
+  t.same(await stops(store), []);
+});
+
 t.test('a claim closes such a lane only for a moment while an intake is adding a job', async (t) => {
   const store = await setup(t, 1);
   await store.settle((await store.claim(1)).jobs, stoppedLane);

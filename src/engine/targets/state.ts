@@ -125,6 +125,8 @@ export interface Lease {
   readonly laneId: number;
   readonly seq: number;
   readonly admittedMs: number;
+  /** When the job was accepted. It is read only for calls that may be the try of a stop. */
+  readonly createdMs: number | null;
   /** Of the job's earlier calls. */
   readonly calls: number;
   readonly spent: number;

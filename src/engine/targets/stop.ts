@@ -73,8 +73,10 @@ export function accept(
     return { stop: opens ? { ...stop, later_jobs_pass: true, last_seq: seq - 1 } : stop, failed: [] };
   }
   if (stop === null || call.admittedMs < stop.at) return { stop, failed: [] };
-  // A PUT resumes lanes only after its commit. If this call had the new credentials, it says nothing about the refused jobs.
-  const failed = (lane.credentialsMs ?? 0) > stop.at ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
+  // The credentials may have been corrected since, by a PUT or, before a later submission, by a restart. The refused jobs then get
+  // one more call, unless that would break their order.
+  const mayBeCorrected = (lane.credentialsMs ?? 0) > stop.at || (!lane.isFifo && (call.createdMs ?? 0) > stop.at);
+  const failed = mayBeCorrected ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
   if (token !== null && failed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
   return { stop: null, failed };
 }

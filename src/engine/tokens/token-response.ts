@@ -87,14 +87,14 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
   const waits = wait.kind === 'delay' ? { waitMs: wait.ms } : {};
   if (!refusals.has(code) || status >= 500 || [408, 425, 429].includes(status)) {
     const isNoEndpoint = code === '' && (isRedirect(status) || status === 404 || status === 405);
-    const advice = isNoEndpoint ? '. Correct token_url with PUT' : '';
+    const advice = isNoEndpoint ? '. Correct token_url' : '';
     return { ...delayed(`The token endpoint answered ${said}${advice}`, status), ...waits };
   }
   if (!context.mayRefuse) return { ...delayed(`${unconfirmed} ${said}`, status), ...waits };
   const error =
     deadGrant.has(code) && context.hasConsent
-      ? `The account needs new consent: the token endpoint answered ${said}. PUT credentials with a new refresh_token`
-      : `The token endpoint refused the credentials with ${said}. Correct them with PUT`;
+      ? `The account needs new consent: the token endpoint answered ${said}. Give it a new refresh_token`
+      : `The token endpoint refused the credentials with ${said}. Correct them`;
   return { kind: 'refused', status, error };
 }
 

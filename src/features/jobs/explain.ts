@@ -4,7 +4,7 @@
  * come first. A job that waits only for a free worker slot is runnable.
  */
 
-import { credentialsPath } from '../../engine/credentials/credentials-path.ts';
+import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
 import type { Costs } from '../../engine/items/estimate-cost.ts';
 import type { JobState } from '../../engine/job.ts';
@@ -194,7 +194,7 @@ function heldWait({ reason }: WaitFacts): Wait {
 
 function stopWaits({ stop, token, upstream, partitionKey, batchId }: WaitFacts): Wait[] {
   if (token?.refused) {
-    const detail = `${upstream} gives no token. ${token.error} (PUT ${credentialsPath(upstream, token.account)}, with its other fields)`;
+    const detail = `${upstream} gives no token. ${token.error} (${credentialsRequest(upstream, token.account)})`;
     return [wait('stopped', upstream, { partitionKey, detail })];
   }
   if (stop === null) return [];

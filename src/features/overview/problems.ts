@@ -17,7 +17,7 @@ import {
   stopCause,
   timeOfDay,
 } from '../../engine/conditions/causes.ts';
-import { credentialsPath } from '../../engine/credentials/credentials-path.ts';
+import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
 import { type Difference, describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
 import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
 import { countJobs, countWorkers, instant, slowedPaces } from './glance.ts';
@@ -199,19 +199,16 @@ function notStarting(state: ServiceState, now: Date): Problem[] {
 function stopped(stop: ServiceState['stops'][number]): Problem {
   const { upstream, of_account, refused, message, at, jobs, job_id } = stop;
   const { only } = accountsOf(stop);
-  const path =
-    of_account && only === null
-      ? `${credentialsPath(upstream, null)}/accounts/KEY`
-      : credentialsPath(upstream, of_account ? only : null);
+  const request = credentialsRequest(upstream, of_account ? (only ?? 'KEY') : null);
   return problem({
     kind: 'stopped',
     needs_action: true,
     title: stopCause(stop),
     // The message of a refused token says what to do.
     advice: refused
-      ? `${message} (PUT ${path}, with its other fields).`
+      ? `${message} (${request}).`
       : of_account
-        ? `PUT new credentials to ${path}, with its other fields. The jobs then continue.`
+        ? `Send new credentials with ${request}. The jobs then continue.`
         : 'Correct the credentials, then resume the upstream.',
     since: at,
     jobs,
@@ -235,7 +232,7 @@ function noToken(token: ServiceState['failing_tokens'][number]): Problem {
     needs_action: isLasting(token),
     title: noTokenCause(token),
     advice: isLasting(token)
-      ? `It has tried ${failures} times and keeps trying. Check the provider's status, and PUT new credentials if their token_url is wrong.`
+      ? `It has tried ${failures} times and keeps trying. Check the provider's status, and correct the token_url if it is wrong.`
       : 'No action is needed. Sluice tries again, and jobs without a token wait.',
     upstream,
     partition_key: only,

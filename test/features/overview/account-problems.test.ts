@@ -58,9 +58,9 @@ t.test('a refused grant names the account and the request that repairs it', asyn
   const { account, read } = await setup(t);
   const job = await account('a/b', refused);
   const path = '/admin/upstreams/api/accounts/a%2Fb';
-  t.match((await read(`${job}/explain`)).waiting_on, [{ kind: 'stopped', detail: `PUT ${path}` }]);
+  t.match((await read(`${job}/explain`)).waiting_on, [{ kind: 'stopped', detail: `PATCH ${path}` }]);
   t.match((await read('/admin/overview')).problems, [
-    { kind: 'stopped', partition_key: 'a/b', advice: `${path}, with its other fields` },
+    { kind: 'stopped', partition_key: 'a/b', advice: `(PATCH ${path})` },
   ]);
   for (const key of ['c', 'd', 'e']) await account(key, refused);
   const title = 'api gives no token for 4 accounts, such as e, d, c.';

@@ -103,7 +103,7 @@ begin
   if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, gate, p_now)); end if;
   if not m.has_targets then return gate; end if;
   if m.has_hosts then select r.scope, r.host into v_scope, v_host from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r; end if;
-  gate := fn.both(gate, fn.judge_targets(g, v_scope, v_host, fn.partition_scope(l.partition_key), p_now));
+  gate := fn.both(gate, fn.judge_targets(g, v_scope, v_host, fn.partition_scope(l.partition_key), p_now, l.id));
   if m.pace_mode is not null and not (m.is_paced and v_scope = '') then
     gate := fn.both(gate, fn.judge_pace(m, v_scope, p_now, p_wanted_ms));
   end if;

@@ -1,7 +1,8 @@
 -- The gates of targets and stops. They only read what the controller has stored (targets.sql).
 
 -- The rows with these keys (fn.target_keys). A claim judges once what all lanes of a group share, and the rest for each lane.
-create function fn.judge_targets(g sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz) returns fn.gate
+create function fn.judge_targets(g sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz,
+  p_lane bigint default null) returns fn.gate
 language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
@@ -17,6 +18,10 @@ begin
     end if;
     if t.kind = 'upstream' and t.failed_job is not null and p_scope <> '' then gate := fn.both(gate, fn.yield_probe(g, p_scope, p_now)); end if;
     continue when t.ramp is null and t.quota_until is null;
+    if t.ramp = 1 and t.kind <> 'host' and fn.recheck_at(t.until) > p_now and fn.leaves_probe(t, g, p_lane) then
+      gate := fn.both(gate, fn.closed_gate(fn.recheck_at(t.until), 'probing', t.name));
+      continue;
+    end if;
     -- After a cooldown, or near the end of the upstream's quota, only a few calls may be in flight.
     if not fn.try_lock_target(t.kind, t.name, t.partition_key) then return fn.busy_gate(); end if;
     gate.calls := least(gate.calls, fn.probes_left(t));
@@ -30,6 +35,21 @@ begin
     if gate.calls < 1 then gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'probing', t.name)); end if;
   end loop;
   return gate;
+end $$;
+
+-- Whether this lane could probe only with the job that caused the cooldown, while another lane has a job. p_lane null: the group.
+create function fn.leaves_probe(t sluice.targets, g sluice.lane_groups, p_lane bigint) returns boolean language plpgsql stable as $$
+declare
+  v_lane bigint := (select j.lane_id from sluice.jobs j join sluice.lanes l on l.id = j.lane_id where j.id = t.job_id and l.group_id = g.id);
+begin
+  if v_lane is null or v_lane <> p_lane or not g.fifo and fn.has_other_job(v_lane, array[t.job_id]) then return false; end if;
+  return exists (
+    select from unnest(case t.kind when 'limit' then fn.groups_under(array[t.name::text collate "default"])
+                                   else array(select x.id from sluice.lane_groups x where x.upstream = t.name) end) x (id)
+     cross join lateral (select y.id from sluice.lanes y where y.group_id = x.id and t.partition_key = '' and y.closed_by is distinct from 'empty'
+                         union all select y.id from sluice.lanes y
+                                    where y.group_id = x.id and t.partition_key <> '' and y.partition_key = btrim(t.partition_key)) l
+     where l.id <> v_lane and (p_lane is not null or x.id <> g.id) and fn.has_other_job(l.id, '{}'));
 end $$;
 
 -- A target that has failed leaves the probe of its host to those that have not, for a moment.

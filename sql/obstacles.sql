@@ -7,6 +7,9 @@ create function fn.obstacles(p_kind text, p_name text, p_keys text[], p_tenant t
 language plpgsql stable as $$
 declare
   v_scopes text[] := case when p_keys is not null then '{""}'::text[] || array(select fn.partition_scope(k) from unnest(p_keys) k) end;
+  -- All these partitions are accounts with an origin of their own, so the cooldown of the upstream holds none of them.
+  v_have_hosts boolean := p_kind = 'upstream' and coalesce(p_keys, '{}') <> '{}'
+                          and not exists (select from unnest(p_keys) k cross join lateral fn.route_of(p_name, '{}', k) r where r.host = '');
   v_busy boolean;
 begin
   if p_kind = 'service' then
@@ -35,6 +38,7 @@ begin
              coalesce(x.until <= p_now and x.ramp > 1, false) as answered, x.reason, x.status, x.header
         from (select * from fn.cooldowns() y
                where y.kind = p_kind and y.name = p_name collate "C" and (v_scopes is null or y.partition_key collate "C" = any (v_scopes))
+                 and not (y.partition_key = '' and v_have_hosts)
                  and (y.until > p_now or y.ramp is not null) order by y.partition_key limit 1000) x
        order by x.until <= p_now, x.partition_key <> '', x.until desc limit 1) c;
   if p_kind = 'limit' then

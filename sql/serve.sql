@@ -25,6 +25,7 @@ declare
   -- Prefetched jobs show that the calls are fast.
   shares_slots boolean := m.has_targets and (slow_slots is not null or fn.count_of(c.prefetching, g.id) = 0);
   is_slow boolean;
+  shares_probes boolean := false;
   front float8;  -- the lowest time of the lanes that were served and have more jobs
 begin
   r := row('{}', p_windows, array_fill(0, array[cardinality(p_windows)]), 0, false, false, false, 0, null, null, '{}', c.lanes, slow_slots < 1);
@@ -63,9 +64,9 @@ begin
     l := lanes[i];
     a.jobs := p_jobs - cardinality(r.picks);
     a.bytes := c.bytes - r.bytes;
-    -- Under a pace, the next turn judges when the calls of the next lane start.
+    -- The next turn judges when the paced calls of the next lane start, and how many probes are left for it.
     if a.jobs < 1 or a.bytes <= 0 or l.virtual_time > front or i > 1 and fn.is_over_budget(r.windows, r.costs)
-       or gate.starts_at is not null and r.picks <> '{}' then
+       or gate.starts_at is not null and r.picks <> '{}' or shares_probes then
       r.has_more := true;
       exit;
     end if;
@@ -94,6 +95,7 @@ begin
         if is_slow then slow_slots := slow_slots - cardinality(t.picks); end if;
       end if;
       r.tracks_in_flight := r.tracks_in_flight or t.tracks_in_flight;
+      if m.has_hosts and t.tracks_in_flight then shares_probes := fn.shares_probes(l.id); end if;
       for w in 1 .. cardinality(p_windows) loop
         r.windows[w] := fn.charge(r.windows[w], p_now_us, gate.permit_ms, t.costs[w], cardinality(t.picks));
         r.costs[w] := r.costs[w] + t.costs[w];

@@ -31,6 +31,13 @@ begin
   return exists (select from sluice.ready_jobs r where r.lane_id = p_lane and r.job_id <> all (p_jobs));
 end $$;
 
+-- Whether a lane that sends one call at a time has had such a call refused.
+create function fn.has_refused_try(p_lane bigint) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.stops s join sluice.attempts a on a.job_id = any (s.suspects)
+                  where s.lane_id = p_lane and s.state = 'resumed' and a.started_at > s.at and a.outcome = 'rejected' and a.charged = 'none');
+end $$;
+
 -- Whether this job is later than the stop, and has other headers than the refused job.
 create function fn.passes_stop(s sluice.stops, p_job uuid) returns boolean language plpgsql stable as $$
 begin

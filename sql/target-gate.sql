@@ -89,6 +89,13 @@ begin
             from sluice.running_jobs j where j.counted and j.group_id = any (v_groups) and j.lane_id = any (v_lanes));
 end $$;
 
+-- Whether other lanes use the same probes or quota. fn.probes_left sees the calls of a turn only after it has ended.
+create function fn.shares_probes(p_lane bigint) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from fn.targets_over(array[p_lane]) t
+                  where (t.kind = 'host' or t.partition_key = '') and (t.ramp is not null or t.quota_until is not null));
+end $$;
+
 -- Where a claim looks for the next probe. Jobs that have failed may always fail, so it prefers a job that was never called.
 -- Bad jobs come in runs, so it tries the last job first. Then it searches from a random place, and from the head of the lane.
 -- Without such a job, it returns the random place.

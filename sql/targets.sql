@@ -88,7 +88,7 @@ begin
                  'spent', r.attempts_used + r.throttles, 'throttles', r.throttles,
                  'createdMs', case when r.counted then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
                  'maxAttempts', case when r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
-                 'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id) end)
+                 'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id, r.calls) end)
           from lease r),
       'lanes', array(select fn.lane_state(x.id, x.is_refused, p_jobs, v_now) from lane x),
       'targets', array(select distinct on (t.name, t.partition_key, t.kind) t from (select array_agg(x.id) as ids from lane x) y
@@ -99,15 +99,16 @@ create function fn.ms_of(t timestamptz) returns float8 language sql immutable as
   select fn.us_of(t) / 1000::float8
 $$;
 
--- The first refusal of each kind since the job was accepted, or since a person retried it.
-create function fn.first_refusals(p_job uuid) returns json language plpgsql stable as $$
+-- The first refusal of each kind since the job was accepted, or since a person retried it. A stop counts only if it was the
+-- job's last call: after another response, the credentials have ended again. p_calls: its earlier calls.
+create function fn.first_refusals(p_job uuid, p_calls int) returns json language plpgsql stable as $$
 begin
   return (
     select json_object_agg(x.kind, json_build_object('number', x.number, 'status', x.status, 'wasSent', x.sent_at is not null,
                                                      'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at)))
       from (select distinct on (k.kind) k.kind, a.* from sluice.attempts a
              cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
-                                             when a.outcome = 'rejected' and a.charged = 'none' then 'stop'
+                                             when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls then 'stop'
                                              when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
              where a.job_id = p_job and k.kind is not null
                and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')
@@ -127,23 +128,23 @@ begin
              'statedRate', case when p_is_refused or exists (select from fn.target('upstream', g.upstream, r.scope))
                                 then fn.stated_rate(g, r.scope) end,
              'movedMs', fn.ms_of(greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)),
-             'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at, u.updated_at)),
+             'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at, u.updated_at, case when t.fetched_at <= p_now then t.fetched_at end)),
              'stop', s.stop, 'stopVersion', s.version,
              'hasUntried', p_is_refused and (fn.is_oauth(a) or fn.is_oauth(own))
                            and (fn.has_other_job(l.id, coalesce((s.stop).refused, '{}'))
                                 or exists (select from sluice.running_jobs j where j.lane_id = l.id and j.job_id <> all (p_jobs))),
              'hasUncalled', p_is_refused and exists (select from (select j.calls - j.throttles as calls from sluice.ready_jobs j where j.lane_id = l.id
                                                                    order by j.rank, j.seq limit 100) y where y.calls = 0),
-             'token', case when fn.is_oauth(a) or fn.is_oauth(own) then (
-               select json_build_object('upstream', t.upstream, 'partition_key', t.partition_key, 'version', t.version,
-                                        'isFetching', t.lease_id is not null, 'isDropped', t.access_token is null,
-                                        'isNew', coalesce(t.trial_until > p_now, false), 'isUnproven', t.trial_until is not null,
-                                        'quietUntilMs', fn.ms_of(t.quiet_until))
-                 from fn.token_of(g.upstream, l.partition_key) t where t.upstream is not null) end)
+             'token', case when t.upstream is not null then
+               json_build_object('upstream', t.upstream, 'partition_key', t.partition_key, 'version', t.version,
+                                 'isFetching', t.lease_id is not null, 'isDropped', t.access_token is null,
+                                 'isNew', coalesce(t.trial_until > p_now, false), 'isUnproven', t.trial_until is not null,
+                                 'quietUntilMs', fn.ms_of(t.quiet_until)) end)
       from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id join sluice.upstreams u on u.name = g.upstream
      cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
       left join sluice.accounts a on a.upstream = g.upstream and a.partition_key = nullif(l.partition_key, '')
       left join sluice.accounts own on own.upstream = g.upstream and own.partition_key = ''
+      left join lateral (select * from fn.token_of(g.upstream, l.partition_key) where fn.is_oauth(a) or fn.is_oauth(own) offset 0) t on true
       left join lateral (select x as stop, x.xmin::text as version from sluice.stops x where x.lane_id = l.id) s on true
      where l.id = p_lane);
 end $$;

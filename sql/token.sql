@@ -57,6 +57,10 @@ declare
   was_usable boolean := fn.is_usable(t, p_now);
   v_job uuid;
 begin
+  -- The refresh may have ended the old token. Further tries would only be refused, as fast as the API answers.
+  if was_usable and t.lease_id is not null and fn.has_refused_try(l.id) then
+    return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key);
+  end if;
   if t.upstream is null or was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
   select r.job_id into v_job from sluice.ready_jobs r where r.lane_id = l.id order by r.rank, r.seq limit 1;
   if not found then return fn.open_gate(); end if;

@@ -43,8 +43,9 @@ UPDATE "sluice"."stops" SET "refused" = ARRAY["job_id"];--> statement-breakpoint
 INSERT INTO "sluice"."targets" (kind, name, partition_key, until, ramp, in_row, reason, status, header, job_id, at, outage_since,
                                 quota_left, quota_size, quota_until, quota_at, quota_from, memory)
 SELECT DISTINCT ON (c.name, k.partition_key, k.kind) k.kind, c.name, k.partition_key, c.until, c.ramp, c.in_row, c.reason, c.status,
-       c.header, c.job_id, c.at, c.outage_since, c.quota_left, c.quota_size, CASE WHEN k.kind <> 'host' THEN c.quota_until END, c.quota_at,
-       c.quota_from, CASE WHEN c.ramp = 1 AND k.kind = 'upstream'
+       c.header, c.job_id, c.at, c.outage_since, c.quota_left, c.quota_size,
+       CASE WHEN k.kind <> 'host' AND c.quota_left IS NOT NULL THEN c.quota_until END, c.quota_at, c.quota_from,
+       CASE WHEN c.ramp = 1 AND k.kind = 'upstream'
                           THEN jsonb_build_object('unproven', ARRAY[0, date_part('epoch', c.at) * 1000]) ELSE '{}' END
   FROM "sluice"."cooldowns" c CROSS JOIN LATERAL (
     SELECT c.kind, c.partition_key WHERE NOT (c.kind = 'upstream' AND c.partition_key = '' AND c.reason = 'outage'

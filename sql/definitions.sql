@@ -63,6 +63,9 @@ begin
   if v_groups = '{}' then return '{}'; end if;
   perform fn.wake_all(v_groups);
   perform from sluice.lane_groups g where g.id = any (v_groups) order by g.id for no key update;
+  perform fn.carry_throttles(g.upstream, g.partition_limits = '{}')
+     from sluice.lane_groups g cross join lateral fn.coverage_of(g.queue, g.upstream) c
+    where g.id = any (v_groups) and (g.partition_limits = '{}') <> (c.partition_limits = '{}');
   update sluice.lane_groups g
      set (fifo, shared_limits, partition_limits, process_limits, counted, closed_by, closed_name, opens_at) =
          (select c.*, case when c.paused_by is null then least(g.opens_at, fn.at_us(fn.clock_us())) else 'infinity' end

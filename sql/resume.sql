@@ -39,7 +39,8 @@ begin
   -- A limit that an operator has closed has no job_id, and stays closed.
   update sluice.targets t
      set version = txid_current(), in_row = 0, until = v_now, quota_until = null,
-         ramp = case when t.until > v_now or t.ramp is not null or t.quota_until is not null then 1 end,
+         ramp = case when t.until > v_now or t.ramp is not null or t.quota_until is not null and t.kind <> 'host' then 1 end,
+         reason = coalesce(nullif(t.reason, ''), 'quota'), at = case t.reason when '' then v_now else t.at end,
          per_second = null, pace_since = null, pace_status = null, pace_until = null, last_start_at = null, memory = t.memory - 'pace'
    where t.name = any (v_limits || p_upstream) and (p_partition is null or t.partition_key = p_partition)
      and case t.kind when 'limit' then t.name = any (v_limits) and t.job_id is not null else t.name = p_upstream end;

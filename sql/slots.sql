@@ -126,7 +126,7 @@ begin
   if v_slow is null or not m.has_targets then return null; end if;
   return greatest(1, floor(c.upstream_slots * (v_slow ->> 'share')::float8)) - (
     select coalesce(sum((x.value ->> 0)::int), 0) from jsonb_each(c.lanes) x
-      join sluice.lanes l on l.id = any (array[x.key::bigint]) join sluice.lane_groups g on g.id = any (array[l.group_id])
+      cross join lateral fn.lanes_by_id(array[x.key::bigint]) l join sluice.lane_groups g on g.id = any (array[l.group_id])
      where g.upstream = (m.lane_group).upstream and fn.is_slow(l.id, l.call_s, v_slow, c.lanes));
 end $$;
 

@@ -53,12 +53,14 @@ begin
            where r.lane_id = s.lane_id and r.seq > s.last_seq and fn.passes_stop(s, r.job_id) order by r.rank, r.seq limit 1);
 end $$;
 
--- The state that the API reports. If no other job can try, the lane waits for a person, and so counts as stopped.
+-- The state that the API reports. If no other job with the same credentials can try, the lane waits for a person, and so counts
+-- as stopped.
 create function fn.reported_stop_state(s sluice.stops) returns text language plpgsql stable as $$
+declare
+  v_next uuid;
 begin
-  if s.state = 'asking' and fn.has_other_job(s.lane_id, '{}') and not fn.has_other_job(s.lane_id, s.refused)
-     and not exists (select 1 from sluice.running_jobs r where r.lane_id = s.lane_id) then
-    return 'stopped';
-  end if;
-  return s.state;
+  if s.state <> 'asking' or not fn.has_other_job(s.lane_id, '{}') then return s.state; end if;
+  select r.job_id into v_next from sluice.ready_jobs r where r.lane_id = s.lane_id and r.job_id <> all (s.refused) order by r.rank, r.seq limit 1;
+  if found and not fn.passes_stop(s, v_next) or exists (select from sluice.running_jobs r where r.lane_id = s.lane_id) then return s.state; end if;
+  return 'stopped';
 end $$;

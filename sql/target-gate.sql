@@ -40,13 +40,15 @@ end $$;
 -- Whether this lane could probe only with the job that caused the cooldown, while another lane has a job. p_lane null: the group.
 create function fn.leaves_probe(t sluice.targets, g sluice.lane_groups, p_lane bigint) returns boolean language plpgsql stable as $$
 declare
-  v_lane bigint := (select j.lane_id from sluice.jobs j join sluice.lanes l on l.id = j.lane_id where j.id = t.job_id and l.group_id = g.id);
+  v_lane bigint := (select j.lane_id from sluice.jobs j cross join lateral fn.lanes_by_id(array[j.lane_id]) l
+                     where j.id = t.job_id and l.group_id = g.id);
 begin
   if v_lane is null or v_lane <> p_lane or not g.fifo and fn.has_other_job(v_lane, array[t.job_id]) then return false; end if;
   return exists (
     select from unnest(case t.kind when 'limit' then fn.groups_under(array[t.name::text collate "default"])
                                    else array(select x.id from sluice.lane_groups x where x.upstream = t.name) end) x (id)
-     cross join lateral (select y.id from sluice.lanes y where y.group_id = x.id and t.partition_key = '' and y.closed_by is distinct from 'empty'
+     cross join lateral (select y.id from sluice.lanes y where y.group_id = x.id and t.partition_key = '' and y.closed_by is null
+                         union all select y.id from sluice.lanes y where y.group_id = x.id and t.partition_key = '' and y.closed_by <> 'empty'
                          union all select y.id from sluice.lanes y
                                     where y.group_id = x.id and t.partition_key <> '' and y.partition_key = btrim(t.partition_key)) l
      where l.id <> v_lane and (p_lane is not null or x.id <> g.id) and fn.has_other_job(l.id, '{}'));
@@ -76,7 +78,7 @@ begin
   else
     v_lanes := array(
       select l.id from (select distinct j.lane_id from sluice.running_jobs j where j.counted and j.group_id = any (v_groups)) j
-        join sluice.lanes l on l.id = any (array[j.lane_id]) join sluice.lane_groups g on g.id = any (array[l.group_id])
+        cross join lateral fn.lanes_by_id(array[j.lane_id]) l join sluice.lane_groups g on g.id = any (array[l.group_id])
        cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
        where t.partition_key = case t.kind when 'upstream' then r.scope when 'host' then r.host else '' end);
   end if;

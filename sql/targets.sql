@@ -38,14 +38,18 @@ create function fn.target(p_kind text, p_name text, p_partition text) returns se
   select * from sluice.targets t where t.name = p_name collate "C" and t.partition_key = p_partition collate "C" and t.kind = p_kind offset 0
 $$;
 
+-- A join with its groups could otherwise read all their lanes, if the statistics are old.
+create function fn.lanes_by_id(p_lanes bigint[]) returns setof sluice.lanes language sql stable as $$
+  select * from sluice.lanes l where l.id = any (p_lanes) offset 0
+$$;
+
 -- The rows that these lanes obey. A row can occur several times.
 create function fn.targets_over(p_lanes bigint[]) returns setof sluice.targets language sql stable as $$
-  select t.* from sluice.lanes l join sluice.lane_groups g on g.id = any (array[l.group_id])
+  select t.* from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
    cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
    cross join lateral fn.target_keys(g.upstream, r.scope, r.host, g.shared_limits || g.partition_limits,
                                      array['', fn.partition_scope(l.partition_key)]) k
    cross join lateral fn.target(k.kind, k.name, k.partition_key) t
-   where l.id = any (p_lanes)
 $$;
 
 -- The rows as the API shows them: an outage of the upstream's own host is one of the whole upstream.
@@ -65,9 +69,9 @@ begin
   if exists (select from fn.targets_over(p_lanes)) or exists (select from sluice.stops s where s.lane_id = any (p_lanes)) then return true; end if;
   if p_quota is not null and p_quota < (select sum(w.concurrency) from sluice.workers w) then return true; end if;
   if not p_has_tokens then return false; end if;
-  return exists (select from sluice.lanes l join sluice.lane_groups g on g.id = any (array[l.group_id])
+  return exists (select from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
                    join sluice.tokens t on t.upstream = g.upstream and t.partition_key = any (array['', l.partition_key])
-                  where l.id = any (p_lanes) and t.trial_until is not null);
+                  where t.trial_until is not null);
 end $$;
 
 -- State (src/engine/targets/state.ts) for these jobs, as far as the worker still has them. p_refused: those that were refused.
@@ -87,6 +91,7 @@ begin
                  'jobId', r.job_id, 'epoch', r.epoch, 'laneId', r.lane_id, 'seq', r.seq, 'admittedMs', fn.ms_of(r.admitted_at), 'calls', r.calls,
                  'spent', r.attempts_used + r.throttles, 'throttles', r.throttles,
                  'createdMs', case when r.counted then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
+                 'passesStop', case when r.counted then (select fn.passes_stop(s, r.job_id) from sluice.stops s where s.lane_id = r.lane_id) end,
                  'maxAttempts', case when r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
                  'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id, r.calls) end)
           from lease r),
@@ -140,13 +145,13 @@ begin
                                  'isFetching', t.lease_id is not null, 'isDropped', t.access_token is null,
                                  'isNew', coalesce(t.trial_until > p_now, false), 'isUnproven', t.trial_until is not null,
                                  'quietUntilMs', fn.ms_of(t.quiet_until)) end)
-      from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id join sluice.upstreams u on u.name = g.upstream
+      from fn.lanes_by_id(array[p_lane]) l join sluice.lane_groups g on g.id = any (array[l.group_id])
+      join sluice.upstreams u on u.name = any (array[g.upstream])
      cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
       left join sluice.accounts a on a.upstream = g.upstream and a.partition_key = nullif(l.partition_key, '')
       left join sluice.accounts own on own.upstream = g.upstream and own.partition_key = ''
       left join lateral (select * from fn.token_of(g.upstream, l.partition_key) where fn.is_oauth(a) or fn.is_oauth(own) offset 0) t on true
-      left join lateral (select x as stop, x.xmin::text as version from sluice.stops x where x.lane_id = l.id) s on true
-     where l.id = p_lane);
+      left join lateral (select x as stop, x.xmin::text as version from sluice.stops x where x.lane_id = l.id) s on true);
 end $$;
 
 -- ---------------------------------------------------------------------------------------------- storing
@@ -163,7 +168,7 @@ declare
       from jsonb_to_recordset(p -> 'targets') t (kind text, name text, partition_key text, holds_calls boolean)
     union all
     select row('upstream', g.upstream, fn.partition_scope(l.partition_key), false)::fn.needed_lock
-      from jsonb_to_recordset(p -> 'stops') s (lane_id bigint) join sluice.lanes l on l.id = any (array[s.lane_id])
+      from jsonb_to_recordset(p -> 'stops') s (lane_id bigint) cross join lateral fn.lanes_by_id(array[s.lane_id]) l
       join sluice.lane_groups g on g.id = any (array[l.group_id])
     union all
     select row('upstream', u, null, false)::fn.needed_lock from unnest(p_shared) u);
@@ -241,7 +246,10 @@ end $$;
 -- Returns to an unfinished job the attempts that it has spent since this call.
 create function fn.give_back_attempts(p_job uuid, p_first_call int) returns void language plpgsql as $$
 declare
-  spent int := (select count(*) from sluice.attempts a where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt');
+  -- A retry by a person has given the earlier ones back.
+  v_since timestamptz := coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity');
+  spent int := (select count(*) from sluice.attempts a
+                 where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt' and a.started_at >= v_since);
 begin
   if spent = 0 then return; end if;
   update sluice.running_jobs r set attempts_used = r.attempts_used - spent
@@ -256,7 +264,8 @@ begin
                       where j.id = p_job for no key update of x skip locked);
   end if;
   if found then
-    update sluice.attempts a set charged = 'none' where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt';
+    update sluice.attempts a set charged = 'none'
+     where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt' and a.started_at >= v_since;
   end if;
 end $$;
 
@@ -283,15 +292,30 @@ language sql as $$
    where t.until < excluded.until
 $$;
 
+-- A limit by partition has begun or ceased to cover a group of this upstream, so its jobs have other targets. A throttle of the old
+-- ones still holds: for the whole host, or for the whole upstream.
+create function fn.carry_throttles(p_upstream text, p_to_partitions boolean) returns void language sql as $$
+  insert into sluice.targets as x (kind, name, version, until, ramp, reason, status, header, job_id, at)
+  select case when p_to_partitions then 'host' else 'upstream' end, t.name, txid_current(), t.until, 1, t.reason, t.status, t.header, t.job_id, t.at
+    from sluice.targets t
+   where t.name = p_upstream and t.kind = 'upstream' and (t.partition_key = '') = p_to_partitions and t.until > fn.at_us(fn.clock_us())
+     and t.reason <> 'outage' and (select r.host from fn.route_of(p_upstream, '{}', btrim(t.partition_key)) r) = ''
+   order by t.until desc limit 1
+      on conflict (name, partition_key, kind) do update
+     set version = excluded.version, until = excluded.until, ramp = 1, reason = excluded.reason, status = excluded.status,
+         header = excluded.header, job_id = excluded.job_id, at = excluded.at
+   where x.until < excluded.until
+$$;
+
 -- If an upstream was not called lately, its quota is unknown until the first response. So at first, only one call may be in
 -- flight. The number doubles after each second without a response. Under "auto", the upstream may report no quota at all, so the
--- wait is half a second at most.
+-- wait is half a second at most. The row is that of the host, so that all its targets obey it.
 create function fn.expect_quota(p_upstreams text[]) returns void language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
 begin
   insert into sluice.targets (kind, name, quota_size, quota_until, quota_at, quota_from)
-  select 'upstream', u.name, 2147483647,
+  select 'host', u.name, 2147483647,
          v_now + case when u.definition ->> 'rate_headers' = 'auto' then interval '0.5 seconds' else interval '10 seconds' end, v_now, v_now
     from sluice.upstreams u where u.name = any (p_upstreams) and u.definition ->> 'rate_headers' <> 'off'
       on conflict do nothing;

@@ -90,7 +90,11 @@ t.test('every variable is taken', async (t) => {
     directUrl: 'postgres://db:5433/sluice',
     proxies: {
       http: undefined,
-      https: { origin: 'http://proxy:3128', authorization: `Basic ${btoa('me:pw')}` },
+      https: {
+        origin: 'http://proxy:3128',
+        authorization: `Basic ${btoa('me:pw')}`,
+        secrets: ['Basic bWU6cHc=', 'bWU6cHc', 'me:pw', 'pw'],
+      },
       exceptions: ['db'],
     },
     dataDir: '/var/lib/x',

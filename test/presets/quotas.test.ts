@@ -25,6 +25,7 @@ for (const [name, { quotas, jobs, seconds, latencyMs = 200, answer }] of Object.
     for (const added of jobs) await store.addJobs({ upstream: upstream!, ...added });
 
     const api = new SimulatedApi(quotas);
+    await store.database.query('update sluice.workers set concurrency = 500');
     await runInItsTime(store, api, {
       seconds,
       slots: 500,

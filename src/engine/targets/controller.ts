@@ -38,8 +38,16 @@ export interface Reaction {
 }
 
 export function react(state: State, rows: readonly SettleRow[], random: () => number): Reaction {
-  const lanes = new Map(state.lanes.map((lane) => [lane.id, lane]));
   const leases = new Map(state.leases.map((lease) => [`${lease.jobId}/${lease.epoch}`, lease]));
+  // Jobs that go back unstarted are ready after this settle.
+  const refilled = new Set(
+    rows
+      .filter(({ laneId }) => laneId === undefined)
+      .map(({ jobId, epoch }) => leases.get(`${jobId}/${epoch}`)?.laneId),
+  );
+  const lanes = new Map(
+    state.lanes.map((lane) => [lane.id, { ...lane, hasUntried: lane.hasUntried || refilled.has(lane.id) }]),
+  );
   const placed = rows.map((row): Call | undefined => {
     const lease = leases.get(`${row.jobId}/${row.epoch}`);
     return lease === undefined || row.laneId === undefined
@@ -88,7 +96,7 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     if (inOutage === null && row.answeredWithoutThrottle) {
       for (const level of [target, host, ...lane.limits.map((limit) => targets.get(limit))]) grow(level, call);
     }
-    if (row.quota !== null) noteQuota(target, call, state.slots);
+    if (row.quota !== null) noteQuota(target, host, call, state.slots);
   }
   for (const call of current) {
     const isInOutage = excused.has(call.jobId) || down.has(targets.ofLane(call.lane));

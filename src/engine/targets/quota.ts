@@ -11,13 +11,11 @@ const longestPermitMs = 1_000;
 const largestInteger = 2 ** 31 - 1;
 
 /** @param slots of the fleet. A larger quota holds no call back. */
-export function noteQuota(target: Target, { row, nowMs, admittedMs, jobId }: Call, slots: number): void {
+export function noteQuota(target: Target, host: Target, { row, nowMs, admittedMs, jobId }: Call, slots: number): void {
   const { calls, size, resetMs, header } = row.quota!;
-  // A success without a quota ends only the wait for the first response (`fn.expect_quota`).
-  if (resetMs === 0) {
-    if (target.quota_left === null) target.quota_until = null;
-    return;
-  }
+  // The wait for the first response (`fn.expect_quota`) also ends with a success that reports no quota.
+  host.quota_until = null;
+  if (resetMs === 0) return;
   if (target.quota_until === null && calls >= slots) return;
   // The upstream may have processed this call before the call that reported less quota.
   const isOlder = (target.quota_until ?? 0) > nowMs && admittedMs < (target.quota_at ?? 0);

@@ -67,7 +67,7 @@ export interface Stop {
   suspects: readonly string[];
   tries: number;
   /** The stop holds the batches of these jobs. The database derives `last_seq` from them. */
-  holds?: readonly string[];
+  holds?: readonly string[] | undefined;
 }
 
 export interface Token {
@@ -96,7 +96,7 @@ export interface Lane {
   /** Calls per second that the limits allow; null: they state none. */
   readonly statedRate: number | null;
   readonly maxAttempts: number;
-  /** When its address or idempotency header, and when its account or upstream, last changed. */
+  /** When its address or idempotency header, and when its account, upstream or token, last changed. */
   readonly movedMs: number | null;
   readonly credentialsMs: number | null;
   readonly stop: Stop | null;
@@ -127,6 +127,8 @@ export interface Lease {
   readonly admittedMs: number;
   /** When the job was accepted. It is read only for calls that may be the try of a stop. */
   readonly createdMs: number | null;
+  /** It is later than the batches that the stop holds, and has other headers. */
+  readonly passesStop: boolean | null;
   /** Of the job's earlier calls. */
   readonly calls: number;
   readonly spent: number;

@@ -41,9 +41,9 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   const asking =
     stop?.state === 'asking' ? stop : { ...resumed(stop, call, nowMs), ...evidenceOf(call), state: 'asking' as const };
   const tries = asking.tries + Number(isTry && asking === stop);
-  const next = { ...asking, refused: [...asking.refused, jobId], tries };
-  if (token === null || token.isNew)
-    return tries === 0 ? next : { ...next, state: 'stopped', holds: [next.job_id, jobId] };
+  const holds = asking.refused.length > 0 && { holds: [asking.job_id, jobId] };
+  const next = { ...asking, ...holds, refused: [...asking.refused, jobId], tries };
+  if (token === null || token.isNew) return tries === 0 ? next : { ...next, state: 'stopped' };
   const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
   if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
   else if (lane.hasUntried) return isTry ? { ...next, at: nowMs } : next;
@@ -68,9 +68,12 @@ export function accept(
       row.outage === null);
   if (!isAccepted || hasOldCredentials(token, call)) return { stop, failed: [] };
   if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
-  if (stop?.state === 'stopped') {
+  if (stop?.state === 'stopped' || (stop?.state === 'asking' && call.passesStop)) {
     const opens = !stop.later_jobs_pass && seq > (stop.last_seq ?? Infinity);
-    return { stop: opens ? { ...stop, later_jobs_pass: true, last_seq: seq - 1 } : stop, failed: [] };
+    return {
+      stop: opens ? { ...stop, state: 'stopped', holds: undefined, later_jobs_pass: true, last_seq: seq - 1 } : stop,
+      failed: [],
+    };
   }
   if (stop === null || call.admittedMs < stop.at) return { stop, failed: [] };
   // The credentials may have been corrected since, by a PUT or, before a later submission, by a restart. The refused jobs then get
@@ -91,7 +94,14 @@ function hasOldCredentials(token: Token | null, { lane, admittedMs, row }: Call)
 /** `fn.resume_lanes` in sql/resume.sql writes the same state for a person. */
 function resumed(stop: Stop | null, call: Call, at: number): Stop {
   const suspects = [...new Set([...(stop?.suspects ?? []), ...(stop?.refused ?? []), call.jobId])].slice(-mostSuspects);
-  const fresh = { state: 'resumed', last_seq: null, later_jobs_pass: false, refused: [], tries: 0 } as const;
+  const fresh = {
+    state: 'resumed',
+    last_seq: null,
+    holds: undefined,
+    later_jobs_pass: false,
+    refused: [],
+    tries: 0,
+  } as const;
   return { ...(stop ?? evidenceOf(call)), ...fresh, suspects, at };
 }
 

@@ -116,7 +116,7 @@ t.test('another secret ends the stop and the wait that the wrong one has caused'
   });
   for (const [token, table] of [
     ['refused', `stops where state = 'stopped'`],
-    ['limited', 'cooldowns where until > now()'],
+    ['limited', 'targets where until > now()'],
   ]) {
     const local = await start({ headers: [['Authorization', `Bearer ${token}`]] });
     await send(local, range(1, 3));

@@ -53,7 +53,7 @@ t.test('failures, throttles and refusals are in the log and in the metrics', asy
     return done.length === 2;
   });
   await eventually('the locked upstream is stopped', async () => {
-    const stops = await intake.database.query(`select from sluice.stops where state = 'stopped'`);
+    const stops = await intake.database.query(`select from sluice.stops where cardinality(refused) = 2`);
     return stops.length === 1;
   });
   await eventually('the rejected job has failed', () => told('a job failed', 'api'));

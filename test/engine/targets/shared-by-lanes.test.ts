@@ -1,7 +1,9 @@
 /** Several lanes obey one target, or use one token. What happens in one of them counts in the others. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { stoppedLane, throttledFor, unavailable } from '../../support/claims.ts';
+import { settleJobs } from '../../../src/engine/settle-jobs.ts';
+import { returnUnstarted } from '../../../src/engine/settle-row.ts';
+import { settleRow, stoppedLane, throttledFor, unavailable } from '../../support/claims.ts';
 import { useSteppedClaims } from '../../support/stepped-claims.ts';
 
 /** Eight accounts with the origin of the upstream and paths of their own. Each has five jobs. */
@@ -117,4 +119,41 @@ t.test('if a refresh has ended the old token, the lane tries once and then waits
   t.same(await store.database.query('select state, count(*)::int from sluice.done_jobs group by 1'), [
     { state: 'succeeded', count: 5 },
   ]);
+});
+
+t.test('jobs that go back unstarted with a refusal can try the same token', async (t) => {
+  const store = await withToken(t);
+  await store.addJobs({ count: 3 });
+  await store.database.query(`update sluice.tokens set quiet_until = now() + interval '1 hour'`);
+  const [refused, ...others] = (await store.claim(3)).jobs;
+  const rows = [settleRow(refused!, { ...stoppedLane, tokenVersion: 1 }), ...others.map(returnUnstarted)];
+  await settleJobs(store.database, store.workerId, rows);
+  t.equal((await store.database.query('select from sluice.tokens where access_token is not null')).length, 1);
+});
+
+t.test('a Retry-After still holds when a limit by partition comes, and when it goes', async (t) => {
+  for (const before of [false, true]) {
+    const store = await useSteppedClaims(t);
+    const putLimit = (by_partition: boolean) =>
+      store.putLimit('each', { limit: null, per: 1, by_partition, upstreams: ['api'] });
+    await putLimit(before);
+    await store.addJobs({ count: 3, partitionKey: 'a' });
+    await store.settle((await store.claim(1)).jobs, throttledFor(600_000));
+    await putLimit(!before);
+    await store.wait(599);
+    t.equal((await store.claimAll(9)).length, 0);
+    await store.wait(2);
+    t.equal((await store.claimAll(9)).length, 1);
+  }
+});
+
+t.test('under a limit by partition, the first call to an upstream that reports quotas goes alone', async (t) => {
+  const store = await useSteppedClaims(t);
+  await store.putUpstream('api', { rate_headers: 'ietf' });
+  await store.putLimit('each', { limit: null, per: 1, by_partition: true, upstreams: ['api'] });
+  for (const partitionKey of ['a', 'b']) await store.addJobs({ count: 3, partitionKey });
+  const first = await store.claimAll(9);
+  t.equal(first.length, 1);
+  await store.settle(first, { quota: { calls: 500, size: 501, resetMs: 60_000, header: 'r=500' } });
+  t.equal((await store.claimAll(9)).length, 5);
 });

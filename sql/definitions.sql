@@ -52,7 +52,7 @@ begin
 end $$;
 
 -- Updates the groups of these upstreams and queues after a change of definitions. Returns the upstreams of the groups.
--- It wakes their lanes first, in case the process dies before fn.wake_upstreams.
+-- It wakes their lanes first, in case the process dies before fn.wake_changed.
 create function fn.refresh_lane_groups(p_upstreams text[], p_queues text[]) returns text[] language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
@@ -89,11 +89,11 @@ begin
   return v_reached;
 end $$;
 
--- Wakes what claims have closed under the old definitions of these upstreams.
-create function fn.wake_upstreams(p_upstreams text[]) returns void language plpgsql
+-- Wakes what claims have closed under the old definitions of these upstreams and queues.
+create function fn.wake_changed(p_upstreams text[], p_queues text[]) returns void language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 begin
-  perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams)));
+  perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams) or g.queue = any (p_queues)));
 end $$;
 
 -- Waits until the current claims at these upstreams have ended. Returns how long their permits can last, in milliseconds.

@@ -231,14 +231,15 @@ export async function publishChange(client: TransactionClient, reach: Reach): Pr
 /**
  * Waits for the claims that began before a change, and opens what they have closed under the old definitions. Returns for how
  * many milliseconds their calls may still start.
+ * @param upstreams the result of `publishChange`
  */
-export async function outlastClaims(database: Database, upstreams: readonly string[]): Promise<number> {
+export async function outlastClaims(database: Database, reach: Reach, upstreams: readonly string[]): Promise<number> {
   // Replicas of the previous version listen on `sluice_definitions`.
   const [row] = await database.query<{ permit_ms: number }>(
     `select pg_notify('sluice_definitions', ''), ${fn}.outlast_claims($1) as permit_ms`,
     [upstreams],
   );
-  if (upstreams.length > 0) await database.query(`select ${fn}.wake_upstreams($1)`, [upstreams]);
+  if (upstreams.length > 0) await database.query(`select ${fn}.wake_changed($1, $2)`, [reach.upstreams, reach.queues]);
   return row!.permit_ms;
 }
 

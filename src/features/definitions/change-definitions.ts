@@ -54,15 +54,15 @@ export async function change<T>(
   { database, clock, notifyWorkers }: DefinitionDependencies,
   work: (client: TransactionClient, reach: GrowingReach) => Promise<T>,
 ): Promise<T> {
+  const reach: GrowingReach = { upstreams: [], queues: [] };
   let claimedFrom: string[] | undefined;
   const result = await inTransaction(database, async (client) => {
     await lockChanges(client);
-    const reach: GrowingReach = { upstreams: [], queues: [] };
     const done = await work(client, reach);
     claimedFrom = reach.upstreams.length + reach.queues.length > 0 ? await publishChange(client, reach) : undefined;
     return done;
   });
-  const permitMs = claimedFrom === undefined ? 0 : await outlastClaims(database, claimedFrom);
+  const permitMs = claimedFrom === undefined ? 0 : await outlastClaims(database, reach, claimedFrom);
   notifyWorkers?.();
   await clock.sleep(permitMs);
   return result;

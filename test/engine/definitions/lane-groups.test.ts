@@ -246,3 +246,19 @@ t.test('what runs already counts under a max_in_flight or an order that comes la
     ['line'],
   );
 });
+
+t.test('a change of a queue wakes its own lanes, and not those of other queues at the upstream', async (t) => {
+  const { database, deps } = await setup(t);
+  for (const queue of ['fast', 'slow']) await createLane(database, queue, 'pay');
+  await database.query(`update sluice.lanes set closed_by = 'cooldown', opens_at = now() + interval '1 hour'`);
+  await putDefinition(deps, 'queues', 'fast', { ordering: 'fifo' });
+  t.same(
+    await database.query(
+      'select g.queue, l.closed_by from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id order by g.queue',
+    ),
+    [
+      { queue: 'fast', closed_by: null },
+      { queue: 'slow', closed_by: 'cooldown' },
+    ],
+  );
+});

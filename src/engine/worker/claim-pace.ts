@@ -31,6 +31,7 @@ interface Activity {
   ended: number;
   activeMs: number;
   changedAtMs: number;
+  lastEndMs: number;
   /** Calls that end per millisecond while there are calls. */
   speed: number;
   /** How many of its last jobs were cheap to prefetch, in a row. */
@@ -80,6 +81,7 @@ export class ClaimPace {
     const group = this.#activity(groupId);
     group.calls -= 1;
     group.ended += 1;
+    group.lastEndMs = group.changedAtMs;
   }
 
   /** From the claim to the start of the call: a claim, a wait for the slot as long as the next claim, and the margins. */
@@ -95,8 +97,8 @@ export class ClaimPace {
   /** The groups that had calls lately. While a distant database works on a claim, they may have no job. */
   get groups(): number[] {
     const now = this.#clock.monotonicMs();
-    for (const [id, { calls, changedAtMs }] of this.#groups) {
-      if (calls === 0 && now - changedAtMs > longestClaimMs) this.#groups.delete(id);
+    for (const [id, { calls, lastEndMs }] of this.#groups) {
+      if (calls === 0 && now - lastEndMs > longestClaimMs) this.#groups.delete(id);
     }
     return [...this.#groups.keys()];
   }
@@ -125,6 +127,7 @@ export class ClaimPace {
       ended: 0,
       activeMs: 0,
       changedAtMs: now,
+      lastEndMs: now,
       speed: 0,
       cheap: 0,
       untilPrefetch: 0,

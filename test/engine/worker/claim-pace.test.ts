@@ -22,6 +22,15 @@ t.test('the time in which no call runs does not make the next claim smaller', as
   t.same(pace.groups, [], 'a group without calls is forgotten');
 });
 
+t.test('a group without calls is forgotten, also while the worker claims for others', async (t) => {
+  let nowMs = 0;
+  const pace = new ClaimPace({ ...systemClock, monotonicMs: () => nowMs });
+  pace.started(groupId, 'cheap');
+  pace.ended(groupId);
+  for (; nowMs <= 6_000; nowMs += 100) for (const id of pace.groups) pace.prefetch(id);
+  t.same(pace.groups, []);
+});
+
 t.test('permits that expire together lengthen the next ones only once', async (t) => {
   const pace = new ClaimPace(systemClock);
   pace.claimed(10);

@@ -38,6 +38,8 @@ export class Waits {
       const troubles = history.ended.filter((call) => this.#concerns(call, job));
       const isOfOneBadJob = troubles.every((call) => call.cause === 'bad job' && call.job === troubles[0]!.job);
       if (!hasSlot || !isOfOneBadJob || history.failedFetches.has(job.credentials)) continue;
+      // A job that was refused itself looks like a second bad one, and those get one token a minute.
+      if (troubles[0]?.status === 401 && history.callsOf(job).at(-1)?.cause === 'old token') continue;
       const hostMayBeDown = this.#hostMayBeDown(job);
       // After a pause, calls return one by one.
       const mayRamp = ({ job: other }: { job: Job }) =>

@@ -33,14 +33,14 @@ begin
   v_busy := fn.has_calls(p_kind, p_name);
   return query
     select jsonb_build_object('is', 'cooldown', 'busy', v_busy) || to_jsonb(c) from (
-      select x.kind, x.name, nullif(btrim(x.partition_key), '') as partition_key,
-             count(*) over (partition by x.until <= p_now) as partitions, x.until, x.until <= p_now as probing,
+      select distinct on (x.reason = 'outage') x.kind, x.name, nullif(btrim(x.partition_key), '') as partition_key,
+             count(*) over (partition by x.reason = 'outage', x.until <= p_now) as partitions, x.until, x.until <= p_now as probing,
              coalesce(x.until <= p_now and x.ramp > 1, false) as answered, x.reason, x.status, x.header
         from (select * from fn.cooldowns() y
                where y.kind = p_kind and y.name = p_name collate "C" and (v_scopes is null or y.partition_key collate "C" = any (v_scopes))
                  and not (y.partition_key = '' and v_have_hosts)
                  and (y.until > p_now or y.ramp is not null) order by y.partition_key limit 1000) x
-       order by x.until <= p_now, x.partition_key <> '', x.until desc limit 1) c;
+       order by x.reason = 'outage', x.until <= p_now, x.partition_key <> '', x.until desc) c;
   if p_kind = 'limit' then
     return query select * from fn.closed_windows(p_name, p_keys, p_now);
     return;

@@ -141,14 +141,15 @@ $$;
 
 -- ---------------------------------------------------------------------------------------------- what closes work
 
--- For each upstream and each limit, the cooldown that ends last. A cooldown of the whole comes before one of a partition.
+-- For each upstream and each limit, the outage and the other cooldown that end last. A cooldown of the whole comes before one of a partition.
 create function fn.closed_by_cooldown(p_now timestamptz)
 returns table (kind text, name text, partition_key text, partitions bigint, until timestamptz, probing boolean, answered boolean,
                reason text, status int, header text, job_id uuid, at timestamptz) language sql stable as $$
-  select distinct on (c.kind, c.name) c.kind, c.name::text, nullif(btrim(c.partition_key), ''), count(*) over (partition by c.kind, c.name),
+  select distinct on (c.kind, c.name, c.reason = 'outage') c.kind, c.name::text, nullif(btrim(c.partition_key), ''),
+         count(*) over (partition by c.kind, c.name, c.reason = 'outage', c.reason = 'outage' or c.until > p_now),
          c.until, c.until <= p_now, c.until <= p_now and c.ramp > 1, c.reason, c.status, c.header, c.job_id, c.at
     from fn.cooldowns() c where c.until > p_now or c.ramp is not null
-   order by c.kind, c.name, c.partition_key <> '', c.until desc
+   order by c.kind, c.name, c.reason = 'outage', c.partition_key <> '', c.until desc
 $$;
 
 -- For each upstream, one of its first 1,000 paces: one that a refusal has set, then the pace of the whole, then the slowest.

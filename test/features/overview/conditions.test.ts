@@ -158,6 +158,18 @@ t.test('the cooldown of one account leaves the batches and windows of others alo
   t.same([(await s.batch(second)).state, await window('b')], ['processing', open]);
 });
 
+t.test('an account that is down and one that is throttled each have their own cause', async (t) => {
+  const s = await setup(t, { by_partition: true });
+  for (const key of ['a', 'b']) {
+    await s.submit(2, { partition_key: key }, key);
+    await s.answer(1, throttledFor(900_000));
+  }
+  await s.database.query(`update sluice.targets set reason = 'outage' where partition_key = 'a'`);
+  t.match((await s.upstream()).cause, /^api is down for a:/);
+  const titles = (await s.overview()).problems.map((problem: Json) => problem.title);
+  t.match(titles.toSorted(), [/^api is cooling for b until/, /^api is down for a:/]);
+});
+
 t.test('a limit stays open while one of its upstreams is', async (t) => {
   const s = await setup(t);
   await s.putUpstream('other');

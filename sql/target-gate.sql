@@ -42,8 +42,9 @@ create function fn.leaves_probe(t sluice.targets, g sluice.lane_groups, p_lane b
 declare
   v_lane bigint := (select j.lane_id from sluice.jobs j cross join lateral fn.lanes_by_id(array[j.lane_id]) l
                      where j.id = t.job_id and l.group_id = g.id);
+  v_refused uuid[] := t.job_id || (select s.refused || s.suspects from sluice.stops s where s.lane_id = v_lane);
 begin
-  if v_lane is null or v_lane <> p_lane or not g.fifo and fn.has_other_job(v_lane, array[t.job_id]) then return false; end if;
+  if v_lane is null or v_lane <> p_lane or not g.fifo and fn.has_other_job(v_lane, v_refused) then return false; end if;
   return exists (
     select from unnest(case t.kind when 'limit' then fn.groups_under(array[t.name::text collate "default"])
                                    else array(select x.id from sluice.lane_groups x where x.upstream = t.name) end) x (id)

@@ -6,7 +6,7 @@ import { drawTargets } from './targets/draw.ts';
 
 /** Seeds beyond the first 80 that have found a fault. */
 const revealing = [655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
-const revealingOfTargets = [82, 511, 766];
+const revealingOfTargets = [82, 511, 766, 1_423];
 
 t.test('in the scenarios of 80 seeds, and of 15 with accounts, the scheduler keeps every invariant', async (t) => {
   const simulation = await Simulation.open(t);

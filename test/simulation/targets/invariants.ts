@@ -38,6 +38,8 @@ export function checkEnds(history: History): void {
     // A 503 may have counted as a throttle.
     const throttles = calls.filter((call) => isThrottle(call) || call.status === 503).length;
     if (last !== undefined && isThrottle(last) && throttles > definition.retry.max_throttles) continue;
+    // Two troubles of the credentials have met the same job, and another job has succeeded between them.
+    if (last?.cause === 'old token' && history.isToBlame(last, ({ status }) => status === 401)) continue;
     if (last?.cause === 'outage') lost.push(job);
     else if (last?.cause !== 'lock') throw new Violation('right end', `${job.name} is ${job.end?.state}`);
   }

@@ -26,7 +26,7 @@ t.test('batches outlast their tokens, and a revoked account waits alone for new 
     jobs: { succeeded: 6, failed: 0 },
     held_by: { partition_key: 'b' },
   });
-  const advice = /new consent.*PUT \/admin\/upstreams\/api\/accounts\/b/;
+  const advice = /new consent.*PATCH \/admin\/upstreams\/api\/accounts\/b/;
   t.match(await problemsWithStop(client), [{ kind: 'stopped', partition_key: 'b', advice }]);
 
   await connectAccount(client, server, 'b');

@@ -76,13 +76,15 @@ export class Fleet {
   /** @param untilUs Infinity: until every job has ended */
   async run(untilUs = never): Promise<void> {
     const isOpenEnded = untilUs === never;
-    for (let claims = 0; ; ) {
+    for (let claims = 0, rechecks = 0; ; ) {
       claims += await this.#comeToRest();
       if (claims > mostClaims) throw new Violation('no busy loop', `${claims} claims`);
       if (this.#agenda.length === 0 && isOpenEnded && (await this.#work.haveAllEnded())) return;
       const nextUs = Math.min(this.#agenda[0]?.atUs ?? never, ...this.workers.map(({ claimsAtUs }) => claimsAtUs));
       const patienceUs = this.#progressUs + this.#work.patienceMs() * 1000;
-      if (isOpenEnded && this.#isRechecking(nextUs) && nextUs < patienceUs) {
+      // A single short pause may be the wait for a window.
+      rechecks = this.#isRechecking(nextUs) ? rechecks + 1 : 0;
+      if (isOpenEnded && rechecks > 1 && nextUs < patienceUs) {
         await this.#skipAhead();
         continue;
       }

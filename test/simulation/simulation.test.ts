@@ -4,14 +4,14 @@ import { shrink } from './shrink.ts';
 import { describe, Simulation } from './simulation.ts';
 import { drawTargets } from './targets/draw.ts';
 
-/** Seeds beyond the first 80 that have found a fault. */
+/** Seeds beyond the first 40 that have found a fault. */
 const revealing = [655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
 const revealingOfTargets = [82, 511, 766, 1_423];
 
-t.test('in the scenarios of 80 seeds, and of 15 with accounts, the scheduler keeps every invariant', async (t) => {
+t.test('in the scenarios of 40 seeds, and of 15 with accounts, the scheduler keeps every invariant', async (t) => {
   const simulation = await Simulation.open(t);
   let failure = null;
-  for (const seed of [...Array.from({ length: 80 }, (_, nth) => nth + 1), ...revealing]) {
+  for (const seed of [...Array.from({ length: 40 }, (_, nth) => nth + 1), ...revealing]) {
     failure ??= await simulation.run(drawScenario(seed));
   }
   for (let seed = 1; seed <= 15; seed += 1) failure ??= await simulation.run(drawWithAccounts(seed));

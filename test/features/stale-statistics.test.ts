@@ -8,7 +8,7 @@ import { createTestApp } from '../support/app.ts';
 import { heldUnknown, useClaims } from '../support/claims.ts';
 import type { BatchAnswer } from '../support/client.ts';
 import { defaults } from '../support/intake.ts';
-import { readsOver } from '../support/rows-read.ts';
+import { forgetDeadRows, readsOver } from '../support/rows-read.ts';
 
 /** Items of the batch that is read. */
 const some = 20;
@@ -107,6 +107,7 @@ for (const statistics of ['none', 'of empty tables', 'of a few rows']) {
     for (let i = 0; i < 6; i += 1) for (const request of Object.values(requestsAbout(first))) await store.send(request);
     for (let i = 0; i < 2; i += 1) await store.runBatch(others);
     const asked = await store.runBatch(some);
+    await forgetDeadRows(store, 'ready_jobs', 'lane_id');
     await store.addJobs({ count: others });
     for (const [name, request] of Object.entries(requestsAbout(asked))) {
       t.same(await readsOver(store, most, () => store.send(request)), {}, name);

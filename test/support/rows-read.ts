@@ -1,5 +1,7 @@
 /** Counts the rows that some work reads, as the server reports them. The database must have one session. */
 import type { Database } from '../../src/db/database.ts';
+import { inTransaction } from '../../src/db/transaction.ts';
+import { eventually } from './eventually.ts';
 import { flushStatistics } from './flush-statistics.ts';
 
 interface Store {
@@ -29,4 +31,19 @@ export async function readsOver(
   return Object.fromEntries(
     [...after].map(([name, n]) => [name, n - (before.get(name) ?? 0)] as const).filter(([, n]) => n > rows),
   );
+}
+
+/**
+ * Entries of deleted rows count as read until a scan marks them, which it cannot while an older transaction is open in any database
+ * of the server. Unlike a vacuum, this keeps the plans. `column` is the first of the index.
+ */
+export async function forgetDeadRows({ database }: Store, table: string, column: string): Promise<void> {
+  const [now] = await database.query<{ id: string }>('select txid_current()::text as id');
+  const ended = 'select where txid_snapshot_xmin(txid_current_snapshot()) > $1::bigint';
+  await eventually('older transactions end', async () => (await database.query(ended, [now!.id])).length > 0, 300_000);
+  await inTransaction(database, async (client) => {
+    await client.query('set local enable_seqscan = off');
+    await client.query('set local enable_bitmapscan = off');
+    await client.query(`select count(*) from sluice.${table} where ${column} is not null`);
+  });
 }

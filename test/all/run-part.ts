@@ -1,6 +1,7 @@
 /**
  * Runs many test files in one process, because a process needs seconds to load the sources. Files that package.json lists for
- * tap have a process of their own: they keep services for their whole run, or measure their process. To debug a file, run it alone.
+ * tap have a process of their own: they keep services for their whole run, measure their process, or take minutes. To debug a
+ * file, run it alone.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

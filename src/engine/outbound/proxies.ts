@@ -20,8 +20,6 @@ export interface Proxies {
   readonly exceptions: readonly string[];
 }
 
-export const noProxies: Proxies = { http: undefined, https: undefined, exceptions: [] };
-
 /** Adds a line to `faults` for each invalid variable. The line never repeats the value, which may have a password. */
 export function readProxies(env: Readonly<Record<string, string | undefined>>, faults: string[]): Proxies {
   const spelling = (name: string) => (env[name.toLowerCase()]?.trim() ? name.toLowerCase() : name);

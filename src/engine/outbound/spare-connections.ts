@@ -16,6 +16,8 @@ const minHandshakeMs = 15;
 const recentHandshakes = 64;
 /** How long an open connection may wait for its first request. */
 export const maxSilentMs = 250;
+/** A handshake can outlast its permit. If its job then returned too late, the next connection waits as long as so many handshakes. */
+const patientHandshakes = 10;
 
 interface Spare {
   /** null: it has failed. */
@@ -40,8 +42,8 @@ export class SpareConnections {
   #lastCount = 0;
   /** A used connection has closed since the last response, and no spare connection was wasted since. */
   #isWanted = false;
-  /** False until the next response, so that a job can use the connection that outlasted its permit, however late it returns. */
-  #mayCloseUnused = false;
+  /** An unused connection was closed since the last response. */
+  #hasClosedUnused = false;
   #isClosed = false;
 
   constructor(clock: Clock, connect: () => Promise<Socket>, callsInProgress: () => number) {
@@ -84,7 +86,7 @@ export class SpareConnections {
   /** A call has its response. If the server does not keep the connection, its end follows. */
   answered(): void {
     this.#isWanted = false;
-    this.#mayCloseUnused = true;
+    this.#hasClosedUnused = false;
   }
 
   close(): void {
@@ -116,7 +118,8 @@ export class SpareConnections {
   #hold(spare: Spare, socket: Socket): Socket {
     spare.socket = socket.on('error', () => undefined);
     if (this.#spares.has(spare) && spare.isAbandoned) this.#drop(spare);
-    if (this.#spares.has(spare)) this.#afterSilence(socket, () => this.#spares.has(spare) && this.#giveUp());
+    if (this.#spares.has(spare))
+      this.#afterSilence(socket, maxSilentMs, () => this.#spares.has(spare) && this.#giveUp());
     return socket;
   }
 
@@ -148,21 +151,21 @@ export class SpareConnections {
       this.#given.delete(socket);
       if (wasUsed()) this.#isWanted = true;
     });
-    if (!this.#isWanted || !this.#mayCloseUnused) return socket;
+    const patientMs = this.#hasClosedUnused ? patientHandshakes * Math.min(...this.#handshakesMs) : 0;
     // The permit may have expired. undici would then keep the connection for seconds, and can pass it over.
-    this.#afterSilence(socket, () => {
+    this.#afterSilence(socket, Math.max(maxSilentMs, patientMs), () => {
       if (wasUsed()) return;
-      this.#mayCloseUnused = false;
+      this.#hasClosedUnused = true;
       socket.destroy();
     });
     return socket;
   }
 
-  /** Calls back after the longest silence, or as soon as the connection has closed. */
-  #afterSilence(socket: Socket, then: () => void): void {
+  /** Calls back after this time, or as soon as the connection has closed. */
+  #afterSilence(socket: Socket, ms: number, then: () => void): void {
     const closed = new AbortController();
     socket.once('close', () => closed.abort('closed'));
-    void this.#clock.sleep(maxSilentMs, closed.signal).then(then);
+    void this.#clock.sleep(ms, closed.signal).then(then);
   }
 }
 

@@ -25,16 +25,17 @@ export async function setupDistantServer(t: Test, { keepsConnections = false } =
   const lookup: Lookup = (_hostname, _options, callback) => {
     handshakes += 1;
     const error = failures-- > 0 ? Object.assign(new Error('no answer'), { code: 'EAI_AGAIN' }) : null;
-    void systemClock.sleep(20).then(() => callback(error, [{ address: '127.0.0.1', family: 4 }]));
+    void systemClock.sleep(30).then(() => callback(error, [{ address: '127.0.0.1', family: 4 }]));
   };
-  const silences = new Set<() => void>();
+  const silences = new Map<() => void, number>();
   const clock: Clock = {
     ...systemClock,
     sleep(ms, signal) {
-      if (ms !== maxSilentMs) return systemClock.sleep(ms, signal);
+      // A longer silence is a multiple of a measured time. All other pauses are whole numbers.
+      if (ms !== maxSilentMs && (ms < maxSilentMs || Number.isInteger(ms))) return systemClock.sleep(ms, signal);
       return new Promise((resolve) => {
         const end = () => resolve(void silences.delete(end));
-        silences.add(end);
+        silences.set(end, ms);
         signal?.addEventListener('abort', end);
       });
     },
@@ -52,8 +53,8 @@ export async function setupDistantServer(t: Test, { keepsConnections = false } =
     failNext: (count: number) => {
       failures = count;
     },
-    endSilence: () => {
-      for (const end of silences) end();
+    endSilence: (afterMs = maxSilentMs) => {
+      for (const [end, ms] of silences) if (ms <= afterMs) end();
     },
     hangUp: () => {
       for (const socket of silent) socket.end();

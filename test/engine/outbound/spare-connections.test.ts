@@ -89,7 +89,7 @@ t.test('a spare connection that the server has closed carries no call', async (t
   t.same([await call(), server.requests.length], ['answered', 2]);
 });
 
-t.test('a connection that has outlasted its permit is closed after its silence, but not twice in a row', async (t) => {
+t.test('a connection that has outlasted its permit is closed after its silence, and the next one later', async (t) => {
   const { server, call, open } = await setup(t);
   const late = { mayStillSend: () => false };
   t.equal(await call(late), 'permit_expired');
@@ -99,4 +99,22 @@ t.test('a connection that has outlasted its permit is closed after its silence, 
   t.equal(await call(late), 'permit_expired');
   server.endSilence();
   t.same([await call(), server.handshakes()], ['answered', 1 + 2]);
+});
+
+t.test('no connection stays silent for good', async (t) => {
+  const { server, call, open } = await setup(t);
+  for (const afterMs of [250, Infinity]) {
+    t.equal(await call({ mayStillSend: () => false }), 'permit_expired');
+    await open(1);
+    server.endSilence(afterMs);
+    await open(0);
+  }
+});
+
+t.test('the very first connection is closed after its silence too', async (t) => {
+  const server = await setupDistantServer(t, { keepsConnections: false });
+  t.equal((await server.send({ url: server.url, mayStillSend: () => false })).kind, 'permit_expired');
+  await eventually('its silence is timed', () => server.silent() === 1 && server.timed() === 1);
+  server.endSilence();
+  await t.resolves(eventually('it is closed', () => server.silent() === 0));
 });

@@ -17,8 +17,8 @@ export interface Contender {
   readonly id: string;
   /** Its name and settings for the tables. */
   readonly name: string;
-  /** `loaded` is Sluice with a full database. `floor` makes the calls without a queue. */
-  readonly kind: 'sluice' | 'loaded' | 'peer' | 'floor';
+  /** `loaded` is Sluice with a full database. `floor` makes the calls without a queue. `live` has only a latency. */
+  readonly kind: 'sluice' | 'loaded' | 'live' | 'peer' | 'floor';
   /** The share of the jobs that it runs, if all would take too long. */
   readonly share?: number;
   /** Whether its latency is measured. */

@@ -53,7 +53,7 @@ export function readPlan(): Plan {
     if (missing) console.error(`${id} is left out: ${missing}`);
   }
   const chosen = wanted.filter(({ missing }) => !missing);
-  const rated = isChosen('rates', parts) ? chosen : [];
+  const rated = isChosen('rates', parts) ? chosen.filter(({ kind }) => kind !== 'live') : [];
   const timed = isChosen('latency', parts) ? chosen.filter((contender) => contender.timed) : [];
   const hasRunCommand = isChosen('run', parts) && isChosen('sluice', ids);
   if (rated.length + timed.length === 0 && !hasRunCommand)

@@ -1,4 +1,4 @@
-/** How long a job takes from its POST to its call's arrival at the upstream, one job at a time. */
+/** How long a job takes from its POST to its call's arrival at the upstream, and how much longer a live call takes than a direct one. */
 import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -34,7 +34,7 @@ export async function timePosts(
     do {
       if (clock.monotonicMs() - now > arrivesWithinMs)
         throw new Error(`${item.idempotency_key} did not arrive in time`);
-      await clock.sleep(shortestPauseMs + Math.random() * (longestPauseMs - shortestPauseMs));
+      await pause();
     } while ((await upstream.count()) === calls);
     calls += 1;
   }
@@ -43,6 +43,36 @@ export async function timePosts(
     const sent = key === null ? undefined : sentMs.get(key);
     return sent === undefined ? [] : [arrivedMs + upstream.clockAheadMs - sent];
   });
+}
+
+/** Makes each call directly and through the gateway. Gives the milliseconds by which the whole response came later. */
+export async function timeLiveCalls(
+  serviceUrl: string,
+  upstream: UpstreamProcess,
+  items: readonly object[],
+): Promise<number[]> {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  const roundTripMs = async (url: string, body: string) => {
+    await pause();
+    const post = await openPost(url, agent, body);
+    const sentMs = clock.monotonicMs();
+    const [response] = (await once(post.end(body), 'response')) as [IncomingMessage];
+    const responseText = await text(response);
+    if (response.statusCode! >= 300) throw new Error(`${url} responded with ${response.statusCode}: ${responseText}`);
+    return clock.monotonicMs() - sentMs;
+  };
+  const added: number[] = [];
+  for (const item of items) {
+    const body = JSON.stringify(item);
+    const directMs = await roundTripMs(`${upstream.url}/charges`, body);
+    added.push((await roundTripMs(`${serviceUrl}/gateway/api/charges`, body)) - directMs);
+  }
+  agent.destroy();
+  return added;
+}
+
+function pause(): Promise<void> {
+  return clock.sleep(shortestPauseMs + Math.random() * (longestPauseMs - shortestPauseMs));
 }
 
 /** A request with its socket open, of which nothing is written yet: what a client does before that is not the service's. */

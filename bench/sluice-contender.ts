@@ -9,7 +9,7 @@ import { batches, items } from './calls-to-make.ts';
 import { fillClosedLanes, settleDown } from './closed-lanes.ts';
 import { type Contender, type OpenContender, slots } from './contender.ts';
 import { inWords } from './figures.ts';
-import { timePosts } from './post-to-call.ts';
+import { timeLiveCalls, timePosts } from './post-to-call.ts';
 import { declareRateLimit, declareUpstream, postAll, setPaused } from './service-client.ts';
 import type { BenchDatabase, Stage } from './stage.ts';
 import { newDatabase, postgresStore, type Store } from './store.ts';
@@ -31,12 +31,18 @@ export interface Loads {
 
 export const plainSluice: Contender = onEmptyDatabase('sluice', 'Sluice', async () => {});
 
+export const windowSluice: Contender = onEmptyDatabase('window', 'Sluice under a fleet window', declareFreeWindow);
+
+export const liveSluice: Contender = {
+  ...onEmptyDatabase('live', 'Sluice under a fleet window, added to a live call', allowLiveCalls, timeLiveCalls),
+  kind: 'live',
+};
+
 export function sluiceContenders({ waiting, keys, throttled }: Loads): Contender[] {
   return [
     plainSluice,
-    onEmptyDatabase('window', 'Sluice under a fleet window', (url) =>
-      declareRateLimit(url, 'far-above', { limit: 1_000_000, per: 1, upstreams: ['api'] }),
-    ),
+    windowSluice,
+    liveSluice,
     onFilledDatabase('backlog', `${inWords(waiting)} jobs wait behind a rate limit`, {
       ownKeys: false,
       fill: (url, upstream) => fillClosedLanes(url, upstream, waiting),
@@ -51,6 +57,15 @@ export function sluiceContenders({ waiting, keys, throttled }: Loads): Contender
     }),
     afterThrottles(throttled),
   ];
+}
+
+function declareFreeWindow(serviceUrl: string): Promise<void> {
+  return declareRateLimit(serviceUrl, 'far-above', { limit: 1_000_000, per: 1, upstreams: ['api'] });
+}
+
+async function allowLiveCalls(serviceUrl: string, upstream: UpstreamProcess): Promise<void> {
+  await declareUpstream(serviceUrl, 'api', upstream.url, { gateway: true });
+  await declareFreeWindow(serviceUrl);
 }
 
 /** Each round fills a new database, because the new address of its upstream would end what Sluice has learned. */
@@ -69,7 +84,7 @@ function afterThrottles(accounts: number): Contender {
   };
 }
 
-function onEmptyDatabase(id: string, name: string, setUp: SetUp): Contender {
+function onEmptyDatabase(id: string, name: string, setUp: SetUp, time = timePosts): Contender {
   return {
     id,
     name,
@@ -78,7 +93,7 @@ function onEmptyDatabase(id: string, name: string, setUp: SetUp): Contender {
     async open(stage, upstream) {
       const target = await newDatabase(stage);
       const store = await postgresStore(stage, target);
-      return openService(stage, { target, store, upstream, setUp, ownKeys: false });
+      return openService(stage, { target, store, upstream, setUp, ownKeys: false, time });
     },
   };
 }
@@ -113,12 +128,14 @@ interface ServiceRun {
   readonly ownKeys: boolean;
   /** A resume of the upstream would end them, so the queue is paused instead. Their warnings are not shown. */
   readonly hasCooldowns?: boolean;
+  /** Measures the latency. */
+  readonly time?: typeof timePosts;
 }
 
 let submissions = 0;
 
 async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender> {
-  const { target, store, upstream, setUp, ownKeys, hasCooldowns = false } = run;
+  const { target, store, upstream, setUp, ownKeys, hasCooldowns = false, time = timePosts } = run;
   const service = await stage.startService(target, { env: { SLUICE_CONCURRENCY: String(slots) }, warns: hasCooldowns });
   const { url, pid } = service;
   await declareUpstream(url, 'api', upstream.url);
@@ -143,7 +160,7 @@ async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender
       const isRunning = async () => (await target.database.query('select from sluice.running_jobs limit 1')).length > 0;
       while (await isRunning()) await clock.sleep(pollMs);
     },
-    latency: (label, count) => timePosts(url, upstream, items(label, count)),
+    latency: (label, count) => time(url, upstream, items(label, count)),
     stop: async () => void (await service.stop()),
   };
 }

@@ -62,6 +62,8 @@ begin
   c.claim_id := p ->> 'claimId';
   c.permit_ms := p ->> 'permitMs';
   c.free := p ->> 'slots';
+  c.live_slots := coalesce((p ->> 'liveSlots')::int, 0);
+  c.tickets := coalesce(translate(p ->> 'tickets', '[]', '{}'), '{}');
   c.used := p -> 'used';
   c.prefetch := p -> 'prefetch';
   c.prefetching := p -> 'prefetching';

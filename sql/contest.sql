@@ -20,18 +20,27 @@ declare
   r fn.flow_result;
   starts int;
   jobs int;
+  is_live boolean;
+  only_live boolean := false;
 begin
   c.busy := c.busy or k.busy;
   c.finished := c.finished || k.left_out;
   while active > 0 and c.bytes > 0 and c.lanes_left > 0 loop
-    nth := case when cardinality(k.flows) = 1 then 1 else fn.next_flow(k.flows, k.turns) end;
+    nth := case when cardinality(k.flows) = 1 and not only_live then 1 else fn.next_flow(k.flows, k.turns, only_live) end;
+    exit when nth is null;
     f := k.flows[nth];
     m := k.members[f.member];
-    starts := least(p_starts, fn.slots_open_to(c, m.lane_group));
-    jobs := starts + case when m.tracks_in_flight or m.is_paced or starts + fn.count_of(c.used, f.group_id) = 0 then 0
+    is_live := fn.is_live(f.tenant);
+    -- Tickets get their turn without a slot too, so that room is left for those of other workers.
+    starts := case when is_live then greatest(1, c.live_slots) else least(p_starts, fn.slots_open_to(c, m.lane_group)) end;
+    jobs := starts + case when is_live or m.tracks_in_flight or m.is_paced or starts + fn.count_of(c.used, f.group_id) = 0 then 0
                           else fn.count_of(c.prefetch, f.group_id) end;
-    -- The flow keeps its turn until the next offer.
-    exit when jobs = 0 and p_starts = 0;
+    -- The flow keeps its turn until the next offer. Live calls do not wait for that, because they have slots of their own.
+    if jobs = 0 and p_starts = 0 then
+      exit when c.live_slots = 0;
+      only_live := true;
+      continue;
+    end if;
     if jobs = 0 then
       c.needs_slots := true;
       k.flows[nth].is_active := false;
@@ -70,6 +79,12 @@ begin
     c.lanes := r.lanes;
     c.needs_slots := c.needs_slots or r.needs_slots is true;
     c.bytes := c.bytes - r.bytes;
+    if is_live then
+      c.live_slots := c.live_slots - starts;
+      -- The next paced start is for the ticket of another worker.
+      exit when r.left_tickets > 0 and m.is_paced;
+      continue;
+    end if;
     c.free := c.free - starts;
     p_starts := p_starts - starts;
     c.used := c.used || jsonb_build_object(f.group_id, fn.count_of(c.used, f.group_id) + starts);

@@ -53,7 +53,7 @@ create function fn.find_in_service(p_now timestamptz) returns setof fn.finding l
      select * from fn.new_finding('no_workers', 'service', '', null, jsonb_build_object('host', w.host), since => w.last_lease) where w.live = 0
      union all
      select * from fn.new_finding('no_slots', 'service', '', null, jsonb_build_object('workers', w.live, 'slots', w.slots))
-      where w.slots <= (select count(*) from sluice.running_jobs r where r.worker_id = any (w.ids))) f
+      where w.slots <= (select count(*) from sluice.running_jobs r where r.worker_id = any (w.ids) and r.rank <> fn.ticket_rank())) f
 $$;
 
 create function fn.find_pauses(p_lanes fn.lane_ref[]) returns setof fn.finding language sql stable as $$
@@ -150,7 +150,7 @@ create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now t
     left join lateral (
       select a.message, a.error from sluice.attempts a
        where a.job_id = t.job_id and a.status is not distinct from t.status
-         and (p_tenant is null or p_tenant = (select j.tenant from sluice.jobs j where j.id = t.job_id))
+         and (p_tenant is null or p_tenant = (select fn.tenant_of(j.tenant) from sluice.jobs j where j.id = t.job_id))
        order by a.number desc limit 1) a on true
    cross join lateral fn.new_finding(
      c."is", case t.kind when 'limit' then 'limit' else 'upstream' end, t.name, x.account,

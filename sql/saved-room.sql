@@ -74,6 +74,17 @@ begin
   return p_windows;
 end $$;
 
+-- The windows with room saved for tickets that only other workers can take.
+create function fn.leave_room(p_windows fn.held_window[], p_costs bigint[], p_tickets int) returns fn.held_window[]
+language plpgsql immutable as $$
+begin
+  for i in 1 .. cardinality(p_windows) loop
+    p_windows[i].saved := p_windows[i].saved + p_costs[i];
+    p_windows[i].places := p_windows[i].places - p_tickets;
+  end loop;
+  return p_windows;
+end $$;
+
 -- Whether calls that start now can still take room from this window at p_then_us.
 create function fn.still_counts(h fn.held_window, p_now_us bigint, p_then_us bigint) returns boolean language plpgsql immutable as $$
 begin

@@ -7,6 +7,9 @@ returns fn.flow_result language plpgsql as $$
 declare
   -- Lanes behind this many blocked ones do not get the room that those cannot use.
   k_most_blocked constant int := 4;
+  -- About the time that another worker needs to claim its ticket.
+  k_ticket_recheck constant interval := '10 milliseconds';
+  is_live boolean := fn.is_live(f.tenant);
   g sluice.lane_groups := m.lane_group;
   v_now timestamptz := fn.at_us(p_now_us);
   r fn.flow_result;
@@ -21,14 +24,15 @@ declare
   is_kept boolean := false;
   most int;
   v_slow jsonb := c.slow -> (m.lane_group).upstream::text;
-  slow_slots int[] := fn.slots_by_slowness(c, m);
+  slow_slots int[] := case when not is_live then fn.slots_by_slowness(c, m) end;
   -- Prefetched jobs show that the calls are fast.
-  shares_slots boolean := m.has_targets and (slow_slots is not null or fn.count_of(c.prefetching, g.id) = 0);
+  shares_slots boolean := not is_live and m.has_targets and (slow_slots is not null or fn.count_of(c.prefetching, g.id) = 0);
   slowness int;
   shares_probes boolean := false;
   front float8;  -- the lowest time of the lanes that were served and have more jobs
 begin
-  r := row('{}', p_windows, array_fill(0, array[cardinality(p_windows)]), 0, false, false, false, 0, null, null, '{}', c.lanes, slow_slots[1] < 1);
+  r := row('{}', p_windows, array_fill(0, array[cardinality(p_windows)]), 0, false, false, false, 0, null, null, '{}', c.lanes, slow_slots[1] < 1, 0);
+  if is_live then a.tickets := case when c.live_slots > 0 then c.tickets else '{}' end; end if;
   -- An earlier turn may have used the calls that a cooldown allows.
   if gate.tracks_in_flight then gate := fn.judge_group(m, v_now); end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, c.permit_ms));
@@ -105,6 +109,10 @@ begin
         r.costs[w] := r.costs[w] + t.costs[w];
       end loop;
     end if;
+    if t.left_tickets > 0 then
+      r.left_tickets := r.left_tickets + t.left_tickets;
+      r.windows := fn.leave_room(r.windows, t.left_costs, t.left_tickets);
+    end if;
     if (t.busy or t.is_held_back) and f.contested <> '{}' then
       r.windows := fn.add_waiters(r.windows, f.contested, g, array(select x from sluice.lanes x where x.id = l.id), v_now);
     end if;
@@ -116,6 +124,10 @@ begin
       r.has_more := true;
       front := least(front, l.virtual_time + t.turn);
       if cardinality(lanes) > 1 or m.has_lane_gates then perform fn.end_lane_turn(l, t.turn, lanes[1], p_windows); end if;
+    elsif t.left_tickets > 0 then
+      -- No gate is stored, because it would close the lane for the workers of these tickets too.
+      is_kept := true;
+      r.retry_at := least(r.retry_at, v_now + k_ticket_recheck);
     elsif t.next_costs is not null then
       -- A lane can save room only in the turn of its flow, and this flow has had its turn.
       if r.picks <> '{}' then
@@ -135,6 +147,14 @@ begin
   end loop;
 
   if r.picks = '{}' and (blocked > 0 or r.busy or r.retry_at is not null) then r.has_more := false; end if;
+  -- The next turn of the flow finds these tickets again.
+  if r.has_more and r.left_tickets > 0 then
+    for w in 1 .. cardinality(p_windows) loop
+      r.windows[w].saved := p_windows[w].saved;
+      r.windows[w].places := r.windows[w].places + r.left_tickets;
+    end loop;
+    r.left_tickets := 0;
+  end if;
   if r.has_more or r.busy or is_kept or r.retry_at <= v_now then r.gate := fn.open_gate();
   elsif blocked = 0 and r.needs_slots then r.gate := fn.open_gate();
   elsif blocked = 0 and r.retry_at is not null then r.gate := fn.closed_gate(r.retry_at, 'probing', g.upstream);
@@ -175,8 +195,8 @@ begin
       own[i] := fn.leave_room_to_siblings(own[i], own, f, l, gate.starts_at is not null, own_us);
       if own[i].has_woken then retry_at := fn.at_us(own_us); end if;
     end loop;
-    -- The first job of a FIFO lane can return to a place before the mark (take.sql).
-    if g.fifo then l.from_until := null; end if;
+    -- The first job of a FIFO lane can return to a place before the mark (take.sql), and so can a ticket.
+    if g.fifo or a.tickets is not null then l.from_until := null; end if;
     t := fn.take(l, gate, p_shared || own, a, fn.charge_marks(p_shared, p_now_us, p_gate.permit_ms) || fn.charge_marks(own, own_us, gate.permit_ms),
                  fn.at_us(p_now_us));
     t.retry_at := retry_at;
@@ -187,7 +207,7 @@ begin
       exit when t.picks = '{}';
       own[i] := fn.charge_sibling_turn(fn.charge(own[i], own_us, gate.permit_ms, t.costs[shared + i], cardinality(t.picks)), f, t.costs[shared + i]);
     end loop;
-    if own <> '{}' and t.next_costs is not null then
+    if own <> '{}' and t.next_costs is not null and t.left_tickets = 0 then
       wait := fn.wait_for_room(own, t.next_costs[shared + 1:], own_us);
       own := fn.note_full(own, t.next_costs[shared + 1:], own_us);
       gate := wait.gate;
@@ -208,7 +228,7 @@ begin
 end $$;
 
 create function fn.nothing_taken() returns fn.lane_result language sql immutable as $$
-  select row('{}', '{}', null, 0, 0, false, false, false, false, null, false)::fn.lane_result
+  select row('{}', '{}', null, 0, 0, false, false, false, false, null, false, 0, null)::fn.lane_result
 $$;
 
 -- The most jobs that these windows can admit. null: there is no window.

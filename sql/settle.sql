@@ -82,7 +82,9 @@ begin
     delete from sluice.running_jobs r using unnest(p_outcomes) o
      where r.job_id = any (array[o.job_id]) and r.epoch = o.epoch and r.worker_id = p_worker
     returning -- If the call may have had its effect, and the upstream has moved since, a person must decide.
-              case when o.next in ('done', 'held') then o.next
+              -- A ticket goes into no table (tickets.sql).
+              case when r.rank = fn.ticket_rank() then null
+                   when o.next in ('done', 'held') then o.next
                    when (o.effect or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at) then 'held'
                    else o.next end as goes_to,
               o.outcome, o.verdict, r.job_id, r.lane_id, r.group_id, r.rank, r.seq, r.cost, r.epoch, r.counted, r.admitted_at,

@@ -20,7 +20,7 @@ begin
       exit when c.bytes <= 0 or c.lanes_left <= 0;
       if not (is_first and offer.may_prefetch) then c.prefetch := c.prefetch - offer.id::text; end if;
       starts := least(offer.starts, c.free);
-      continue when starts = 0 and fn.count_of(c.prefetch, offer.id) = 0;
+      continue when starts = 0 and fn.count_of(c.prefetch, offer.id) = 0 and not (is_first and c.live_slots > 0);
       starts := fn.count_of(c.used, offer.id);
       c := fn.run_contest(c, offer.id, least(offer.starts, c.free), cardinality(p_due) > 1);
       starts := fn.count_of(c.used, offer.id) - starts;

@@ -127,8 +127,10 @@ begin
       from place p group by p.queue, p.upstream;
 end $$;
 
+-- Without live calls, which use no slot of a worker.
 create function fn.running_work() returns table (upstream text, jobs bigint) language sql stable as $$
-  select g.upstream::text, count(*) from sluice.running_jobs r join sluice.lane_groups g on g.id = r.group_id group by g.upstream
+  select g.upstream::text, count(*) from sluice.running_jobs r join sluice.lane_groups g on g.id = r.group_id
+   where r.rank <> fn.ticket_rank() group by g.upstream
 $$;
 
 -- Jobs that failed in the last hour by cause, among the 1,000 failed jobs that were accepted last. The job and the message

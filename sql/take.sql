@@ -4,17 +4,22 @@
 -- remove the entries of jobs that were taken, and each search reads all of them. So after a search that read thousands of
 -- dead entries, the lane gets a mark, and for up to two seconds claims begin there. Only jobs that return to a place before
 -- the mark wait longer.
+--
+-- A ticket of another worker keeps its turn: it uses up room as if it were taken, but stays in its lane (tickets.sql).
 
 -- p_windows: all windows of the lane; p_marks: their fn.charge_marks. A lane takes its share of the jobs, or more while it is
 -- behind the next lane.
 create function fn.take(l sluice.lanes, p_gate fn.gate, p_windows fn.held_window[], a fn.allowance, p_marks text[], p_now timestamptz)
 returns fn.lane_result language plpgsql as $$
 declare
+  -- So many tickets of other workers are read in addition. Their workers take them within milliseconds.
+  k_max_left constant int := 64;
   t fn.lane_result := fn.nothing_taken();
   picks fn.picked_job[] := '{}';  -- PostgreSQL appends to a variable in place, but copies the whole array in a field of `t`
   windows int := cardinality(p_windows);
   share int := ceil(a.jobs::float8 / a.lanes);
   most int := least(a.jobs, p_gate.calls, share + coalesce(a.lead, 0));
+  calls_left bigint := p_gate.calls;  -- that the gate and `max_in_flight` allow, less the tickets that were left
   entries_before bigint := fn.entries_read();
   entries bigint;
   marked boolean := coalesce(l.from_until > p_now, false);
@@ -40,6 +45,7 @@ begin
     budgets := budgets || case when (h.rule).by_partition or a.lead is null then h.budget
                                else least(h.budget, fn.turn_capacity(h.rule) / (4 * a.lanes)) end;
     most := greatest(0, least(most, h.places, fn.free_room(h)));
+    calls_left := least(calls_left, h.places);
     estimates := estimates or (h.rule).cost_from is not null;
     if (h.rule).settle_from is not null then
       settle_from := coalesce(settle_from, '{}') || jsonb_build_object((h.rule).name, (h.rule).settle_from);
@@ -59,7 +65,9 @@ begin
       from sluice.ready_jobs x cross join lateral (select y.body, y.costs from sluice.jobs y where y.id = x.job_id offset 0) b
      where x.lane_id = l.id and (x.rank, x.seq) > (at_rank, at_seq) and (x.expires_at is null or x.expires_at > p_now)
        and x.seq > coalesce(p_gate.after_seq, -1)
-     order by x.rank, x.seq limit most + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) for update of x skip locked);
+     order by x.rank, x.seq
+     limit most + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) + case when a.tickets is null then 0 else k_max_left end
+       for update of x skip locked);
   t.is_drained := not marked and p_gate.after_seq is null and cardinality(found_jobs) <= most;
   if p_gate.probe_excludes is not null and (p_gate.probe_needs_other_job or cardinality(found_jobs) > 1) then
     t.is_drained := t.is_drained and not p_gate.probe_excludes && array(select x.job_id from unnest(found_jobs) x);
@@ -73,6 +81,28 @@ begin
     end if;
     if price.is_too_large then
       perform fn.end_jobs(fn.take_ready(array[j.job_id]), 'failed', 'cost_exceeds_limit', p_now);
+      continue;
+    end if;
+    if a.tickets is not null and j.job_id <> all (a.tickets) then
+      t.is_drained := false;
+      fits := cardinality(picks) < calls_left;
+      -- Its worker has buckets of its own.
+      for i in 1 .. windows loop
+        fits := fits and ((p_windows[i].rule).scope = 'process' or taken[i] + price.costs[i] <= rooms[i]);
+      end loop;
+      if not fits then
+        t.next_costs := price.costs;
+        exit;
+      end if;
+      t.left_costs := coalesce(t.left_costs, array_fill(0, array[windows]));
+      for i in 1 .. windows loop
+        continue when (p_windows[i].rule).scope = 'process';
+        rooms[i] := rooms[i] - price.costs[i];
+        t.left_costs[i] := t.left_costs[i] + price.costs[i];
+      end loop;
+      t.left_tickets := t.left_tickets + 1;
+      calls_left := calls_left - 1;
+      most := least(most, calls_left);
       continue;
     end if;
     -- The first job may have any size, or it would never run.

@@ -13,7 +13,7 @@ declare
 begin
   select * into a from sluice.accounts x where x.upstream = p_upstream and x.partition_key = p_partition;
   if p_partition <> '' then
-    if a.tenant <> p_tenant then return t; end if;
+    if a.tenant <> fn.tenant_of(p_tenant) then return t; end if;
     if a.credentials is null then select * into a from sluice.accounts x where x.upstream = p_upstream and x.partition_key = ''; end if;
   end if;
   if fn.is_oauth(a) then select * into t from sluice.tokens x where x.upstream = p_upstream and x.partition_key = a.partition_key; end if;

@@ -5,7 +5,13 @@
 -- the lowest one, so a flow without an entry is at the front, and has no credit for the time in which it was idle.
 --
 -- `turns` of a window has two levels: {"": {tenant: time}, tenant: {group: time}}. So tenants take turns, and then the
--- groups of each tenant. lanes.sql orders the lanes of a flow.
+-- groups of each tenant. lanes.sql orders the lanes of a flow. The tickets of a tenant in a group are a flow of their own
+-- (tickets.sql), which takes turns on the second level.
+
+-- The name of a flow among those of its tenant.
+create function fn.flow_name(p_group int, p_lane_tenant text) returns text language sql immutable as $$
+  select p_group::text || case when fn.is_live(p_lane_tenant) then ' live' else '' end
+$$;
 
 create function fn.virtual_time(p_times jsonb, p_who text) returns float8 language sql immutable as $$
   select coalesce((p_times ->> p_who)::float8, 0)
@@ -41,35 +47,41 @@ end $$;
 create function fn.charge_turn(p_turns jsonb, f fn.flow, p_rivals fn.flow[], p_share float8) returns jsonb
 language plpgsql immutable as $$
 declare
+  v_tenant text := fn.tenant_of(f.tenant);
   tenants text[];
   groups text[];
   amount float8;
 begin
-  select array_agg(r.tenant), array_agg(r.group_id::text) filter (where r.tenant = f.tenant), p_share * min(r.weight) / f.weight
+  select array_agg(fn.tenant_of(r.tenant)), array_agg(fn.flow_name(r.group_id, r.tenant)) filter (where fn.tenant_of(r.tenant) = v_tenant),
+         p_share * min(r.weight) / f.weight
     into tenants, groups, amount from unnest(p_rivals) r;
   return (select coalesce(jsonb_object_agg(e.key, e.value), '{}') from jsonb_each(p_turns) e where e.key = any (tenants))
-         || jsonb_build_object('', fn.add_to_turns(p_turns -> '', f.tenant, tenants, amount),
-                               f.tenant, fn.add_to_turns(p_turns -> f.tenant, f.group_id::text, groups, amount));
+         || jsonb_build_object('', fn.add_to_turns(p_turns -> '', v_tenant, tenants, amount),
+                               v_tenant, fn.add_to_turns(p_turns -> v_tenant, fn.flow_name(f.group_id, f.tenant), groups, amount));
 end $$;
 
 -- How far flow a is ahead of flow b in a window, as a share of its capacity.
 create function fn.lead_over(p_turns jsonb, a fn.flow, b fn.flow) returns float8 language sql stable as $$
-  select case when a.tenant = b.tenant
-              then fn.virtual_time(p_turns -> a.tenant, a.group_id::text) - fn.virtual_time(p_turns -> a.tenant, b.group_id::text)
-              else fn.virtual_time(p_turns -> '', a.tenant) - fn.virtual_time(p_turns -> '', b.tenant) end
+  select case when fn.tenant_of(a.tenant) = fn.tenant_of(b.tenant)
+              then fn.virtual_time(p_turns -> fn.tenant_of(a.tenant), fn.flow_name(a.group_id, a.tenant))
+                   - fn.virtual_time(p_turns -> fn.tenant_of(a.tenant), fn.flow_name(b.group_id, b.tenant))
+              else fn.virtual_time(p_turns -> '', fn.tenant_of(a.tenant)) - fn.virtual_time(p_turns -> '', fn.tenant_of(b.tenant)) end
 $$;
 
 -- The index of the active flow whose turn it is. If a flow competes for several windows, its largest lead counts. Among
 -- equals, the flow that was served least recently is first in the array. p_turns: by the names in `contested`.
-create function fn.next_flow(p_flows fn.flow[], p_turns jsonb) returns int language plpgsql stable as $$
+-- null: p_only_live is set, and no flow of tickets is active.
+create function fn.next_flow(p_flows fn.flow[], p_turns jsonb, p_only_live boolean) returns int language plpgsql stable as $$
 begin
   return (
     select x.nth from (
       select t.nth, t.of_tenant - min(t.of_tenant) over (partition by t.name) as tenant_lead,
              t.of_group - min(t.of_group) over (partition by t.name, t.tenant) as group_lead
-        from (select f.ordinality as nth, f.tenant, n.name, fn.virtual_time(p_turns -> n.name -> '', f.tenant) as of_tenant,
-                     fn.virtual_time(p_turns -> n.name -> f.tenant, f.group_id::text) as of_group
-                from unnest(p_flows) with ordinality f cross join lateral unnest(f.contested) n (name) where f.is_active) t) x
+        from (select f.ordinality as nth, fn.tenant_of(f.tenant) as tenant, n.name,
+                     fn.virtual_time(p_turns -> n.name -> '', fn.tenant_of(f.tenant)) as of_tenant,
+                     fn.virtual_time(p_turns -> n.name -> fn.tenant_of(f.tenant), fn.flow_name(f.group_id, f.tenant)) as of_group
+                from unnest(p_flows) with ordinality f cross join lateral unnest(f.contested) n (name)
+               where f.is_active and (not p_only_live or fn.is_live(f.tenant))) t) x
      group by x.nth order by max(x.tenant_lead), max(x.group_lead), x.nth limit 1);
 end $$;
 

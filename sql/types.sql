@@ -95,7 +95,8 @@ create type fn.price as (
 create type fn.allowance as (
   jobs int, bytes bigint,
   lanes int,              -- how many lanes share these jobs
-  lead float8             -- how far the next lane is ahead; null: there is none
+  lead float8,            -- how far the next lane is ahead; null: there is none
+  tickets uuid[]          -- in a lane of tickets: those that this claim may take; null: it is a lane of jobs
 );
 
 -- What a turn takes from one lane. Costs have one element per window: first the shared ones, then the lane's.
@@ -104,7 +105,9 @@ create type fn.lane_result as (
   next_costs bigint[],    -- of the first job that is left; null: none was seen
   turn float8,            -- what the jobs add to the virtual time of the lane
   bytes bigint, is_drained boolean, is_closed boolean, tracks_in_flight boolean, busy boolean, retry_at timestamptz,
-  is_held_back boolean    -- its order or its pace has closed it
+  is_held_back boolean,   -- its order or its pace has closed it
+  left_tickets int,       -- tickets of other workers whose turn it is …
+  left_costs bigint[]     -- … and the room that they need
 );
 
 -- What a turn takes from a flow.
@@ -116,7 +119,8 @@ create type fn.flow_result as (
   gate fn.gate, retry_at timestamptz,
   emptied bigint[],       -- lanes without a ready job after this turn
   lanes jsonb,            -- as in the claim, after this turn
-  needs_slots boolean     -- a lane has had its share of the slots
+  needs_slots boolean,    -- a lane has had its share of the slots
+  left_tickets int        -- tickets of other workers for which `windows` have saved room
 );
 
 -- A job that a claim has leased, without its request.
@@ -135,6 +139,8 @@ create type fn.claim_state as (
   upstream_slots int,     -- the most slots of one upstream
   has_reserved boolean,   -- some queue has reserved slots
   free int,               -- slots
+  live_slots int,         -- free slots for live calls; 0 if no ticket of this worker waits
+  tickets uuid[],         -- of this worker (tickets.sql)
   used jsonb,             -- slots, by group
   prefetch jsonb,         -- how many jobs the worker takes beyond its free slots, by group
   prefetching jsonb,      -- by group: 1 if its calls are fast enough for that

@@ -49,14 +49,14 @@ begin
     from unnest(p_jobs) j;
 end $$;
 
--- Ends jobs without a call. Returns their ids.
+-- Ends jobs without a call. Returns their ids. Tickets just vanish (tickets.sql).
 create function fn.end_jobs(p_jobs fn.waiting_job[], p_state text, p_reason text, p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
-  ids uuid[] := array(select j.job_id from unnest(p_jobs) j);
+  ids uuid[] := array(select j.job_id from unnest(p_jobs) j where j.rank <> fn.ticket_rank());
 begin
   insert into sluice.done_jobs (job_id, state, reason, ended_at, epoch, calls, attempts_used, throttles, first_sent_at, outcome_unknown)
   select j.job_id, p_state, p_reason, p_now, j.epoch + 1, j.calls, j.attempts_used, j.throttles, j.first_sent_at, j.outcome_unknown
-    from unnest(p_jobs) j;
+    from unnest(p_jobs) j where j.rank <> fn.ticket_rank();
   perform fn.tell_ended(p_state, p_reason, ids);
   return ids;
 end $$;

@@ -28,10 +28,12 @@ import { Vault } from './engine/credentials/vault.ts';
 import { wakeGroupsOfOldReplicas } from './engine/definitions/lanes.ts';
 import { noticeRestore } from './engine/definitions/restored.ts';
 import { WorkJournal } from './engine/journal/work-journal.ts';
+import { openExchange } from './engine/live/attempt.ts';
 import { createSender } from './engine/outbound/send-request.ts';
 import { WorkerPool, type WorkerPoolOptions } from './engine/worker/worker-pool.ts';
 import { createChores } from './features/chores.ts';
 import type { DefinitionDependencies } from './features/definitions/manage-definitions.ts';
+import type { LiveSide } from './features/gateway/live-call.ts';
 import { HistoryWriter } from './features/history/history-writer.ts';
 import { Snapshots } from './features/overview/snapshots.ts';
 import { drawIdsOfCell } from './features/submit/store/ascending-ids.ts';
@@ -44,6 +46,9 @@ import { Metrics } from './system/metrics.ts';
 
 /** The share of the heap for bodies and answers in flight. Each exists in several copies until it is stored. */
 const bodiesShare = 1 / 4;
+/** The bodies of live calls wait for minutes, so they have a share of their own. Half of the least holds the largest body. */
+const liveBodiesShare = 1 / 8;
+const minLiveBytes = 64 * 1_048_576;
 /** How long to wait for PostgreSQL at the start. */
 const databaseWaitMs = 60_000;
 /** The duration of a failover with the default settings of Patroni. */
@@ -175,6 +180,8 @@ async function start(
   opened.push(() => sender.close());
   const tokenSender = createSender({ clock, proxies });
   opened.push(() => tokenSender.close());
+  const liveSender = createSender({ clock, connectionsPerOrigin: config.liveCalls, proxies, faultPoints });
+  opened.push(() => liveSender.close());
 
   const exporting = config.tracing ? await (await import('./system/open-telemetry.ts')).startExporting() : undefined;
   opened.push(async () => exporting?.close());
@@ -200,6 +207,7 @@ async function start(
         sender,
         tokenSender,
         concurrency: config.concurrency,
+        maxLiveCalls: config.liveCalls,
         leaseSeconds: config.leaseSeconds,
         readSecret,
         secretWatch,
@@ -217,6 +225,13 @@ async function start(
   notices.onOldWork(() => void wakeGroupsOfOldReplicas(database).catch(() => undefined));
   await notices.start();
 
+  const forLiveCalls = { sender: liveSender, clock, logger, readSecret, vault, secretWatch, tracer, faultPoints };
+  const live: LiveSide | undefined = worker && {
+    calls: worker.live,
+    openExchange: (request, respond) => openExchange(request, respond, forLiveCalls),
+    maxCalls: config.liveCalls,
+    maxBytes: Math.max(minLiveBytes, getHeapStatistics().heap_size_limit * liveBodiesShare),
+  };
   const forRequests = shareOf(database, mostOfRequests(config.poolMax));
   const snapshots = new Snapshots({ database: forRequests, clock, logger });
   const app = buildApp({
@@ -241,6 +256,7 @@ async function start(
     intakePerMinute: config.intakePerMinute,
     loadLimits: config.shedDelayMs === undefined ? undefined : { loopDelayMs: config.shedDelayMs },
     readiness: () => worker?.faults() ?? [],
+    live: config.roles.has('api') ? live : undefined,
     healthOnly: !config.roles.has('api'),
   });
   opened.push(() => app.close());
@@ -275,7 +291,7 @@ async function start(
       running.abort();
       await history.stop();
       await notices.stop();
-      await Promise.all([sender.close(), tokenSender.close()]);
+      await Promise.all([sender.close(), tokenSender.close(), liveSender.close()]);
       await exporting?.close().catch((err: unknown) => logger.warn({ err }, 'the last spans could not be sent'));
       await closePool(database, logger, clock);
       await embedded?.stop();

@@ -46,6 +46,8 @@ export interface Config {
   /** undefined: everything is open, on a loopback address only. */
   readonly adminKey: string | undefined;
   readonly concurrency: number;
+  /** Live calls that are open at once, waiting or in flight. */
+  readonly liveCalls: number;
   readonly leaseSeconds: number;
   readonly shutdownSeconds: number;
   readonly poolMax: number;
@@ -143,6 +145,7 @@ const schema = z.object({
     'must be one or more visible ASCII characters without spaces; leave it out to run open on a loopback HOST',
   ).optional(),
   SLUICE_CONCURRENCY: integer(1, 10_000).default(32),
+  SLUICE_LIVE_CALLS: integer(1, 100_000).default(2048),
   SLUICE_LEASE_SECONDS: integer(1, 86_400).default(30),
   SLUICE_SHUTDOWN_SECONDS: integer(0, 86_400).default(25),
   SLUICE_POOL_MAX: integer(1, 1_000).default(10),
@@ -218,6 +221,7 @@ export function loadConfig(given: Environment = process.env): Config {
     roles: new Set(found.SLUICE_ROLES),
     adminKey: found.SLUICE_ADMIN_KEY,
     concurrency: found.SLUICE_CONCURRENCY,
+    liveCalls: found.SLUICE_LIVE_CALLS,
     leaseSeconds: found.SLUICE_LEASE_SECONDS,
     shutdownSeconds: found.SLUICE_SHUTDOWN_SECONDS,
     poolMax: found.SLUICE_POOL_MAX,
@@ -367,7 +371,7 @@ const prefix = 'SLUICE_';
 const ofKubernetes = /^SLUICE_(SERVICE|PORT)(_|$)/;
 
 /** The first release started with names that resemble these, such as SLUICE_SHELL. */
-const addedLater = /^(CALLBACK_SECRET|CELL|DIRECT_URL|ENCRYPTION_KEYS|RESTORED|\w+_FILE)$/;
+const addedLater = /^(CALLBACK_SECRET|CELL|DIRECT_URL|ENCRYPTION_KEYS|LIVE_CALLS|RESTORED|\w+_FILE)$/;
 
 /** Finds unknown `SLUICE_` variables. Misspelt names are errors; other names cause a warning. */
 function strangers(env: Environment): { misspelt: string[]; unknown: string[] } {

@@ -11,6 +11,6 @@ spec:
     # A commit waits for one standby, so that a failover loses nothing.
     synchronous: { method: any, number: 1 }
     parameters:
-      # Up to 16 processes during an update, with up to 12 connections each.
+      # Up to 19 processes during an update, with up to 12 connections each.
       max_connections: "250"
       max_wal_size: 2GB

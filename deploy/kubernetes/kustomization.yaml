@@ -8,6 +8,8 @@ kind: Kustomization
 resources:
   - api.yaml
   - worker.yaml
+  # For live calls (docs/live-calls.md): pods with both roles.
+  # - live.yaml
 images:
   # Build the image from the Dockerfile, and push it to your registry.
   - name: sluice

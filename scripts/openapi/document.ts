@@ -8,6 +8,7 @@ import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-pro
 import { z } from 'zod';
 import { problemMediaType, problemSchema, problems } from '../../src/http/problem-details.ts';
 import type { ProblemCode } from '../../src/system/errors.ts';
+import { gatewayPaths } from './gateway.ts';
 import { webhooks } from './webhooks.ts';
 
 const description =
@@ -26,6 +27,7 @@ const tags = [
   { name: 'jobs', description: 'The calls behind accepted items' },
   { name: 'answers', description: 'How the upstream responded to the calls' },
   { name: 'receipts', description: 'The outcome for each idempotency key' },
+  { name: 'live calls', description: 'Single calls whose caller waits for the response' },
   { name: 'definitions', description: 'Upstreams, rate limits and queues' },
   { name: 'rate windows', description: 'Live state of rate limits, their audit, and manual controls' },
   { name: 'dead letters', description: 'Failed and held jobs, which need a person' },
@@ -53,8 +55,11 @@ export function describeRoutes(app: FastifyInstance): void {
       tags,
     },
     transform: describeRoute,
-    transformObject: (document) =>
-      withOptionalBodies(withoutNoise(withoutUnused({ ...jsonSchemaTransformObject(document), webhooks }))),
+    transformObject: (document) => {
+      const described: Converted = jsonSchemaTransformObject(document);
+      const paths = { ...described.paths, ...gatewayPaths };
+      return withOptionalBodies(withoutNoise(withoutUnused({ ...described, paths, webhooks })));
+    },
   });
 }
 

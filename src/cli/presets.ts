@@ -1,19 +1,32 @@
 /** `sluice presets [NAME]`: lists the presets, or prints one as a configuration file. Needs no database and no running service. */
 import { Command } from 'commander';
-import { findPreset, forAccounts, listPresets, type Preset, presetNames } from '../features/definitions/presets.ts';
+import {
+  findPreset,
+  forAccounts,
+  forGateway,
+  listPresets,
+  type Preset,
+  presetNames,
+} from '../features/definitions/presets.ts';
 import { didYouMean } from '../system/near-name.ts';
 import { print, printData } from '../system/terminal.ts';
 import { table } from './demo/table.ts';
 import { StartError } from './start-error.ts';
+
+interface PresetOptions {
+  readonly accounts?: boolean;
+  readonly gateway?: boolean;
+}
 
 export function presetsCommand(): Command {
   return new Command('presets')
     .description('list the definitions for well-known APIs, or print one as a configuration file')
     .argument('[name]', 'the preset to print; its secrets, caveats and sources go to stderr')
     .option('--accounts', 'print it for many customers, each with an account that has its credentials')
+    .option('--gateway', 'print it with upstreams that take live calls')
     .addHelpText('after', '\nExample:\n  sluice presets stripe > sluice.json')
-    .action((name: string | undefined, { accounts = false }: { readonly accounts?: boolean }) =>
-      name === undefined ? printList() : printPreset(name, accounts),
+    .action((name: string | undefined, options: PresetOptions) =>
+      name === undefined ? printList() : printPreset(name, options),
     );
 }
 
@@ -27,7 +40,7 @@ function printList(): void {
   print(['', '`sluice presets NAME` prints the definitions of one, with its caveats and sources.'], 'stderr');
 }
 
-function printPreset(name: string, withAccounts: boolean): void {
+function printPreset(name: string, { accounts: withAccounts, gateway }: PresetOptions): void {
   const found = findPreset(name);
   if (found === undefined) {
     throw new StartError([
@@ -39,7 +52,7 @@ function printPreset(name: string, withAccounts: boolean): void {
     throw new StartError([`the preset "${name}" has no form with accounts; these have one: ${names.join(', ')}`]);
   }
   const preset = withAccounts ? forAccounts(found) : found;
-  printData(JSON.stringify(preset.definitions, null, 2));
+  printData(JSON.stringify((gateway ? forGateway(preset) : preset).definitions, null, 2));
   print(notesOf(preset), 'stderr');
 }
 

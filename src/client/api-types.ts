@@ -2516,7 +2516,7 @@ export interface Problem {
   }[];
   /** Names this request in the log */
   request_id: string;
-  /** With a 409: the state of the job or batch that prevents the action */
+  /** With a 409: the state of the job or batch that prevents the action. With `upstream_unavailable`: `stopped`, `paused` or `unreachable` */
   state?: string;
 }
 
@@ -3723,6 +3723,11 @@ export interface Upstream {
    */
   proxy: boolean;
   /**
+   * Keys with the scope `submit` may make live calls, at `/gateway/{upstream}/{path}`
+   * @default false
+   */
+  gateway: boolean;
+  /**
    * `required`: an item is rejected unless its partition key names an account of its tenant
    * @default "optional"
    */
@@ -4082,6 +4087,11 @@ export interface UpstreamDefinitionInput {
    * @default true
    */
   proxy?: boolean;
+  /**
+   * Keys with the scope `submit` may make live calls, at `/gateway/{upstream}/{path}`
+   * @default false
+   */
+  gateway?: boolean;
   /**
    * `required`: an item is rejected unless its partition key names an account of its tenant
    * @default "optional"
@@ -5319,4 +5329,48 @@ export interface ListCallsData {
   items: ListedCall[];
   /** Pass it as `cursor` for the next page; null: there is none */
   next_cursor: string | null;
+}
+
+export interface LiveGetParams {
+  /** Name of the upstream */
+  upstream: string;
+  /** Appended to `base_url`; it may have slashes */
+  path: string;
+}
+
+/** @format binary */
+export type LivePostPayload = File;
+
+export interface LivePostParams {
+  /** Name of the upstream */
+  upstream: string;
+  /** Appended to `base_url`; it may have slashes */
+  path: string;
+}
+
+/** @format binary */
+export type LivePutPayload = File;
+
+export interface LivePutParams {
+  /** Name of the upstream */
+  upstream: string;
+  /** Appended to `base_url`; it may have slashes */
+  path: string;
+}
+
+/** @format binary */
+export type LivePatchPayload = File;
+
+export interface LivePatchParams {
+  /** Name of the upstream */
+  upstream: string;
+  /** Appended to `base_url`; it may have slashes */
+  path: string;
+}
+
+export interface LiveDeleteParams {
+  /** Name of the upstream */
+  upstream: string;
+  /** Appended to `base_url`; it may have slashes */
+  path: string;
 }

@@ -40,6 +40,7 @@ import type {
 import { SluiceError } from './errors.ts';
 import { type FollowOptions, followEvents } from './events.ts';
 import { checkNames } from './known-options.ts';
+import { type LiveFetchOptions, liveFetch } from './live-fetch.ts';
 import { decodeLines } from './ndjson.ts';
 import { itemsOf } from './pages.ts';
 import { Patience, type PatienceOptions } from './patience.ts';
@@ -119,6 +120,11 @@ export class SluiceClient {
   /** Without a slash at the end. */
   get baseUrl(): string {
     return this.#transport.baseUrl;
+  }
+
+  /** A `fetch` that makes live calls. It ignores the host of each URL, and appends the path to the upstream's `base_url`. */
+  fetch(upstream: string, options: LiveFetchOptions = {}): typeof fetch {
+    return liveFetch(this.#transport, upstream, options);
   }
 
   /** Returns a verdict for each item. If `batch` is JSON text, it is sent unchanged. */

@@ -1,7 +1,11 @@
-/** Formats any idempotency key for the Idempotency-Key header. */
+/** Formats keys for headers. */
 
-/** A quoted string as in RFC 8941, in UTF-8. fetch expects one character per byte. */
+/** For Idempotency-Key: a quoted string as in RFC 8941. */
 export function headerKey(key: string): string {
-  const bytes = new TextEncoder().encode(`"${key.replaceAll(/["\\]/g, '\\$&')}"`);
-  return Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
+  return headerBytes(`"${key.replaceAll(/["\\]/g, '\\$&')}"`);
+}
+
+/** A text in UTF-8. fetch expects one character per byte. */
+export function headerBytes(text: string): string {
+  return Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join('');
 }

@@ -125,6 +125,12 @@ export class Transport {
     }
   }
 
+  /** Adds the key to `init.headers`, and leaves the rest of the request and the response to the caller. */
+  fetchWithKey(input: string | Request, init: RequestInit & { readonly headers: Headers }): Promise<Response> {
+    for (const [name, value] of Object.entries(this.#headers)) init.headers.set(name, value);
+    return this.#fetch.call(undefined, input, init);
+  }
+
   async send<T>(method: string, path: string, request: ApiRequest = {}): Promise<ApiAnswer<T>> {
     return this.tries(method, path, request, async (response) => {
       const { status, headers } = response;

@@ -24,6 +24,14 @@ export interface ClaimRequest {
   readonly bytes?: number;
   /** A function, because most requests are only made to see whether the worker can take anything. */
   readonly shares?: () => Shares;
+  /** undefined: no live call of this worker can start. */
+  readonly live?: () => TicketDemand;
+}
+
+/** The live calls that wait in this worker (`live/tickets.ts`). */
+export interface TicketDemand {
+  readonly tickets: readonly string[];
+  readonly liveSlots: number;
 }
 
 /** How the targets of upstreams use the slots of a worker (`worker/slot-shares.ts`). */
@@ -155,6 +163,7 @@ function requestJson(request: ClaimRequest, claimId: string): string {
     used: byGroup('slots'),
     prefetch: byGroup('prefetch'),
     ...request.shares?.(),
+    ...request.live?.(),
   });
 }
 

@@ -9,6 +9,7 @@ import { type FaultPoints, noFaultPoints } from '../system/fault-points.ts';
 import type { Logger } from '../system/logger.ts';
 import { callbackSecretName, isCallback, signCallback } from './callback.ts';
 import type { SecretSources } from './credentials/credential-header.ts';
+import type { NotSent, ReadSecret } from './credentials/fill-secrets.ts';
 import type { SecretWatch } from './credentials/secret-watch.ts';
 import { refuseUnknownAccount } from './credentials/unknown-account.ts';
 import type { Upstream } from './definitions/definitions.ts';
@@ -54,6 +55,13 @@ export interface CallTrace {
   end(row: SettleRow): void;
 }
 
+/** The steps in which a live call differs from a job. Nothing of its response is stored. */
+export interface LiveSteps {
+  build(readSecret: ReadSecret): OutboundRequest | NotSent;
+  /** Adds what was found in the body as it passed. */
+  read(sent: CallResult): CallResult;
+}
+
 /**
  * Runs one attempt of a claimed job to its end. If Sluice itself fails on the way, it logs the error and records the
  * outcome `unknown`, because the call may have been sent. Other calls of the process continue.
@@ -63,9 +71,10 @@ export async function runAttempt(
   upstream: Upstream,
   terms: SendOptions,
   deps: RunAttemptDependencies,
+  live?: LiveSteps,
 ): Promise<SettleRow> {
   const trace = await deps.tracer?.start(job, upstream);
-  const row = await makeAttempt(job, upstream, terms, deps, trace?.traceparent ?? newTraceparent());
+  const row = await makeAttempt(job, upstream, terms, deps, trace?.traceparent ?? newTraceparent(), live);
   trace?.end(row);
   return row;
 }
@@ -76,6 +85,7 @@ async function makeAttempt(
   terms: SendOptions,
   deps: RunAttemptDependencies,
   traceparent: string,
+  live: LiveSteps | undefined,
 ): Promise<SettleRow> {
   const { clock, faultPoints = noFaultPoints } = deps;
   const asks = asksFirst(job, upstream);
@@ -89,17 +99,17 @@ async function makeAttempt(
     const { readSecret } = watched ?? deps;
     const built = asks
       ? buildReconcileRequest(job, upstream, readSecret, traceparent, deps.vault)
-      : buildOutboundRequest(job, upstream, readSecret, traceparent, deps.vault);
+      : (live?.build(readSecret) ?? buildOutboundRequest(job, upstream, readSecret, traceparent, deps.vault));
     const request = 'kind' in built || !isCallback(job) || asks ? built : signed(built, job, deps);
     const sent = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
     const isStream = sent.kind === 'answered' && isEventStream(contentTypeOf(sent.answer));
-    const result = isStream ? await readStream(sent, job, upstream) : sent;
+    const result = live?.read(sent) ?? (isStream ? await readStream(sent, job, upstream) : sent);
     const decided = decide(job, upstream, result, context());
     const afterMs = endedAfterMs();
     const isOutdated = watched !== undefined && (await watched.usedOldValue());
     const settlement = isOutdated && decided.next.kind === 'stopped' ? withoutStop(decided) : decided;
     const answer = result.kind === 'answered' ? result.answer : null;
-    const response = answer === null || asks ? null : await responseToStore(answer, upstream, settlement);
+    const response = answer === null || asks || live ? null : await responseToStore(answer, upstream, settlement);
     const row = toRow(job, upstream, settlement, { result, response, endedAfterMs: afterMs });
     return answer === null ? row : withQuota(row, job, upstream, answer, clock);
   } catch (err) {

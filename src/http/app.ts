@@ -22,6 +22,8 @@ import { adminDefinitionRoutes } from '../features/definitions/routes.ts';
 import { batchFailureRoutes } from '../features/failures/batch-routes.ts';
 import { adminDeadLetterRoutes } from '../features/failures/dead-letter-routes.ts';
 import { judgeRoute } from '../features/failures/judge-route.ts';
+import type { LiveSide } from '../features/gateway/live-call.ts';
+import { gatewayRoutes } from '../features/gateway/routes.ts';
 import { adminHistoryRoutes } from '../features/history/routes.ts';
 import { jobOperationRoutes } from '../features/jobs/operation-routes.ts';
 import { jobRoutes } from '../features/jobs/routes.ts';
@@ -86,7 +88,9 @@ export interface AppDependencies extends WorkHints, MetricsDependencies {
   readonly loadLimits?: LoadLimits | undefined;
   /** When a body that comes too slowly is given up. */
   readonly bodyPace?: BodyPace;
-  /** This process runs no API: it shows its health and its metrics, and nothing else. */
+  /** Makes live calls; undefined: this process lacks a role. */
+  readonly live?: LiveSide | undefined;
+  /** This process runs no API: it shows its health and its metrics, and refuses live calls. */
   readonly healthOnly?: boolean;
   /** Collects the routes for the OpenAPI document (scripts/openapi). */
   readonly describeRoutes?: (app: FastifyInstance) => void;
@@ -147,6 +151,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
   app.register(async (scope) => {
     healthRoutes(scope, { readiness });
     metricsRoute(scope, deps);
+    gatewayRoutes(scope, { ...deps, threads });
     if (deps.healthOnly) return;
     referenceRoutes(scope);
     dashboardRoutes(scope, deps.adminKey !== undefined);

@@ -4,7 +4,7 @@
  *
  * With a bootstrap key, every request needs a key. Without one, which is possible only on a loopback address, a request without
  * a key has all scopes of the default tenant. A request with an unknown key is always refused, because its sender expects to
- * act for another tenant.
+ * act for another tenant. The gateway is the exception, because an SDK always sends some key.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { defaultTenant, type Principal, type Scope, scopes } from '../system/access.ts';
@@ -19,12 +19,17 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** What a key must allow for this route. `any`: every key will do. `open`: no key is needed. */
     scope?: Scope | 'any' | 'open';
+    /** Its requests come from the SDKs of other APIs. */
+    isGateway?: true;
   }
 }
 
 const anonymous: Principal = { tenant: defaultTenant, scopes: new Set(), key: null, name: null };
 const anybody: Principal = { tenant: defaultTenant, scopes: new Set(scopes), key: null, name: null };
 const bootstrap: Principal = { ...anybody, key: 'bootstrap', name: 'SLUICE_ADMIN_KEY' };
+
+/** Where SDKs put their API key. */
+export const sdkKeyHeaders: readonly string[] = ['authorization', 'x-api-key', 'api-key', 'x-goog-api-key'];
 
 export interface AuthOptions {
   /** The bootstrap key, with all scopes; it works without the database. Without one, requests need no key. */
@@ -42,15 +47,18 @@ export function addAuth(app: FastifyInstance, { adminKey, identify }: AuthOption
   const expected = adminKey === undefined ? undefined : hashOfKey(adminKey);
 
   const principalOf = async (request: FastifyRequest, reply: FastifyReply): Promise<Principal> => {
-    const key = presentedKey(request);
-    if (key === undefined) {
-      if (expected === undefined) return anybody;
+    const { isGateway } = request.routeOptions.config;
+    const keys = isGateway ? sdkKeys(request) : bearerKeys(request);
+    for (const key of keys) {
+      if (expected !== undefined && isSameHash(hashOfKey(key), expected)) return bootstrap;
+      const principal = await identify(key);
+      if (principal !== null) return principal;
+    }
+    if (expected === undefined && (keys.length === 0 || isGateway)) return anybody;
+    if (keys.length === 0) {
       challenge(reply);
       throw new ProblemError('unauthorized', 'send a key as "Authorization: Bearer …"');
     }
-    if (expected !== undefined && isSameHash(hashOfKey(key), expected)) return bootstrap;
-    const principal = await identify(key);
-    if (principal !== null) return principal;
     challenge(reply, 'error="invalid_token"');
     const orNone = expected === undefined ? '; this service also takes requests without one' : '';
     throw new ProblemError('unauthorized', `the key is not known${orNone}`);
@@ -71,11 +79,21 @@ export function addAuth(app: FastifyInstance, { adminKey, identify }: AuthOption
   });
 }
 
-/** Returns the bearer token (RFC 6750, section 2.1) without validating it, or undefined if there is none. */
-function presentedKey({ headers: { authorization } }: FastifyRequest): string | undefined {
-  return authorization !== undefined && /^Bearer(?: |$)/i.test(authorization)
-    ? authorization.slice(7).trim()
-    : undefined;
+/** Returns the bearer token (RFC 6750, section 2.1) without validating it, if there is one. */
+function bearerKeys({ headers: { authorization = '' } }: FastifyRequest): string[] {
+  return /^Bearer(?: |$)/i.test(authorization) ? [authorization.slice(7).trim()] : [];
+}
+
+/** An SDK may send a second key that it has found in its environment, so all are tried. */
+function sdkKeys({ headers }: FastifyRequest): string[] {
+  const keys = sdkKeyHeaders.map((name) => {
+    const value = String(headers[name] ?? '');
+    if (name !== 'authorization') return value;
+    const [, scheme = '', key = ''] = /^(bearer|token|basic) +(.*)/i.exec(value) ?? [];
+    if (scheme.toLowerCase() !== 'basic') return key;
+    return /:(.*)/.exec(Buffer.from(key, 'base64').toString())?.[1] ?? '';
+  });
+  return keys.filter((key) => key !== '');
 }
 
 /** Sets WWW-Authenticate, which is required for a 401 and optional for a 403 (RFC 6750, section 3). */
@@ -88,7 +106,7 @@ function challenge(reply: FastifyReply, ...more: readonly string[]): void {
  * mark such requests (`Sec-Fetch-Site`, `Origin`). If the page's own host name resolves to this machine (DNS rebinding), its
  * requests have no such mark, but they have that name in `Host`.
  */
-function refuseOtherSites({ method, headers }: FastifyRequest): void {
+function refuseOtherSites({ method, headers, routeOptions }: FastifyRequest): void {
   const { host, origin } = headers;
   if (host !== undefined && !isLoopback(`http://${host}`)) {
     throw new ProblemError(
@@ -96,10 +114,18 @@ function refuseOtherSites({ method, headers }: FastifyRequest): void {
       'without a key, call this service as 127.0.0.1 or localhost; or configure a key',
     );
   }
-  const changes = method !== 'GET' && method !== 'HEAD';
-  if ((origin !== undefined && !isLoopback(origin)) || (changes && headers['sec-fetch-site'] === 'cross-site')) {
+  const site = headers['sec-fetch-site'] ?? 'none';
+  // At the gateway, a GET uses the upstream's credentials too, and another port of this machine is another site.
+  const isForeign = routeOptions.config.isGateway
+    ? (site !== 'none' && site !== 'same-origin') || (origin !== undefined && portOf(origin) !== portOf(host))
+    : site === 'cross-site' && method !== 'GET' && method !== 'HEAD';
+  if (isForeign || (origin !== undefined && !isLoopback(origin))) {
     throw new ProblemError('forbidden', 'a page of another site may not use this service; configure a key');
   }
+}
+
+function portOf(hostOrOrigin = ''): string | undefined {
+  return /:\d+$/.exec(hostOrOrigin)?.[0];
 }
 
 /** Whether a URL names this machine, whatever the port. */

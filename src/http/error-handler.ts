@@ -9,7 +9,7 @@ import type { Clock } from '../system/clock.ts';
 import { type ProblemCode, ProblemError } from '../system/errors.ts';
 import type { Logger } from '../system/logger.ts';
 import { discardBody } from './discard-body.ts';
-import { problemDocument, problemMediaType, problems } from './problem-details.ts';
+import { errorHeader, problemDocument, problemMediaType, problems } from './problem-details.ts';
 
 /** PostgreSQL restarts and fails over in seconds; an earlier retry is pointless. */
 const databaseRetryAfterSeconds = 2;
@@ -53,6 +53,8 @@ export function createErrorHandler({ logger, clock }: { logger: Logger; clock: C
 
 export function sendProblem(problem: ProblemError, request: FastifyRequest, reply: FastifyReply): void {
   request.problemCode = problem.code;
+  reply.header(errorHeader, problem.code);
+  if (problems[problem.code].forbidsRetry) reply.header('x-should-retry', 'false');
   if (problem.retryAfterSeconds !== undefined) reply.header('retry-after', String(problem.retryAfterSeconds));
   const document = problemDocument(problem.code, problem.message, request.id, problem.errors, problem.state);
   // Bytes, because the framework adds a charset to the content type of a string, and JSON has none (RFC 8259, section 11).

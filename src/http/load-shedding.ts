@@ -65,7 +65,8 @@ async function watchLoop(clock: Clock, limitMs: number, signal: AbortSignal, onS
   }
 }
 
-function isExpensive({ method, routeOptions: { url } }: FastifyRequest): boolean {
+function isExpensive({ method, routeOptions: { url, config } }: FastifyRequest): boolean {
+  if (config.isGateway) return true;
   // A HEAD costs what its GET costs.
   return url !== undefined && expensiveRoutes.has(`${method === 'HEAD' ? 'GET' : method} ${url}`);
 }

@@ -15,7 +15,17 @@ declare module 'fastify' {
 
 export const problemMediaType = 'application/problem+json';
 
-export const problems: Readonly<Record<ProblemCode, { readonly status: number; readonly title: string }>> = {
+/** Has the code. It tells Sluice's own responses from those that the gateway passes on. */
+export const errorHeader = 'sluice-error';
+
+interface ProblemKind {
+  readonly status: number;
+  readonly title: string;
+  /** An SDK should not repeat the request by itself: it has waited as long as it may, or may have had its effect. */
+  readonly forbidsRetry?: true;
+}
+
+export const problems: Readonly<Record<ProblemCode, ProblemKind>> = {
   invalid_request: { status: 400, title: 'The request is not valid' },
   malformed_json: { status: 400, title: 'The body is not JSON' },
   unauthorized: { status: 401, title: 'A valid key is needed' },
@@ -35,7 +45,15 @@ export const problems: Readonly<Record<ProblemCode, { readonly status: number; r
   empty_batch: { status: 422, title: 'The batch has no items' },
   empty_filter: { status: 422, title: 'The filter selects everything' },
   callback_secret_missing: { status: 422, title: 'Callbacks cannot be signed' },
+  unknown_account: { status: 422, title: 'The tenant has no such account' },
+  cost_exceeds_limit: { status: 422, title: 'The call costs more than a rate limit admits' },
   too_many_requests: { status: 429, title: 'Too many submissions' },
+  wait_exceeded: { status: 429, title: 'The call cannot start in time', forbidsRetry: true },
+  not_sent: { status: 502, title: 'The request was not sent to the upstream' },
+  response_lost: { status: 502, title: 'The response of the upstream was lost', forbidsRetry: true },
+  response_timeout: { status: 504, title: 'The upstream did not respond in time', forbidsRetry: true },
+  upstream_unavailable: { status: 503, title: 'The upstream takes no calls now' },
+  role_missing: { status: 503, title: 'This process makes no live calls' },
   overloaded: { status: 503, title: 'The service is overloaded' },
   database_unavailable: { status: 503, title: 'The database cannot be reached' },
   not_ready: { status: 503, title: 'The service is not ready' },
@@ -62,7 +80,12 @@ export const problemSchema = z
     code: z.string().describe('Stable, for programs'),
     errors: z.array(faultSchema).describe('All errors in the request'),
     request_id: z.string().describe('Names this request in the log'),
-    state: z.string().optional().describe('With a 409: the state of the job or batch that prevents the action'),
+    state: z
+      .string()
+      .optional()
+      .describe(
+        'With a 409: the state of the job or batch that prevents the action. With `upstream_unavailable`: `stopped`, `paused` or `unreachable`',
+      ),
   })
   .meta({
     id: 'Problem',

@@ -40,6 +40,7 @@ const noParameters = z.strictObject({});
  */
 export function refuseUnknownParameters(app: FastifyInstance): void {
   app.addHook('onRoute', (route) => {
+    if (route.config?.isGateway) return;
     const { querystring = noParameters } = route.schema ?? {};
     if (!(querystring instanceof z.ZodObject) || !(querystring.def.catchall instanceof z.ZodNever)) {
       throw new Error(`${route.method} ${route.url}: its query parameters must be a strict object`);

@@ -10,7 +10,7 @@ import type { FastifyError, FastifyInstance } from 'fastify';
 import type { Clock } from '../system/clock.ts';
 import type { ProblemCode } from '../system/errors.ts';
 import { discardBody } from './discard-body.ts';
-import { problemDocument, problemMediaType, problems } from './problem-details.ts';
+import { errorHeader, problemDocument, problemMediaType, problems } from './problem-details.ts';
 
 /** Options of the HTTP server. */
 export const timeLimits = {
@@ -114,7 +114,7 @@ function refuse(socket: Socket, code: ProblemCode, detail: string): void {
     const body = JSON.stringify(problemDocument(code, detail, randomUUID()));
     const { status } = problems[code];
     socket.write(
-      `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nContent-Type: ${problemMediaType}\r\n` +
+      `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nContent-Type: ${problemMediaType}\r\n${errorHeader}: ${code}\r\n` +
         `Content-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
     );
   }

@@ -42,7 +42,15 @@ export type ProblemCode =
   | 'empty_batch'
   | 'empty_filter'
   | 'callback_secret_missing'
+  | 'unknown_account'
+  | 'cost_exceeds_limit'
   | 'too_many_requests'
+  | 'wait_exceeded'
+  | 'not_sent'
+  | 'response_lost'
+  | 'response_timeout'
+  | 'upstream_unavailable'
+  | 'role_missing'
   | 'overloaded'
   | 'database_unavailable'
   | 'not_ready'
@@ -55,7 +63,7 @@ export class ProblemError extends Error {
   readonly errors: readonly Fault[];
   /** Seconds for a Retry-After header, where coming back later makes sense. */
   readonly retryAfterSeconds: number | undefined;
-  /** The state of the job or batch that prevents the action. */
+  /** The state of the job, batch or upstream that prevents the action. */
   readonly state: string | undefined;
 
   constructor(

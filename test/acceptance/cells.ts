@@ -11,6 +11,7 @@ import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { type Job, numberedItems, TestClient } from '../support/client.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePort } from './free-port.ts';
+import { liveCall } from './live/call.ts';
 import { adminKey, type Scene, waitForCalls } from './scene.ts';
 
 const deployed = fileURLToPath(new URL('../../deploy/cells/', import.meta.url));
@@ -50,6 +51,11 @@ export async function cells(scene: Scene): Promise<void> {
     );
   }
 
+  for (const { name, upstreamName } of [one, two]) {
+    const status = await liveCall(client.baseUrl, `${upstreamName}/charges`);
+    scene.check(status === 200, `a live call reaches cell ${name}`, `${status}`);
+  }
+
   await waitForCalls(two.upstream, 2 * limit, 20_000);
   two.replica.kill('SIGKILL');
   const { refused, reads } = await readUntilDone(client, one);
@@ -73,7 +79,7 @@ async function startCell(scene: Scene, number: number, upstreamName: string): Pr
   const { client, replicas } = await scene.startFleet({
     env: { SLUICE_CELL: String(number) },
   });
-  const upstream = await scene.startUpstream(client, upstreamName);
+  const upstream = await scene.startUpstream(client, upstreamName, { gateway: true });
   await client.putRateLimit('limit', { limit, per: 1, upstreams: [upstreamName] });
   return { name: `0${number}`, client, replica: replicas[0]!, upstream, upstreamName };
 }
@@ -97,7 +103,8 @@ async function readUntilDone(
   { upstream, upstreamName }: Cell,
 ): Promise<{ refused: number; reads: number }> {
   let [refused, reads] = [0, 0];
-  while ((await upstream.count()) < jobs) {
+  // One call is the live call.
+  while ((await upstream.count()) < jobs + 1) {
     const headers = { 'sluice-upstream': upstreamName };
     const { status } = await client.send('GET', '/v1/jobs', { headers, query: { limit: 1 } });
     reads += 1;

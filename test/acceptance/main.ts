@@ -7,6 +7,7 @@
  * `--slots`: of each replica. `--server`: URL of the PostgreSQL server to test (databases). `--jobs`, `--restarts`: jobs that wait,
  * and restarts meanwhile (upgrade). `--minutes`: length of attack. `--failovers`: how often the primary is killed (failover).
  * For run-growth, `--jobs` is the number of rows in the smaller table. `--kills`: in each half of kills-without-keys.
+ * `--only`: parts of live, with commas between them.
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -29,6 +30,7 @@ import { fifoCost } from './fifo-cost.ts';
 import { gitea } from './gitea.ts';
 import { killsWithoutKeys } from './kills-without-keys.ts';
 import { libreOffice } from './libreoffice.ts';
+import { live } from './live/live.ts';
 import { manyAccounts } from './many-accounts.ts';
 import { manyKeys } from './many-keys.ts';
 import { oauth } from './oauth.ts';
@@ -80,6 +82,7 @@ const conditions: Readonly<Record<string, Condition>> = {
   'run-pace': runPace,
   'table-upload': tableUpload,
   libreoffice: libreOffice,
+  live,
 };
 
 const { values, positionals } = parseArgs({
@@ -92,6 +95,7 @@ const { values, positionals } = parseArgs({
     pinned: { type: 'string', default: '180' },
     runs: { type: 'string', default: '3' },
     slots: { type: 'string' },
+    only: { type: 'string' },
     server: { type: 'string' },
     jobs: { type: 'string', default: '20000' },
     restarts: { type: 'string', default: '10' },
@@ -118,6 +122,7 @@ await onStage(longestMinutes, async (stage) => {
     runs: Number(values.runs),
     slots: values.slots === undefined ? undefined : Number(values.slots),
     server: values.server,
+    only: values.only?.split(','),
     jobs: Number(values.jobs),
     restarts: Number(values.restarts),
     minutes: Number(values.minutes),

@@ -9,6 +9,7 @@ import type { Replica } from '../../src/cli/demo/replica.ts';
 import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { TestClient } from '../support/client.ts';
+import type { Scope } from '../support/scope.ts';
 import { startTcpProxy } from '../support/tcp-proxy.ts';
 
 /** Flags of the command line. */
@@ -25,6 +26,8 @@ export interface Options {
   readonly minutes: number;
   readonly failovers: number;
   readonly kills: number;
+  /** Names of parts; undefined: all. */
+  readonly only: readonly string[] | undefined;
   /** Superuser on a server of its own; undefined: the embedded one. */
   readonly server: string | undefined;
 }
@@ -52,13 +55,17 @@ export interface Fleet {
 export const adminKey = 'admin-key-of-the-conditions';
 const pollMs = 50;
 
-export class Scene {
+export class Scene implements Scope {
   readonly stage: Stage;
   failed = false;
   #databases = 0;
 
   constructor(stage: Stage) {
     this.stage = stage;
+  }
+
+  teardown(work: () => unknown): void {
+    this.stage.onClose(async () => work());
   }
 
   check(ok: boolean, criterion: string, measured: string): void {
@@ -73,9 +80,8 @@ export class Scene {
   async startFleet({ replicas = 1, env = {}, distanceMs }: FleetOptions = {}): Promise<Fleet> {
     this.#databases += 1;
     const target = await this.stage.createEmptyDatabase(`condition_${this.#databases}`);
-    const scope = { teardown: (work: () => unknown) => this.stage.onClose(async () => work()) };
     const near = target.connectionString;
-    const way = distanceMs && (await startTcpProxy(scope, near, { delayMs: distanceMs }));
+    const way = distanceMs && (await startTcpProxy(this, near, { delayMs: distanceMs }));
     const seen = { ...target, connectionString: way?.connectionString ?? near };
     const start = () => this.stage.startService(seen, { env: { SLUICE_ADMIN_KEY: adminKey, ...env } });
     const services = [await start()];

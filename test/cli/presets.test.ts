@@ -33,6 +33,17 @@ t.test('--accounts prints a file that requires accounts, and the body of one', a
   t.match(stderr, /PUT \/admin\/upstreams\/shopify\/accounts\/KEY.*oauth2_refresh_token/s);
 });
 
+t.test('no preset takes live calls, unless --gateway asks for them', async (t) => {
+  const upstreams = listPresets().flatMap(({ definitions }) => Object.values(definitions.upstreams));
+  t.notOk(upstreams.some(({ gateway }) => gateway));
+  const { stdout } = await startProgram(t, ['presets', 'stripe', '--gateway']).ended;
+  const printed = Object.values<{ gateway: boolean }>(JSON.parse(stdout).upstreams);
+  t.strictSame(
+    printed.map(({ gateway }) => gateway),
+    [true, true],
+  );
+});
+
 t.test('the table of docs/apis.md has the quota and the secrets of every preset', async (t) => {
   const rows = readDocument('docs/apis.md').match(/^\| `.*$/gm);
   const code = (text: string) => `\`${text}\``;

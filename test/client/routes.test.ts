@@ -74,5 +74,6 @@ t.test('every route of the document has a method, and no method asks for another
     ...[admin.overview(), admin.presets(), admin.resume(), admin.stats(), admin.history(), client.me()],
   ];
   for (const { status } of await Promise.allSettled(calls)) t.equal(status, 'rejected');
+  for (const method of ['GET', 'POST', 'PUT', 'PATCH', 'DELETE']) await client.fetch('ID')('/ID', { method });
   t.same([...asked].sort(), [...routes].sort());
 });

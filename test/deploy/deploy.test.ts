@@ -136,7 +136,9 @@ type Manifest = any;
 const manifests = (name: string): Manifest[] =>
   parseAllDocuments(read(`deploy/kubernetes/${name}`), { merge: true }).map((document) => document.toJS());
 const kustomization = yaml('deploy/kubernetes/kustomization.yaml');
-const resources: Manifest[] = kustomization.resources.flatMap(manifests);
+/** With the file that users turn on. */
+const resourceFiles: string[] = [...kustomization.resources, 'live.yaml'];
+const resources: Manifest[] = resourceFiles.flatMap(manifests);
 const ofKind = (kind: string) => resources.filter((resource) => resource.kind === kind);
 
 /** What TypeScript finds wrong with resources as objects of the types that Kubernetes publishes, unknown fields included. */
@@ -167,7 +169,7 @@ t.test('the Kubernetes resources have only fields that Kubernetes knows', async 
 
 t.test('the Kubernetes resources fit each other, the image and the service', async (t) => {
   const separate = ['database.yaml', 'kustomization.yaml', 'monitoring.yaml'];
-  t.same(readdirSync(`${root}deploy/kubernetes`).sort(), [...kustomization.resources, ...separate].sort());
+  t.same(readdirSync(`${root}deploy/kubernetes`).sort(), [...resourceFiles, ...separate].sort());
   const image = read('Dockerfile');
   const [database] = manifests('database.yaml');
   const [monitor] = manifests('monitoring.yaml');
@@ -175,9 +177,10 @@ t.test('the Kubernetes resources fit each other, the image and the service', asy
   const [autoscaler] = ofKind('HorizontalPodAutoscaler');
   let connections = 0;
 
+  const roles: Record<string, string> = { 'sluice-api': 'api', 'sluice-worker': 'worker', 'sluice-live': 'api,worker' };
   t.same(
     ofKind('Deployment').map(({ metadata }) => metadata.name),
-    ['sluice-api', 'sluice-worker'],
+    Object.keys(roles),
   );
   for (const { metadata, spec } of ofKind('Deployment')) {
     const { metadata: labelled, spec: pod } = spec.template;
@@ -214,7 +217,7 @@ t.test('the Kubernetes resources fit each other, the image and the service', asy
     ]);
     const config = loadConfig({ ...environment, HOST: '0.0.0.0' });
     t.match(config, { databaseUrl: /@postgres-rw/, adminKey: /^k+$/, warnings: [] });
-    t.same([`sluice-${[...config.roles].join()}`], [metadata.name]);
+    t.equal([...config.roles].join(), roles[metadata.name]);
     t.ok(config.leaseSeconds > 30, 'longer than a failover');
 
     const hookSeconds = Number(container.lifecycle?.preStop.exec.command[1] ?? 0);
@@ -226,17 +229,22 @@ t.test('the Kubernetes resources fit each other, the image and the service', asy
   }
   t.ok(connections < Number(database.spec.postgresql.parameters.max_connections) - 20, `${connections} connections`);
 
-  const [api, worker] = ofKind('Deployment');
-  const [service] = ofKind('Service');
-  t.same(service.spec.selector, api.metadata.labels);
-  t.equal(service.spec.ports[0].targetPort, api.spec.template.spec.containers[0].ports[0].name);
+  const [api, worker, live] = ofKind('Deployment');
+  t.strictSame(
+    ofKind('Service').map(({ spec }) => [spec.selector, spec.ports[0].targetPort]),
+    [api, live].map(({ metadata, spec }) => [metadata.labels, spec.template.spec.containers[0].ports[0].name]),
+  );
   t.match(autoscaler.spec.scaleTargetRef, { kind: worker.kind, name: worker.metadata.name });
   t.notOk('replicas' in worker.spec, 'an update does not undo the autoscaler');
 });
 
-t.test('kubectl renders the kustomization', async (t) => {
-  const rendered = execFileSync('kubectl', ['kustomize', 'deploy/kubernetes'], { cwd: root, encoding: 'utf8' });
+t.test('kubectl renders the kustomization, with live calls turned on', async (t) => {
+  const folder = t.testdir({
+    ...Object.fromEntries(resourceFiles.map((name) => [name, read(`deploy/kubernetes/${name}`)])),
+    'kustomization.yaml': read('deploy/kubernetes/kustomization.yaml').replace('# - live.yaml', '- live.yaml'),
+  });
+  const rendered = execFileSync('kubectl', ['kustomize', folder], { encoding: 'utf8' });
   const objects = parseAllDocuments(rendered).map((document) => document.toJS());
   t.equal(objects.length, resources.length + 1, 'with the settings');
-  t.equal(typeErrors(objects, `${t.testdir()}/rendered.ts`), '');
+  t.equal(typeErrors(objects, `${folder}/rendered.ts`), '');
 });

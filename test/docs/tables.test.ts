@@ -49,6 +49,7 @@ const defaults: Readonly<Record<string, (config: Config) => string>> = {
   SLUICE_ROLES: ({ roles }) => [...roles].join(),
   SLUICE_ADMIN_KEY: ({ adminKey }) => adminKey ?? 'none',
   SLUICE_CONCURRENCY: ({ concurrency }) => String(concurrency),
+  SLUICE_LIVE_CALLS: ({ liveCalls }) => String(liveCalls),
   SLUICE_LEASE_SECONDS: ({ leaseSeconds }) => String(leaseSeconds),
   SLUICE_SHUTDOWN_SECONDS: ({ shutdownSeconds }) => String(shutdownSeconds),
   SLUICE_POOL_MAX: ({ poolMax }) => String(poolMax),

@@ -51,7 +51,8 @@ t.test('every body has an example, and the service takes it', async (t) => {
   const places: Record<string, string> = { name: 'made', limit: 'per-account', job_id: jobId, batch_id, key: 'ord-2' };
   // Receipts are put for keys that a batch has brought, so batches go first.
   const routes = openApi.routes
-    .filter(({ operation }) => operation.requestBody !== undefined)
+    // The body of a live call is the upstream's.
+    .filter(({ operation, path }) => operation.requestBody !== undefined && !path.startsWith('/gateway/'))
     .sort((a, b) => Number(b.name === 'POST /v1/batches') - Number(a.name === 'POST /v1/batches'));
   for (const { name, method, path, operation } of routes) {
     // Retrying and dismissing each need a job that did not succeed.

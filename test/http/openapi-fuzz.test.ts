@@ -7,6 +7,7 @@ import type { LightMyRequestResponse } from 'fastify';
 import t from 'tap';
 import { hostileTexts, type Pools, valueFor } from '../support/hostile.ts';
 import { type Intake, useIntake } from '../support/intake.ts';
+import { fakeLiveSide } from '../support/live-side.ts';
 import { type Parameter, type Route, readOpenApi } from '../support/openapi.ts';
 
 const seed = Number(process.env.FUZZ_SEED ?? 20_261_130);
@@ -55,7 +56,10 @@ const headerTexts = hostileTexts.filter((text) => /^[\x21-\xff]?[\x20-\xff]*$/.t
 async function useTarget(
   t: Parameters<typeof useIntake>[0],
 ): Promise<{ intake: Intake; pools: Pools; doneBatch: string }> {
-  const intake = await useIntake(t);
+  // A live call that passes all checks is refused, so that it never reaches a made-up address.
+  const live = fakeLiveSide({ end: { kind: 'too_costly', cause: 'No call is made.' } });
+  const intake = await useIntake(t, { app: { live } });
+  await intake.putUpstream('live', { gateway: true });
   await intake.putQueue('line', { ordering: 'fifo' });
   await intake.putLimit('quota', { limit: 5, per: 60, upstreams: ['api'], max_in_flight: 2 });
   await intake.putLimit('each', { limit: 5, per: 1, by_partition: true, upstreams: ['api'] });
@@ -85,7 +89,7 @@ async function useTarget(
       name: ['api', 'default', 'line', 'quota', 'each', 'made-up'],
       limit: ['quota', 'each', 'bucket', 'made-up'],
       partition_key: ['p-0', 'p-1', null],
-      upstream: ['api', 'made-up'],
+      upstream: ['api', 'live', 'made-up'],
       upstreams: [['api'], ['made-up'], []],
       queue: ['default', 'line', 'made-up'],
       queues: [['default'], ['line'], []],

@@ -8,7 +8,7 @@ import { systemClock } from '../../src/system/clock.ts';
 
 /** The rules, with what each of them forbids. */
 export const invariants = {
-  one_state: 'a job with no state row, or with more than one',
+  one_state: 'a job with no state row, or with more than one; a ticket that is parked or done',
   state_of_a_job: 'a state row without a job',
   place: 'a state row at another place (lane, rank, seq) than its job says, where nothing finds it',
   claimable: 'a ready job in a lane or group that is gone, marked empty, or closed by nothing that could open it',
@@ -54,7 +54,11 @@ waiting as materialized (
   select lane_id, count(*) as jobs from sluice.ready_jobs group by lane_id),
 broken (rule, subject, detail) as (
   select 'one_state', j.id::text, coalesce(string_agg(p.state, ' and '), 'in none')
-    from sluice.jobs j left join place p on p.job_id = j.id group by j.id having count(p.job_id) <> 1
+    from sluice.jobs j left join place p on p.job_id = j.id group by j.id
+  having count(p.job_id) > 1 or count(p.job_id) = 0 and not ${fn}.is_live(j.tenant)
+  union all
+  select 'one_state', p.job_id::text, p.state from place p join sluice.jobs j on j.id = p.job_id
+   where ${fn}.is_live(j.tenant) and p.state not in ('ready', 'running')
   union all
   select 'state_of_a_job', p.job_id::text, p.state from place p
    where not exists (select 1 from sluice.jobs j where j.id = p.job_id)
@@ -119,12 +123,12 @@ broken (rule, subject, detail) as (
      and not exists (select 1 from sluice.receipts r where r.job_id = k.job_id)
   union all
   select 'job_of_a_key', j.id::text, j.idempotency_key from sluice.jobs j
-   where not exists (select 1 from sluice.idempotency_keys k
+   where not ${fn}.is_live(j.tenant) and not exists (select 1 from sluice.idempotency_keys k
                       where k.tenant = j.tenant and k.key = j.idempotency_key and k.job_id = j.id)
      and not exists (select 1 from sluice.done_jobs d where d.job_id = j.id)
   union all
   select 'batch_of_a_job', j.id::text, j.batch_id::text from sluice.jobs j
-   where not exists (select 1 from sluice.done_jobs d where d.job_id = j.id)
+   where not ${fn}.is_live(j.tenant) and not exists (select 1 from sluice.done_jobs d where d.job_id = j.id)
      and not exists (select 1 from sluice.batches b join sluice.batch_items i on i.batch_id = b.id
                       where b.id = j.batch_id and i.index >= 0 and i.job_id = j.id and i.verdict = 'accepted')
   union all

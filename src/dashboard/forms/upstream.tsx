@@ -25,6 +25,12 @@ const kind: Kind = {
       hint: 'For an API on this machine or in your own network.',
     },
     {
+      member: 'gateway',
+      label: 'Allow live calls',
+      kind: 'tick',
+      hint: 'A program can then use /gateway/NAME of Sluice as the base URL of its SDK.',
+    },
+    {
       member: 'idempotency_header',
       label: 'Idempotency header',
       nullable: true,

@@ -220,6 +220,10 @@ export const upstreamSchema = z.strictObject({
     .describe('How much of each response is stored. A response is kept as long as its job'),
   tls: tlsSchema.nullable().default(null).describe('A private certificate authority, or a client certificate'),
   proxy: z.boolean().default(true).describe('false: connect directly, also if `HTTPS_PROXY` or `HTTP_PROXY` is set'),
+  gateway: z
+    .boolean()
+    .default(false)
+    .describe('Keys with the scope `submit` may make live calls, at `/gateway/{upstream}/{path}`'),
   accounts: z
     .enum(['optional', 'required'])
     .default('optional')

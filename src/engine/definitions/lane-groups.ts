@@ -21,20 +21,27 @@ export interface LaneGroup extends ItemRules {
   /** null: there is no group yet. */
   readonly id: number | null;
   readonly requiresAccount: boolean;
+  /** The upstream takes live calls. */
+  readonly isGateway: boolean;
   /** Whether the rules for an item can depend on its partition key (rules-of-accounts.ts). */
   readonly dependsOnAccounts: boolean;
 }
 
 /** In the order of `keys`. */
-export async function findLaneGroups(client: Queryable, keys: readonly LaneGroupKey[]): Promise<LaneGroup[]> {
+export async function findLaneGroups(
+  client: Queryable,
+  keys: readonly LaneGroupKey[],
+  { locks = true } = {},
+): Promise<LaneGroup[]> {
   if (keys.length === 0) return [];
+  const lock = locks ? 'for key share' : '';
   const rows = await client.query<
     Omit<LaneGroup, keyof LaneGroupKey | 'limits'> & { limits: ItemRules['limits'] | null }
   >(
     `select g.id, u.name is not null as "upstreamExists", u.header as "idempotencyHeader", q.name is not null as "queueExists",
             (select h.value from jsonb_each_text(u.headers) h where lower(h.key) = 'content-type') as "contentType",
             coalesce(q.fifo, false) as fifo, coalesce(g.process_limits, '{}') as "processLimits",
-            coalesce(u.requires_account, false) as "requiresAccount",
+            coalesce(u.requires_account, false) as "requiresAccount", coalesce(u.is_gateway, false) as "isGateway",
             coalesce(u.requires_account
               or (select true from sluice.accounts a where a.upstream = u.name and a.partition_key > '' order by a.partition_key limit 1)
               or g.partition_limits <> '{}'
@@ -48,13 +55,13 @@ export async function findLaneGroups(client: Queryable, keys: readonly LaneGroup
        from unnest($1::text[], $2::text[]) with ordinality k (queue, upstream, place)
        left join sluice.lane_groups g on g.queue = k.queue and g.upstream = k.upstream
        left join lateral (select x.name, x.definition->>'ordering' = 'fifo' as fifo
-                            from sluice.queues x where x.name = k.queue for key share) q on true
+                            from sluice.queues x where x.name = k.queue ${lock}) q on true
        left join lateral (select x.name, x.definition->>'idempotency_header' as header, x.definition->'headers' as headers,
-                                 x.definition->>'accounts' = 'required' as requires_account
-                            from sluice.upstreams x where x.name = k.upstream for key share) u on true
+                                 x.definition->>'accounts' = 'required' as requires_account, x.definition->>'gateway' = 'true' as is_gateway
+                            from sluice.upstreams x where x.name = k.upstream ${lock}) u on true
       order by k.place`,
     [keys.map(({ queue }) => legal(queue)), keys.map(({ upstream }) => legal(upstream))],
-    'find-lane-groups',
+    locks ? 'find-lane-groups' : 'read-lane-groups',
   );
   return rows.map((row, at) => ({ ...row, ...keys[at]!, limits: row.limits ?? [] }));
 }

@@ -52,10 +52,21 @@ export function costsOf(
   { costs, body, bodyIsText, bodyIsBase64 }: PricedJob,
   limits: readonly PricingLimit[],
 ): Costs | null {
+  return withEstimates(costs, limits, () => {
+    const text = body !== null && bodyIsText ? (JSON.parse(body) as string) : (body ?? '');
+    return Buffer.from(text, bodyIsBase64 ? 'base64' : 'utf8');
+  });
+}
+
+/** Adds the estimates of the limits that `costs` does not name. `readBody` is called only if there are any. */
+export function withEstimates(
+  costs: Costs | null,
+  limits: readonly PricingLimit[],
+  readBody: () => Buffer,
+): Costs | null {
   const estimating = limits.filter(({ name, cost_from }) => cost_from && !Object.hasOwn(costs ?? {}, name));
   if (estimating.length === 0) return costs;
-  const text = body !== null && bodyIsText ? (JSON.parse(body) as string) : (body ?? '');
-  const sent = Buffer.from(text, bodyIsBase64 ? 'base64' : 'utf8');
+  const sent = readBody();
   const estimates = estimating.map((limit) => [limit.name, estimateCost(limit, sent)] as const);
   return { ...costs, ...Object.fromEntries(estimates) };
 }

@@ -6,7 +6,7 @@ import type { Fault } from '../../system/errors.ts';
 import { BodyError } from '../outbound/request-body/body-error.ts';
 import { encodeBody, isForm } from '../outbound/request-body/encode-body.ts';
 import { type WindowRule, windowCapacity } from '../windows/rate-window.ts';
-import { type Costs, costsOf, type PricedJob, type PricingLimit } from './estimate-cost.ts';
+import { type Costs, costsOf, type PricedJob, type PricingLimit, withEstimates } from './estimate-cost.ts';
 
 export interface BodyRules {
   /** The rate limits that cover the item. */
@@ -29,8 +29,16 @@ export function examineBody(job: ExaminedJob, rules: BodyRules): ExaminedBody {
   const type = formTypeOf(job, rules);
   const encoded = type === undefined ? undefined : encodeBody(job.body!, job, type);
   const fault = encoded instanceof BodyError ? { pointer: '/body', code: 'invalid', message: encoded.message } : null;
-  const limits = rules.limits.map((limit) => (limit.cost_from ? { ...limit, capacity: windowCapacity(limit) } : limit));
-  return { costs: costsOf(job, limits), fault };
+  return { costs: costsOf(job, withCapacities(rules.limits)), fault };
+}
+
+/** The costs of a live call, whose body is sent as these bytes. */
+export function costsOfBytes(costs: Costs | null, body: Uint8Array, limits: BodyRules['limits']): Costs | null {
+  return withEstimates(costs, withCapacities(limits), () => Buffer.from(body.buffer, body.byteOffset, body.length));
+}
+
+function withCapacities(limits: BodyRules['limits']): PricingLimit[] {
+  return limits.map((limit) => (limit.cost_from ? { ...limit, capacity: windowCapacity(limit) } : limit));
 }
 
 /** Whether `examineBody` may read the body. */

@@ -155,8 +155,8 @@ export class WorkJournal {
   /** Counts written outcomes. */
   settled(rows: readonly SettleRow[]): void {
     let succeeded = 0;
-    for (const { next, jobId, upstream } of rows) {
-      if (next.kind !== 'done') continue;
+    for (const { next, jobId, upstream, isLive } of rows) {
+      if (next.kind !== 'done' || isLive) continue;
       if (next.evidence === 'reconciled') this.#options.metrics.count('sluice_jobs_reconciled_total');
       if (next.state === 'succeeded') succeeded += 1;
       else this.jobsEnded({ state: next.state, reason: next.reason, jobs: 1, job_ids: [jobId] }, upstream);

@@ -31,6 +31,9 @@ export interface KeptBody {
   readonly sha256: string;
 }
 
+/** Takes the decoded body of one response. */
+export type BodyReader = Pick<AnswerBody, 'isLong' | 'add' | 'finish'>;
+
 export class AnswerBody {
   /** The first piece, which is the only one of most answers; more are digested as they come. */
   #first: Buffer | null = null;

@@ -8,8 +8,8 @@ import type { Dispatcher } from 'undici';
 import type { Clock } from '../../system/clock.ts';
 import type { FaultPoints } from '../../system/fault-points.ts';
 import { contentTypeOf } from '../outcome/answer-text.ts';
-import { type CallResult, cancelledCode } from '../outcome/outcome.ts';
-import { AnswerBody, droppedBytes } from './answer-body.ts';
+import { type CallResult, cancelledCode, type ResponseHead } from '../outcome/outcome.ts';
+import { AnswerBody, type BodyReader, droppedBytes } from './answer-body.ts';
 import type { CallWatch, WatchedCall } from './call-watch.ts';
 import { codingsOf, withoutCodings } from './content-coding.ts';
 import type { OutboundRequest } from './outbound-request.ts';
@@ -31,6 +31,13 @@ export interface SendOptions {
   readonly signal: { readonly aborted: boolean };
   /** Asked after each piece of a long answer. False: nothing more is read until `readOn` is called. Default: all is read. */
   readonly mayGrow?: (bytes: number, readOn: () => void) => boolean;
+  /** The response is passed on instead of kept, so it can have any length. */
+  readonly passOn?: {
+    /** Called with the headers, which are redacted. The body is not. */
+    open(head: ResponseHead, secrets: readonly string[]): BodyReader;
+    /** How long `mayGrow` has paused the read. This time does not count for the deadline. */
+    pausedMs(): number;
+  };
   /** Gets the spare connections of the call's route, to prepare for later calls. */
   readonly onRoute?: ((spares: SpareConnections) => void) | undefined;
 }
@@ -59,6 +66,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
   #lastByteMs = Number.POSITIVE_INFINITY;
   readonly #keepBytes: number;
   readonly #parsesBody: boolean;
+  readonly #isHead: boolean;
   readonly #connectTimeoutMs: number;
   readonly #connectDeadlineMs: number;
   #ended = false;
@@ -66,7 +74,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
   #sentAfterMs: number | null = null;
   #controller: Dispatcher.DispatchController | null = null;
   #head: { readonly status: number; readonly headers: Record<string, string | string[] | undefined> } | null = null;
-  #body: AnswerBody | null = null;
+  #body: BodyReader | null = null;
   /** Bytes of the body as they came, before decoding. */
   #receivedBytes = 0;
   /** The bytes of a compressed body on their way to the decoder. */
@@ -91,6 +99,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     this.#idleTimeoutMs = request.idleTimeoutMs;
     this.#keepBytes = request.keepBytes;
     this.#parsesBody = request.parsesBody ?? false;
+    this.#isHead = request.method === 'HEAD';
     this.#connectTimeoutMs = request.connectTimeoutMs;
     const nowMs = context.clock.monotonicMs();
     this.#deadlineMs = nowMs + request.timeoutMs;
@@ -122,13 +131,15 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     headers: Record<string, string | string[] | undefined>,
   ): void {
     // Interim answers (1xx) come first, and any number of them.
-    if (status < 200) return;
+    if (status < 200 || this.#ended) return;
     this.#head = { status, headers };
-    this.#body = new AnswerBody(this.#secrets, this.#keepBytes, this.#parsesBody, contentTypeOf(this.#head));
+    this.#body =
+      this.#options.passOn?.open({ status, headers: this.#withoutSecrets(headers) }, this.#secrets) ??
+      new AnswerBody(this.#secrets, this.#keepBytes, this.#parsesBody, contentTypeOf(this.#head));
     this.#byteCame();
     const header = headers['content-encoding'];
     const codings = header === undefined ? [] : codingsOf(header);
-    if (codings.length > 0 && !this.#ended) void this.#decode(codings);
+    if (codings.length > 0) void this.#decode(codings);
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
@@ -137,17 +148,26 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     this.#receivedBytes += chunk.length;
     if (this.#coded === null) this.#add(chunk);
     else if (!this.#coded.write(chunk)) this.#grow(chunk.length);
-    if (this.#waitsForRoom && !this.#ended) this.#controller?.pause();
+    if (!this.#mustPause || this.#ended) return;
+    this.#controller?.pause();
+    this.#lastByteMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** A body that is passed on has no limit, so it must also wait for its decoder. */
+  get #mustPause(): boolean {
+    return this.#waitsForRoom || (this.#options.passOn !== undefined && this.#coded?.writableNeedDrain === true);
   }
 
   async #decode(codings: readonly string[]): Promise<void> {
     this.#coded = new PassThrough();
+    const isPassedOn = this.#options.passOn !== undefined;
+    if (isPassedOn) this.#coded.on('drain', this.#resume);
     const reserve = (bytes: number) => {
       this.#grow(bytes);
       return this.#room();
     };
     // Compression adds only a few bytes to content that it cannot shrink.
-    const limits = { mostCodedBytes: 2 * (this.#keepBytes + droppedBytes), reserve };
+    const limits = { mostCodedBytes: isPassedOn ? Infinity : 2 * (this.#keepBytes + droppedBytes), reserve };
     try {
       for await (const piece of withoutCodings(this.#coded, codings, limits)) {
         if (this.#ended) return;
@@ -193,7 +213,11 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     this.#waitsForRoom = false;
     this.#decodeOn?.();
     this.#decodeOn = null;
-    if (this.#controller === null) return;
+    this.#resume();
+  };
+
+  readonly #resume = (): void => {
+    if (this.#ended || this.#controller === null || this.#mustPause) return;
     this.#byteCame();
     this.#controller.resume();
   };
@@ -206,7 +230,8 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
   onResponseEnd(): void {
     if (this.#head === null) return;
     const { status, headers } = this.#head;
-    const isShort = Number(headers['content-length']) > this.#receivedBytes && status !== 204 && status !== 304;
+    const hasBody = !this.#isHead && status !== 204 && status !== 304;
+    const isShort = hasBody && Number(headers['content-length']) > this.#receivedBytes;
     const error = isShort ? 'the body is shorter than its content-length' : null;
     if (this.#coded !== null) this.#endCoded(error);
     else if (error !== null) this.#breakOff(error);
@@ -238,7 +263,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     if (this.#ended) return;
     if (this.#options.signal.aborted || this.#context.closing.aborted) {
       this.#giveUp('aborted', givenUpText, cancelledCode);
-    } else if (nowMs >= this.#deadlineMs) {
+    } else if (nowMs >= this.#deadlineMs + (this.#options.passOn?.pausedMs() ?? 0)) {
       this.#giveUp('timeout', `not finished within ${this.#timeoutMs} ms`, 'timeout');
     } else if (this.#idleTimeoutMs !== null && nowMs - this.#lastByteMs >= this.#idleTimeoutMs) {
       this.#giveUp('timeout', `had no new byte for ${this.#idleTimeoutMs} ms`, 'timeout');

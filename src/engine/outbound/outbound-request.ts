@@ -1,10 +1,11 @@
 /**
- * Builds the HTTP request of a job, and checks the path and the headers of an item.
+ * Builds the HTTP request of a job or a live call, and checks the path and the headers of an item.
  *
  * Invariants:
  * - Every attempt of a job has the same idempotency key.
  * - An item cannot leave the `base_url` of its upstream or account.
  * - An item cannot set headers of the connection or of Sluice, or replace a header or the credentials of its upstream or account.
+ * - A live call can replace only a header of the upstream that has no secret.
  */
 import { createHash } from 'node:crypto';
 import { defaultTenant } from '../../system/access.ts';
@@ -14,12 +15,13 @@ import { hasParentSegment } from '../../system/request/path-segments.ts';
 import { headerFault, pathProblem, splitQuery } from '../../system/request/request-rules.ts';
 import { isCallback } from '../callback.ts';
 import { type CallCredential, credentialHeader, type SecretSources } from '../credentials/credential-header.ts';
-import { expandSecrets, listedFor, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
+import { expandSecrets, listedFor, type NotSent, type ReadSecret, secretsIn } from '../credentials/fill-secrets.ts';
 import { encodeParameter } from '../credentials/secret-forms.ts';
 import type { Vault } from '../credentials/vault.ts';
 import type { Reconcile, Upstream } from '../definitions/definitions.ts';
 import type { RunTerms } from '../definitions/run-terms.ts';
-import type { ClaimedJob, KeySource, Method } from '../job.ts';
+import type { ClaimedJob, KeySource } from '../job.ts';
+import type { LiveRequest } from '../live/exchange.ts';
 import { excerptBytes } from '../outcome/excerpt.ts';
 import { readsBody } from '../outcome/rules.ts';
 import { querySecretForms, withQuerySecrets } from './query-secrets.ts';
@@ -31,7 +33,7 @@ export { headerFault, isConnectionHeader, secretPattern } from '../../system/req
 
 export interface OutboundRequest {
   readonly url: URL;
-  readonly method: Method;
+  readonly method: string;
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   /** A text is sent as UTF-8; null: no body. */
@@ -165,6 +167,20 @@ export function buildReconcileRequest(
   return 'kind' in request ? request : { ...request, parsesBody: true };
 }
 
+/** Builds the request of a live call. It has no idempotency key or other header of Sluice's own. */
+export function buildLiveRequest(
+  { method, path, headers: own, body }: LiveRequest,
+  job: ClaimedJob,
+  upstream: Upstream,
+  sources: SecretSources,
+): OutboundRequest | NotSent {
+  const headers: Record<string, string> = {};
+  const declared = declareHeaders(headers, { ...job, headers: own }, upstream, sources, own);
+  if ('kind' in declared) return declared;
+  const { timeout_ms: timeoutMs } = upstream;
+  return outboundRequest(job, upstream, sources.readSecret, { method, path, headers, body, declared, timeoutMs });
+}
+
 /** The outbound key replaces this text in the path of `reconcile`. */
 export const keyPlaceholder = '{key}';
 
@@ -213,12 +229,16 @@ interface Declared {
   readonly parameter: CallCredential | undefined;
 }
 
-/** Adds the headers of every call and of the item. Over them go the upstream's headers and credentials, and over those the account's. */
+/**
+ * Adds the headers of every call and of the item. Over them go the upstream's headers and credentials, and over those the account's.
+ * @param preferred these stay, unless the upstream's header has a secret. An account's header always wins: it may select the account
+ */
 function declareHeaders(
   headers: Record<string, string>,
   job: ClaimedJob,
   upstream: Upstream,
   sources: SecretSources,
+  preferred?: Readonly<Record<string, string>>,
 ): Declared | NotSent {
   const { account, holder } = job;
   headers['user-agent'] = userAgent;
@@ -234,6 +254,7 @@ function declareHeaders(
   for (const [name, template] of ofAccount === undefined ? declared : new Map([...declared, ...ofAccount])) {
     // The secret of a header that is replaced need not be set.
     if (name === carried?.name) continue;
+    if (preferred?.[name] !== undefined && !ofAccount?.has(name) && secretsIn(template).length === 0) continue;
     const listed = ofAccount?.has(name) ? upstream.account_secrets : null;
     const expanded = expandSecrets(template, sources.readSecret, secrets, listed);
     if (typeof expanded !== 'string') return expanded;

@@ -110,16 +110,24 @@ const htmlNames: Readonly<Record<string, string>> = { '&': 'amp', '<': 'lt', '>'
 
 function characterPattern(character: string, at: number): string {
   if (at >= mostEscapedLetters && /\w/.test(character)) return character;
-  const code = character.charCodeAt(0);
-  const hex = code.toString(16).padStart(4, '0');
-  const anyCase = (digits: string) => digits.replace(/[a-f]/g, (digit) => `[${digit}${digit.toUpperCase()}]`);
-  const ways = [`\\\\u${anyCase(hex)}`];
-  if (!isPlain(character)) {
-    const byte = anyCase(hex.slice(2));
-    ways.push(`%${byte}`, `&#x${byte};`, `&#0?${code};`);
-    if (character in htmlNames) ways.push(`&${htmlNames[character]};`);
-  }
-  return `(?:${ways.join('|')}|${character === '/' ? '\\\\?/' : `\\u${hex}`})`;
+  const anyCase = (letter: string) => `[${letter}${letter.toUpperCase()}]`;
+  const ways = escapesOf(character).map((way) => way.replace(/[a-f]/g, anyCase).replace('\\', '\\\\'));
+  return `(?:${ways.join('|')}|\\u${hexOf(character)})`;
+}
+
+/** How JSON, URLs and HTML can write a character, in lower case. */
+export function escapesOf(character: string): string[] {
+  const [code, hex] = [character.charCodeAt(0), hexOf(character)];
+  const ways = [`\\u${hex}`];
+  if (isPlain(character)) return ways;
+  ways.push(`%${hex.slice(2)}`, `&#x${hex.slice(2)};`, `&#${code};`, `&#0${code};`);
+  if (character in htmlNames) ways.push(`&${htmlNames[character]};`);
+  if (character === '/') ways.push('\\/');
+  return ways;
+}
+
+function hexOf(character: string): string {
+  return character.charCodeAt(0).toString(16).padStart(4, '0');
 }
 
 /** Shortest beginning of a secret, in bytes, that is redacted where a text breaks off in it. */

@@ -84,7 +84,7 @@ export class Routes {
   #closeUnused(nowMs: number): void {
     this.#sweptMs = nowMs;
     for (const [key, route] of this.#routes) {
-      if (nowMs - route.usedUntilMs < unusedMs) continue;
+      if (route.calls > 0 || nowMs - route.usedUntilMs < unusedMs) continue;
       this.#routes.delete(key);
       void route.destroy();
     }

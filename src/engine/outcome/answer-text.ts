@@ -22,10 +22,15 @@ const pieceBytes = 32 * 1024;
 
 /** The same text as `answerText`, in pieces. */
 export function* answerTextPieces(bytes: Buffer, contentType: string): Generator<string> {
-  const decoder = new TextDecoder(charsetOf(bytes, contentType));
+  const decoder = textDecoderOf(bytes, contentType);
   for (let at = 0; at < bytes.length; at += pieceBytes) {
     yield decoder.decode(bytes.subarray(at, at + pieceBytes), inPieces);
   }
+}
+
+/** @param start the first bytes of the body */
+export function textDecoderOf(start: Buffer, contentType: string): TextDecoder {
+  return new TextDecoder(charsetOf(start, contentType));
 }
 
 /** The text as UTF-8. If it is UTF-8 already, it is neither copied nor checked. null: it is not valid in its charset. */

@@ -14,40 +14,73 @@ export function isEventStream(contentType: string): boolean {
   return /^text\/event-stream\s*(?:;|$)/i.test(contentType);
 }
 
-/**
- * Pauses after each piece, so that the caller can let other work run.
- * Returns undefined if the body has neither an event nor an error. Some APIs send plain JSON with the type of a stream.
- * @param pointers of all `settle_from` that cover the job
- */
-export function* searchEvents(
-  answer: UpstreamAnswer,
-  { rules, pointers }: { readonly rules: readonly Rule[]; readonly pointers: readonly string[] },
-): Generator<void, StreamFindings | undefined> {
-  const parses = pointers.length > 0 || rules.some(readsBody);
-  const dataByRule = new Map<number, string>();
-  const numbers = new Map<string, number>();
-  let errorData: string | null = null;
-  let hasEvent = false;
-  for (const events of eventsOf(answerTextPieces(answer.uncut ?? answer.body, contentTypeOf(answer)))) {
-    for (const { type, data, isBare } of events) {
-      hasEvent ||= !isBare;
-      // Most events lack the word, and need not be parsed for it.
-      const mayHaveError: boolean =
-        errorData === null && (type === '' || type === 'message') && data.includes('"error"');
-      const json = (parses || mayHaveError) && data.length <= mostParsedBytes ? parseJson(data) : undefined;
-      if (type === 'error' || (mayHaveError && isError(valueAt(json, '/error')))) errorData ??= data;
-      if (json === undefined) continue;
-      for (const [at, rule] of rules.entries()) {
-        if (!dataByRule.has(at) && findsInEvent(rule, json)) dataByRule.set(at, data);
-      }
-      for (const pointer of pointers) {
-        const value = valueAt(json, pointer);
-        if (typeof value === 'number') numbers.set(pointer, value);
-      }
-    }
+interface Wanted {
+  readonly rules: readonly Rule[];
+  /** Of all `settle_from` that cover the job. */
+  readonly pointers: readonly string[];
+}
+
+/** Searches a body that has been read. Pauses after each piece, so that the caller can let other work run. */
+export function* searchEvents(answer: UpstreamAnswer, wanted: Wanted): Generator<void, StreamFindings | undefined> {
+  const search = new EventSearch(wanted);
+  for (const piece of answerTextPieces(answer.uncut ?? answer.body, contentTypeOf(answer))) {
+    search.add(piece);
     yield;
   }
-  return hasEvent || errorData !== null ? { errorData, dataByRule, numbers } : undefined;
+  search.end();
+  return search.findings;
+}
+
+/** The names of the events with which Anthropic and OpenAI end a stream. Chat completions end with the data `[DONE]`. */
+const lastEvents: ReadonlySet<string> = new Set(['message_stop', 'response.completed']);
+
+/** Searches a stream piece by piece. Its memory does not grow with the stream. */
+export class EventSearch {
+  /** The stream has said that it is complete. */
+  hasLastEvent = false;
+  readonly #wanted: Wanted;
+  readonly #parses: boolean;
+  readonly #parser = new EventParser((event) => this.#search(event));
+  readonly #dataByRule = new Map<number, string>();
+  readonly #numbers = new Map<string, number>();
+  #errorData: string | null = null;
+  #hasEvent = false;
+
+  constructor(wanted: Wanted) {
+    this.#wanted = wanted;
+    this.#parses = wanted.pointers.length > 0 || wanted.rules.some(readsBody);
+  }
+
+  /** undefined: there is neither an event nor an error so far. Some APIs send plain JSON with the type of a stream. */
+  get findings(): StreamFindings | undefined {
+    if (!this.#hasEvent && this.#errorData === null) return undefined;
+    return { errorData: this.#errorData, dataByRule: this.#dataByRule, numbers: this.#numbers };
+  }
+
+  add(piece: string): void {
+    this.#parser.add(piece);
+  }
+
+  end(): void {
+    this.#parser.end();
+  }
+
+  #search({ type, data, isBare }: StreamEvent): void {
+    this.#hasEvent ||= !isBare;
+    this.hasLastEvent ||= data === '[DONE]' || lastEvents.has(type);
+    // Most events lack the word, and need not be parsed for it.
+    const mayHaveError = this.#errorData === null && (type === '' || type === 'message') && data.includes('"error"');
+    const json = (this.#parses || mayHaveError) && data.length <= mostParsedBytes ? parseJson(data) : undefined;
+    if (type === 'error' || (mayHaveError && isError(valueAt(json, '/error')))) this.#errorData ??= data;
+    if (json === undefined) return;
+    for (const [at, rule] of this.#wanted.rules.entries()) {
+      if (!this.#dataByRule.has(at) && findsInEvent(rule, json)) this.#dataByRule.set(at, data);
+    }
+    for (const pointer of this.#wanted.pointers) {
+      const value = valueAt(json, pointer);
+      if (typeof value === 'number') this.#numbers.set(pointer, value);
+    }
+  }
 }
 
 /** Some APIs send `"error": null` or false with each event. A number is more likely a measurement than a failure. */
@@ -65,44 +98,53 @@ interface StreamEvent {
 /** An empty line, a comment, a field, or the next object. */
 const endOfBare = /^(?:$|[a-z]*:|\{)/;
 
-/** Yields the events that end in each piece. */
-function* eventsOf(pieces: Iterable<string>): Generator<StreamEvent[]> {
-  let type = '';
-  let data: string | null = null;
-  let bare: string | null = null;
-  for (const lines of linesOf(pieces)) {
-    const events: StreamEvent[] = [];
-    for (const line of lines) {
-      if (bare !== null && endOfBare.test(line)) {
-        events.push({ type: '', data: bare, isBare: true });
-        bare = null;
-      }
-      if (bare !== null) bare += `\n${line}`;
-      else if (line.startsWith('{')) bare = line;
-      else if (line.startsWith('event:')) type = line.slice('event:'.length).trim();
-      else if (line.startsWith('data:')) {
-        const value = line.slice(line.startsWith('data: ') ? 'data: '.length : 'data:'.length);
-        data = data === null ? value : `${data}\n${value}`;
-      } else if (line === '' && (type !== '' || data !== null)) {
-        events.push({ type, data: data ?? '' });
-        type = '';
-        data = null;
-      }
+class EventParser {
+  readonly #onEvent: (event: StreamEvent) => void;
+  /** The line that the last piece has not ended. */
+  #begun = '';
+  #afterReturn = false;
+  #type = '';
+  #data: string | null = null;
+  #bare: string | null = null;
+
+  constructor(onEvent: (event: StreamEvent) => void) {
+    this.#onEvent = onEvent;
+  }
+
+  add(piece: string): void {
+    if (piece === '') return;
+    const lines = (this.#afterReturn && piece.startsWith('\n') ? piece.slice(1) : piece).split(/\r\n|\r|\n/);
+    this.#afterReturn = piece.endsWith('\r');
+    lines[0] = extend(this.#begun, lines[0]!);
+    this.#begun = lines.pop()!;
+    for (const line of lines) this.#read(line);
+  }
+
+  end(): void {
+    this.#read(this.#begun);
+    this.#read('');
+  }
+
+  #read(line: string): void {
+    if (this.#bare !== null && endOfBare.test(line)) {
+      this.#onEvent({ type: '', data: this.#bare, isBare: true });
+      this.#bare = null;
     }
-    yield events;
+    if (this.#bare !== null) this.#bare = extend(this.#bare, `\n${line}`);
+    else if (line.startsWith('{')) this.#bare = line;
+    else if (line.startsWith('event:')) this.#type = line.slice('event:'.length).trim();
+    else if (line.startsWith('data:')) {
+      const value = line.slice(line.startsWith('data: ') ? 'data: '.length : 'data:'.length);
+      this.#data = this.#data === null ? value : extend(this.#data, `\n${value}`);
+    } else if (line === '' && (this.#type !== '' || this.#data !== null)) {
+      this.#onEvent({ type: this.#type, data: this.#data ?? '' });
+      this.#type = '';
+      this.#data = null;
+    }
   }
 }
 
-/** Yields the lines that end in each piece, and an empty line at the end. */
-function* linesOf(pieces: Iterable<string>): Generator<string[]> {
-  let begun = '';
-  let afterReturn = false;
-  for (const piece of pieces) {
-    const lines = (afterReturn && piece.startsWith('\n') ? piece.slice(1) : piece).split(/\r\n|\r|\n/);
-    afterReturn = piece.endsWith('\r');
-    lines[0] = begun + lines[0];
-    begun = lines.pop()!;
-    yield lines;
-  }
-  yield [begun, ''];
+/** A text stops growing when it is too long to be parsed. */
+function extend(text: string, more: string): string {
+  return text.length > mostParsedBytes + 'data: '.length ? text : text + more;
 }

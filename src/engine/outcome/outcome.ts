@@ -19,7 +19,7 @@ export interface UpstreamAnswer {
   readonly uncut?: Buffer;
   /** false: the body was not read to its end. */
   readonly ended?: boolean;
-  /** Set by `run-attempt.ts` if the body is an event stream. */
+  /** Set after the call, if the body is an event stream. */
   readonly events?: StreamFindings | undefined;
   /** `body` has all that the upstream sent. */
   readonly complete: boolean;
@@ -29,6 +29,8 @@ export interface UpstreamAnswer {
   /** SHA-256 over the decoded bytes that were read, in hex. */
   readonly sha256: string;
 }
+
+export type ResponseHead = Pick<UpstreamAnswer, 'status' | 'headers'>;
 
 /** What `event-stream.ts` has found in the events of a response. */
 export interface StreamFindings {

@@ -61,6 +61,20 @@ export function react(state: State, rows: readonly SettleRow[], random: () => nu
   return { rows: rows.map((row, nth) => placed[nth]?.row ?? row), ...ofTargets, ...ofLanes };
 }
 
+/** A success has begun, and its call goes on. That is enough for a probe, and for the try of a stop. All else waits for its end. */
+export function reactToHeaders(state: State, row: SettleRow): Reaction {
+  const calls = state.leases.map((lease) => ({
+    ...lease,
+    lane: state.lanes[0]!,
+    nowMs: state.nowMs,
+    random01: 0,
+    row,
+  }));
+  const targets = new Drafts(state.targets);
+  for (const call of calls) for (const level of targets.over(call.lane)) grow(level, call);
+  return { rows: [], targets: targets.changes(), refunds: [], slowed: [], ...reactInLanes(calls) };
+}
+
 function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 'targets' | 'refunds' | 'slowed'> {
   const targets = new Drafts(state.targets);
   // What the old address has answered says nothing about the new one. Only its throttles still hold.
@@ -95,7 +109,7 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     if (inOutage !== null) down.add(target);
     for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
     if (inOutage === null && row.answeredWithoutThrottle) {
-      for (const level of [target, host, ...lane.limits.map((limit) => targets.get(limit))]) grow(level, call);
+      for (const level of targets.over(lane)) grow(level, call);
     }
   }
   for (const call of current) {
@@ -164,6 +178,11 @@ class Drafts {
 
   hostOf({ upstream, host }: Lane): Target {
     return this.get({ kind: 'host', name: upstream, partition_key: host });
+  }
+
+  /** All that the lane obeys. */
+  over(lane: Lane): Target[] {
+    return [this.ofLane(lane), this.hostOf(lane), ...lane.limits.map((limit) => this.get(limit))];
   }
 
   get(key: TargetKey): Target {

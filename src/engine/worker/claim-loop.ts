@@ -12,6 +12,7 @@ import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type Claim, type ClaimRequest, claimJobs } from '../claim-jobs.ts';
+import { isTicket } from '../live/ticket.ts';
 
 /** The longest pause. A lost notification delays a job by this time at most. */
 const pollMs = 5_000;
@@ -149,17 +150,17 @@ export class ClaimLoop {
     const needsSlot = claim.short || request.slots === 0;
     this.#wantsMore ||= claim.more || needsSlot;
     onClaim({ ...claim, ...started });
-    const starts = claim.jobs.filter(({ prefetched }) => !prefetched).length;
+    const starts = claim.jobs.filter((job) => !job.prefetched && !isTicket(job)).length;
     this.#kept = claim.short && !claim.more ? request.slots - starts : 0;
     const canTake = this.#options.demand(this.#kept) !== null;
     // Calls that ended during the claim have not woken this loop, and no call may be left to wake it.
     if (needsSlot && this.#freed && canTake) return 0;
     const mayHaveMore = claim.more || (claim.short && claim.jobs.length > 0 && canTake);
-    if (mayHaveMore && request.slots > 0) return 0;
+    if (mayHaveMore && (request.slots > 0 || claim.jobs.some(isTicket))) return 0;
     if (claim.busy) return busyMs * (0.5 + Math.random());
     const inMs = claim.nextInMs;
     const pollsMs = this.#recheck === null ? pollMs * (0.8 + 0.4 * Math.random()) : recheckMs;
-    if (inMs === null || request.slots === 0) return pollsMs;
+    if (inMs === null || (request.slots === 0 && request.live === undefined)) return pollsMs;
     // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.
     const onTheWayMs = clock.monotonicMs() - started.startedAtMs - claim.tookMs;
     return Math.min(Math.max(0.5, inMs - onTheWayMs), pollsMs);

@@ -1,6 +1,6 @@
 /** The live workers and the jobs that they run. Reads all running jobs. Index used: workers_pkey. */
 
-import { and, eq, getTableColumns, gt, lte, sql } from 'drizzle-orm';
+import { and, eq, getTableColumns, gt, lte, ne, sql } from 'drizzle-orm';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { anyOf, orm } from '../../db/orm.ts';
@@ -48,7 +48,12 @@ async function readRunningJobs(database: Database, workerIds: readonly string[])
   const count = sql<number>`count(*) over (partition by ${workerId})`.as('count');
   const position = sql`row_number() over (partition by ${workerId} order by ${admittedAt}, ${jobId})`.as('position');
   const columns = { ...getTableColumns(runningJobs), count, position };
-  const r = orm(database).select(columns).from(runningJobs).where(anyOf(workerId, workerIds)).as('r');
+  const isJob = ne(runningJobs.rank, sql.raw(`${fn}.ticket_rank()`));
+  const r = orm(database)
+    .select(columns)
+    .from(runningJobs)
+    .where(and(anyOf(workerId, workerIds), isJob))
+    .as('r');
   const { queue, upstream } = jobs;
   const partitionKey = sql<string | null>`nullif(${jobs.partitionKey}, '')`;
   const attempt = sql<number>`${r.calls} + 1`;

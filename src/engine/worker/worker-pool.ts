@@ -19,6 +19,9 @@ import type { TermsByUpstream } from '../definitions/run-terms.ts';
 import type { ClaimedJob } from '../job.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
 import { deregisterWorker, heldJobs, releaseJob, releasePrefetched, releasePrefetchedExcept } from '../leases.ts';
+import { reportSuccessHeaders } from '../live/success-headers.ts';
+import { isTicket, type LiveCalls } from '../live/ticket.ts';
+import { Tickets } from '../live/tickets.ts';
 import type { Sender } from '../outbound/send-request.ts';
 import type { SpareConnections } from '../outbound/spare-connections.ts';
 import { type RunAttemptDependencies, runAttempt } from '../run-attempt.ts';
@@ -48,6 +51,8 @@ const lastClaimMs = 1_000;
 const failingClaimsMs = 3_000;
 /** With so many outcomes that are not written, the worker claims nothing. They fill two writes. */
 const mostUnwritten = 1_024;
+/** Each live call in flight has two sockets. */
+export const defaultMaxLiveCalls = 512;
 
 /** The wall clock counts whole milliseconds, so a span differs by this much from the monotonic clock without a suspension. */
 const wallClockErrorMs = 2;
@@ -60,6 +65,8 @@ export interface WorkerPoolOptions extends RunAttemptDependencies {
   /** For token requests, so that slow ones take no connections from calls. Default: `sender`. */
   readonly tokenSender?: Sender;
   readonly concurrency: number;
+  /** Live calls in flight. They use no slot of the jobs. */
+  readonly maxLiveCalls?: number | undefined;
   readonly leaseSeconds: number;
   readonly chores: Chores;
   readonly journal: WorkJournal;
@@ -82,7 +89,7 @@ export interface Valve {
   settled(rows: readonly SettleRow[]): void;
 }
 
-/** A job that this worker has claimed: it waits for a slot, or has one. */
+/** A job that this worker has claimed: it waits for a slot, or has one. The ticket of a live call starts at once. */
 interface Held {
   readonly job: ClaimedJob;
   /** Its key in `#held`. */
@@ -131,6 +138,7 @@ export class WorkerPool {
   readonly #claims: ClaimLoop;
   readonly #connectAhead: ConnectAhead;
   readonly #tokens: TokenLoop;
+  readonly #tickets: Tickets;
   #fetchingTokens: Promise<void> = Promise.resolve();
   /** Ends maintenance, retention, and the loops of tokens and of spare connections. */
   readonly #stopping = new AbortController();
@@ -183,12 +191,19 @@ export class WorkerPool {
       database,
       clock,
       logger,
-      demand: (kept) => this.#demand(kept),
+      demand: (kept) => this.#withTickets(this.#demand(kept)),
       onClaim: (claim) => this.#start(claim),
       onLeaseLost: () => this.#heartbeat.renewNow(),
       recheckLeases: () => this.#giveBackUnknown(),
     });
     this.#connectAhead = new ConnectAhead({ database, clock, logger, freeSlots: () => this.#slots.free });
+    this.#tickets = new Tickets({
+      database,
+      clock,
+      logger,
+      maxCalls: options.maxLiveCalls ?? defaultMaxLiveCalls,
+      onPosted: () => this.wake(),
+    });
     this.#tokens = new TokenLoop({
       ...options,
       sender: options.tokenSender ?? options.sender,
@@ -221,6 +236,10 @@ export class WorkerPool {
       this.#connectAhead.run(signal),
       this.#options.chores.retain({ ...this.#options, workerId: this.workerId }, signal),
     ]);
+  }
+
+  get live(): LiveCalls {
+    return this.#tickets;
   }
 
   /** New jobs may be ready. */
@@ -265,7 +284,7 @@ export class WorkerPool {
     await faultPoints.pass('drain.begin');
     this.#draining = true;
     this.#stopping.abort();
-    const loops = Promise.all([this.#claims.stop(), this.#housekeeping]);
+    const loops = Promise.all([this.#claims.stop(), this.#tickets.close(), this.#housekeeping]);
     // Also beyond the grace, because a rotated refresh token that is not stored can cost its grant.
     const tokens = endsWithin(
       this.#fetchingTokens,
@@ -303,6 +322,7 @@ export class WorkerPool {
     this.#outdated = true;
     this.#stopping.abort();
     void this.#claims.stop();
+    void this.#tickets.close();
   }
 
   #start({ jobs, prefetchId, startedAtMs, startedWallMs, ...claim }: TimedClaim): void {
@@ -337,14 +357,17 @@ export class WorkerPool {
           startedWallMs,
           goodForMs: job.permitMs ?? this.#pace.unlimitedMs(job.groupId),
           prefetchId: job.prefetched ? prefetchId : null,
-          isUnsafe: upstream !== undefined && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
+          isUnsafe:
+            upstream !== undefined && !isTicket(job) && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
         };
       });
-    for (const each of held) this.#hold(each);
+    for (const each of held)
+      if (isTicket(each.job)) this.#callLive(each);
+      else this.#hold(each);
     const prefetched = held.filter(({ job }) => job.prefetched);
     this.#slots.addFirst(held.filter(({ job, isUnsafe }) => !job.prefetched && isUnsafe));
     this.#slots.add(
-      held.filter(({ job, isUnsafe }) => !job.prefetched && !isUnsafe),
+      held.filter(({ job, isUnsafe }) => !job.prefetched && !isUnsafe && !isTicket(job)),
       prefetched,
     );
     if (prefetchId !== null) void this.#releasePrefetched(prefetchId, prefetched);
@@ -416,6 +439,13 @@ export class WorkerPool {
     };
   }
 
+  /** Adds the live calls that wait. They need a claim even if the worker can take no job. */
+  #withTickets(request: ClaimRequest | null): ClaimRequest | null {
+    if (!this.#tickets.wantsClaim || this.#settler.unwritten >= mostUnwritten) return request;
+    const noJobs = { workerId: this.workerId, slots: 0, permitMs: this.#pace.permitMs, memory: this.#claimMemory };
+    return { ...(request ?? noJobs), live: () => this.#tickets.demand() };
+  }
+
   /** Jobs that wait for a slot, or whose call is in progress. */
   get #unfinished(): number {
     return this.#held.size - this.#ended.size;
@@ -455,9 +485,7 @@ export class WorkerPool {
         : runAttempt(job, upstream, terms, this.#options);
     const inTime = () => (job.startsAtMs === null ? attempt() : this.#waitUntil(job.startsAtMs).then(attempt));
     const ended = job.prefetched && held.isUnsafe ? this.#releaseJob(held).then(inTime) : inTime();
-    void ended.then((row) =>
-      this.#end(held, withToken(this.#responses.note(held.lease, held.target, this.#timed(held, row)), job)),
-    );
+    void ended.then((row) => this.#end(held, row));
   }
 
   /**
@@ -469,6 +497,28 @@ export class WorkerPool {
     const { clock } = this.#options;
     const lostMs = clock.wallMs() - startedWallMs - (clock.monotonicMs() - startedAtMs);
     return lostMs > wallClockErrorMs ? { ...row, sentAfterMs: 0 } : row;
+  }
+
+  /** Lets the caller of a ticket make its call. */
+  async #callLive(held: Held): Promise<void> {
+    const { job, upstream, cancel, startedAtMs, lease } = held;
+    this.#held.set(lease, held);
+    this.#tickets.admitted(job, cancel);
+    if (job.startsAtMs !== null) await this.#waitUntil(job.startsAtMs);
+    const terms = {
+      startedAtMs,
+      mayStillSend: () => this.#mayStillSend(held),
+      signal: cancel,
+      onSuccessHeaders: (status: number) => {
+        const isRunning = () => this.#held.has(lease) && !this.#ended.has(lease);
+        void reportSuccessHeaders({ ...this.#options, workerId: this.workerId }, job, status, isRunning);
+      },
+    };
+    const row =
+      upstream === undefined || cancel.aborted
+        ? returnUnstarted(job)
+        : await this.#tickets.attempt(job, upstream, terms);
+    this.#end(held, row);
   }
 
   #waitUntil(databaseMs: number): Promise<void> {
@@ -491,12 +541,16 @@ export class WorkerPool {
     return Math.max(clock.monotonicMs() - startedAtMs, clock.wallMs() - startedWallMs) < job.permitMs;
   }
 
-  #end(held: Held, row: SettleRow): void {
+  #end(held: Held, outcome: SettleRow): void {
     const { job, cancel } = held;
+    const row = withToken(this.#responses.note(held.lease, held.target, this.#timed(held, outcome)), job);
     this.#answers.end(held);
     if (row.outcome === null && job.permitMs !== null && !cancel.aborted) this.#expired(job);
-    this.#pace.ended(job.groupId, !row.permitUnused);
-    this.#shares.ended(job, row);
+    if (isTicket(job)) this.#tickets.ended(row);
+    else {
+      this.#pace.ended(job.groupId, !row.permitUnused);
+      this.#shares.ended(job, row);
+    }
     this.#options.journal.callEnded(job, row);
     if (job.counted || row.costs !== null) this.#freeing.add(row);
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
@@ -545,8 +599,10 @@ export class WorkerPool {
   #freeSlot(lease: string): void {
     const held = this.#drop(lease);
     if (held === undefined) return;
-    this.#slots.ended(held);
-    this.#claims.slotFreed();
+    if (!isTicket(held.job)) {
+      this.#slots.ended(held);
+      this.#claims.slotFreed();
+    }
     if (this.#unfinished === 0) this.#onIdle?.();
   }
 
@@ -570,6 +626,7 @@ export class WorkerPool {
     const { journal, valve } = this.#options;
     const decided = reaction?.rows ?? rows;
     journal.settled(decided);
+    this.#tickets.settled(stale.length === 0 ? decided : [...decided, ...stale], reaction?.stops ?? []);
     for (const { name, partition_key, per_second, pace_status, pace_in_flight } of reaction?.slowed ?? []) {
       const rate = { per_second: per_second!, status: pace_status, max_in_flight: pace_in_flight ?? undefined };
       journal.paceLowered({ upstream: name, partition_key, ...rate });
@@ -609,10 +666,10 @@ export class WorkerPool {
     }
   }
 
-  /** The lease has expired. Ends the calls of jobs that other workers may have taken over. */
+  /** The lease has expired. Ends the calls of jobs that other workers may have taken over. No other worker repeats a live call. */
   #abortLostCalls(held: ReadonlyMap<string, number> | null): void {
     for (const { job, cancel } of this.#held.values()) {
-      if (held?.get(job.jobId) !== job.epoch) cancel.aborted = true;
+      if (held?.get(job.jobId) !== job.epoch && !isTicket(job)) cancel.aborted = true;
     }
   }
 

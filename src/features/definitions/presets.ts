@@ -67,6 +67,15 @@ export function forAccounts(preset: Preset): Preset {
   return { ...preset, secrets: [], definitions: { ...preset.definitions, upstreams: Object.fromEntries(upstreams) } };
 }
 
+/** The preset with upstreams that take live calls. */
+export function forGateway(preset: Preset): Preset {
+  const upstreams = Object.entries(preset.definitions.upstreams).map(([name, each]) => [
+    name,
+    { ...each, gateway: true },
+  ]);
+  return { ...preset, definitions: { ...preset.definitions, upstreams: Object.fromEntries(upstreams) } };
+}
+
 function readPreset(name: string): Preset {
   const file = fileSchema.parse(JSON.parse(readFileSync(new URL(name + extension, folder), 'utf8')));
   const secrets = [...JSON.stringify(file.definitions).matchAll(secretPattern)].map(([, secret]) => secret!);

@@ -178,6 +178,7 @@ export const storedSchemas = {
           answers: { keep: 'full', max_bytes: 4_194_304, headers: [] },
           tls: null,
           proxy: true,
+          gateway: false,
           accounts: 'optional',
           account_secrets: null,
           fuse: { statuses: [401] },

@@ -72,6 +72,7 @@ export async function* retentionRound(
     keys = await call<number>(database, 'expire_receipts($1, $2)', [before!.keys, most]);
     yield { ...nothing, keys };
   }
+  while ((await call<number>(database, 'delete_tickets($1, $2)', [before!.rows, most])) > most / 2) yield nothing;
   await call<number>(database, 'delete_lost_answers($1)', [most]);
 }
 

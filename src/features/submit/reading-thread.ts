@@ -1,6 +1,6 @@
 /** The entry point of the threads in reading-threads.ts. Each message calls one of these functions and gets its result. */
 import { parentPort } from 'node:worker_threads';
-import { examineBody } from '../../engine/items/examine-body.ts';
+import { costsOfBytes, examineBody } from '../../engine/items/examine-body.ts';
 import type { RequestFingerprint } from '../../engine/items/idempotency.ts';
 import type { Submission, SubmittedItem } from '../../engine/items/submission.ts';
 import { ProblemError } from '../../system/errors.ts';
@@ -42,6 +42,7 @@ const functions = {
   },
 
   examineBody,
+  costsOfBytes,
 
   answer(answer: Parameters<typeof writeAnswer>[0], form: AnswerForm): Uint8Array[] {
     const { body } = answer;

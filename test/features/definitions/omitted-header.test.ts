@@ -50,8 +50,8 @@ t.test('every example of an upstream in the manual states the header', async (t)
   const pages = readdirSync(new URL('../../../docs', import.meta.url)).filter((name) => name.endsWith('.md'));
   const examples = ['README.md', ...pages.map((name) => `docs/${name}`)]
     .flatMap((page) => fences(readDocument(page)).map(({ text }) => text))
-    // The account of a shop has an address, but no header.
-    .filter((text) => text.replaceAll(/base_url\W+https:\/\/shop-\d/g, '').includes('base_url'));
+    // The account of a shop and the SDK of a live call have an address, but no header.
+    .filter((text) => text.replaceAll(/base_url\W+(https:\/\/shop-\d|\S+\/gateway\/)/g, '').includes('base_url'));
   t.ok(examples.length >= 8, `${examples.length} examples`);
   t.strictSame(
     examples.filter((text) => !text.includes('idempotency_header')),

@@ -1,0 +1,83 @@
+/** The operations of the gateway. Its one route takes every method and any bytes, so no schema of the route describes them. */
+import { optionHeaders } from '../../src/features/gateway/call-options.ts';
+import { problemMediaType, problems } from '../../src/http/problem-details.ts';
+import type { ProblemCode } from '../../src/system/errors.ts';
+
+const description =
+  'Makes one call while the caller waits, under the limits and with the credentials of the upstream. The upstream needs ' +
+  '`"gateway": true`. The query, the headers and the body (up to 16 MiB) are passed on, and so is the response, whatever its ' +
+  "status. Other methods work too, except CONNECT and TRACE. Only Sluice's own responses have the header `Sluice-Error`.\n\n" +
+  'The key may also be in `Authorization: token …`, `x-api-key`, `api-key`, `x-goog-api-key` or the password of Basic.\n\n' +
+  'Scope: `submit`.';
+
+const errors: readonly ProblemCode[] = [
+  'invalid_request',
+  'unauthorized',
+  'forbidden',
+  'not_found',
+  'request_timeout',
+  'payload_too_large',
+  'unknown_account',
+  'cost_exceeds_limit',
+  'wait_exceeded',
+  'not_sent',
+  'response_lost',
+  'response_timeout',
+  'upstream_unavailable',
+  'role_missing',
+  'overloaded',
+  'database_unavailable',
+  'shutting_down',
+];
+
+const text = { type: 'string' };
+const anyBytes = { '*/*': { schema: { type: 'string', format: 'binary' } } };
+const parameters = [
+  { name: 'upstream', in: 'path', required: true, description: 'Name of the upstream', schema: text },
+  {
+    name: 'path',
+    in: 'path',
+    required: true,
+    description: 'Appended to `base_url`; it may have slashes',
+    schema: text,
+  },
+  ...Object.entries(optionHeaders.shape).map(([name, { description }]) => ({
+    name,
+    in: 'header',
+    required: false,
+    description,
+    schema: text,
+  })),
+];
+
+export const gatewayPaths = {
+  '/gateway/{upstream}/{path}': Object.fromEntries(
+    ['Get', 'Post', 'Put', 'Patch', 'Delete'].map((method) => [method.toLowerCase(), operation(method)]),
+  ),
+};
+
+function operation(method: string): object {
+  const texts: Record<string, string[]> = {
+    '4XX': ['Refused for another reason, or the response of the upstream'],
+    '5XX': ['An internal error, or the response of the upstream'],
+  };
+  for (const code of errors) {
+    const { status, title } = problems[code];
+    texts[status] = [...(texts[status] ?? []), `${title} (\`${code}\`)`];
+  }
+  const content = { [problemMediaType]: { schema: { $ref: '#/components/schemas/Problem' } } };
+  const refusals = Object.entries(texts).map(([status, each]) => [status, { description: each.join('. '), content }]);
+  return {
+    operationId: `live${method}`,
+    summary: `Make a live ${method.toUpperCase()} call`,
+    description,
+    tags: ['live calls'],
+    security: [{ key: [] }],
+    parameters,
+    ...(method.startsWith('P') && { requestBody: { required: false, content: anyBytes } }),
+    responses: {
+      '2XX': { description: 'The response of the upstream', content: anyBytes },
+      ...Object.fromEntries(refusals),
+    },
+  };
+}

@@ -1,0 +1,118 @@
+/**
+ * The attempts of one live call. Each runs as the attempt of a job does, but with the caller's request, and its response goes to
+ * the caller (`relay.ts`) instead of the database. An attempt ends when the upstream's response has ended.
+ */
+import type { Upstream } from '../definitions/definitions.ts';
+import type { Costs } from '../items/estimate-cost.ts';
+import type { ClaimedJob, Method } from '../job.ts';
+import { buildLiveRequest } from '../outbound/outbound-request.ts';
+import type { SendOptions } from '../outbound/send-request.ts';
+import { costsInAnswer } from '../outcome/costs-in-answer.ts';
+import type { CallResult, UpstreamAnswer } from '../outcome/outcome.ts';
+import { type LiveSteps, type RunAttemptDependencies, runAttempt } from '../run-attempt.ts';
+import type { SettleRow } from '../settle-row.ts';
+import { BodyQueue } from './body-queue.ts';
+import type { LiveExchange, LiveFailure, LiveRequest, Respond } from './exchange.ts';
+import { Relay } from './relay.ts';
+import type { LiveAttempt, LiveTerms } from './ticket.ts';
+
+/** How long a slow caller may hold up its call in all, unless `timeout_ms` is longer. It holds a call in flight meanwhile. */
+const maxAllPausesMs = 600_000;
+
+export function openExchange(request: LiveRequest, respond: Respond, deps: RunAttemptDependencies): LiveExchange {
+  let last: Relay | LiveFailure = { kind: 'not_sent', error: 'the call was cancelled before its start' };
+  return {
+    async attempt(job, upstream, terms): Promise<LiveAttempt> {
+      const { row, relay, result } = await makeCall(job, upstream, terms, { request, respond, deps });
+      if (relay !== undefined && (relay.isPassed || row.status !== null)) last = relay;
+      else if (row.outcome !== null) last = failureOf(row, result);
+      return { row, isWithheld: relay?.isPassed !== true };
+    },
+    async finish() {
+      if (!(last instanceof Relay)) return last;
+      await last.pass();
+      return null;
+    },
+  };
+}
+
+interface Caller {
+  readonly request: LiveRequest;
+  readonly respond: Respond;
+  readonly deps: RunAttemptDependencies;
+}
+
+interface EndedCall {
+  readonly row: SettleRow;
+  /** undefined: no response came. */
+  readonly relay: Relay | undefined;
+  /** undefined: no call was tried. */
+  readonly result: CallResult | undefined;
+}
+
+async function makeCall(
+  job: ClaimedJob,
+  upstream: Upstream,
+  terms: LiveTerms,
+  { request, respond, deps }: Caller,
+): Promise<EndedCall> {
+  const { clock } = deps;
+  const queue = new BodyQueue(clock);
+  const context = { job, upstream, clock, queue, respond, onSuccessHeaders: terms.onSuccessHeaders };
+  let relay: Relay | undefined;
+  let result: CallResult | undefined;
+  const options: SendOptions = {
+    ...terms,
+    signal: {
+      get aborted() {
+        return terms.signal.aborted || relay?.isAbandoned === true || isTooSlow(queue, upstream);
+      },
+    },
+    mayGrow: (_bytes, readOn) => queue.hasRoom(readOn),
+    passOn: {
+      open: (head, secrets) => (relay = new Relay(head, secrets, context)),
+      pausedMs: () => queue.allPausesMs,
+    },
+  };
+  const steps: LiveSteps = {
+    build: (readSecret) => buildLiveRequest(request, job, upstream, { readSecret, vault: deps.vault }),
+    read: (sent) => (result = withEvents(sent, relay, options.signal.aborted)),
+  };
+  // The method only names the span, and tells whether a repeat would be safe.
+  const asJob = { ...job, method: request.method as Method };
+  const row = await runAttempt(asJob, forLiveCalls(upstream), options, deps, steps);
+  const cut = result?.kind === 'answered' && result.answer.ended === false ? result.answer : null;
+  return { row: cut === null ? row : { ...row, costs: overruns(job, cut) }, relay, result };
+}
+
+function isTooSlow({ pauseMs, allPausesMs }: BodyQueue, { timeout_ms }: Upstream): boolean {
+  return pauseMs >= timeout_ms || allPausesMs >= Math.max(maxAllPausesMs, timeout_ms);
+}
+
+/** The caller needs the whole body, and decides by itself what follows an error. */
+function forLiveCalls(upstream: Upstream): Upstream {
+  return { ...upstream, reconcile: null, on_unknown: 'resend', answers: { ...upstream.answers, keep: 'full' } };
+}
+
+function withEvents(sent: CallResult, relay: Relay | undefined, isAborted: boolean): CallResult {
+  if (sent.kind !== 'answered' || !relay?.events) return sent;
+  const { findings, hasLastEvent } = relay.events;
+  const answer = { ...sent.answer, events: findings };
+  if (!isAborted || !hasLastEvent) return { ...sent, answer };
+  // SDKs close the connection after the last event, often before the body has ended.
+  return { kind: 'answered', sentAfterMs: sent.sentAfterMs, answer: { ...answer, ended: true } };
+}
+
+/** A stream that is cut has cost at least what it has reported so far, and perhaps all of its estimate. */
+function overruns({ settleFrom, cost, costs }: ClaimedJob, answer: UpstreamAnswer): Costs | null {
+  const reported = Object.entries(costsInAnswer(settleFrom, { ...answer, ended: true }) ?? {});
+  const above = reported.filter(([limit, used]) => used > (costs?.[limit] ?? cost));
+  return above.length === 0 ? null : Object.fromEntries(above);
+}
+
+function failureOf({ outcome, next, error }: SettleRow, result: CallResult | undefined): LiveFailure {
+  const failure = (kind: LiveFailure['kind']) => ({ kind, error: error ?? '' });
+  if (next.kind === 'held' && next.reason === 'unknown_account') return failure('unknown_account');
+  if (outcome === 'not_sent') return failure('not_sent');
+  return failure(result?.kind === 'no_answer' && result.reason === 'timeout' ? 'timeout' : 'lost');
+}

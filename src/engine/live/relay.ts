@@ -1,0 +1,150 @@
+/**
+ * One response on its way to the caller of a live call: redacts it, keeps what rules and costs need of it, and passes it on as
+ * soon as it is clear that the call is not repeated. The sender feeds it with decoded bytes.
+ *
+ * Invariant: once `isPassed` is true, the call is never repeated. A response that ends before stays here until `pass` is called.
+ */
+import type { TextDecoder } from 'node:util';
+import type { Clock } from '../../system/clock.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import type { ClaimedJob } from '../job.ts';
+import { AnswerBody, type BodyReader, type KeptBody } from '../outbound/answer-body.ts';
+import { codingsOf } from '../outbound/content-coding.ts';
+import { PieceRedactor } from '../outbound/redact-pieces.ts';
+import { mostParsedBytes } from '../outcome/answer-json.ts';
+import { contentTypeOf, textDecoderOf } from '../outcome/answer-text.ts';
+import { EventSearch, isEventStream } from '../outcome/event-stream.ts';
+import { readAnswer } from '../outcome/meaning.ts';
+import type { ResponseHead } from '../outcome/outcome.ts';
+import { type Meaning, readsBody } from '../outcome/rules.ts';
+import type { BodyQueue } from './body-queue.ts';
+import type { Respond } from './exchange.ts';
+import { bodyMayCauseRepeat, causesRepeat } from './withhold.ts';
+
+/** How long a response may wait for the start of its body. The body of a throttle comes with its headers. */
+const maxUndecidedMs = 1_000;
+/** An object or a list, or white space or a byte order mark before one. */
+const startOfJson = /^[{[\s\xef]/;
+const noBody = { body: Buffer.alloc(0), uncut: Buffer.alloc(0), excerpt: '', truncated: false, sha256: '' };
+
+export interface RelayContext {
+  readonly job: ClaimedJob;
+  readonly upstream: Upstream;
+  readonly clock: Clock;
+  readonly queue: BodyQueue;
+  readonly respond: Respond;
+  onSuccessHeaders(status: number): void;
+}
+
+export class Relay implements BodyReader {
+  /** The sender asks for room after each piece. */
+  readonly isLong = true;
+  /** null: the response is no event stream. */
+  readonly events: EventSearch | null;
+  /** The caller takes nothing more. */
+  isAbandoned = false;
+  readonly #head: ResponseHead;
+  readonly #context: RelayContext;
+  readonly #redactor: PieceRedactor;
+  /** Its status or headers say that the call is repeated, so it stays here until its end. */
+  readonly #isWithheld: boolean;
+  /** null: nothing reads the body as JSON, or it cannot be read so. */
+  #json: AnswerBody | null;
+  #decoder: TextDecoder | undefined;
+  #bytes = 0;
+  #timer: AbortController | undefined;
+  #passing: Promise<void> | undefined;
+
+  constructor(head: ResponseHead, secrets: readonly string[], context: RelayContext) {
+    const { job, upstream } = context;
+    const pointers = Object.values(job.settleFrom ?? {}).flat();
+    this.#head = head;
+    this.#context = context;
+    this.#redactor = new PieceRedactor(secrets);
+    this.events = isEventStream(contentTypeOf(head)) ? new EventSearch({ rules: upstream.rules, pointers }) : null;
+    this.#json = pointers.length > 0 || upstream.rules.some(readsBody) ? new AnswerBody([], mostParsedBytes) : null;
+    // A 407 may come from Sluice's own proxy. The sender knows that at the end.
+    this.#isWithheld = head.status === 407 || causesRepeat(this.#meaningSoFar(), job, upstream);
+    if (this.#isWithheld) return;
+    if (bodyMayCauseRepeat(head, job, upstream)) void this.#passLater();
+    else this.#passEarly();
+  }
+
+  get isPassed(): boolean {
+    return this.#passing !== undefined;
+  }
+
+  /** False: the call is repeated, and the rest of this response is not needed. */
+  add(piece: Buffer): boolean {
+    const { job, upstream, queue } = this.#context;
+    const isFirst = this.#bytes === 0 && piece.length > 0;
+    const isOther = isFirst && this.events === null && !startOfJson.test(piece.toString('latin1', 0, 1));
+    this.#take(this.#redactor.add(piece));
+    if (this.isPassed) return true;
+    if (this.#isWithheld) return !queue.isFull;
+    if (!isOther && !queue.isFull && this.events?.findings === undefined) return true;
+    if (causesRepeat(this.#meaningSoFar(), job, upstream)) return false;
+    this.#passEarly();
+    return true;
+  }
+
+  finish(ended: boolean): KeptBody {
+    this.#timer?.abort();
+    this.#take(this.#redactor.end(ended));
+    this.events?.end();
+    this.#context.queue.end(ended);
+    const kept = this.#json?.finish(ended) ?? noBody;
+    this.#json = null;
+    return { ...kept, complete: ended };
+  }
+
+  /** Gives the response to the caller, unless that has begun. Resolves when the caller has all of it, or has left. */
+  pass(): Promise<void> {
+    this.#passing ??= this.#respond();
+    return this.#passing;
+  }
+
+  #take(piece: Buffer): void {
+    if (piece.length === 0) return;
+    this.#bytes += piece.length;
+    if (this.events !== null) {
+      this.#decoder ??= textDecoderOf(piece, contentTypeOf(this.#head));
+      this.events.add(this.#decoder.decode(piece, { stream: true }));
+    }
+    if (this.#bytes > mostParsedBytes || this.events?.findings !== undefined) this.#json = null;
+    this.#json?.add(piece);
+    this.#context.queue.push(piece);
+  }
+
+  /** By the status, the headers and the events that have come. */
+  #meaningSoFar(): Meaning {
+    const { upstream, clock } = this.#context;
+    const answer = { ...this.#head, ...noBody, complete: false, events: this.events?.findings };
+    return readAnswer(answer, upstream, clock.wallMs()).meaning;
+  }
+
+  async #passLater(): Promise<void> {
+    this.#timer = new AbortController();
+    await this.#context.clock.sleep(maxUndecidedMs, this.#timer.signal);
+    if (!this.#timer.signal.aborted) this.#passEarly();
+  }
+
+  /** Before the end of the response. */
+  #passEarly(): void {
+    this.#timer?.abort();
+    if (this.#meaningSoFar() === 'success') this.#context.onSuccessHeaders(this.#head.status);
+    // The exchange calls `pass` again at its end, and gets the error then.
+    this.pass().catch(() => undefined);
+  }
+
+  async #respond(): Promise<void> {
+    const { respond, queue } = this.#context;
+    const { 'content-encoding': coding = '', 'content-length': _codedLength, ...others } = this.#head.headers;
+    const headers = codingsOf(coding).length === 0 ? this.#head.headers : others;
+    try {
+      await respond({ status: this.#head.status, headers, body: queue.read() });
+    } finally {
+      this.isAbandoned = true;
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/** What the gateway and the worker say to each other about a live call. `tickets.ts` gives the call its turn. */
+import type { Upstream } from '../definitions/definitions.ts';
+import type { Costs } from '../items/estimate-cost.ts';
+import type { ClaimedJob } from '../job.ts';
+import type { SendOptions } from '../outbound/send-request.ts';
+import type { SettleRow } from '../settle-row.ts';
+
+export interface LiveCalls {
+  /** Resolves when the call has ended or is refused. Rejects if its ticket cannot be stored, or if `attempt` throws. */
+  run(call: LiveCall): Promise<LiveEnd>;
+}
+
+export interface LiveCall {
+  readonly tenant: string;
+  readonly queue: string;
+  readonly upstream: string;
+  readonly partitionKey: string | null;
+  readonly cost: number;
+  /** With the estimates of `cost_from`, because the database has no body. */
+  readonly costs: Costs | null;
+  /** How long the call may wait for its start. */
+  readonly waitMs: number;
+  /** Aborts when the caller has left. */
+  readonly signal: AbortSignal;
+  /** Makes the call, once for each admission. Resolves when the response has ended. `job` has no request. */
+  attempt(job: ClaimedJob, upstream: Upstream, terms: LiveTerms): Promise<LiveAttempt>;
+}
+
+export interface LiveTerms extends SendOptions {
+  /** The headers of a success have arrived. Its body may take minutes. */
+  onSuccessHeaders(status: number): void;
+}
+
+export interface LiveAttempt {
+  readonly row: SettleRow;
+  /** Nothing has gone to the caller, so the call may be repeated. */
+  readonly isWithheld: boolean;
+}
+
+export type LiveEnd =
+  /** The last attempt is not repeated. If its response was withheld, the caller gets it now. */
+  | { readonly kind: 'ended' }
+  /** The caller left while the call waited. */
+  | { readonly kind: 'left' }
+  | Refusal;
+
+/** Why a call does not start. `cause` is a sentence. */
+export type Refusal =
+  | { readonly kind: 'late'; readonly retryAfterMs: number; readonly cause: string }
+  | {
+      readonly kind: 'unavailable';
+      readonly reason: 'stopped' | 'paused' | 'unreachable' | 'shutting_down';
+      readonly retryAfterMs: number | null;
+      readonly cause: string;
+    }
+  | { readonly kind: 'too_costly'; readonly cause: string };
+
+/** As `fn.ticket_batch`. */
+const ticketBatchId = '00000000-0000-0000-0000-000000000000';
+
+export function isTicket({ batchId }: Pick<ClaimedJob, 'batchId'>): boolean {
+  return batchId === ticketBatchId;
+}

@@ -1,0 +1,317 @@
+/**
+ * The live calls of one process, from their arrival to their end. Each has a ticket in the database while it waits
+ * (sql/tickets.sql). The worker claims and settles tickets as it does jobs, and reports each step to this class.
+ *
+ * One loop posts, renews and withdraws tickets, one statement at a time. Another loop asks why tickets still wait, and refuses
+ * those that cannot start in time. Both run only while calls wait.
+ */
+import { v7 as newId } from 'uuid';
+import type { Database } from '../../db/database.ts';
+import type { Clock } from '../../system/clock.ts';
+import type { Logger } from '../../system/logger.ts';
+import { WakeSignal } from '../../system/wake-signal.ts';
+import type { TicketDemand } from '../claim-jobs.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import type { ClaimedJob } from '../job.ts';
+import { returnUnstarted, type SettleRow } from '../settle-row.ts';
+import type { Reaction } from '../targets/controller.ts';
+import type { LiveCall, LiveCalls, LiveEnd, LiveTerms, Refusal } from './ticket.ts';
+import { late, refusalOf } from './ticket-refusal.ts';
+import { mayRepeat, repeatInMs, rowOfTicket } from './ticket-row.ts';
+import { type NewTicket, postTickets, readProspects } from './ticket-store.ts';
+
+/** Other workers leave room for the tickets of a dead process for this time at most. */
+const validMs = 2_000;
+const renewEveryMs = 500;
+/** Most tickets are claimed within this time, so their obstacles are never read. */
+const firstCheckMs = 25;
+/** The pauses between the checks of a ticket grow fourfold, up to this time. */
+const longestCheckPauseMs = 1_000;
+/** The obstacles of each lane take some milliseconds to read. */
+const maxChecked = 50;
+/** A call that may not wait still needs the time of a claim, unless an obstacle is known. */
+const shortestWaitMs = 1_000;
+
+const shuttingDown: Refusal = {
+  kind: 'unavailable',
+  reason: 'shutting_down',
+  retryAfterMs: null,
+  cause: 'This process of Sluice is shutting down.',
+};
+
+export interface TicketsOptions {
+  readonly database: Database;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Live calls in flight. */
+  readonly maxCalls: number;
+  /** A claim may find tickets, or room that tickets have held. */
+  readonly onPosted: () => void;
+}
+
+interface Ticket {
+  readonly id: string;
+  readonly call: LiveCall;
+  readonly lane: string;
+  readonly deadlineMs: number;
+  /** Ends its timers. */
+  readonly over: AbortController;
+  readonly resolve: (end: LiveEnd | Promise<never>) => void;
+  /** `resting`: between two attempts, until the outcome is written and its own backoff is over. */
+  state: 'waiting' | 'running' | 'resting';
+  posts: number;
+  checks: number;
+  checkAtMs: number;
+  isOverdue: boolean;
+  /** What the caller gets if the time runs out. */
+  refusal: Refusal;
+  /** These two belong to its last attempt. */
+  cancel: { aborted: boolean };
+  isWithheld: boolean;
+}
+
+export class Tickets implements LiveCalls {
+  readonly #options: TicketsOptions;
+  /** In the order of their arrival. */
+  readonly #tickets = new Map<string, Ticket>();
+  /** The waiting tickets that the database has, or is getting. */
+  readonly #posted = new Set<string>();
+  readonly #withdrawn: string[] = [];
+  readonly #wake: WakeSignal;
+  #freeSlots: number;
+  #posting: Promise<void> | undefined;
+  #isChecking = false;
+  #isClosed = false;
+
+  constructor(options: TicketsOptions) {
+    this.#options = options;
+    this.#wake = new WakeSignal(options.clock);
+    this.#freeSlots = options.maxCalls;
+  }
+
+  run(call: LiveCall): Promise<LiveEnd> {
+    const { clock } = this.#options;
+    return new Promise((resolve) => {
+      const ticket: Ticket = {
+        id: newId(),
+        call,
+        lane: JSON.stringify([call.tenant, call.queue, call.upstream, call.partitionKey]),
+        deadlineMs: clock.monotonicMs() + call.waitMs,
+        over: new AbortController(),
+        resolve,
+        state: 'waiting',
+        posts: 0,
+        checks: 0,
+        checkAtMs: Infinity,
+        isOverdue: false,
+        refusal: late(0),
+        cancel: { aborted: false },
+        isWithheld: true,
+      };
+      this.#tickets.set(ticket.id, ticket);
+      call.signal.addEventListener('abort', () => {
+        ticket.cancel.aborted = true;
+        this.#review(ticket);
+      });
+      void clock.sleep(Math.max(shortestWaitMs, call.waitMs), ticket.over.signal).then(() => {
+        ticket.isOverdue = true;
+        this.#review(ticket);
+      });
+      this.#review(ticket);
+      this.#postSoon();
+    });
+  }
+
+  get wantsClaim(): boolean {
+    return this.#posted.size > 0 && this.#freeSlots > 0;
+  }
+
+  demand(): TicketDemand {
+    return { liveSlots: this.#freeSlots, tickets: [...this.#posted] };
+  }
+
+  /** A claim has brought this ticket. `ended` must follow. */
+  admitted({ jobId }: ClaimedJob, cancel: { aborted: boolean }): void {
+    this.#freeSlots -= 1;
+    this.#posted.delete(jobId);
+    const ticket = this.#tickets.get(jobId);
+    if (ticket === undefined) cancel.aborted = true;
+    else Object.assign(ticket, { state: 'running', cancel, isWithheld: true });
+  }
+
+  /** Never rejects. */
+  async attempt(job: ClaimedJob, upstream: Upstream, terms: LiveTerms): Promise<SettleRow> {
+    const ticket = this.#tickets.get(job.jobId);
+    if (ticket === undefined) return returnUnstarted(job);
+    const { call } = ticket;
+    try {
+      const { row, isWithheld } = await call.attempt({ ...job, tenant: call.tenant }, upstream, terms);
+      ticket.isWithheld = isWithheld;
+      return rowOfTicket(row, call.signal.aborted);
+    } catch (error) {
+      this.#fail(ticket, error);
+      // The call may have been sent, so its charge stays.
+      return { ...returnUnstarted(job), outcome: 'unknown', permitUnused: false };
+    }
+  }
+
+  ended(row: SettleRow): void {
+    this.#freeSlots += 1;
+    if (this.#posting !== undefined) this.#wake.set();
+    const ticket = this.#tickets.get(row.jobId);
+    if (ticket === undefined) return;
+    ticket.state = 'resting';
+    if (row.throttle !== null)
+      ticket.refusal = late(row.throttle.delayMs ?? 0, `${row.upstream} has throttled the call.`);
+    if (ticket.isWithheld && mayRepeat(row)) this.#review(ticket);
+    else this.#end(ticket, { kind: 'ended' });
+  }
+
+  /** These outcomes are written. Those of tickets that never started are among them. */
+  settled(rows: readonly SettleRow[], stops: Reaction['stops']): void {
+    const { clock } = this.#options;
+    for (const row of this.#tickets.size === 0 ? [] : rows) {
+      const ticket = this.#tickets.get(row.jobId);
+      if (ticket === undefined || ticket.state === 'running') continue;
+      const delayMs = repeatInMs(row, stops);
+      if (delayMs === null) this.#end(ticket, { kind: 'ended' });
+      else if (delayMs === 0) this.#waitAgain(ticket);
+      else if (clock.monotonicMs() + delayMs > ticket.deadlineMs)
+        this.#end(ticket, late(delayMs, ticket.refusal.cause));
+      else void clock.sleep(delayMs, ticket.over.signal).then(() => this.#waitAgain(ticket));
+    }
+  }
+
+  /** Refuses the calls that wait, and all later ones. Resolves when their tickets are withdrawn. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const ticket of this.#tickets.values()) this.#review(ticket);
+    this.#wake.set();
+    await this.#posting;
+  }
+
+  /** Ends a call that is not running, if it must not wait any longer. */
+  #review(ticket: Ticket): void {
+    if (ticket.state === 'running') return;
+    if (ticket.call.signal.aborted) this.#end(ticket, { kind: 'left' });
+    else if (this.#isClosed) this.#end(ticket, shuttingDown);
+    else if (ticket.isOverdue) this.#end(ticket, ticket.refusal);
+  }
+
+  #end(ticket: Ticket, end: LiveEnd | Promise<never>): void {
+    if (!this.#tickets.delete(ticket.id)) return;
+    ticket.over.abort(end);
+    ticket.resolve(end);
+    if (this.#withdraw(ticket)) this.#postSoon();
+  }
+
+  #fail(ticket: Ticket, error: unknown): void {
+    if (this.#tickets.has(ticket.id)) this.#end(ticket, Promise.reject(error));
+  }
+
+  #withdraw({ id }: Ticket): boolean {
+    return this.#posted.delete(id) && this.#withdrawn.push(id) > 0;
+  }
+
+  #waitAgain(ticket: Ticket): void {
+    ticket.state = 'waiting';
+    ticket.checks = 0;
+    ticket.checkAtMs = Infinity;
+    this.#posted.delete(ticket.id);
+    this.#postSoon();
+  }
+
+  get #waiting(): Ticket[] {
+    return [...this.#tickets.values()].filter(({ state }) => state === 'waiting');
+  }
+
+  #postSoon(): void {
+    this.#wake.set();
+    this.#posting ??= this.#keepPosting();
+  }
+
+  async #keepPosting(): Promise<void> {
+    const { clock } = this.#options;
+    let renewAtMs = clock.monotonicMs() + renewEveryMs;
+    do {
+      await this.#wake.wait(Math.max(0, renewAtMs - clock.monotonicMs()));
+      const renews = clock.monotonicMs() >= renewAtMs;
+      if (renews) renewAtMs = clock.monotonicMs() + renewEveryMs;
+      await this.#post(renews);
+    } while (this.#withdrawn.length > 0 || this.#waiting.length > 0);
+    this.#posting = undefined;
+  }
+
+  async #post(renews: boolean): Promise<void> {
+    const { database, clock, logger, onPosted } = this.#options;
+    const renewed: string[] = [];
+    const added: Ticket[] = [];
+    const lengths = new Map<string, number>();
+    for (const ticket of this.#waiting) {
+      const position = lengths.get(ticket.lane) ?? 0;
+      lengths.set(ticket.lane, position + 1);
+      // Other workers must not leave room for a call that has no slot.
+      if (position >= this.#freeSlots) this.#withdraw(ticket);
+      else if (!this.#posted.has(ticket.id)) added.push(ticket);
+      else if (renews) renewed.push(ticket.id);
+    }
+    const withdrawn = this.#withdrawn.splice(0);
+    if (added.length + renewed.length + withdrawn.length === 0) return;
+    for (const ticket of added) {
+      ticket.posts += 1;
+      this.#posted.add(ticket.id);
+    }
+    try {
+      const lost = await postTickets(database, { added: added.map(newTicket), renewed, withdrawn }, validMs);
+      for (const id of lost) if (this.#posted.delete(id)) this.#wake.set();
+      for (const ticket of added) ticket.checkAtMs = clock.monotonicMs() + firstCheckMs;
+      onPosted();
+      if (!this.#isChecking) void this.#keepChecking();
+    } catch (err) {
+      logger.warn({ err }, 'the tickets of live calls could not be written');
+      for (const ticket of added) {
+        this.#posted.delete(ticket.id);
+        if (ticket.posts === 1 && ticket.state === 'waiting') this.#fail(ticket, err);
+      }
+    }
+  }
+
+  /** It pauses three times as long as it has worked, so it uses at most a quarter of one database connection. */
+  async #keepChecking(): Promise<void> {
+    const { clock, logger } = this.#options;
+    this.#isChecking = true;
+    for (let tookMs = 0; this.#waiting.length > 0; ) {
+      await clock.sleep(Math.max(firstCheckMs, 3 * tookMs));
+      const sinceMs = clock.monotonicMs();
+      const due = this.#waiting
+        .filter(({ checkAtMs }) => checkAtMs <= sinceMs)
+        .sort((a, b) => a.checkAtMs - b.checkAtMs)
+        .slice(0, maxChecked);
+      for (const ticket of due) {
+        ticket.checks += 1;
+        ticket.checkAtMs = sinceMs + Math.min(longestCheckPauseMs, firstCheckMs * 4 ** ticket.checks);
+      }
+      if (due.length > 0)
+        await this.#check(due).catch((err) => logger.warn({ err }, 'waiting live calls could not be checked'));
+      tookMs = clock.monotonicMs() - sinceMs;
+    }
+    this.#isChecking = false;
+  }
+
+  async #check(tickets: readonly Ticket[]): Promise<void> {
+    const { database, clock } = this.#options;
+    const ids = tickets.map(({ id }) => id);
+    for (const [id, prospect] of await readProspects(database, ids)) {
+      const ticket = this.#tickets.get(id);
+      if (ticket?.state !== 'waiting') continue;
+      const { refusal, isCertain } = refusalOf(prospect, ticket.deadlineMs - clock.monotonicMs());
+      if (isCertain) this.#end(ticket, refusal);
+      else ticket.refusal = refusal;
+    }
+  }
+}
+
+function newTicket({ id, posts, call }: Ticket): NewTicket {
+  const { tenant, queue, upstream, partitionKey, cost, costs } = call;
+  return { id, epoch: posts, tenant, queue, upstream, partitionKey, cost, costs };
+}

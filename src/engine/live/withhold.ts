@@ -1,0 +1,26 @@
+/** Decides which responses of a live call stay away from its caller, because the call will probably be repeated. */
+import type { Upstream } from '../definitions/definitions.ts';
+import type { ClaimedJob } from '../job.ts';
+import { contentTypeOf } from '../outcome/answer-text.ts';
+import { matchesHeaders, matchesStatus } from '../outcome/conditions.ts';
+import { isEventStream } from '../outcome/event-stream.ts';
+import type { ResponseHead } from '../outcome/outcome.ts';
+import type { Meaning } from '../outcome/rules.ts';
+
+type LiveJob = Pick<ClaimedJob, 'throttles' | 'token'>;
+
+/** Only a throttle and a new token repeat a live call. */
+export function causesRepeat(meaning: Meaning, job: LiveJob, { retry }: Upstream): boolean {
+  if (meaning === 'throttle') return job.throttles < retry.max_throttles;
+  return meaning === 'stop' && job.token !== undefined;
+}
+
+/** Whether a rule could find the cause for a repeat in the body of this response. */
+export function bodyMayCauseRepeat(head: ResponseHead, job: LiveJob, upstream: Upstream): boolean {
+  const isStream = isEventStream(contentTypeOf(head));
+  return upstream.rules.some(({ then, status, header, body }) => {
+    if (!causesRepeat(then, job, upstream) || !matchesHeaders(header, head.headers)) return false;
+    // A stream with an error event counts as a 500.
+    return (body !== undefined && matchesStatus(status, head.status)) || (isStream && matchesStatus(status, 500));
+  });
+}

@@ -1,0 +1,82 @@
+/**
+ * Redacts a body that is passed on piece by piece, and keeps its length. Only the end of a piece that could begin a secret waits
+ * for the next piece. An event of a stream ends with an empty line, so it never waits.
+ */
+import { escapesOf, longestEscape, redactBytes, redactCutSecret } from './redact-secrets.ts';
+
+const noBytes = Buffer.alloc(0);
+
+export class PieceRedactor {
+  readonly #secrets: readonly string[];
+  /** The first bytes of all spellings of the secrets. */
+  readonly #firstLetters: ReadonlySet<string | undefined>;
+  #waiting: Buffer = noBytes;
+
+  /** @param secrets the result of `longEnough` */
+  constructor(secrets: readonly string[]) {
+    this.#secrets = secrets;
+    this.#firstLetters = new Set(secrets.flatMap((secret) => spellingsOf(secret[0]!)).map((spelling) => spelling[0]));
+  }
+
+  /** Returns the bytes that may go on. It may change `piece`. */
+  add(piece: Buffer): Buffer {
+    if (this.#secrets.length === 0) return piece;
+    const bytes = this.#waiting.length === 0 ? piece : Buffer.concat([this.#waiting, piece]);
+    // First, because a complete secret can be a part of a longer one that is still cut.
+    const until = this.#startOfCutSecret(bytes);
+    redactBytes(bytes, this.#secrets, until);
+    this.#waiting = bytes.subarray(until);
+    return bytes.subarray(0, until);
+  }
+
+  /** Returns the last bytes. @param isWhole the body has not broken off */
+  end(isWhole: boolean): Buffer {
+    redactBytes(this.#waiting, this.#secrets);
+    if (!isWhole) redactCutSecret(this.#waiting, this.#secrets);
+    return this.#waiting;
+  }
+
+  /** The length of `bytes` if they do not end within a secret. */
+  #startOfCutSecret(bytes: Buffer): number {
+    const from = Math.max(0, bytes.length - longestEscape * Buffer.byteLength(this.#secrets[0]!));
+    // Escapes come in either letter case.
+    const text = bytes.toString('latin1', from).toLowerCase();
+    for (let at = 0; at < text.length; at++) {
+      if (!this.#firstLetters.has(text[at])) continue;
+      if (this.#secrets.some((secret) => endsWithin(text, at, secret))) return from + at;
+    }
+    return bytes.length;
+  }
+}
+
+/** Whether the text from `start` to its end is an incomplete spelling of the secret. */
+function endsWithin(text: string, start: number, secret: string): boolean {
+  // Several, because `%`, `&` and `\` can stand for themselves or begin an escape.
+  let positions = [start];
+  for (const character of secret) {
+    const spellings = spellingsOf(character);
+    const ends = positions.flatMap((at) => spellings.map((spelling) => endOf(spelling, text, at)));
+    if (ends.includes('cut')) return true;
+    positions = [...new Set(ends.filter((end) => typeof end === 'number'))];
+    if (positions.length === 0) return false;
+  }
+  return false;
+}
+
+/** The position after the spelling. null: the text has something else there. */
+function endOf(spelling: string, text: string, start: number): number | 'cut' | null {
+  let at = start;
+  for (const letter of spelling) {
+    // The other half of a character in UTF-16.
+    if (text[at] === '\0') at += 1;
+    if (at === text.length) return 'cut';
+    if (text[at++] !== letter) return null;
+  }
+  return at;
+}
+
+/** With one letter for each byte, in lower case. */
+function spellingsOf(character: string): string[] {
+  const inUtf8 = Buffer.from(character).toString('latin1');
+  return [character, inUtf8, ...escapesOf(character)].map((spelling) => spelling.toLowerCase());
+}

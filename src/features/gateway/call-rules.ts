@@ -1,0 +1,69 @@
+/** Checks a live call against the definitions and estimates its costs, by the same rules as the intake. */
+import { type Database, forTenant } from '../../db/database.ts';
+import { withAccountRules } from '../../engine/accounts/rules-of-accounts.ts';
+import { findLaneGroups, isMissing, type LaneGroup, makeLaneGroups } from '../../engine/definitions/lane-groups.ts';
+import type { Costs } from '../../engine/items/estimate-cost.ts';
+import { costsOfBytes } from '../../engine/items/examine-body.ts';
+import { createItemCheck } from '../../engine/items/item-faults.ts';
+import { ProblemError, quoted } from '../../system/errors.ts';
+import { jointReads } from '../../system/joint-reads.ts';
+import type { ReadingThreads } from '../submit/reading-threads.ts';
+import type { CallOptions } from './call-options.ts';
+
+export interface RuleDependencies {
+  readonly database: Database;
+  readonly threads: ReadingThreads;
+}
+
+/** The estimates for a longer body could block the event loop for more than 25 ms. */
+const maxBytesOnLoop = 128 * 1024;
+
+/** The returned function throws a ProblemError if the upstream takes no live calls. Calls of one lane share their reads. */
+export function createRuleReader(
+  deps: RuleDependencies,
+): (tenant: string, upstream: string, options: CallOptions) => Promise<LaneGroup> {
+  const read = jointReads(async (tenant: string, upstream: string, queue: string, partitionKey: string) => {
+    const { database } = forTenant(deps, tenant);
+    const key = { queue, upstream };
+    // A lock would make the call wait for a commit.
+    const find = async () => (await findLaneGroups(database, [key], { locks: false }))[0]!;
+    let group = await find();
+    if (group.isGateway && isMissing(group)) group = await makeLaneGroups(database, [key]).then(find);
+    return (await withAccountRules(database, tenant, [{ group, partitionKey: partitionKey || null }]))[0]!;
+  });
+  return async (tenant, upstream, { queue, partitionKey }) => {
+    const rules = await read(tenant, upstream, queue, partitionKey ?? '');
+    if (!rules.upstreamExists) throw new ProblemError('not_found', `there is no upstream ${quoted(upstream)}`);
+    if (rules.isGateway) return rules;
+    throw new ProblemError('forbidden', `the upstream ${upstream} takes no live calls; set "gateway": true on it`);
+  };
+}
+
+interface UnpricedCall {
+  readonly tenant: string;
+  readonly rules: LaneGroup;
+  readonly options: CallOptions;
+  readonly body: Buffer | null;
+}
+
+/** Returns the costs with their estimates. Throws a ProblemError if the intake would reject an item with these terms. */
+export async function priceCall(
+  { threads }: RuleDependencies,
+  { tenant, rules, options, body }: UnpricedCall,
+): Promise<Costs | null> {
+  const { upstream, limits } = rules;
+  const bytes = body ?? Buffer.alloc(0);
+  const costs =
+    bytes.length > maxBytesOnLoop && limits.some(({ cost_from }) => cost_from?.add)
+      ? await threads.lend(tenant, (ask) => ask('costsOfBytes', [options.costs, bytes, limits]))
+      : costsOfBytes(options.costs, bytes, limits);
+  const check = createItemCheck(rules, { queues: [], upstreams: [] });
+  const [fault] = check({ ...options, upstream, priority: 0, headers: null }, costs);
+  if (fault === undefined) return costs;
+  const { code, message } = fault;
+  const detail = message.replace(/name it in partition_key$/, 'name it in Sluice-Partition-Key');
+  throw new ProblemError(
+    code === 'unknown_account' || code === 'cost_exceeds_limit' ? code : 'invalid_request',
+    detail,
+  );
+}

@@ -1,0 +1,111 @@
+/**
+ * One live call, from its request to its response: checks it, reads its body, lets it take its turn, and passes on what comes.
+ * A call that is refused here has no ticket and uses no quota. The number of open calls and the bytes of their bodies are bounded,
+ * and one tenant gets at most half of what is free.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { LiveRequest, OpenExchange } from '../../engine/live/exchange.ts';
+import type { LiveCall, LiveCalls } from '../../engine/live/ticket.ts';
+import type { Clock } from '../../system/clock.ts';
+import { ProblemError } from '../../system/errors.ts';
+import { MemoryBudget, MemoryShare } from '../../system/memory-budget.ts';
+import { readOptions } from './call-options.ts';
+import { createRuleReader, priceCall, type RuleDependencies } from './call-rules.ts';
+import { headersForCaller, headersForUpstream } from './headers.ts';
+import { failureProblem, refusalProblem } from './problems.ts';
+import { readBody } from './read-body.ts';
+import { sendResponse } from './send-response.ts';
+import { gatewayUrl, pathOfCall, rewriteUrl } from './urls.ts';
+
+export interface LiveSide {
+  readonly calls: LiveCalls;
+  readonly openExchange: OpenExchange;
+  /** Calls that are open at once, waiting or in flight. */
+  readonly maxCalls: number;
+  /** For the bodies of their requests. */
+  readonly maxBytes: number;
+}
+
+export interface GatewayDependencies extends RuleDependencies {
+  readonly clock: Clock;
+  /** undefined: this process lacks a role. */
+  readonly live?: LiveSide | undefined;
+}
+
+type Handler = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
+
+export function createLiveCallHandler(deps: GatewayDependencies): Handler {
+  const { live, clock } = deps;
+  if (live === undefined) return refuseWithoutRole;
+  const openCalls = new MemoryBudget(live.maxCalls, clock);
+  const bodies = new MemoryBudget(live.maxBytes, clock);
+  const readRules = createRuleReader(deps);
+
+  return async (request, reply) => {
+    const { raw, method, principal, params } = request;
+    const { socket } = raw;
+    const { tenant } = principal;
+    const { upstream } = params as { readonly upstream: string };
+    const path = pathOfCall(request.url);
+    const options = readOptions(raw.headers);
+    if (!openCalls.tryTake(tenant, 1)) throw tooManyCalls();
+    const memory = new MemoryShare(bodies, tenant);
+    const left = new AbortController();
+    const leave = () => left.abort();
+    // The response of a pipelined request has no socket yet, and would not report its end.
+    socket.once('close', leave);
+    if (socket.destroyed) leave();
+    try {
+      const rules = await readRules(tenant, upstream, options);
+      request.facts.upstream = upstream;
+      const body = await readBody(raw, memory, left.signal);
+      const costs = await priceCall(deps, { tenant, rules, options, body });
+      const call = { ...options, tenant, upstream, costs, signal: left.signal };
+      await makeCall(call, { method, path, headers: headersForUpstream(raw.headers), body }, reply, { live, clock });
+    } finally {
+      socket.off('close', leave);
+      if (reply.sent && !reply.raw.writableEnded) socket.destroy();
+      memory.giveAll();
+      openCalls.give(tenant, 1);
+    }
+  };
+}
+
+async function makeCall(
+  call: Omit<LiveCall, 'attempt'>,
+  request: LiveRequest,
+  reply: FastifyReply,
+  { live, clock }: { readonly live: LiveSide; readonly clock: Clock },
+): Promise<void> {
+  const { signal } = call;
+  let baseUrl = '';
+  let responded: Promise<void> | undefined;
+  const exchange = live.openExchange(request, (response) => {
+    const route = { baseUrl, path: request.path, gateway: gatewayUrl(reply.request.headers, call.upstream) };
+    const headers = headersForCaller(response.headers, (url) => rewriteUrl(url, route));
+    responded = sendResponse(reply.hijack().raw, { ...response, headers }, { clock, signal });
+    return responded;
+  });
+  const end = await live.calls.run({
+    ...call,
+    attempt(job, upstream, terms) {
+      baseUrl = job.account?.baseUrl ?? upstream.base_url;
+      return exchange.attempt(job, upstream, terms);
+    },
+  });
+  const failure = end.kind === 'ended' ? await exchange.finish() : null;
+  if (responded !== undefined) await responded;
+  else if (signal.aborted || end.kind === 'left') reply.hijack();
+  else if (end.kind !== 'ended') throw refusalProblem(end);
+  else throw failure === null ? new Error('a live call ended without a response') : failureProblem(failure);
+}
+
+async function refuseWithoutRole(): Promise<never> {
+  throw new ProblemError('role_missing', 'a live call needs a process with SLUICE_ROLES=api,worker; send it to one');
+}
+
+function tooManyCalls(): ProblemError {
+  const detail =
+    'too many live calls are open in this process; try again later, use another replica, or raise SLUICE_LIVE_CALLS';
+  return new ProblemError('overloaded', detail, { retryAfterSeconds: 1 });
+}

@@ -1,0 +1,27 @@
+/**
+ * `ANY /gateway/{upstream}/{path}`: one call of an upstream while its caller waits. The query and the body belong to the upstream,
+ * so the framework checks neither. `scripts/openapi/gateway.ts` describes the route.
+ */
+import { METHODS } from 'node:http';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { createLiveCallHandler, type GatewayDependencies } from './live-call.ts';
+
+/** CONNECT opens a tunnel, and the response to TRACE would repeat the upstream's credentials. */
+const methods = METHODS.filter((method) => method !== 'CONNECT' && method !== 'TRACE');
+const methodsOfOtherRoutes = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
+
+export function gatewayRoutes(app: FastifyInstance, deps: GatewayDependencies): void {
+  for (const method of methods) {
+    if (!methodsOfOtherRoutes.includes(method)) app.addHttpMethod(method, { overrideExisting: true });
+  }
+  const handler = createLiveCallHandler(deps);
+  for (const url of ['/gateway/:upstream', '/gateway/:upstream/*']) {
+    const config = { scope: 'submit', isGateway: true } as const;
+    app.route({ method: methods, url, config, schema: { hide: true }, onRequest: hideBody, handler });
+  }
+}
+
+/** Parsers and other hooks then see a request without a body. `request.raw` keeps its headers. */
+async function hideBody(request: FastifyRequest): Promise<void> {
+  request.headers = { 'content-type': undefined, 'content-length': undefined, 'transfer-encoding': undefined };
+}

@@ -1,0 +1,55 @@
+/**
+ * Writes the response of an upstream to the caller, as fast as the caller reads it. If the response breaks off, the caller gets
+ * what has come and then a broken connection, so it cannot take a part for the whole.
+ */
+import type { EventEmitter } from 'node:events';
+import type { ServerResponse } from 'node:http';
+import type { LiveResponse } from '../../engine/live/exchange.ts';
+import type { Clock } from '../../system/clock.ts';
+
+/** How long a caller may read nothing, as `send_timeout` of nginx. It holds a call in flight meanwhile. */
+const maxStallMs = 60_000;
+
+interface Caller {
+  readonly clock: Clock;
+  /** Aborts when the caller has left. */
+  readonly signal: AbortSignal;
+}
+
+/** Resolves when the response has left this process, or the caller has left or is cut off. Never rejects. */
+export async function sendResponse(
+  response: ServerResponse,
+  { status, headers, body }: LiveResponse,
+  caller: Caller,
+): Promise<void> {
+  const { socket, httpVersion } = response.req;
+  try {
+    // Bytes beyond the length would be read as the next response.
+    response.strictContentLength = true;
+    for (const [name, value] of Object.entries(headers)) if (value !== undefined) response.setHeader(name, value);
+    response.writeHead(status).flushHeaders();
+    for await (const piece of body) {
+      if (caller.signal.aborted) return;
+      if (!response.write(piece) && !(await happens(response, 'drain', caller))) return void socket.destroy();
+    }
+    if (!(await happens(response.end(), 'finish', caller))) socket.destroy();
+  } catch {
+    // In HTTP/1.0, a closed connection is the usual end of a body.
+    if (httpVersion === '1.0' && !socket.destroyed) socket.resetAndDestroy();
+    else await happens(socket.end(), 'finish', caller);
+    socket.destroy();
+  }
+}
+
+/** False: the caller has left or stalls. */
+async function happens(emitter: EventEmitter, event: string, { clock, signal }: Caller): Promise<boolean> {
+  if (signal.aborted) return false;
+  const over = new AbortController();
+  const stop = () => over.abort(event);
+  emitter.once(event, stop);
+  signal.addEventListener('abort', stop);
+  await clock.sleep(maxStallMs, over.signal);
+  emitter.off(event, stop);
+  signal.removeEventListener('abort', stop);
+  return over.signal.aborted && !signal.aborted;
+}

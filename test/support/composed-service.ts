@@ -1,0 +1,52 @@
+/** The whole service, with both roles, in the process of the test. It listens on loopback, and has a database of its own. */
+import { join } from 'node:path';
+import type { Test } from 'tap';
+import { startService } from '../../src/compose.ts';
+import { loadConfig } from '../../src/config.ts';
+import type { Database } from '../../src/db/database.ts';
+import { createLogger } from '../../src/system/logger.ts';
+import './built-threads.ts';
+import { TestClient } from './client.ts';
+import { createTestDatabase } from './database.ts';
+import { longLease } from './service.ts';
+
+export interface ComposedTestService {
+  readonly url: string;
+  /** Has all scopes. */
+  readonly client: TestClient;
+  /** A key with only the scope `submit`. */
+  readonly key: string;
+  readonly database: Database;
+  /** At the level `debug`. */
+  readonly log: readonly string[];
+}
+
+const adminKey = 'admin-key-of-the-composed-service';
+
+export async function useComposedService(
+  t: Test,
+  secrets: Readonly<Record<string, string>> = {},
+): Promise<ComposedTestService> {
+  const { database, connectionString } = await createTestDatabase(t, { max: 2 });
+  const config = loadConfig({
+    DATABASE_URL: connectionString,
+    PORT: '0',
+    SLUICE_ADMIN_KEY: adminKey,
+    // Otherwise the service would read a developer's own file.
+    SLUICE_CONFIG: join(t.testdir({ 'sluice.json': '{}' }), 'sluice.json'),
+    SLUICE_POOL_MAX: '4',
+    // Other tests block this event loop.
+    SLUICE_SHED_DELAY_MS: '0',
+    SLUICE_SHUTDOWN_SECONDS: '1',
+    SLUICE_SECRETS: Object.keys(secrets).join(),
+    ...longLease,
+    ...secrets,
+  });
+  const log: string[] = [];
+  const logger = createLogger('debug', { write: (line) => void log.push(line) });
+  const service = (await startService(config, logger, new AbortController().signal))!;
+  t.teardown(() => service.stop());
+  const client = new TestClient(service.address, adminKey);
+  const { key } = await client.admin.apiKeys.create({ name: 'application', scopes: ['submit'] });
+  return { url: service.address, client, key, database, log };
+}

@@ -37,7 +37,8 @@ const respond: Responder = async (response, { url }) => {
   return kind === 'gzip' ? pipeline(pieces, createGzip({ level: 1 }), response) : pipeline(pieces, response);
 };
 
-export async function streams(scene: Scene): Promise<void> {
+/** A new process for each measurement, because a process keeps the memory that it once had. */
+async function start(scene: Scene) {
   // With a secret and `settle_from`, Sluice looks into the bodies.
   const fleet = await scene.startFleet({ env: { SLUICE_SECRETS: 'API_KEY', API_KEY: 'token-of-the-provider' } });
   const { client, replicas } = fleet;
@@ -49,24 +50,29 @@ export async function streams(scene: Scene): Promise<void> {
     const [response] = await once(get(`${client.baseUrl}/gateway/api/${path}`, { headers: withKey }), 'response');
     return response as IncomingMessage;
   };
+  return { fleet, open, pid: replicas[0]!.pid };
+}
 
+export async function streams(scene: Scene): Promise<void> {
+  const first = await start(scene);
   const arrivalsMs: number[] = [];
-  for await (const _ of await open('pause')) arrivalsMs.push(clock.monotonicMs());
+  for await (const _ of await first.open('pause')) arrivalsMs.push(clock.monotonicMs());
+  await first.fleet.stop();
   const aheadMs = arrivalsMs.at(-1)! - arrivalsMs[0]!;
   const ahead = `${inWords(aheadMs)} ms before the second, which the API wrote ${pauseOfApiMs} ms later`;
   scene.check(aheadMs > pauseOfApiMs / 2, 'the first event arrives while the API still writes', ahead);
 
-  const { pid } = replicas[0]!;
-  const small = await readSlowly(await open(`bytes/${smallMb}`), pid);
   for (const kind of Object.keys(headersOfKind)) {
+    const { fleet, open, pid } = await start(scene);
+    const small = await readSlowly(await open(`${kind}/${smallMb}`), pid);
     const { bytes, peakMb } = await readSlowly(await open(`${kind}/${largeMb}`), pid);
     scene.check(
       bytes === largeMb * megabyte && peakMb - small.peakMb <= maxGrowthMb,
       `${largeMb} MB of ${kind} need at most ${maxGrowthMb} MB more memory than ${smallMb} MB`,
       `${inWords(peakMb)} MB against ${inWords(small.peakMb)} MB; ${inWords(bytes)} bytes arrived`,
     );
+    await fleet.stop();
   }
-  await fleet.stop();
 }
 
 /** Returns the length of the body, and the most resident memory that the process had meanwhile. */

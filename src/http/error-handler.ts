@@ -57,11 +57,14 @@ export function sendProblem(problem: ProblemError, request: FastifyRequest, repl
   if (problems[problem.code].forbidsRetry) reply.header('x-should-retry', 'false');
   if (problem.retryAfterSeconds !== undefined) reply.header('retry-after', String(problem.retryAfterSeconds));
   const document = problemDocument(problem.code, problem.message, request.id, problem.errors, problem.state);
+  const forSdks = request.routeOptions?.config?.isGateway && {
+    error: { code: problem.code, message: problem.message },
+  };
   // Bytes, because the framework adds a charset to the content type of a string, and JSON has none (RFC 8259, section 11).
   reply
     .code(problems[problem.code].status)
     .type(problemMediaType)
-    .send(Buffer.from(JSON.stringify(document)));
+    .send(Buffer.from(JSON.stringify({ ...document, ...forSdks })));
 }
 
 /** @param bodyLimit in bytes, of the route */

@@ -86,6 +86,10 @@ export const problemSchema = z
       .describe(
         'With a 409: the state of the job or batch that prevents the action. With `upstream_unavailable`: `stopped`, `paused` or `unreachable`',
       ),
+    error: z
+      .object({ code: z.string(), message: z.string() })
+      .optional()
+      .describe('Only for live calls: `code` and `detail` again, where the SDKs of other APIs look for them'),
   })
   .meta({
     id: 'Problem',

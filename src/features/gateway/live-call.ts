@@ -59,7 +59,9 @@ export function createLiveCallHandler(deps: GatewayDependencies): Handler {
       const rules = await readRules(tenant, upstream, options);
       request.facts.upstream = upstream;
       const body = await readBody(raw, memory, left.signal);
-      const costs = await priceCall(deps, { tenant, rules, options, body });
+      // The bytes of an uploaded file are no tokens.
+      const isUpload = /^multipart\//i.test(raw.headers['content-type'] ?? '');
+      const costs = await priceCall(deps, { tenant, rules, options, body: isUpload ? null : body });
       const call = { ...options, tenant, upstream, costs, signal: left.signal };
       await makeCall(call, { method, path, headers: headersForUpstream(raw.headers), body }, reply, { live, clock });
     } finally {

@@ -144,6 +144,8 @@ t.test('options and estimates reach the ticket, and a call that an item could no
   }
   t.equal(await outcome('live/x', { body: '{"max":1001}' }), '422 cost_exceeds_limit');
   t.equal(calls.length, 3);
+  const upload = await termsOf({ 'content-type': 'multipart/form-data; boundary=b' }, long);
+  t.strictSame(upload, ['default', null, 1, { tokens: 1 }, 30_000]);
 });
 
 t.test("another tenant's account is refused like a missing one", async (t) => {

@@ -296,6 +296,7 @@ t.test('one service, with the presets', async (t) => {
       await record((way) => anthropic(way, 2).messages.create(chat), 'anthropic'),
     ]) {
       t.strictSame([JSON.parse(result).name, requests.length, responses.length], ['RateLimitError', 0, 1]);
+      t.match(JSON.parse(result).message, /The quota of one is used up/);
     }
   });
 });

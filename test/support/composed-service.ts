@@ -26,6 +26,7 @@ const adminKey = 'admin-key-of-the-composed-service';
 export async function useComposedService(
   t: Test,
   secrets: Readonly<Record<string, string>> = {},
+  env: Readonly<Record<string, string>> = {},
 ): Promise<ComposedTestService> {
   const { database, connectionString } = await createTestDatabase(t, { max: 2 });
   const config = loadConfig({
@@ -41,6 +42,7 @@ export async function useComposedService(
     SLUICE_SECRETS: Object.keys(secrets).join(),
     ...longLease,
     ...secrets,
+    ...env,
   });
   const log: string[] = [];
   const logger = createLogger('debug', { write: (line) => void log.push(line) });

@@ -32,6 +32,7 @@ export async function reportSuccessHeaders(
   await settleHeaders(database, workerId, {
     ...returnUnstarted(job),
     laneId: job.laneId,
+    isLive: true,
     outcome: 'success',
     status,
     ...(job.token && { tokenVersion: job.token.version }),

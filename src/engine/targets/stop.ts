@@ -47,7 +47,8 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   if (token === null || token.isNew) return tries === 0 ? next : { ...next, state: 'stopped' };
   const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
   if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
-  else if (lane.hasUntried) return isTry ? { ...next, at: nowMs } : next;
+  // A live call cannot wait, so the next live call is the try.
+  else if (lane.hasUntried || row.isLive) return isTry ? { ...next, at: nowMs } : next;
   // No other job can show who is to blame, so this one waits until a token may be fetched.
   else call.row = { ...row, next: { kind: 'scheduled', reason: null, delayMs: quietForMs } };
   return resumed(next, call, nowMs);
@@ -78,8 +79,9 @@ export function accept(
   }
   if (stop === null || call.admittedMs < stop.at) return { stop, failed: [] };
   // The credentials may have been corrected since, by a PUT or, before a later submission, by a restart. The refused jobs then get
-  // one more call, unless that would break their order.
-  const mayBeCorrected = (lane.credentialsMs ?? 0) > stop.at || (!lane.isFifo && (call.createdMs ?? 0) > stop.at);
+  // one more call, unless that would break their order. A refused live call has ended already.
+  const isLater = !lane.isFifo && !row.isLive && (call.createdMs ?? 0) > stop.at;
+  const mayBeCorrected = (lane.credentialsMs ?? 0) > stop.at || isLater;
   const failed = mayBeCorrected ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
   if (token !== null && failed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
   return { stop: null, failed };

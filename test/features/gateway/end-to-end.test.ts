@@ -4,11 +4,14 @@ import type { ServerResponse } from 'node:http';
 import t from 'tap';
 import { useComposedService } from '../../support/composed-service.ts';
 import { eventually } from '../../support/eventually.ts';
+import { encryptionEnv } from '../../support/oauth-accounts.ts';
+import { OAuthProvider } from '../../support/oauth-provider.ts';
 import { makePrivateCalls, privateStatuses, privateText, tablesWithPrivateText } from '../../support/private-calls.ts';
 import { eventStream, startRecordingApi } from '../../support/recording-api.ts';
 
 t.test('one service, and an upstream for each test', async (t) => {
-  const { url, client, key, database, log } = await useComposedService(t, { API_KEY: 'secret-of-the-api' });
+  const secrets = { API_KEY: 'secret-of-the-api' };
+  const { url, client, key, database, log } = await useComposedService(t, secrets, encryptionEnv);
   const definition = { gateway: true, timeout_ms: 60_000, headers: { authorization: 'Bearer ${API_KEY}' } };
   const call = (path: string, signal: AbortSignal | null = null) =>
     fetch(`${url}/gateway/${path}`, { headers: { 'x-api-key': key, 'sluice-wait': '240' }, signal });
@@ -62,6 +65,29 @@ t.test('one service, and an upstream for each test', async (t) => {
     );
     t.equal((await client.call<{ used: number }>('GET', '/admin/rate-windows/scarce')).used, 2);
   });
+
+  t.test(
+    'calls that are refused while others succeed fetch one token, and a token that ends is replaced',
+    async (t) => {
+      const provider = await OAuthProvider.start(t);
+      provider.refuses = (path) => path === '/refused';
+      await client.putUpstream('oauth', provider.url, { gateway: true, credentials: provider.credentials('a') });
+      const statusesOf = async (...paths: string[]) => {
+        const statuses: number[] = [];
+        for (const path of paths) {
+          const response = await call(`oauth/${path}`);
+          await response.text();
+          statuses.push(response.status);
+        }
+        return statuses;
+      };
+      t.strictSame(await statusesOf('fine'), [200]);
+      for (let round = 0; round < 3; round += 1) t.strictSame(await statusesOf('refused', 'fine'), [401, 200]);
+      t.equal(provider.tokenRequests.length, 2);
+      provider.accessTokens.clear();
+      t.strictSame(await statusesOf('fine', 'fine', 'fine', 'fine'), [401, 401, 401, 200]);
+    },
+  );
 
   t.test('no body of a live call is in the database or the log', async (t) => {
     t.strictSame(await makePrivateCalls(t, client, key), privateStatuses);

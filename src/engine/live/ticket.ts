@@ -53,7 +53,7 @@ export type Refusal =
       readonly retryAfterMs: number | null;
       readonly cause: string;
     }
-  | { readonly kind: 'too_costly'; readonly cause: string };
+  | { readonly kind: 'too_costly' | 'no_gateway'; readonly cause: string };
 
 /** As `fn.ticket_batch`. */
 const ticketBatchId = '00000000-0000-0000-0000-000000000000';

@@ -140,9 +140,13 @@ export class Tickets implements LiveCalls {
   }
 
   /** Never rejects. */
-  async attempt(job: ClaimedJob, upstream: Upstream, terms: LiveTerms): Promise<SettleRow> {
+  async attempt(job: ClaimedJob, upstream: Upstream | undefined, terms: LiveTerms): Promise<SettleRow> {
     const ticket = this.#tickets.get(job.jobId);
-    if (ticket === undefined) return returnUnstarted(job);
+    if (ticket === undefined || terms.signal.aborted) return returnUnstarted(job);
+    if (!upstream?.gateway) {
+      this.#end(ticket, { kind: 'no_gateway', cause: `The upstream ${job.upstream} no longer takes live calls.` });
+      return returnUnstarted(job);
+    }
     const { call } = ticket;
     try {
       const { row, isWithheld } = await call.attempt({ ...job, tenant: call.tenant }, upstream, terms);

@@ -514,11 +514,7 @@ export class WorkerPool {
         void reportSuccessHeaders({ ...this.#options, workerId: this.workerId }, job, status, isRunning);
       },
     };
-    const row =
-      upstream === undefined || cancel.aborted
-        ? returnUnstarted(job)
-        : await this.#tickets.attempt(job, upstream, terms);
-    this.#end(held, row);
+    this.#end(held, await this.#tickets.attempt(job, upstream, terms));
   }
 
   #waitUntil(databaseMs: number): Promise<void> {

@@ -11,6 +11,8 @@ export function refusalProblem(refusal: Refusal): ProblemError {
       return new ProblemError('wait_exceeded', refusal.cause, retryAfter(refusal.retryAfterMs));
     case 'too_costly':
       return new ProblemError('cost_exceeds_limit', refusal.cause);
+    case 'no_gateway':
+      return new ProblemError('forbidden', refusal.cause);
     case 'unavailable': {
       const { reason, cause, retryAfterMs } = refusal;
       if (reason === 'shutting_down') return new ProblemError(reason, cause, retryAfter(0));

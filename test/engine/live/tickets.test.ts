@@ -9,7 +9,7 @@ import { Gate, startWorker } from '../../support/worker.ts';
 
 async function setup(t: Test, maxLiveCalls = 8) {
   const store = await useClaims(t);
-  await store.putUpstream('api', { rate_headers: 'off', pace: 'off' });
+  await store.putUpstream('api', { gateway: true, rate_headers: 'off', pace: 'off' });
   const worker = await startWorker(t, { connectionString: store.connectionString, maxLiveCalls });
   const seen = { attempts: 0 };
   const count = async (table: string) => (await store.database.query(`select from sluice.${table}`)).length;
@@ -102,6 +102,17 @@ t.test('a ticket is withdrawn when its caller leaves or the worker drains', asyn
   await eventually('one ticket', async () => (await count('ready_jobs')) === 1);
   await worker.drain(1_000);
   t.same([kindOf(await drained), kindOf(await run()), seen.attempts], ['shutting_down', 'shutting_down', 1]);
+});
+
+t.test('a waiting call is not made after its upstream has closed the gateway', async (t) => {
+  const { store, run, seen, count } = await setup(t);
+  await store.putLimit('slow', { upstreams: ['api'], limit: 1, per: 100 });
+  await run();
+  const waiting = run([], { waitMs: 240_000 });
+  await eventually('the ticket', async () => (await count('ready_jobs')) === 1);
+  await store.putUpstream('api', { gateway: false });
+  await store.putLimit('slow', { upstreams: ['api'], limit: 10, per: 100 });
+  t.same([kindOf(await waiting), seen.attempts], ['no_gateway', 1]);
 });
 
 t.test('the second refusal stops live calls until a resume, and a pause refuses them', async (t) => {

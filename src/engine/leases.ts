@@ -80,6 +80,7 @@ export type OrphanedJob = SettledJob &
     readonly workerId: string;
     /** The job waited for its slot, so its call was surely not made. */
     readonly neverCalled: boolean;
+    readonly isLive: boolean;
     readonly stored: StoredUpstream;
   };
 
@@ -95,6 +96,7 @@ export async function findOrphanedJobs(database: Database, limit: number, whole 
             (extract(epoch from clock_timestamp() - ${fn}.key_age_start(r.first_sent_at, j.key_age_from)) * 1000)::float8 as "firstSentAgeMs",
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
             exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) as "neverCalled",
+            r.rank = ${fn}.ticket_rank() as "isLive",
             ${fn}.stored_upstream(u) as "stored"
        from sluice.running_jobs r join sluice.jobs j on j.id = r.job_id join sluice.upstreams u on u.name = j.upstream
        left join sluice.workers w on w.id = r.worker_id

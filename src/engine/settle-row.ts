@@ -52,7 +52,7 @@ export interface SettleRow extends Settlement {
   /** Of the OAuth token of the call, if it had one. */
   readonly tokenVersion?: number;
   /** It is the outcome of a live call, and ends no job. */
-  readonly isLive?: true;
+  readonly isLive?: boolean;
   /** The call surely never left, so the permit goes back to its windows. */
   readonly permitUnused: boolean;
   /** What the call has cost, by rate limit. null: the response does not say it. */

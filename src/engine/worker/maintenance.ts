@@ -124,9 +124,10 @@ export async function reap(
     const asked = asksFirst(job, upstream);
     const decide = asked ? decideReconciliation : decideSettlement;
     const settlement = decide(job, upstream, { kind: 'lease_expired' }, context);
-    const { jobId, epoch } = job;
+    const { jobId, epoch, isLive } = job;
+    const lease = { jobId, epoch, isLive, upstream: job.upstream };
     // The worker may have sent the call. The outcome of an attempt says so, and a reconcile call needs a time.
-    rows.push({ ...noResponse, ...settlement, jobId, epoch, upstream: job.upstream, sentAfterMs: asked ? 0 : null });
+    rows.push({ ...noResponse, ...settlement, ...lease, sentAfterMs: asked ? 0 : null });
   }
   let reaped = 0;
   for (const [workerId, rows] of byWorker) {

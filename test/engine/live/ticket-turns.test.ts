@@ -3,8 +3,13 @@ import t, { type Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import { fn } from '../../../src/db/functions.ts';
 import { claimJobs } from '../../../src/engine/claim-jobs.ts';
+import { WorkJournal } from '../../../src/engine/journal/work-journal.ts';
 import { isTicket } from '../../../src/engine/live/ticket.ts';
 import { postTickets } from '../../../src/engine/live/ticket-store.ts';
+import { reap } from '../../../src/engine/worker/maintenance.ts';
+import { systemClock } from '../../../src/system/clock.ts';
+import { createLogger } from '../../../src/system/logger.ts';
+import { Metrics } from '../../../src/system/metrics.ts';
 import { heldUnknown, newWorker, useClaims } from '../../support/claims.ts';
 
 const hourMs = 3_600_000;
@@ -152,4 +157,18 @@ t.test('a ticket is never held, and retention deletes it with its attempts', asy
   t.same(await retain(), [{ deleted: 1 }]);
   t.same(await database.query('select id from sluice.jobs'), [{ id: running!.jobId }]);
   t.same(await database.query('select from sluice.attempts'), []);
+});
+
+t.test('the running ticket of a dead worker vanishes, and is not counted as a failed job', async (t) => {
+  const { store, claim, post } = await setup(t, { limit: 4, per: 60 }, { retry: { max_attempts: 1 } });
+  const { database } = store;
+  await claim(store.workerId, 0, await post(1));
+  await database.query(`update sluice.workers set lease_expires_at = now() - interval '1 hour'`);
+  const journal = new WorkJournal({ metrics: new Metrics(), logger: createLogger('silent'), clock: systemClock });
+  const ended: string[] = [];
+  journal.jobsEnded = ({ state, jobs }) => void ended.push(...Array(jobs).fill(state));
+  t.equal(await reap({ database, clock: systemClock, journal }, true), 1);
+  t.strictSame(ended, []);
+  for (const table of ['running_jobs', 'ready_jobs', 'parked_jobs', 'done_jobs'])
+    t.strictSame(await database.query(`select from sluice.${table}`), [], table);
 });

@@ -139,7 +139,7 @@ create type fn.claim_state as (
   upstream_slots int,     -- the most slots of one upstream
   has_reserved boolean,   -- some queue has reserved slots
   free int,               -- slots
-  live_slots int,         -- free slots for live calls; 0 if no ticket of this worker waits
+  live_slots int,         -- tickets that it may still take; 0 if no ticket of this worker waits
   tickets uuid[],         -- of this worker (tickets.sql)
   used jsonb,             -- slots, by group
   prefetch jsonb,         -- how many jobs the worker takes beyond its free slots, by group

@@ -207,7 +207,6 @@ async function start(
         sender,
         tokenSender,
         concurrency: config.concurrency,
-        maxLiveCalls: config.liveCalls,
         leaseSeconds: config.leaseSeconds,
         readSecret,
         secretWatch,

@@ -20,7 +20,6 @@ export const chores = createChores({ retentionDays: 30, keyRetentionDays: 7 });
 export interface WorkerOptions {
   readonly connectionString: string;
   readonly concurrency?: number;
-  readonly maxLiveCalls?: number;
   readonly leaseSeconds?: number;
   /** Looks for jobs five times a second. Otherwise, with no connection that listens, it may take five seconds to find one. */
   readonly awake?: boolean;
@@ -62,7 +61,6 @@ export async function startWorker(t: Scope, options: WorkerOptions): Promise<Wor
     logger,
     sender: around(sender),
     concurrency,
-    maxLiveCalls: options.maxLiveCalls,
     leaseSeconds,
     readSecret,
     vault: options.vault,

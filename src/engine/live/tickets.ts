@@ -29,6 +29,8 @@ const firstCheckMs = 25;
 const longestCheckPauseMs = 1_000;
 /** The obstacles of each lane take some milliseconds to read. */
 const maxChecked = 50;
+/** The gateway bounds the calls that are open, so every ticket may start. */
+const maxPerClaim = 2_048;
 /** A call that may not wait still needs the time of a claim, unless an obstacle is known. */
 const shortestWaitMs = 1_000;
 
@@ -43,8 +45,6 @@ export interface TicketsOptions {
   readonly database: Database;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Live calls in flight. */
-  readonly maxCalls: number;
   /** A claim may find tickets, or room that tickets have held. */
   readonly onPosted: () => void;
 }
@@ -52,7 +52,6 @@ export interface TicketsOptions {
 interface Ticket {
   readonly id: string;
   readonly call: LiveCall;
-  readonly lane: string;
   readonly deadlineMs: number;
   /** Ends its timers. */
   readonly over: AbortController;
@@ -78,7 +77,6 @@ export class Tickets implements LiveCalls {
   readonly #posted = new Set<string>();
   readonly #withdrawn: string[] = [];
   readonly #wake: WakeSignal;
-  #freeSlots: number;
   #posting: Promise<void> | undefined;
   #isChecking = false;
   #isClosed = false;
@@ -86,7 +84,6 @@ export class Tickets implements LiveCalls {
   constructor(options: TicketsOptions) {
     this.#options = options;
     this.#wake = new WakeSignal(options.clock);
-    this.#freeSlots = options.maxCalls;
   }
 
   run(call: LiveCall): Promise<LiveEnd> {
@@ -95,7 +92,6 @@ export class Tickets implements LiveCalls {
       const ticket: Ticket = {
         id: newId(),
         call,
-        lane: JSON.stringify([call.tenant, call.queue, call.upstream, call.partitionKey]),
         deadlineMs: clock.monotonicMs() + call.waitMs,
         over: new AbortController(),
         resolve,
@@ -123,16 +119,15 @@ export class Tickets implements LiveCalls {
   }
 
   get wantsClaim(): boolean {
-    return this.#posted.size > 0 && this.#freeSlots > 0;
+    return this.#posted.size > 0;
   }
 
   demand(): TicketDemand {
-    return { liveSlots: this.#freeSlots, tickets: [...this.#posted] };
+    return { liveSlots: maxPerClaim, tickets: [...this.#posted] };
   }
 
   /** A claim has brought this ticket. `ended` must follow. */
   admitted({ jobId }: ClaimedJob, cancel: { aborted: boolean }): void {
-    this.#freeSlots -= 1;
     this.#posted.delete(jobId);
     const ticket = this.#tickets.get(jobId);
     if (ticket === undefined) cancel.aborted = true;
@@ -160,8 +155,6 @@ export class Tickets implements LiveCalls {
   }
 
   ended(row: SettleRow): void {
-    this.#freeSlots += 1;
-    if (this.#posting !== undefined) this.#wake.set();
     const ticket = this.#tickets.get(row.jobId);
     if (ticket === undefined) return;
     ticket.state = 'resting';
@@ -206,15 +199,13 @@ export class Tickets implements LiveCalls {
     if (!this.#tickets.delete(ticket.id)) return;
     ticket.over.abort(end);
     ticket.resolve(end);
-    if (this.#withdraw(ticket)) this.#postSoon();
+    if (!this.#posted.delete(ticket.id)) return;
+    this.#withdrawn.push(ticket.id);
+    this.#postSoon();
   }
 
   #fail(ticket: Ticket, error: unknown): void {
     if (this.#tickets.has(ticket.id)) this.#end(ticket, Promise.reject(error));
-  }
-
-  #withdraw({ id }: Ticket): boolean {
-    return this.#posted.delete(id) && this.#withdrawn.push(id) > 0;
   }
 
   #waitAgain(ticket: Ticket): void {
@@ -250,13 +241,8 @@ export class Tickets implements LiveCalls {
     const { database, clock, logger, onPosted } = this.#options;
     const renewed: string[] = [];
     const added: Ticket[] = [];
-    const lengths = new Map<string, number>();
     for (const ticket of this.#waiting) {
-      const position = lengths.get(ticket.lane) ?? 0;
-      lengths.set(ticket.lane, position + 1);
-      // Other workers must not leave room for a call that has no slot.
-      if (position >= this.#freeSlots) this.#withdraw(ticket);
-      else if (!this.#posted.has(ticket.id)) added.push(ticket);
+      if (!this.#posted.has(ticket.id)) added.push(ticket);
       else if (renews) renewed.push(ticket.id);
     }
     const withdrawn = this.#withdrawn.splice(0);

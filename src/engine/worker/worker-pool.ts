@@ -51,8 +51,6 @@ const lastClaimMs = 1_000;
 const failingClaimsMs = 3_000;
 /** With so many outcomes that are not written, the worker claims nothing. They fill two writes. */
 const mostUnwritten = 1_024;
-/** Each live call in flight has two sockets. */
-export const defaultMaxLiveCalls = 512;
 
 /** The wall clock counts whole milliseconds, so a span differs by this much from the monotonic clock without a suspension. */
 const wallClockErrorMs = 2;
@@ -65,8 +63,6 @@ export interface WorkerPoolOptions extends RunAttemptDependencies {
   /** For token requests, so that slow ones take no connections from calls. Default: `sender`. */
   readonly tokenSender?: Sender;
   readonly concurrency: number;
-  /** Live calls in flight. They use no slot of the jobs. */
-  readonly maxLiveCalls?: number | undefined;
   readonly leaseSeconds: number;
   readonly chores: Chores;
   readonly journal: WorkJournal;
@@ -197,13 +193,7 @@ export class WorkerPool {
       recheckLeases: () => this.#giveBackUnknown(),
     });
     this.#connectAhead = new ConnectAhead({ database, clock, logger, freeSlots: () => this.#slots.free });
-    this.#tickets = new Tickets({
-      database,
-      clock,
-      logger,
-      maxCalls: options.maxLiveCalls ?? defaultMaxLiveCalls,
-      onPosted: () => this.wake(),
-    });
+    this.#tickets = new Tickets({ database, clock, logger, onPosted: () => this.wake() });
     this.#tokens = new TokenLoop({
       ...options,
       sender: options.tokenSender ?? options.sender,

@@ -7,10 +7,10 @@ import { neverLeft, settleRow, stoppedLane, throttledFor, useClaims } from '../.
 import { eventually } from '../../support/eventually.ts';
 import { Gate, startWorker } from '../../support/worker.ts';
 
-async function setup(t: Test, maxLiveCalls = 8) {
+async function setup(t: Test) {
   const store = await useClaims(t);
   await store.putUpstream('api', { gateway: true, rate_headers: 'off', pace: 'off' });
-  const worker = await startWorker(t, { connectionString: store.connectionString, maxLiveCalls });
+  const worker = await startWorker(t, { connectionString: store.connectionString });
   const seen = { attempts: 0 };
   const count = async (table: string) => (await store.database.query(`select from sluice.${table}`)).length;
   return {
@@ -71,23 +71,6 @@ t.test('a throttle that outlasts the wait refuses the call with its time', async
   const end = await run([throttledFor(600_000)], { waitMs: 240_000 });
   t.ok(end.kind === 'late' && end.retryAfterMs > 500_000, JSON.stringify(end));
   t.equal(seen.attempts, 1);
-});
-
-t.test('calls beyond the bound wait, and one whose caller has left is never made', async (t) => {
-  const { run, seen, count, settled } = await setup(t, 1);
-  const gate = new Gate();
-  const first = run([], { gate });
-  await eventually('the first call', () => gate.waiting === 1);
-  const leaving = new AbortController();
-  const [second, third] = [run([], { signal: leaving.signal }), run()];
-  t.equal(kindOf(await run([], { waitMs: 0 })), 'late');
-  leaving.abort();
-  t.equal(kindOf(await second), 'left');
-  t.equal(seen.attempts, 1);
-  gate.open();
-  t.same([kindOf(await first), kindOf(await third), seen.attempts], ['ended', 'ended', 2]);
-  await settled();
-  t.equal(await count('attempts'), 2);
 });
 
 t.test('a ticket is withdrawn when its caller leaves or the worker drains', async (t) => {

@@ -2518,6 +2518,11 @@ export interface Problem {
   request_id: string;
   /** With a 409: the state of the job or batch that prevents the action. With `upstream_unavailable`: `stopped`, `paused` or `unreachable` */
   state?: string;
+  /** Only for live calls: `code` and `detail` again, where the SDKs of other APIs look for them */
+  error?: {
+    code: string;
+    message: string;
+  };
 }
 
 /** A queue as it is stored */

@@ -1,16 +1,8 @@
 /** What the gateway and the attempts of a live call say to each other: the caller's request, and the response or its loss. */
+import type { LiveRequest } from '../outbound/outbound-request.ts';
 import type { LiveCall } from './ticket.ts';
 
-export interface LiveRequest {
-  /** Any method except CONNECT and TRACE. */
-  readonly method: string;
-  /** With its query. It is checked, and is appended to `base_url`. The part before the query may be empty. */
-  readonly path: string;
-  /** Names in lower case. Without the headers of the connection, the caller's key, cookies and `Sluice-*`. */
-  readonly headers: Readonly<Record<string, string>>;
-  /** null: the request has none. */
-  readonly body: Buffer | null;
-}
+export type { LiveRequest };
 
 export interface LiveResponse {
   readonly status: number;

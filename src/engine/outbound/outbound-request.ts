@@ -21,7 +21,6 @@ import type { Vault } from '../credentials/vault.ts';
 import type { Reconcile, Upstream } from '../definitions/definitions.ts';
 import type { RunTerms } from '../definitions/run-terms.ts';
 import type { ClaimedJob, KeySource } from '../job.ts';
-import type { LiveRequest } from '../live/exchange.ts';
 import { excerptBytes } from '../outcome/excerpt.ts';
 import { readsBody } from '../outcome/rules.ts';
 import { querySecretForms, withQuerySecrets } from './query-secrets.ts';
@@ -165,6 +164,17 @@ export function buildReconcileRequest(
   });
   // Even a bare status depends on the body, which may be an empty list.
   return 'kind' in request ? request : { ...request, parsesBody: true };
+}
+
+export interface LiveRequest {
+  /** Any method except CONNECT and TRACE. */
+  readonly method: string;
+  /** With its query. It is checked, and is appended to `base_url`. The part before the query may be empty. */
+  readonly path: string;
+  /** Names in lower case. Without the headers of the connection, the caller's key, cookies and `Sluice-*`. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** null: the request has none. */
+  readonly body: Buffer | null;
 }
 
 /** Builds the request of a live call. It has no idempotency key or other header of Sluice's own. */

@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
+import { maxSilentMs } from '../../../src/engine/outbound/spare-connections.ts';
 import { type Clock, systemClock } from '../../../src/system/clock.ts';
 import { answer, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, setupSender } from './setup-sender.ts';
@@ -17,7 +18,8 @@ function steadyClock(): Clock {
     monotonicMs: () => nowMs,
     async sleep(ms) {
       await systemClock.sleep(ms);
-      nowMs += ms;
+      // The silence of a new connection is timed beside the deadlines.
+      if (ms !== maxSilentMs) nowMs += ms;
     },
   };
 }

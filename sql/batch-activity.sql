@@ -1,7 +1,7 @@
 -- The activity of these batches, in order: of as many as the budget allows, and at least of one.
 -- unfinished: a job of the batch has not ended, including jobs of its duplicates. own_active: a job that the batch created
 -- runs, or will run without a person's help.
-create function fn.batch_activity(p_ids uuid[], p_most_unfinished int, p_most_items int)
+create function fn.batch_activity(p_ids uuid[], p_max_unfinished int, p_max_items int)
 returns table (id uuid, unfinished boolean, own_active boolean) language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 #variable_conflict use_column
@@ -12,8 +12,8 @@ declare
 begin
   select count(*) into v_unfinished from (
     select 1 from (select 1 from sluice.ready_jobs union all select 1 from sluice.running_jobs
-                   union all select 1 from sluice.parked_jobs) x limit p_most_unfinished + 1) y;
-  if v_unfinished <= p_most_unfinished then
+                   union all select 1 from sluice.parked_jobs) x limit p_max_unfinished + 1) y;
+  if v_unfinished <= p_max_unfinished then
     return query
       with u as materialized (
         select r.job_id, true as active from sluice.ready_jobs r union all select r.job_id, true from sluice.running_jobs r
@@ -42,7 +42,7 @@ begin
       return next;
       continue;
     end if;
-    exit when v_items > 0 and v_items + b.items > p_most_items;
+    exit when v_items > 0 and v_items + b.items > p_max_items;
     v_items := v_items + b.items;
     -- Retention removes a job only after its end.
     unfinished := exists (

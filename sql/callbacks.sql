@@ -9,7 +9,7 @@ begin
 end $$;
 
 -- The callbacks `ended` of batches that may have ended.
-create function fn.find_callbacks(p_most int)
+create function fn.find_callbacks(p_max int)
 returns table ("batchId" uuid, tenant text, "correlationId" text, upstream text, path text, cancelled boolean)
 language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set jit = off as $$
@@ -19,7 +19,7 @@ begin
       from sluice.batch_callbacks c join sluice.batches b on b.id = c.batch_id
      where fn.may_have_ended(b, c.waits_for)
      -- Tenants take turns.
-     order by row_number() over (partition by b.tenant order by c.batch_id) limit p_most;
+     order by row_number() over (partition by b.tenant order by c.batch_id) limit p_max;
 end $$;
 
 -- Takes the batches that are next to be checked for `needs_action`, and sets their next check, so that workers share them. It writes

@@ -27,9 +27,9 @@ begin
   end if;
   c.has_more := fn.move_due_jobs(v_now);
   v_now := fn.at_us(fn.clock_us());
-  due := array(select g.id from sluice.lane_groups g where g.opens_at <= v_now order by g.opens_at limit fn.most_groups());
+  due := array(select g.id from sluice.lane_groups g where g.opens_at <= v_now order by g.opens_at limit fn.max_groups());
   if due <> '{}' then c := fn.offer_slots(c, due); end if;
-  if cardinality(due) = fn.most_groups() then
+  if cardinality(due) = fn.max_groups() then
     c.has_more := fn.read_last(due, v_now) < cardinality(due) or c.has_more or c.leases <> '{}';
     c.retry_at := least(c.retry_at, fn.recheck_at(v_now));
   end if;
@@ -49,7 +49,7 @@ begin
 end $$;
 
 -- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a contest.
-create function fn.most_groups() returns int language sql immutable as $$
+create function fn.max_groups() returns int language sql immutable as $$
   select 32
 $$;
 

@@ -106,7 +106,7 @@ declare
   rival sluice.lane_groups;
 begin
   k := row('{}', '{}', '{}', '{}', '{}', false, null);
-  for nth in 1 .. fn.most_groups() loop
+  for nth in 1 .. fn.max_groups() loop
     exit when nth > cardinality(groups);
     m := fn.hold_group(groups[nth]);
     held := case when m.weight is not null and not (m.gate).busy and (m.gate).opens_at is null
@@ -149,7 +149,7 @@ begin
   return array(select g.id from (select * from sluice.lane_groups x where x.id = any (p_groups) and x.id <> all (p_known) offset 0) g
                 where g.opens_at <= v_now or g.opens_at < 'infinity' and (g.closed_by = any (fn.waits_for_room() || array['pace'])
                                                                           or g.closed_by = 'rest' and fn.held_back_lanes(g.id) <> '{}')
-                order by g.served_at, g.id limit fn.most_groups());
+                order by g.served_at, g.id limit fn.max_groups());
 end $$;
 
 create function fn.find_flows(k fn.contest, p_memory jsonb) returns fn.contest language plpgsql as $$
@@ -283,7 +283,7 @@ begin
     if not goes_on then
       c.finished := c.finished || g.id;
       -- The group may have more tenants than the contest has seen.
-      if flows = fn.most_groups() and exists (select from unnest(k.flows) x where x.member = i and x.was_served) then c.has_more := true; end if;
+      if flows = fn.max_groups() and exists (select from unnest(k.flows) x where x.member = i and x.was_served) then c.has_more := true; end if;
     end if;
     if goes_on or stays_open then
       c.retry_at := least(c.retry_at, lane_opens, gate.opens_at);
@@ -293,7 +293,7 @@ begin
     elsif gate.closed_by is null or gate.closed_by = 'rest' then
       if not fn.rest_group(g.id) then c.retry_at := least(c.retry_at, fn.recheck_at(v_now)); end if;
       c.retry_at := least(c.retry_at, lane_opens);
-      c.has_more := c.has_more or flows = fn.most_groups();
+      c.has_more := c.has_more or flows = fn.max_groups();
     else
       gate.opens_at := least(gate.opens_at, lane_opens, case when not k.members[i].may_close then fn.recheck_after_waker(gate, v_now) end);
       perform fn.close_group(g.id, gate);

@@ -122,9 +122,9 @@ begin
      where i.batch_id = p_batch and i.verdict = 'duplicate' and (select b.duplicate from sluice.batches b where b.id = p_batch) > 0) x);
 end $$;
 
--- The failed and expired jobs of a batch, including those behind its duplicates, up to p_most. Reads no job that has succeeded,
+-- The failed and expired jobs of a batch, including those behind its duplicates, up to p_max. Reads no job that has succeeded,
 -- unless the service has more failed jobs than the batch has duplicates.
-create function fn.count_failed_jobs(p_batch uuid, p_most int) returns int language plpgsql stable
+create function fn.count_failed_jobs(p_batch uuid, p_max int) returns int language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off as $$
 declare
   ends record;
@@ -136,7 +136,7 @@ begin
   select count(*) into v_own from (
     select from sluice.done_jobs d
      where d.state in ('failed', 'expired') and d.state <> 'succeeded' and d.job_id between ends.first_id and ends.last_id
-       and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch limit p_most) x;
+       and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch limit p_max) x;
   if coalesce(v_duplicates, 0) = 0 then return v_own; end if;
   v_failed := array(select d.job_id from sluice.done_jobs d
                      where d.state in ('failed', 'expired') and d.state <> 'succeeded' limit v_duplicates);
@@ -149,5 +149,5 @@ begin
       (select i.job_id from sluice.stored_items i
         where cardinality(v_failed) = v_duplicates and i.batch_id = p_batch and i.verdict = 'duplicate'
           and (select d.state from sluice.done_jobs d where d.job_id = i.job_id) in ('failed', 'expired'))) behind
-     where (select j.batch_id from sluice.jobs j where j.id = behind.id) is distinct from p_batch limit p_most - v_own) x);
+     where (select j.batch_id from sluice.jobs j where j.id = behind.id) is distinct from p_batch limit p_max - v_own) x);
 end $$;

@@ -15,7 +15,7 @@ $$;
 -- Returns whether there is more to do at once. Usually nothing is due, and the first query shows this.
 create function fn.move_due_jobs(p_now timestamptz) returns boolean language plpgsql as $$
 declare
-  k_most constant int := 500;
+  k_max constant int := 500;
   due boolean;
   late boolean;
 begin
@@ -23,12 +23,12 @@ begin
          exists (select 1 from sluice.ready_jobs r where r.expires_at <= p_now)
          or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state = 'scheduled')
     into due, late;
-  return due and fn.promote_due_jobs(p_now, k_most) >= k_most or late and fn.expire_jobs(p_now, k_most) >= k_most;
+  return due and fn.promote_due_jobs(p_now, k_max) >= k_max or late and fn.expire_jobs(p_now, k_max) >= k_max;
 end $$;
 
--- Makes scheduled jobs ready that are due, and returns how many: the oldest p_most, and a few of the newest. Otherwise, a
+-- Makes scheduled jobs ready that are due, and returns how many: the oldest p_max, and a few of the newest. Otherwise, a
 -- million jobs that are due at one moment would delay all jobs that are due after them.
-create function fn.promote_due_jobs(p_now timestamptz, p_most int) returns int language plpgsql
+create function fn.promote_due_jobs(p_now timestamptz, p_max int) returns int language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   v_lanes bigint[];
@@ -36,10 +36,10 @@ declare
 begin
   with oldest as materialized (
     select d.job_id, d.lane_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now
-     order by d.due_at limit p_most for update skip locked),
+     order by d.due_at limit p_max for update skip locked),
   newest as materialized (
     select d.job_id, d.lane_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now and d.due_at > (select max(o.due_at) from oldest o)
-     order by d.due_at desc limit p_most / 10 for update skip locked),
+     order by d.due_at desc limit p_max / 10 for update skip locked),
   due as materialized (
     select unnest(l.jobs) as job_id
       from (select d.lane_id, array_agg(d.job_id) as jobs from (table oldest union all table newest) d group by d.lane_id offset 0) l
@@ -69,16 +69,16 @@ begin
 end $$;
 
 -- A job whose outcome is unknown may have had its effect: it is held, never 'expired'. Returns how many jobs were late.
-create function fn.expire_jobs(p_now timestamptz, p_most int) returns int language plpgsql
+create function fn.expire_jobs(p_now timestamptz, p_max int) returns int language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   late fn.waiting_job[];
 begin
   late := fn.take_ready(array(
-            select r.job_id from sluice.ready_jobs r where r.expires_at <= p_now limit p_most for update skip locked))
+            select r.job_id from sluice.ready_jobs r where r.expires_at <= p_now limit p_max for update skip locked))
        || fn.take_parked(array(
             select p.job_id from sluice.parked_jobs p where p.expires_at <= p_now and p.state = 'scheduled'
-             limit p_most for update skip locked));
+             limit p_max for update skip locked));
   perform fn.end_jobs(array(select j from unnest(late) j where not j.outcome_unknown), 'expired', 'expired', p_now);
   perform fn.park(array(select j from unnest(late) j where j.outcome_unknown), 'held', 'outcome_unknown', null);
   perform fn.wake_lanes_of(late);

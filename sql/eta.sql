@@ -32,19 +32,19 @@ begin
      group by j.lane_id;
 end $$;
 
--- The jobs of a batch. If it has more than p_most items, a sample with its last item, and the same items each time.
-create function fn.sample_jobs(p_batch uuid, p_most int) returns uuid[] language plpgsql stable
+-- The jobs of a batch. If it has more than p_max items, a sample with its last item, and the same items each time.
+create function fn.sample_jobs(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   v_total int;
   v_step int;
 begin
   select b.total into v_total from sluice.batches b where b.id = p_batch;
-  if v_total <= p_most then
+  if v_total <= p_max then
     return array(select distinct i.job_id from sluice.batch_items i
                   where i.batch_id = p_batch and i.index >= 0 and i.verdict in ('accepted', 'duplicate'));
   end if;
-  v_step := ceil(v_total::float8 / p_most)::int;
+  v_step := ceil(v_total::float8 / p_max)::int;
   return array(select distinct i.job_id from generate_series(v_total - 1, 0, - v_step) n
                 cross join lateral (
                   select x.job_id, x.verdict from sluice.batch_items x
@@ -54,7 +54,7 @@ begin
 end $$;
 
 -- The recent speed of these jobs: how many ended, within how many seconds, and how long their last calls took.
-create function fn.pace_of(p_jobs uuid[], p_most int)
+create function fn.pace_of(p_jobs uuid[], p_max int)
 returns table (ended bigint, seconds float8, call_ms float8) language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 begin
@@ -63,7 +63,7 @@ begin
            avg(extract(epoch from a.ended_at - a.started_at) * 1000)::float8
       from (select d.job_id, d.calls, d.ended_at from unnest(p_jobs) y(id)
              cross join lateral (select * from sluice.done_jobs e where e.job_id = y.id and e.calls > 0 offset 0) d
-             order by d.ended_at desc limit p_most) x
+             order by d.ended_at desc limit p_max) x
       left join sluice.attempts a on a.job_id = x.job_id and a.number = x.calls;
 end $$;
 
@@ -71,25 +71,25 @@ end $$;
 create function fn.cost_factors(p_lane bigint) returns jsonb language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
-  k_most constant int := 20;
+  k_max constant int := 20;
   limits text[] := (select g.shared_limits || g.partition_limits from sluice.lane_groups g
                      where g.id = (select l.group_id from sluice.lanes l where l.id = p_lane));
 begin
   if limits = '{}' then return null; end if;
   return (
     with next as materialized (
-      (select r.job_id, r.cost from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank, r.seq limit k_most)
+      (select r.job_id, r.cost from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank, r.seq limit k_max)
       union all
-      (select p.job_id, p.cost from sluice.parked_jobs p where p.lane_id = p_lane order by p.seq limit k_most)),
+      (select p.job_id, p.cost from sluice.parked_jobs p where p.lane_id = p_lane order by p.seq limit k_max)),
     job as materialized (
       select n.cost, j.costs from next n cross join lateral (select x.costs from sluice.jobs x where x.id = n.job_id offset 0) j)
     select jsonb_object_agg(k.name, (select sum(coalesce((j.costs ->> k.name)::bigint, j.cost)) / sum(j.cost) from job j))
       from unnest(limits) k (name) where exists (select 1 from job j where j.costs ? k.name));
 end $$;
 
--- The number and the cost of the ready jobs of a lane, up to a place (null: to its end). Counts up to p_most jobs, and
+-- The number and the cost of the ready jobs of a lane, up to a place (null: to its end). Counts up to p_max jobs, and
 -- estimates the rest from their seq.
-create function fn.lane_work(p_lane bigint, p_rank int, p_seq bigint, p_most int, out n bigint, out cost bigint)
+create function fn.lane_work(p_lane bigint, p_rank int, p_seq bigint, p_max int, out n bigint, out cost bigint)
 language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
@@ -100,8 +100,8 @@ begin
   select count(*), coalesce(sum(x.cost), 0), min(x.seq), max(x.seq) into n, cost, v_first, v_seen
     from (select r.seq, r.cost from sluice.ready_jobs r
            where r.lane_id = p_lane and (p_seq is null or (r.rank, r.seq) <= (p_rank, p_seq))
-           order by r.rank, r.seq limit p_most) x;
-  if n < p_most then return; end if;
+           order by r.rank, r.seq limit p_max) x;
+  if n < p_max then return; end if;
   v_last := p_seq;
   if v_last is null then
     select r.seq into v_last from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank desc, r.seq desc limit 1;

@@ -4,8 +4,8 @@
 -- and the messages differ only in words with digits, such as ids, amounts and times.
 create function fn.cause(p_job uuid, p_reason text, p_status int, p_message text) returns bigint language plpgsql stable as $$
 declare
-  k_most_characters constant int := 500;
-  words text := regexp_replace(left(p_message, k_most_characters), '[[:alnum:]_.-]*[0-9][[:alnum:]_.-]*', '#', 'g');
+  k_max_characters constant int := 500;
+  words text := regexp_replace(left(p_message, k_max_characters), '[[:alnum:]_.-]*[0-9][[:alnum:]_.-]*', '#', 'g');
 begin
   return (select hashtextextended(json_build_array(j.tenant, j.upstream, p_reason, p_status, words)::text, 0)
             from sluice.jobs j where j.id = p_job);
@@ -42,8 +42,8 @@ begin
     select * from fn.duplicate_failures(p_batch);
 end $$;
 
--- The next p_most failures of a batch in this state, after the job p_after, by id.
-create function fn.next_batch_failures(p_batch uuid, p_state text, p_after uuid, p_most int)
+-- The next p_max failures of a batch in this state, after the job p_after, by id.
+create function fn.next_batch_failures(p_batch uuid, p_state text, p_after uuid, p_max int)
 returns setof fn.failure language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off as $$
 declare
@@ -58,17 +58,17 @@ begin
         where d.state = p_state and d.state <> 'succeeded' and d.dismissed_at is null
           and d.job_id > p_after and d.job_id between ends.first_id and ends.last_id
           and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch
-        order by d.job_id limit p_most)
+        order by d.job_id limit p_max)
       union all
       (select p.job_id, p.state, p.reason, null::smallint, p.cause, p.parked_at from sluice.parked_jobs p
         where p.state = p_state and p.state = 'held' and p.dismissed_at is null
           and p.job_id > p_after and p.job_id between ends.first_id and ends.last_id
           and (select j.batch_id from sluice.jobs j where j.id = p.job_id) = p_batch
-        order by p.job_id limit p_most)
+        order by p.job_id limit p_max)
       union all
       (select f.* from fn.duplicate_failures(p_batch) f where f.state = p_state and f.job_id > p_after
-        order by f.job_id limit p_most)) x
-     order by x.job_id limit p_most;
+        order by f.job_id limit p_max)) x
+     order by x.job_id limit p_max;
 end $$;
 
 create function fn.has_success_near(p_job uuid, p_upstream text) returns boolean language plpgsql stable
@@ -86,7 +86,7 @@ end $$;
 -- The largest groups of failures with the same cause, of a batch or of all dead letters of the tenant (p_batch null). The
 -- newest job of each group is the example. Status and message come from its last call. `amidSuccesses`: no rule has decided
 -- that call, and jobs of the upstream that were accepted about the same time as the group's first one have succeeded.
-create function fn.failure_groups(p_tenant text, p_batch uuid, p_most int)
+create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int)
 returns table (upstream text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
                message text, "amidSuccesses" boolean) language plpgsql stable set enable_sort = off as $$
 begin
@@ -107,7 +107,7 @@ begin
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f
       left join lateral (select * from sluice.attempts x where x.job_id = g.job_id and f.state in ('failed', 'held')
                           order by x.number desc limit 1) a on true
-     order by g.jobs desc, g.last_at desc limit p_most;
+     order by g.jobs desc, g.last_at desc limit p_max;
 end $$;
 
 -- The cause and the status of these failures, as fn.failure_groups sees them. A held job has its status only in its last call.

@@ -45,7 +45,7 @@ end $$;
 create function fn.held_back_lanes(p_group int) returns sluice.lanes[] language plpgsql stable as $$
 begin
   return array(select x.lane from (select l as lane from sluice.lanes l where l.group_id = p_group and l.closed_by <> 'empty'
-                                    order by l.opens_at limit fn.most_groups() / 2) x
+                                    order by l.opens_at limit fn.max_groups() / 2) x
                 where fn.holds_back((x.lane).closed_by));
 end $$;
 
@@ -63,7 +63,7 @@ begin
     continue when w.spacing_s is null or l.closed_by is not null and (w.next_at > p_now) is not true;
     w.next_at := greatest(w.next_at, p_now);
     for i in 1 .. cardinality(p_windows) loop
-      continue when (p_windows[i].rule).name <> all (p_contested) or cardinality(p_windows[i].waiters) >= 2 * fn.most_groups();
+      continue when (p_windows[i].rule).name <> all (p_contested) or cardinality(p_windows[i].waiters) >= 2 * fn.max_groups();
       w.cost := (fn.next_costs(l.id, p_windows[i:i]))[1];
       if w.cost is not null then p_windows[i].waiters := p_windows[i].waiters || w; end if;
     end loop;

@@ -25,8 +25,8 @@ returns table (job_id uuid, state text, epoch int, calls int, missing text, susp
    where p.state = 'held' and p.reason = 'outcome_unknown' and p.dismissed_at is null
 $$;
 
--- The columns match `StoredResponse` (judge-answer.ts). A packed body of more than p_most_bytes is left out.
-create function fn.last_responses(p_tenant text, p_jobs uuid[], p_most_bytes int)
+-- The columns match `StoredResponse` (judge-answer.ts). A packed body of more than p_max_bytes is left out.
+create function fn.last_responses(p_tenant text, p_jobs uuid[], p_max_bytes int)
 returns table ("jobId" uuid, upstream text, method text, "keySource" text, "idempotencyKey" text, state text, epoch int, calls int,
                missing text, suspect jsonb, status smallint, headers json, "contentType" text, excerpt text, truncated boolean,
                sha256 text, error text, "isPacked" boolean, packed bytea)
@@ -36,7 +36,7 @@ begin
   return query
     select j.id, j.upstream, j.method, j.key_source, j.idempotency_key, s.state,
            s.epoch, s.calls, s.missing, s.suspect, a.status, coalesce(a.headers, '{}')::json, a.content_type, a.excerpt, a.truncated,
-           encode(a.sha256, 'hex'), a.error, b.job_id is not null, case when octet_length(b.body) <= p_most_bytes then b.body end
+           encode(a.sha256, 'hex'), a.error, b.job_id is not null, case when octet_length(b.body) <= p_max_bytes then b.body end
       from unnest(p_jobs) asked (id)
      cross join lateral (select * from fn.judged_by_response() x where x.job_id = asked.id offset 0) s
      cross join lateral (select * from sluice.jobs x where x.id = asked.id and x.tenant = p_tenant offset 0) j

@@ -34,7 +34,7 @@ declare
   v_after text collate "C" := g.last_tenant;
   has_wrapped boolean := v_after = '';
 begin
-  while cardinality(tenants) < fn.most_groups() loop
+  while cardinality(tenants) < fn.max_groups() loop
     select l.tenant into v_after from sluice.lanes l where l.group_id = g.id and l.closed_by is null and l.tenant > v_after
      order by l.tenant, l.virtual_time limit 1;
     if found and v_after <> all (tenants) then

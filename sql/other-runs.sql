@@ -5,8 +5,8 @@ create function fn.postponement() returns interval language sql immutable as $$
   select interval '876000 hours'
 $$;
 
--- Postpones at most p_most ready jobs and p_most scheduled jobs that this batch has not created. Returns how many.
-create function fn.postpone_other_jobs(p_batch uuid, p_most int) returns int language plpgsql as $$
+-- Postpones at most p_max ready jobs and p_max scheduled jobs that this batch has not created. Returns how many.
+create function fn.postpone_other_jobs(p_batch uuid, p_max int) returns int language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   scheduled int;
@@ -15,10 +15,10 @@ begin
   update sluice.parked_jobs x set due_at = x.due_at + fn.postponement()
    where x.job_id = any (array(select p.job_id from sluice.parked_jobs p
                                 where p.due_at < v_now + fn.postponement() / 2
-                                  and (select j.batch_id from sluice.jobs j where j.id = p.job_id) <> p_batch limit p_most));
+                                  and (select j.batch_id from sluice.jobs j where j.id = p.job_id) <> p_batch limit p_max));
   get diagnostics scheduled = row_count;
   ready := fn.take_ready(array(select r.job_id from sluice.ready_jobs r
-                                where (select j.batch_id from sluice.jobs j where j.id = r.job_id) <> p_batch limit p_most));
+                                where (select j.batch_id from sluice.jobs j where j.id = r.job_id) <> p_batch limit p_max));
   perform fn.park(ready, 'scheduled', null, v_now + fn.postponement());
   return scheduled + cardinality(ready);
 end $$;

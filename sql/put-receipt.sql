@@ -8,7 +8,7 @@ as $$
 #variable_conflict use_column
 declare
   -- A job changes its state a few times a second at most, and each attempt waits for the transaction that changes it.
-  k_most_looks constant int := 20;
+  k_max_looks constant int := 20;
   v_now timestamptz;
   v_job uuid;
   b record;
@@ -17,7 +17,7 @@ declare
 begin
   select k.job_id into v_job from sluice.idempotency_keys k where k.tenant = p_tenant and k.key = p_key;
   if not found then return; end if;
-  for i in 1 .. k_most_looks loop
+  for i in 1 .. k_max_looks loop
     return query select x.job_id, false, x.state from sluice.done_jobs x where x.job_id = v_job;
     if found then return; end if;
     select x.upstream, x.key_age_from into b from sluice.jobs x where x.id = v_job;

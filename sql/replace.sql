@@ -5,10 +5,10 @@
 create function fn.lock_job(p_job uuid, out state text, out replaced_by uuid) language plpgsql as $$
 declare
   -- A job changes its state a few times a second at most, and each attempt waits for the transaction that changes it.
-  k_most_looks constant int := 20;
+  k_max_looks constant int := 20;
   j record;
 begin
-  for i in 1 .. k_most_looks loop
+  for i in 1 .. k_max_looks loop
     select d.state, d.replaced_by into state, replaced_by from sluice.done_jobs d where d.job_id = p_job for update;
     if found then return; end if;
     select p.state into state from sluice.parked_jobs p where p.job_id = p_job for update;

@@ -2,9 +2,9 @@
 -- the items from p_from to p_to (exclusive) of each of the batches p_batches. Locked rows are skipped, and deleted in a
 -- later round. Lock order: done_jobs, idempotency_keys, batches.
 
--- The oldest complete batches that were created before p_before, after the batch p_after_id, with about p_most items in
+-- The oldest complete batches that were created before p_before, after the batch p_after_id, with about p_max items in
 -- all.
-create function fn.old_batches(p_after timestamptz, p_after_id uuid, p_before timestamptz, p_most int, p_with_keys boolean)
+create function fn.old_batches(p_after timestamptz, p_after_id uuid, p_before timestamptz, p_max int, p_with_keys boolean)
 returns table (id uuid, total int, "createdAt" text) language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_sort = off set jit = off as $$
 begin
@@ -16,7 +16,7 @@ begin
          and (select true from sluice.batch_streams s where s.batch_id = b.id) is null
        order by b.created_at, b.id limit $4) x
      where x.items_before < $4$query$, case when p_with_keys then 'and not b.keys_gone' end)
-    using p_after, p_after_id, p_before, p_most;
+    using p_after, p_after_id, p_before, p_max;
 end $$;
 
 -- The attempt whose response ended a job. None if the job ended without a call (a reconciliation, a receipt).
@@ -161,8 +161,8 @@ set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off se
    where b.id in (select o.id from sluice.batches o where o.id = any (p_batches) order by o.id for update skip locked)
 $$;
 
--- Deletes at most p_most receipts, with their keys, of deleted jobs that ended before p_before. Returns how many.
-create function fn.expire_receipts(p_before timestamptz, p_most int) returns int language plpgsql
+-- Deletes at most p_max receipts, with their keys, of deleted jobs that ended before p_before. Returns how many.
+create function fn.expire_receipts(p_before timestamptz, p_max int) returns int language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
 declare
   v_gone int;
@@ -171,7 +171,7 @@ begin
   with old as materialized (
     select r.job_id from sluice.receipts r
      where r.ended_at < p_before and (select true from sluice.jobs j where j.id = r.job_id) is null
-     order by r.ended_at limit p_most for update skip locked),
+     order by r.ended_at limit p_max for update skip locked),
   gone as (
     delete from sluice.receipts r using old o where r.job_id = o.job_id returning r.tenant, r.idempotency_key as key, r.job_id),
   answers as (
@@ -182,15 +182,15 @@ begin
   return v_gone;
 end $$;
 
--- Replicas of the previous version delete jobs without their answers. Checks the oldest p_most answers, and deletes those
+-- Replicas of the previous version delete jobs without their answers. Checks the oldest p_max answers, and deletes those
 -- without a job and without a receipt. Returns how many.
-create function fn.delete_lost_answers(p_most int) returns int language plpgsql
+create function fn.delete_lost_answers(p_max int) returns int language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
 declare
   v_gone int;
 begin
   perform set_config('synchronous_commit', 'off', true);
-  delete from sluice.answers a using (select x.job_id, x.number from sluice.answers x order by x.job_id, x.number limit p_most) o
+  delete from sluice.answers a using (select x.job_id, x.number from sluice.answers x order by x.job_id, x.number limit p_max) o
    where a.job_id = o.job_id and a.number = o.number
      and (select true from sluice.jobs j where j.id = o.job_id) is null
      and (select true from sluice.receipts r where r.job_id = o.job_id) is null;

@@ -161,7 +161,7 @@ begin
      cross join lateral (select y as lane, y.* from sluice.lanes y where y.group_id = g.id and y.partition_key = l.partition_key offset 0) x
      where x.id <> l.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.holds_back(x.closed_by), true)
        and coalesce(g.closed_by = any (fn.waits_for_room() || array['rest', 'pace']), true)
-     limit fn.most_groups()
+     limit fn.max_groups()
   loop
     w := fn.waiter_of(s.lane_group, s.lane, s.weight, v_now);
     w.cost := (fn.next_costs(s.id, array[h]))[1];

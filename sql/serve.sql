@@ -6,7 +6,7 @@ create function fn.serve_flow(m fn.member, f fn.flow, p_windows fn.held_window[]
 returns fn.flow_result language plpgsql as $$
 declare
   -- Lanes behind this many blocked ones do not get the room that those cannot use.
-  k_most_blocked constant int := 4;
+  k_max_blocked constant int := 4;
   -- About the time that another worker needs to claim its ticket.
   k_ticket_recheck constant interval := '10 milliseconds';
   is_live boolean := fn.is_live(f.tenant);
@@ -22,7 +22,7 @@ declare
   wait fn.wait;
   blocked int := 0;
   is_kept boolean := false;
-  most int;
+  max_lanes int;
   v_slow jsonb := c.slow -> (m.lane_group).upstream::text;
   slow_slots int[] := case when not is_live then fn.slots_by_slowness(c, m) end;
   -- Prefetched jobs show that the calls are fast.
@@ -48,11 +48,11 @@ begin
   r.gate := fn.open_gate();
   gate.tracks_in_flight := gate.tracks_in_flight or m.tracks_in_flight;
   p_jobs := greatest(1, least(p_jobs, gate.calls, fn.least_room(p_windows)));
-  most := greatest(k_most_blocked, least(p_jobs, c.lanes_left));
+  max_lanes := greatest(k_max_blocked, least(p_jobs, c.lanes_left));
   lanes := array(select x from sluice.lanes x where x.group_id = g.id and x.tenant = f.tenant and x.closed_by is null
                     and (r.needs_slots is not true or (slow_slots[fn.slowness(x.id, x.call_s, v_slow, c.lanes)] < 1) is not true)
                     and fn.try_share_partition(g.upstream, fn.partition_scope(x.partition_key))
-                  order by x.virtual_time, x.id limit most for no key update skip locked);
+                  order by x.virtual_time, x.id limit max_lanes for no key update skip locked);
   -- Other transactions have locked all lanes.
   r.busy := lanes = '{}' and r.needs_slots is not true;
   if r.busy and f.contested <> '{}' then
@@ -62,7 +62,7 @@ begin
   if m.has_lane_gates then closable := fn.lock_to_close(array(select x.id from unnest(lanes) x)); end if;
   -- Another lane can supply the probe of the whole upstream, but not the probe of a partition.
   gate.probe_needs_other_job := gate.probe_excludes is not null and cardinality(lanes) > 1;
-  r.has_more := cardinality(lanes) = most;
+  r.has_more := cardinality(lanes) = max_lanes;
 
   for i in 1 .. cardinality(lanes) loop
     l := lanes[i];
@@ -139,7 +139,7 @@ begin
       r.retry_at := least(r.retry_at, wait.retry_at);
       if blocked = 0 or coalesce((wait.gate).opens_at, '-infinity') < (r.gate).opens_at then r.gate := wait.gate; end if;
       blocked := blocked + 1;
-      exit when blocked = k_most_blocked;
+      exit when blocked = k_max_blocked;
     else
       -- The lane has ended jobs that were too large, or has left the probe to another lane.
       r.retry_at := least(r.retry_at, case when gate.probe_needs_other_job then fn.recheck_at(v_now) else v_now end);

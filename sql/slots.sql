@@ -147,13 +147,13 @@ end $$;
 create function fn.slots_of_lane(c fn.claim_state, g sluice.lane_groups, l sluice.lanes, p_lanes jsonb, p_jobs int) returns int
 language plpgsql stable as $$
 declare
-  most int := c.upstream_slots - c.upstream_slots / 8 - coalesce((p_lanes -> l.id::text ->> 0)::int, 0);
+  max_jobs int := c.upstream_slots - c.upstream_slots / 8 - coalesce((p_lanes -> l.id::text ->> 0)::int, 0);
 begin
-  if most >= p_jobs then return p_jobs; end if;
+  if max_jobs >= p_jobs then return p_jobs; end if;
   return case when exists (select from sluice.lane_groups y join sluice.lanes x on x.group_id = y.id
                             where y.upstream = g.upstream and x.partition_key <> l.partition_key)
                 or exists (select from sluice.accounts a where a.upstream = g.upstream and a.partition_key not in ('', l.partition_key))
-              then most else p_jobs end;
+              then max_jobs else p_jobs end;
 end $$;
 
 -- The number of a group in `used` or `prefetch`.

@@ -1,13 +1,13 @@
 -- The safety net under wake.sql. A stall is a lane or a group that is closed for over a second although its gates would let a
 -- job start. The sweep wakes it and counts it. A correct scheduler has none.
 
--- Checks the next p_most lanes and groups after these ids. Returns the count, and the ids at which to go on.
-create function fn.sweep_stalls(p_lane bigint, p_group int, p_most int) returns json language plpgsql
+-- Checks the next p_max lanes and groups after these ids. Returns the count, and the ids at which to go on.
+create function fn.sweep_stalls(p_lane bigint, p_group int, p_max int) returns json language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
 declare
   v_soon timestamptz := fn.at_us(fn.clock_us()) + interval '1 second';
-  lanes bigint[] := array(select l.id from sluice.lanes l where l.id > p_lane order by l.id limit p_most);
-  groups int[] := array(select g.id from sluice.lane_groups g where g.id > p_group order by g.id limit p_most);
+  lanes bigint[] := array(select l.id from sluice.lanes l where l.id > p_lane order by l.id limit p_max);
+  groups int[] := array(select g.id from sluice.lane_groups g where g.id > p_group order by g.id limit p_max);
   stalls int := 0;
   x record;
 begin
@@ -23,7 +23,7 @@ begin
   loop
     stalls := stalls + fn.wake_stalled_group(x.id, v_soon)::int;
   end loop;
-  return json_build_object('stalls', stalls, 'lane', coalesce(lanes[p_most], 0), 'group', coalesce(groups[p_most], 0));
+  return json_build_object('stalls', stalls, 'lane', coalesce(lanes[p_max], 0), 'group', coalesce(groups[p_max], 0));
 end $$;
 
 create function fn.wake_stalled_lane(p_lane bigint, p_soon timestamptz) returns boolean language plpgsql as $$

@@ -2,8 +2,8 @@
 -- upstream form a group if the same rule would decide them.
 
 -- The suspects that were accepted last, of all tenants.
-create function fn.last_suspects(p_most int) returns setof sluice.done_jobs language sql stable as $$
-  select * from sluice.done_jobs d where d.suspect is not null order by d.job_id desc limit p_most
+create function fn.last_suspects(p_max int) returns setof sluice.done_jobs language sql stable as $$
+  select * from sluice.done_jobs d where d.suspect is not null order by d.job_id desc limit p_max
 $$;
 
 -- The suspects of a batch, including those behind its duplicates.
@@ -27,7 +27,7 @@ end $$;
 create function fn.batches_with_suspects(p_batches uuid[]) returns setof uuid language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off as $$
 declare
-  k_most_read constant int := 1000;
+  k_max_read constant int := 1000;
 begin
   if not exists (select from fn.last_suspects(1)) then return; end if;
   return query
@@ -36,30 +36,30 @@ begin
              where d.suspect is not null and d.job_id between ends.first_id and ends.last_id
                and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = b.id limit 1)
     union
-    select i.batch_id from fn.last_suspects(k_most_read) d
+    select i.batch_id from fn.last_suspects(k_max_read) d
      cross join lateral (select x.batch_id from sluice.stored_items x where x.job_id = d.job_id and x.verdict = 'duplicate' offset 0) i
      where i.batch_id = any (p_batches);
 end $$;
 
 -- The largest groups of a batch, or of the last suspects (p_batch null). The first job of each is the example. p_tenant null: all.
 -- `decided`: what the upstream's rule with these conditions says by now; null: it has none.
-create function fn.suspect_groups(p_tenant text, p_batch uuid, p_since timestamptz, p_most int)
+create function fn.suspect_groups(p_tenant text, p_batch uuid, p_since timestamptz, p_max int)
 returns table (upstream text, status int, pointer text, message text, rule jsonb, jobs int, first_at timestamptz, last_at timestamptz,
                job_id uuid, decided text) language plpgsql stable as $$
 #variable_conflict use_column
 declare
-  k_most_read constant int := 10000;
+  k_max_read constant int := 10000;
 begin
   return query
     with grouped as (
       select j.upstream, d.suspect -> 'rule' as rule, count(*)::int as jobs, min(d.ended_at) as first_at, max(d.ended_at) as last_at,
              (min(array[d.job_id]))[1] as job_id
-        from (select * from fn.last_suspects(k_most_read) where p_batch is null
+        from (select * from fn.last_suspects(k_max_read) where p_batch is null
               union all
               select * from fn.batch_suspects(p_batch) where p_batch is not null) d
        cross join lateral (select x.tenant, x.upstream from sluice.jobs x where x.id = d.job_id offset 0) j
        where d.ended_at >= p_since and (p_tenant is null or j.tenant = p_tenant)
-       group by 1, 2 order by 3 desc, 5 desc limit p_most)
+       group by 1, 2 order by 3 desc, 5 desc limit p_max)
     select g.upstream::text collate "default", d.status::int, d.suspect ->> 'pointer', d.suspect ->> 'message', g.rule, g.jobs, g.first_at, g.last_at, g.job_id,
            (select r ->> 'then' from sluice.upstreams u, jsonb_array_elements(u.definition -> 'rules') r
              where u.name = g.upstream collate "C" and r -> 'body' = g.rule -> 'body' and not r ? 'header'

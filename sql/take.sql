@@ -18,7 +18,7 @@ declare
   picks fn.picked_job[] := '{}';  -- PostgreSQL appends to a variable in place, but copies the whole array in a field of `t`
   windows int := cardinality(p_windows);
   share int := ceil(a.jobs::float8 / a.lanes);
-  most int := least(a.jobs, p_gate.calls, share + coalesce(a.lead, 0));
+  max_jobs int := least(a.jobs, p_gate.calls, share + coalesce(a.lead, 0));
   calls_left bigint := p_gate.calls;  -- that the gate and `max_in_flight` allow, less the tickets that were left
   entries_before bigint := fn.entries_read();
   entries bigint;
@@ -34,7 +34,7 @@ declare
   taken bigint[] := array_fill(0, array[windows]);
   estimates boolean := false;
   settle_from jsonb;
-  priced fn.candidate;  -- most jobs cost the same as the one before
+  priced fn.candidate;  -- max_jobs jobs cost the same as the one before
   price fn.price;
   turn float8 := 0;
   bytes bigint := 0;
@@ -44,7 +44,7 @@ begin
     rooms := rooms || fn.free_room(h);
     budgets := budgets || case when (h.rule).by_partition or a.lead is null then h.budget
                                else least(h.budget, fn.turn_capacity(h.rule) / (4 * a.lanes)) end;
-    most := greatest(0, least(most, h.places, fn.free_room(h)));
+    max_jobs := greatest(0, least(max_jobs, h.places, fn.free_room(h)));
     calls_left := least(calls_left, h.places);
     estimates := estimates or (h.rule).cost_from is not null;
     if (h.rule).settle_from is not null then
@@ -66,9 +66,9 @@ begin
      where x.lane_id = l.id and (x.rank, x.seq) > (at_rank, at_seq) and (x.expires_at is null or x.expires_at > p_now)
        and x.seq > coalesce(p_gate.after_seq, -1)
      order by x.rank, x.seq
-     limit most + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) + case when a.tickets is null then 0 else k_max_left end
+     limit max_jobs + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) + case when a.tickets is null then 0 else k_max_left end
        for update of x skip locked);
-  t.is_drained := not marked and p_gate.after_seq is null and cardinality(found_jobs) <= most;
+  t.is_drained := not marked and p_gate.after_seq is null and cardinality(found_jobs) <= max_jobs;
   if p_gate.probe_excludes is not null and (p_gate.probe_needs_other_job or cardinality(found_jobs) > 1) then
     t.is_drained := t.is_drained and not p_gate.probe_excludes && array(select x.job_id from unnest(found_jobs) x);
     found_jobs := array(select x from unnest(found_jobs) x where x.job_id <> all (p_gate.probe_excludes));
@@ -102,11 +102,11 @@ begin
       end loop;
       t.left_tickets := t.left_tickets + 1;
       calls_left := calls_left - 1;
-      most := least(most, calls_left);
+      max_jobs := least(max_jobs, calls_left);
       continue;
     end if;
     -- The first job may have any size, or it would never run.
-    fits := cardinality(picks) < most and (bytes = 0 or bytes + j.bytes <= a.bytes) and (cardinality(picks) < share or turn < a.lead);
+    fits := cardinality(picks) < max_jobs and (bytes = 0 or bytes + j.bytes <= a.bytes) and (cardinality(picks) < share or turn < a.lead);
     for i in 1 .. windows loop
       fits := fits and taken[i] + price.costs[i] <= rooms[i]
               and (picks = '{}' or budgets[i] is null or taken[i] + price.costs[i] <= budgets[i]

@@ -104,7 +104,7 @@ end $$;
 create function fn.probe_place(p_lane bigint, p_not uuid) returns fn.candidate language plpgsql as $$
 declare
   -- Keeps the claim short in a long lane.
-  k_most_read constant int := 1000;
+  k_max_read constant int := 1000;
   place fn.candidate := fn.random_place(p_lane, p_not);
   fresh sluice.ready_jobs;
 begin
@@ -112,9 +112,9 @@ begin
     (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank desc, x.seq desc limit 1)
     union all
     (select * from sluice.ready_jobs x where x.lane_id = p_lane and (x.rank, x.seq) > (place.rank, place.seq)
-      order by x.rank, x.seq limit k_most_read)
+      order by x.rank, x.seq limit k_max_read)
     union all
-    (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit k_most_read)) j
+    (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit k_max_read)) j
    where j.calls = 0 limit 1;
   if found then
     place.rank := fresh.rank;

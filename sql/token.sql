@@ -123,9 +123,9 @@ create function fn.wanted_tokens() returns table (upstream text, first_at timest
   select w.upstream::text, w.fetch_at from w
 $$;
 
--- Leases up to p_most wanted tokens. p_busy: fetches of this worker by upstream; it gets at most p_of_upstream for each.
+-- Leases up to p_max wanted tokens. p_busy: fetches of this worker by upstream; it gets at most p_of_upstream for each.
 -- Returns TokenLeases (src/engine/tokens/token-store.ts).
-create function fn.lease_tokens(p_lease uuid, p_most int, p_of_upstream int, p_busy jsonb) returns json language plpgsql
+create function fn.lease_tokens(p_lease uuid, p_max int, p_of_upstream int, p_busy jsonb) returns json language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_sort = off
 set jit = off as $$
 declare
@@ -138,7 +138,7 @@ declare
   a sluice.accounts;
 begin
   for u in select x.* from fn.wanted_tokens() w join sluice.upstreams x on x.name = w.upstream where w.first_at <= v_now order by w.first_at loop
-    for i in 1 .. least(p_most - cardinality(leases), p_of_upstream - fn.count_at(p_busy, u.name)) loop
+    for i in 1 .. least(p_max - cardinality(leases), p_of_upstream - fn.count_at(p_busy, u.name)) loop
       select * into t from sluice.tokens x where x.upstream = u.name and x.fetch_at <= v_now
        order by x.fetch_at limit 1 for no key update skip locked;
       exit when not found;

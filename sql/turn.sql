@@ -32,15 +32,15 @@ $$;
 create function fn.add_to_turns(p_times jsonb, p_who text, p_rivals text[], p_amount float8) returns jsonb
 language plpgsql immutable as $$
 declare
-  k_most_ahead constant float8 := 2;
-  k_most_kept constant int := 128;
+  k_max_ahead constant float8 := 2;
+  k_max_kept constant int := 128;
   own float8 := fn.virtual_time(p_times, p_who) + p_amount;
-  front float8 := greatest(own - k_most_ahead, (select min(fn.virtual_time(p_times, r)) from unnest(p_rivals) r));
+  front float8 := greatest(own - k_max_ahead, (select min(fn.virtual_time(p_times, r)) from unnest(p_rivals) r));
 begin
   return (select coalesce(jsonb_object_agg(x.key, x.time - front), '{}')
             from (select e.key, e.value::float8 as time
                     from jsonb_each_text(coalesce(p_times, '{}') || jsonb_build_object(p_who, own)) e
-                   where e.value::float8 > front order by 2 desc limit k_most_kept) x);
+                   where e.value::float8 > front order by 2 desc limit k_max_kept) x);
 end $$;
 
 -- The turns of a window after flow f has taken this share of its capacity. p_rivals: the flows that compete for it, including f.

@@ -1,14 +1,14 @@
 -- Quick checks whether a batch may have ended, for src/features/batches/read-unfinished.ts.
 
--- The last unfinished job of a batch among the p_most items below p_below.
-create function fn.find_unfinished(p_batch uuid, p_below int, p_most int)
+-- The last unfinished job of a batch among the p_max items below p_below.
+create function fn.find_unfinished(p_batch uuid, p_below int, p_max int)
 returns table (job_id uuid, index int) language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off as $$
 #variable_conflict use_column
 begin
   return query
     select i.job_id, i.index from sluice.batch_items i
-     where i.batch_id = p_batch and i.index < p_below and i.index >= greatest(p_below - p_most, 0) and i.verdict in ('accepted', 'duplicate')
+     where i.batch_id = p_batch and i.index < p_below and i.index >= greatest(p_below - p_max, 0) and i.verdict in ('accepted', 'duplicate')
        and (select true from sluice.done_jobs d where d.job_id = i.job_id) is null
        and (select true from sluice.jobs j where j.id = i.job_id)
      order by i.index desc limit 1;

@@ -231,7 +231,7 @@ async function start(
     maxCalls: config.liveCalls,
     maxBytes: Math.max(minLiveBytes, getHeapStatistics().heap_size_limit * liveBodiesShare),
   };
-  const forRequests = shareOf(database, mostOfRequests(config.poolMax));
+  const forRequests = shareOf(database, maxOfRequests(config.poolMax));
   const snapshots = new Snapshots({ database: forRequests, clock, logger });
   const app = buildApp({
     logger,
@@ -306,7 +306,7 @@ async function openVault({ encryptionKeys, databaseUrl, dataDir }: Config): Prom
 }
 
 /** The most connections for HTTP requests. The rest are reserved, so that the worker does not wait behind readers. */
-function mostOfRequests(poolMax: number): number {
+function maxOfRequests(poolMax: number): number {
   return Math.max(1, poolMax - (poolMax >= 4 ? 2 : 1));
 }
 

@@ -19,7 +19,7 @@ export interface NoteOptions {
 }
 
 /** The number of groups of suspects to print. Further ones are counted. */
-const mostGroups = 10;
+const maxGroups = 10;
 
 /** A service of an earlier release has neither `suspects` nor `repeated`, and gets no notes about them. */
 export async function notesOf(client: SluiceClient, batch: BatchProgress, options: NoteOptions): Promise<string[]> {
@@ -56,7 +56,7 @@ function repeatedNote(calls: number): string {
 
 async function suspectLines(client: SluiceClient, place: Place, { signal, localApi, rowsOf }: NoteOptions) {
   const all = await client.batchSuspects(place.batchId, { signal });
-  const groups = all.slice(0, mostGroups);
+  const groups = all.slice(0, maxGroups);
   const rows = (await rowsOf?.(groups)) ?? [];
   const lines: string[] = [];
   for (const [at, group] of groups.entries()) {
@@ -77,7 +77,7 @@ async function suspectLines(client: SluiceClient, place: Place, { signal, localA
       ...details.map((line) => `  ${line}`),
     );
   }
-  const rest = all.slice(mostGroups).reduce((sum, { jobs }) => sum + jobs, 0);
+  const rest = all.slice(maxGroups).reduce((sum, { jobs }) => sum + jobs, 0);
   return rest === 0 ? lines : [...lines, `Suspect successes of other forms: ${rest}`];
 }
 

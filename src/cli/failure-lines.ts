@@ -3,9 +3,9 @@ import { mayHaveTakenEffect } from '../client/held-jobs.ts';
 import type { BatchProgress, FailureGroup, SluiceClient } from '../client/index.ts';
 
 /** The number of causes to print. Further ones are counted. */
-const mostPrinted = 10;
+const maxPrinted = 10;
 /** The maximum length of a message, in characters. It may be a page of HTML. */
-const mostCharacters = 200;
+const maxCharacters = 200;
 
 /** The causes of all failures in a batch, how to list them, and how to retry them. Empty: no job failed. */
 export async function failuresOf(
@@ -17,14 +17,14 @@ export async function failuresOf(
   if (jobs.failed + jobs.held + jobs.expired + jobs.cancelled === 0) return [];
   const groups = await client.batchFailures(batchId, { signal });
   if (groups.length === 0) return [];
-  if (advice !== undefined) return [...failureLines(groups, mostPrinted), ...advice];
+  if (advice !== undefined) return [...failureLines(groups, maxPrinted), ...advice];
   const list = jobs.failed > 0 ? [`To list them: sluice answers ${batchId} --state failed --csv`] : [];
   const correct =
     jobs.failed > 0 ? ['To correct one: send it under a new idempotency_key, with "replaces": "OLD KEY"'] : [];
   // The call of a held job may have taken effect, so the suggested command leaves such jobs out.
   const retry = `To retry them: sluice retry ${batchId}`;
   const retryFailed = jobs.failed > 0 ? [`${retry} --state failed`] : [];
-  return [...failureLines(groups, mostPrinted), ...list, ...(jobs.held > 0 ? retryFailed : [retry]), ...correct];
+  return [...failureLines(groups, maxPrinted), ...list, ...(jobs.held > 0 ? retryFailed : [retry]), ...correct];
 }
 
 const afterACall = ['outcome_unknown', 'replaced_outcome_unknown', 'upstream_changed'];
@@ -43,8 +43,8 @@ export function isRedirected({ reason, status }: FailureGroup): boolean {
 }
 
 /** `30 × stripe answered 422, for example: VAT id BAD3 is not valid (job 01a2…) [row 17: Ada]`, the most frequent cause first. */
-export function failureLines(groups: readonly FailureGroup[], most = groups.length): string[] {
-  const lines = groups.slice(0, most).map(({ jobs, upstream, reason, status, message, job_id, label }) => {
+export function failureLines(groups: readonly FailureGroup[], max = groups.length): string[] {
+  const lines = groups.slice(0, max).map(({ jobs, upstream, reason, status, message, job_id, label }) => {
     const call = status === null ? upstream : `${upstream} answered ${status}`;
     // For a refusal, the message of the upstream is enough.
     const why = [
@@ -54,7 +54,7 @@ export function failureLines(groups: readonly FailureGroup[], most = groups.leng
     const example = jobs > 1 ? ', for example' : '';
     return `${jobs} × ${call}${example}: ${why.filter((part) => part !== null).join(': ')} (job ${job_id})${labelNote(label)}`;
   });
-  const rest = groups.slice(most).reduce((sum, { jobs }) => sum + jobs, 0);
+  const rest = groups.slice(max).reduce((sum, { jobs }) => sum + jobs, 0);
   return rest === 0 ? lines : [...lines, `${rest} for other reasons`];
 }
 
@@ -66,5 +66,5 @@ export function labelNote(label: string | null | undefined): string {
 /** The start of a message, with single spaces. */
 export function shortMessage(message: string): string {
   const line = message.replace(/\s+/g, ' ').trim();
-  return line.length > mostCharacters ? `${line.slice(0, mostCharacters)}…` : line;
+  return line.length > maxCharacters ? `${line.slice(0, maxCharacters)}…` : line;
 }

@@ -8,11 +8,11 @@ import type { ProgressView } from './progress-view.ts';
 type Fault = NonNullable<LineVerdict['errors']>[number];
 
 /** The number of different errors to print. Further lines are only counted. */
-const mostKinds = 100;
+const maxKinds = 100;
 /** The number of errors to print for one line. */
-const mostFaults = 5;
+const maxFaults = 5;
 /** The maximum length of one error, in characters, because a message can quote the input. */
-const mostCharacters = 300;
+const maxCharacters = 300;
 
 /** Command line options that set a missing field. */
 const optionsOf: Readonly<Record<string, string>> = {
@@ -44,8 +44,8 @@ export class FaultLines {
     // A line without a valid key or with wrong fields is rejected under every key of the submission.
     const isBroken = idempotency_key === null || errors.some(({ code }) => wrongFields.has(code));
     if (replayed && verdict === 'rejected' && !isBroken) this.#replayedRejected += 1;
-    const reported = errors.slice(0, mostFaults).map(faultWords);
-    if (errors.length > mostFaults) reported.push(`… and ${errors.length - mostFaults} more faults`);
+    const reported = errors.slice(0, maxFaults).map(faultWords);
+    if (errors.length > maxFaults) reported.push(`… and ${errors.length - maxFaults} more faults`);
     const isEdit = this.#unit === 'row' && errors[0]?.code === 'cannot_replace';
     const why = isEdit ? editedRow : `${verdict}: ${reported.join('; ')}`;
     const kind = this.#kinds.get(why);
@@ -53,7 +53,7 @@ export class FaultLines {
       kind.more += 1;
       return;
     }
-    if (this.#kinds.size === mostKinds) {
+    if (this.#kinds.size === maxKinds) {
       this.#unreported += 1;
       return;
     }
@@ -93,5 +93,5 @@ function faultWords({ pointer = '', code, message }: Fault): string {
   const field = pointer.replace(/^\/items\/\d+\/?/, '');
   const option = missing.has(code) ? optionsOf[field] : undefined;
   const words = `${code}: ${field === '' ? '' : `${field}: `}${message}${option === undefined ? '' : ` (or ${option})`}`;
-  return words.length > mostCharacters ? `${words.slice(0, mostCharacters)}…` : words;
+  return words.length > maxCharacters ? `${words.slice(0, maxCharacters)}…` : words;
 }

@@ -15,7 +15,7 @@ import { exitCodes } from './run-client-command.ts';
 /** The longest wait for one response when polling, in seconds. */
 const pollSeconds = 10;
 /** The number of ready jobs to check for one that can continue. */
-const mostLookedAt = 1_000;
+const maxLookedAt = 1_000;
 
 export interface Following {
   readonly client: SluiceClient;
@@ -153,7 +153,7 @@ async function isStuck(
   for await (const job of client.listJobs({ batch_id: batchId, state: 'ready' }, { signal })) {
     if (job.next_eligible_at !== null) return false;
     looked += 1;
-    if (looked === mostLookedAt) break;
+    if (looked === maxLookedAt) break;
   }
   // Check again, because a job may have started in the meantime.
   const now = await client.getBatch(batchId, { signal });

@@ -88,7 +88,7 @@ async function* readable(name: string, stream: Readable): AsyncGenerator<Buffer>
 const lineFeed = 0x0a;
 const blanks: ReadonlySet<number> = new Set([0x20, 0x09, 0x0d]);
 /** Further blank lines are not remembered: no real file has so many. */
-const mostGaps = 100_000;
+const maxGaps = 100_000;
 
 /** The service skips blank lines, so its indexes differ from line numbers. This stores only the gaps. */
 class LineCounter {
@@ -132,7 +132,7 @@ class LineCounter {
     if (this.#onlyBlanks) {
       this.#blank += 1;
       if (this.#gaps.at(-1)?.[0] === this.count) this.#gaps.pop();
-      if (this.#gaps.length < mostGaps) this.#gaps.push([this.count, this.#blank]);
+      if (this.#gaps.length < maxGaps) this.#gaps.push([this.count, this.#blank]);
     } else {
       this.count += 1;
     }

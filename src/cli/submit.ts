@@ -36,7 +36,7 @@ import { batchName, defaultsOf, type LineOptions, lineOptions } from './submissi
 type Input = Calls | ItemPipe;
 
 /** The number of refused lines in the JSON result. Further ones are counted. */
-const mostListed = 100;
+const maxListed = 100;
 
 const help = `
 Each line is one item: {"idempotency_key": "ord-1", "upstream": "stripe", "path": "/v1/charges", "body": {"amount": 5}}
@@ -219,7 +219,7 @@ class Run {
     const { index, idempotency_key, errors = [] } = verdict;
     const line = this.#input.numberOf(index);
     this.#faults.tell(line, verdict);
-    if (this.#notTaken.length === mostListed) return;
+    if (this.#notTaken.length === maxListed) return;
     this.#notTaken.push({ line, index, idempotency_key, verdict: verdict.verdict, errors });
   }
 

@@ -39,10 +39,10 @@ export function summaryOf(history: RateWindowPeriods): string {
   const { periods, quota, bound, shortened } = history;
   const sum = (name: 'starts' | 'throttles' | 'underestimated') => periods.reduce((all, each) => all + each[name], 0);
   const present = periods.filter((each) => !each.before_change);
-  const most = Math.max(0, ...present.map(({ starts }) => starts));
+  const max = Math.max(0, ...present.map(({ starts }) => starts));
   const over = present.filter(({ starts }) => bound !== null && starts > bound).length;
   const since = present.length < periods.length ? ' since the last change' : '';
-  const fullest = `The fullest period${since} had ${counted(most, 'start')}`;
+  const fullest = `The fullest period${since} had ${counted(max, 'start')}`;
   const verdict =
     bound === null
       ? `${fullest}.${quota === null ? '' : ` The limit of ${count(quota)} applies to each process.`}`
@@ -50,7 +50,7 @@ export function summaryOf(history: RateWindowPeriods): string {
         ? `The limit was kept. ${fullest}, of ${count(bound)} allowed.`
         : `${counted(over, 'period')} had more than the ${count(bound)} allowed. ${fullest}.`;
   return [
-    most > 0 ? verdict : `No call has started in these periods${since}.`,
+    max > 0 ? verdict : `No call has started in these periods${since}.`,
     sum('throttles') > 0 && `The upstream throttled ${counted(sum('throttles'), 'call')}.`,
     sum('underestimated') > 0 && `Answers reported a cost of ${count(sum('underestimated'))} beyond the estimates.`,
     shortened && 'Earlier calls are too many to count here, so the first period may be incomplete.',

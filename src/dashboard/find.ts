@@ -15,9 +15,9 @@ export interface Match {
 }
 
 /** Of each kind. A link to a list stands for the others. */
-const mostMatches = 10;
+const maxMatches = 10;
 /** A page of a list looks at a limited number of rows. After this many pages, a link to the list continues the search. */
-const mostPages = 25;
+const maxPages = 25;
 const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const short = /^#?[0-9a-f]{8}$/i;
 
@@ -71,8 +71,8 @@ function jobMatch({ job_id: id, label, idempotency_key: key }: JobSummary): Matc
 async function findInList<T>(list: string, filter: Record<string, string>, matchOf: (item: T) => Match) {
   const matches: Match[] = [];
   let cursor: string | undefined;
-  for (let pages = 0; pages < mostPages && matches.length < mostMatches; pages += 1) {
-    const query: Query = { ...filter, cursor, limit: mostMatches };
+  for (let pages = 0; pages < maxPages && matches.length < maxMatches; pages += 1) {
+    const query: Query = { ...filter, cursor, limit: maxMatches };
     const page = await call<Page<T>>('GET', `/v1/${list}`, { query });
     matches.push(...page.items.map(matchOf));
     if (page.next_cursor === null) return matches;

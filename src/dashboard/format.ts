@@ -86,14 +86,14 @@ export function shortId(id: string): string {
 }
 
 /** Deeper levels are not indented further, so the result grows only with the length of the text. */
-const mostIndents = 20;
+const maxIndents = 20;
 
 /** Changes only white space, so numbers keep their digits. Returns other text than JSON unchanged. */
 export function indentJson(text: string): string {
   let depth = 0;
   const newLine = (change: number) => {
     depth += change;
-    return `\n${'  '.repeat(Math.min(depth, mostIndents))}`;
+    return `\n${'  '.repeat(Math.min(depth, maxIndents))}`;
   };
   try {
     JSON.parse(text);

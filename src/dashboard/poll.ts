@@ -27,7 +27,7 @@ const lateMs = 5_000;
 const leastShare = 10;
 /** Answers that pages show at once when the visitor comes back to them. The oldest goes first. */
 const kept = new Map<string, Polled<unknown>>();
-const mostKept = 30;
+const maxKept = 30;
 
 const refreshes = signal(0);
 
@@ -77,7 +77,7 @@ async function ask<T>(path: string, query: Query, signal: AbortSignal, name: str
   if (signal.aborted) return next;
   kept.delete(name);
   if (next.data !== undefined) kept.set(name, next);
-  if (kept.size > mostKept) kept.delete(kept.keys().next().value!);
+  if (kept.size > maxKept) kept.delete(kept.keys().next().value!);
   return next;
 }
 

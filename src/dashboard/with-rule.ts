@@ -3,7 +3,7 @@ import type { Rule } from '../files/result/harmless-rule.ts';
 import { canonicalJson } from '../system/json/canonical-json.ts';
 
 /** The service refuses more. */
-export const mostRules = 50;
+export const maxRules = 50;
 
 export type Placed =
   | { readonly is: 'added' | 'replaced'; readonly rules: readonly Rule[] }
@@ -12,7 +12,7 @@ export type Placed =
 /** A new rule goes last, because no rule has decided its responses. It replaces one with the same conditions. */
 export function withRule(rules: readonly Rule[], rule: Rule): Placed {
   const at = rules.findIndex((each) => conditionsOf(each) === conditionsOf(rule));
-  if (at === -1) return rules.length < mostRules ? { is: 'added', rules: [...rules, rule] } : { is: 'full' };
+  if (at === -1) return rules.length < maxRules ? { is: 'added', rules: [...rules, rule] } : { is: 'full' };
   return rules[at]!.then === rule.then ? { is: 'present' } : { is: 'replaced', rules: rules.with(at, rule) };
 }
 

@@ -61,7 +61,7 @@ export interface Database {
   /** Limits the connections of these callers (`shareOf`). The smallest share comes first. */
   readonly turns: readonly Semaphore[];
   /** The most connections that these callers can use at once. */
-  readonly most: number;
+  readonly max: number;
   readonly watch: SilenceWatch;
   /**
    * Each transaction may run in another session, which other programs use too. So nothing may depend on the session: no
@@ -146,7 +146,7 @@ export function openDatabase({
     connect: firstFree(pool, () => connectPatiently(pool), logger),
     faultPoints,
     turns: [],
-    most: max,
+    max,
     watch,
     pooled,
     close: () => pool.end().finally(() => watch.close()),
@@ -157,12 +157,12 @@ export function openDatabase({
  * The same database, limited to `most` connections at once. Other callers then find a free connection. With a pool of 1,
  * they wait for one of these statements at most.
  */
-export function shareOf(database: Database, most: number): Database {
-  return withQuery({ ...database, most, turns: [new Semaphore(most, systemClock), ...database.turns] });
+export function shareOf(database: Database, max: number): Database {
+  return withQuery({ ...database, max, turns: [new Semaphore(max, systemClock), ...database.turns] });
 }
 
 export function halfOf(database: Database): Database {
-  return shareOf(database, Math.ceil(database.most / 2));
+  return shareOf(database, Math.ceil(database.max / 2));
 }
 
 const tenantShares = new WeakMap<Database, Map<string, Database>>();

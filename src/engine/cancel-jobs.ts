@@ -47,17 +47,17 @@ export function cancelBatchJobs(
   database: Database,
   batchId: string,
   after: string | null,
-  most: number,
+  max: number,
 ): Promise<string | null> {
   return inDecision(database, async (client) => {
     const rows = await client.query<{ id: string }>(
       jobsOfBatch('$1', { and: 'and ($2::uuid is null or j.id > $2)', order: 'asc', limit: '$3' }),
-      [batchId, after, most],
+      [batchId, after, max],
       'next-jobs-to-cancel',
     );
     const ids = rows.map(({ id }) => id);
     if (ids.length > 0) await cancelWaiting(client, ids);
-    return ids.length < most ? null : ids.at(-1)!;
+    return ids.length < max ? null : ids.at(-1)!;
   });
 }
 

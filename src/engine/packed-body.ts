@@ -9,23 +9,23 @@ import { constants, createInflateRaw, deflateRaw, inflateRaw, inflateRawSync, ty
 import { excerptBytes, excerptOf } from './outcome/excerpt.ts';
 
 /** PostgreSQL moves longer values out of the row anyway. */
-const mostInRow = 2_000;
+const maxInRow = 2_000;
 const deflate = promisify<Buffer, ZlibOptions, Buffer>(deflateRaw);
 const inflate = promisify<Buffer, Buffer>(inflateRaw);
 
 /** Returns null if the excerpt has the whole body. @param isConverted the excerpt has other bytes than the body */
 export async function packBody(body: Buffer, isConverted = false): Promise<Buffer | null> {
-  if (!isConverted && body.length <= mostInRow && isUtf8(body) && !body.includes(0)) return null;
+  if (!isConverted && body.length <= maxInRow && isUtf8(body) && !body.includes(0)) return null;
   return deflate(body, { level: constants.Z_BEST_SPEED });
 }
 
 /** Up to this size, it is faster to unpack it at once. A longer one could hold up the event loop for 50 ms. */
-const mostAtOnce = 16 * 1024;
+const maxAtOnce = 16 * 1024;
 /** Most bodies fit into one piece of this size, and are not copied together from several. */
 const chunkSize = 64 * 1024;
 
 export async function unpackBody(packed: Buffer): Promise<Buffer> {
-  return packed.length <= mostAtOnce ? inflateRawSync(packed, { chunkSize }) : inflate(packed);
+  return packed.length <= maxAtOnce ? inflateRawSync(packed, { chunkSize }) : inflate(packed);
 }
 
 /**

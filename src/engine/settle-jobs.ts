@@ -20,9 +20,9 @@ import { parseState, writeChanges } from './targets/stored-state.ts';
 export type { SettleRow };
 
 /** After this many conflicts with other replicas, a settle overwrites their changes, so that a distant replica is not starved. */
-const mostConflicts = 4;
+const maxConflicts = 4;
 /** Longer bodies are not sent on the chance that the controller has nothing to decide. */
-const mostBytesOnChance = 262_144;
+const maxBytesOnChance = 262_144;
 
 export interface SettleOptions {
   /** For the reaper: write only if the worker's lease has expired. */
@@ -92,7 +92,7 @@ async function writeRows(
 ): Promise<Set<string>> {
   const request = requestOf(workerId, rows, options);
   const bytes = rows.reduce((sum, { response }) => sum + (response?.packed?.length ?? 0), 0);
-  const readsFirst = request.refused.length > 0 || bytes > mostBytesOnChance;
+  const readsFirst = request.refused.length > 0 || bytes > maxBytesOnChance;
   let result = readsFirst ? await readState(database, request, rows) : await write(database, request, rows, null);
   let reaction: Reaction | undefined;
   for (let conflicts = 0; result.state !== null; conflicts += 1) {
@@ -102,7 +102,7 @@ async function writeRows(
       database,
       request,
       reaction.rows,
-      writeChanges(reaction, state.nowMs, conflicts >= mostConflicts),
+      writeChanges(reaction, state.nowMs, conflicts >= maxConflicts),
     );
   }
   if (reaction !== undefined) options.onReaction?.(reaction);

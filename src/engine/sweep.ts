@@ -23,15 +23,15 @@ export function newSweepCursor(): SweepCursor {
   return { laneId: 0, stalls: { lane: 0, group: 0, lastLane: 0 }, window: { limit: '', partitionKey: '' } };
 }
 
-/** Deletes lanes that were empty for `idleSeconds`, among the next `most` lanes. Returns how many. */
+/** Deletes lanes that were empty for `idleSeconds`, among the next `maxRows` lanes. Returns how many. */
 export async function sweepLanes(
   database: Database,
   cursor: SweepCursor,
-  { idleSeconds, most }: { idleSeconds: number; most: number },
+  { idleSeconds, maxRows }: { idleSeconds: number; maxRows: number },
 ): Promise<number> {
   const { id } = lanes;
-  const looked = await orm(database).select({ id }).from(lanes).where(gt(id, cursor.laneId)).orderBy(id).limit(most);
-  cursor.laneId = looked.length < most ? 0 : looked.at(-1)!.id;
+  const looked = await orm(database).select({ id }).from(lanes).where(gt(id, cursor.laneId)).orderBy(id).limit(maxRows);
+  cursor.laneId = looked.length < maxRows ? 0 : looked.at(-1)!.id;
   if (looked.length === 0) return 0;
   const wasEmpty = and(eq(lanes.closedBy, 'empty'), lt(lanes.emptiedAt, inSeconds(-idleSeconds)));
   const idsOf = (rows: typeof looked) => rows.map((row) => row.id);
@@ -62,7 +62,7 @@ export async function sweepLanes(
 export async function sweepWindows(
   database: Database,
   cursor: SweepCursor,
-  { most }: { most: number },
+  { maxRows }: { maxRows: number },
 ): Promise<number> {
   const db = orm(database);
   const { limitName, partitionKey } = rateWindows;
@@ -71,8 +71,8 @@ export async function sweepWindows(
     .from(rateWindows)
     .where(sql`(${limitName}, ${partitionKey}) > (${cursor.window.limit}, ${cursor.window.partitionKey})`)
     .orderBy(limitName, partitionKey)
-    .limit(most);
-  cursor.window = looked.length < most ? { limit: '', partitionKey: '' } : looked.at(-1)!;
+    .limit(maxRows);
+  cursor.window = looked.length < maxRows ? { limit: '', partitionKey: '' } : looked.at(-1)!;
   const swept = await database.query(
     `delete from sluice.rate_windows w using (
        select x.limit_name, x.partition_key
@@ -95,7 +95,7 @@ export async function sweepWindows(
  * Deletes the rows of targets that have had no calls for a while. Refusals that no success has followed and the size of a quota
  * are kept for a day, and a ramp for ten minutes. Returns how many.
  */
-export async function sweepTargets(database: Database, most: number): Promise<number> {
+export async function sweepTargets(database: Database, maxRows: number): Promise<number> {
   const swept = await database.query(
     `delete from sluice.targets t where t.ctid = any (array(
        select x.ctid from sluice.targets x
@@ -104,13 +104,13 @@ export async function sweepTargets(database: Database, most: number): Promise<nu
               - case when x.memory ? 'unproven' or x.quota_until is not null then interval '1 day' else interval '10 minutes' end
         limit $1::int for update skip locked))
      returning true`,
-    [most],
+    [maxRows],
   );
   return swept.length;
 }
 
 /** Deletes the stops of lanes that were deleted. Returns how many. */
-export async function sweepStops(database: Database, most: number): Promise<number> {
+export async function sweepStops(database: Database, maxRows: number): Promise<number> {
   const db = orm(database);
   const { laneId } = stops;
   const itsLane = db.select().from(lanes).where(eq(lanes.id, laneId));
@@ -118,13 +118,13 @@ export async function sweepStops(database: Database, most: number): Promise<numb
     .select({ laneId })
     .from(stops)
     .where(notExists(itsLane))
-    .limit(most)
+    .limit(maxRows)
     .for('update', { skipLocked: true });
   return (await db.delete(stops).where(inArray(laneId, left)).returning({ laneId })).length;
 }
 
-/** Wakes lanes and groups that are closed although a job could start, among the next `most` (sql/stalls.sql). Returns how many. */
-export async function sweepStalls(database: Database, cursor: SweepCursor, most: number): Promise<number> {
+/** Wakes lanes and groups that are closed although a job could start, among the next `maxRows` (sql/stalls.sql). Returns how many. */
+export async function sweepStalls(database: Database, cursor: SweepCursor, maxRows: number): Promise<number> {
   if (cursor.stalls.lane === 0) {
     const [newest] = await orm(database)
       .select({ id: max(lanes.id) })
@@ -133,7 +133,7 @@ export async function sweepStalls(database: Database, cursor: SweepCursor, most:
   }
   const [row] = await database.query<{ swept: { stalls: number; lane: number; group: number } }>(
     `select ${fn}.sweep_stalls($1, $2, $3) as swept`,
-    [cursor.stalls.lane, cursor.stalls.group, most],
+    [cursor.stalls.lane, cursor.stalls.group, maxRows],
   );
   const { stalls, lane, group } = row!.swept;
   const { lastLane } = cursor.stalls;

@@ -20,7 +20,7 @@ import type { SettleRow } from './settle-row.ts';
 import { readTraceparent } from './traceparent.ts';
 
 /** The number of batches whose submitter is remembered. The oldest one is removed first. */
-const mostRemembered = 1_000;
+const maxRemembered = 1_000;
 
 interface Submitter {
   readonly parent: Context;
@@ -34,7 +34,7 @@ export function traceCalls(tracer: Tracer, database: Database): CallTracer {
   const submitterOf = (batchId: string) => {
     const known = submitters.get(batchId);
     if (known !== undefined) return known;
-    if (submitters.size >= mostRemembered) submitters.delete(submitters.keys().next().value!);
+    if (submitters.size >= maxRemembered) submitters.delete(submitters.keys().next().value!);
     const submitter = readSubmitter(database, batchId).catch(() => unknownSubmitter);
     submitters.set(batchId, submitter);
     return submitter;

@@ -11,7 +11,7 @@ const silentStreamSeconds = 86_400;
 export function createChores(policy: RetentionPolicy): Chores {
   return {
     storeCallbacks,
-    closeSilentStreams: (database, most) => closeSilentStreams(database, { silentSeconds: silentStreamSeconds, most }),
+    closeSilentStreams: (database, max) => closeSilentStreams(database, { silentSeconds: silentStreamSeconds, max }),
     retain: (options, signal) => retain({ ...options, policy }, signal),
   };
 }

@@ -6,14 +6,14 @@ import type { IncomingMessage } from 'node:http';
 import { endOfTurn } from '../system/clock.ts';
 
 /** Four times the largest batch. The rest of a longer body stays unread until its connection times out. */
-const mostBytes = 64 * 1_048_576;
+const maxBytes = 64 * 1_048_576;
 let lastTurn = Promise.resolve();
 
 /** Resolves when it stops reading. Never rejects. */
 export function discardBody(body: IncomingMessage): Promise<void> {
   return new Promise((resolve) => {
     if (body.readableEnded || body.destroyed) return resolve();
-    let left = mostBytes;
+    let left = maxBytes;
     body.on('data', (piece: Buffer) => {
       body.pause();
       left -= piece.length;

@@ -5,10 +5,10 @@
  * wins.
  * @param header as Node joins them: several header fields in one, with commas
  */
-export function preferredWait(header: string | string[] | undefined, most: number): number | undefined {
+export function preferredWait(header: string | string[] | undefined, max: number): number | undefined {
   for (const preference of [header ?? []].flat().join(',').split(',')) {
     const [, value] = /^\s*wait\s*=\s*(?:"(\d{1,9})"|(\d{1,9}))\s*(?:;.*)?$/i.exec(preference)?.filter(Boolean) ?? [];
-    if (value !== undefined) return Math.min(Number(value), most);
+    if (value !== undefined) return Math.min(Number(value), max);
   }
   return undefined;
 }

@@ -28,10 +28,10 @@ export interface BodyPace {
    * The number of consecutive slow checks that ends a request. One is not enough: this process may have been too busy
    * to read.
    */
-  readonly mostSlow: number;
+  readonly maxSlow: number;
 }
 
-const usualPace: BodyPace = { checkMs: 10_000, leastBytes: 16 * 1024, mostSlow: 2 };
+const usualPace: BodyPace = { checkMs: 10_000, leastBytes: 16 * 1024, maxSlow: 2 };
 
 interface Body {
   bytes: number;
@@ -85,7 +85,7 @@ export function markLineEnd(request: IncomingMessage, isBetweenLines: boolean): 
 }
 
 /** Whether the body needs no further look; ends it if it is too slow. */
-function isOver(request: IncomingMessage, { leastBytes, mostSlow }: BodyPace): boolean {
+function isOver(request: IncomingMessage, { leastBytes, maxSlow }: BodyPace): boolean {
   const { complete, destroyed, socket, readableLength } = request;
   if (complete || destroyed) return true;
   const body = bodies.get(request)!;
@@ -93,7 +93,7 @@ function isOver(request: IncomingMessage, { leastBytes, mostSlow }: BodyPace): b
   const isSlow = socket.bytesRead - body.bytes < leastBytes && readableLength === 0 && body.isBetweenLines !== true;
   body.bytes = socket.bytesRead;
   body.slow = isSlow ? body.slow + 1 : 0;
-  if (body.slow < mostSlow) return false;
+  if (body.slow < maxSlow) return false;
   refuse(socket, 'request_timeout', 'the body stopped coming');
   return true;
 }

@@ -50,7 +50,7 @@ export interface FaultMix {
   readonly failed?: number;
   /** 200 after a delay between the two, in milliseconds (default 200 to 1000). */
   readonly slow?: number;
-  readonly slowMs?: readonly [least: number, most: number];
+  readonly slowMs?: readonly [least: number, max: number];
   /** The effect happens, then the connection is reset: the answer is lost. */
   readonly cut?: number;
 }
@@ -106,8 +106,8 @@ export function randomAnswer(mix: FaultMix, seed: number, call: Call): Answer {
   }
   if (falls(mix.failed)) return { status: 500, body: '{"error":"internal"}' };
   if (falls(mix.slow)) {
-    const [least, most] = mix.slowMs ?? [200, 1000];
-    return { delayMs: Math.round(least + (most - least) * draw(seed, `${what}\nslow`)) };
+    const [least, max] = mix.slowMs ?? [200, 1000];
+    return { delayMs: Math.round(least + (max - least) * draw(seed, `${what}\nslow`)) };
   }
   if (falls(mix.cut)) return { reset: 'after_effect' };
   return {};

@@ -4,14 +4,14 @@
  */
 export class FairTurns {
   #free: number;
-  readonly #mostEach: number;
+  readonly #maxEach: number;
   readonly #taken = new Map<string, number>();
   readonly #waiting = new Map<string, Array<() => void>>();
 
-  /** @param most turns at once, 1 or more. @param mostEach turns of one owner at once */
-  constructor(most: number, mostEach = most) {
-    this.#free = most;
-    this.#mostEach = mostEach;
+  /** @param most turns at once, 1 or more. @param maxEach turns of one owner at once */
+  constructor(max: number, maxEach = max) {
+    this.#free = max;
+    this.#maxEach = maxEach;
   }
 
   /** Does the work when its turn has come. */
@@ -35,7 +35,7 @@ export class FairTurns {
 
   #start(owner: string): boolean {
     const taken = this.#taken.get(owner) ?? 0;
-    if (this.#free === 0 || taken === this.#mostEach) return false;
+    if (this.#free === 0 || taken === this.#maxEach) return false;
     this.#free -= 1;
     this.#taken.set(owner, taken + 1);
     return true;

@@ -113,7 +113,7 @@ export function armFaultPoints(plan: FaultPlan, { clock, logger }: { clock: Cloc
 }
 
 /** A repetition is written out in memory. */
-const mostTimes = 10_000;
+const maxTimes = 10_000;
 
 /**
  * Reads `point=action,action*times;point=…`, where an action is `kill`, `stop`, `pass`, `pause:MILLISECONDS` or a
@@ -137,8 +137,7 @@ export function parseFaultPlan(text: string): FaultPlan | string {
       if (action === null || !takes.includes(action.kind)) {
         return `has at ${point} the action ${JSON.stringify(each)}; it takes ${takes.map((kind) => notation[kind]).join(', ')}`;
       }
-      if (Number(times) < 1 || Number(times) > mostTimes)
-        return `has ${each} at ${point}; from 1 to ${mostTimes} times`;
+      if (Number(times) < 1 || Number(times) > maxTimes) return `has ${each} at ${point}; from 1 to ${maxTimes} times`;
       for (let n = 0; n < Number(times); n += 1) planned.push(action);
     }
   }

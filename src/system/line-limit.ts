@@ -2,10 +2,10 @@
 import type { Clock } from './clock.ts';
 
 /** For each kind. */
-const mostLines = 10;
+const maxLines = 10;
 const periodMs = 60_000;
 /** More kinds than this share one count. */
-const mostKinds = 1_000;
+const maxKinds = 1_000;
 
 export interface LeftOut {
   readonly kind: string;
@@ -22,14 +22,14 @@ export class LineLimit {
 
   /** Whether a line of this kind may be written now. */
   allows(kind: string): boolean {
-    const key = this.#kinds.size < mostKinds || this.#kinds.has(kind) ? kind : '';
+    const key = this.#kinds.size < maxKinds || this.#kinds.has(kind) ? kind : '';
     let period = this.#kinds.get(key);
     if (period === undefined) {
       period = { endsAtMs: this.#clock.monotonicMs() + periodMs, lines: 0 };
       this.#kinds.set(key, period);
     }
     period.lines += 1;
-    return period.lines <= mostLines;
+    return period.lines <= maxLines;
   }
 
   /** Ends the periods that are over, and returns the number of omitted lines. @param all ends every period */
@@ -39,7 +39,7 @@ export class LineLimit {
     for (const [kind, { endsAtMs, lines }] of this.#kinds) {
       if (!all && endsAtMs > now) continue;
       this.#kinds.delete(kind);
-      if (lines > mostLines) left.push({ kind, lines: lines - mostLines });
+      if (lines > maxLines) left.push({ kind, lines: lines - maxLines });
     }
     return left;
   }

@@ -9,8 +9,8 @@ export class Semaphore {
   readonly #line = new Set<AbortController>();
 
   /** @param most turns at once, 1 or more */
-  constructor(most: number, clock: Clock) {
-    this.#free = most;
+  constructor(max: number, clock: Clock) {
+    this.#free = max;
     this.#clock = clock;
   }
 

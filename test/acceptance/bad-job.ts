@@ -8,7 +8,7 @@ import { inSeconds, type Scene } from './scene.ts';
 
 const goodJobs = 400;
 const perSecond = 30;
-const mostSlowdown = 1.5;
+const maxSlowdown = 1.5;
 const maxThrottles = 5;
 const message = 'the request is larger than your quota';
 /** Without a limit to their speed by the bad job they take some 14 s. */
@@ -31,7 +31,7 @@ export async function badJob(scene: Scene): Promise<void> {
   const bad = { idempotency_key: 'bad', path: '/bad' };
   const beside = await timeGoodJobs(client, upstreams.get('mixed')!, 'mixed', [bad]);
   scene.check(
-    beside.called === goodJobs && beside.tookMs <= alone.tookMs * mostSlowdown,
+    beside.called === goodJobs && beside.tookMs <= alone.tookMs * maxSlowdown,
     'good jobs take at most 1.5 x as long beside a bad one',
     `${inSeconds(beside.tookMs)} for ${beside.called} of ${goodJobs} calls, without it ${inSeconds(alone.tookMs)}`,
   );

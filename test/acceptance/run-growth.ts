@@ -9,7 +9,7 @@ import { runOnStage } from './run-kills.ts';
 import { inSeconds, type Options, type Scene } from './scene.ts';
 
 const tellPeak = `process.on('exit', () => console.error('peak', process.resourceUsage().maxRSS))`;
-const mostTimes = { first: 11, plan: 12 };
+const maxTimes = { first: 11, plan: 12 };
 const titles = { first: 'the first run', plan: 'the plan' };
 
 export async function runGrowth(scene: Scene, { jobs }: Options): Promise<void> {
@@ -17,7 +17,7 @@ export async function runGrowth(scene: Scene, { jobs }: Options): Promise<void> 
   const large = await measure(scene, jobs * 10);
   for (const part of ['first', 'plan'] as const) {
     const [time, memory] = [large[part].ms / small[part].ms, large[part].megabytes / small[part].megabytes];
-    const most = mostTimes[part];
+    const most = maxTimes[part];
     scene.check(time <= most, `${titles[part]}: the time grows at most ${most}-fold`, time.toFixed(2));
     scene.check(memory <= 1.5, `${titles[part]}: the peak memory grows at most 1.5-fold`, memory.toFixed(2));
   }

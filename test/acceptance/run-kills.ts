@@ -52,10 +52,10 @@ export async function runKills(scene: Scene): Promise<void> {
     scene.note(`${mode}: the last run makes its first call after ${inSeconds(run.calls[before]!.atMs - lastStartMs)}`);
     const result = run.result();
     const different = result.filter((line, at) => line !== expected[at]);
-    const mostHeld = mode === 'resend' ? 0 : concurrency * new Set(callsAtKills).size;
+    const maxHeld = mode === 'resend' ? 0 : concurrency * new Set(callsAtKills).size;
     scene.check(
-      result.length === rows && different.length <= mostHeld && different.every((line) => line.includes(',held,')),
-      `${mode}: the output differs in at most ${mostHeld} rows, which are held`,
+      result.length === rows && different.length <= maxHeld && different.every((line) => line.includes(',held,')),
+      `${mode}: the output differs in at most ${maxHeld} rows, which are held`,
       `${different.length} of ${result.length} differ`,
     );
     scene.check(code === (different.length === 0 ? 0 : 5), `${mode}: the exit code tells`, `${code}`);

@@ -24,7 +24,7 @@ const latencyJobs = 200;
 const slots = '64';
 const leastShare = 0.95;
 /** A job is stored in one transaction and claimed in another. The previous version did both in one. */
-const mostP50Ratio = 2;
+const maxP50Ratio = 2;
 
 interface Build {
   readonly name: 'old' | 'new';
@@ -57,7 +57,7 @@ export async function speed(scene: Scene, { previous, runs, waiting, pinned }: O
     p50.add(name, percentile(times, 50));
     p99.add(name, percentile(times, 99));
   });
-  p50.judge(({ ratio }) => ratio <= mostP50Ratio);
+  p50.judge(({ ratio }) => ratio <= maxP50Ratio);
   p99.show();
 
   const behind = new Figures(scene, `calls per second, ${inWords(waiting)} jobs waiting in other lanes`);

@@ -15,7 +15,7 @@ const tokens = 2_000_000;
 /** Calls come in one burst per period, so only whole periods show how much of the quota is used. */
 const runSeconds = 3 * periodSeconds;
 const leastUse = 0.85;
-const mostRefused = 0.01;
+const maxRefused = 0.01;
 
 interface Call {
   readonly atMs: number;
@@ -70,7 +70,7 @@ export async function tokenQuota(scene: Scene): Promise<void> {
   scene.check(after >= leastUse, 'also in the period after the kill', percent(after));
   const refused = (all.length - accepted.length) / all.length;
   scene.check(
-    refused < mostRefused,
+    refused < maxRefused,
     'fewer than 1 % of the calls get a 429',
     `${percent(refused)} of ${inWords(all.length)}`,
   );

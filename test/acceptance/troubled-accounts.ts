@@ -12,7 +12,7 @@ import { listen } from '../support/listen.ts';
 import { encryptionEnv } from '../support/oauth-accounts.ts';
 import { adminKey, type Options, type Scene } from './scene.ts';
 
-const mostAccounts = 5_000;
+const maxAccounts = 5_000;
 /**
  * Of all accounts together; each account may make one call in a period. At a rate that fills the processors, every further call
  * would take from the others.
@@ -43,7 +43,7 @@ interface Account {
 }
 
 export async function troubledAccounts(scene: Scene, { keys }: Options): Promise<void> {
-  const accounts = Array.from({ length: Math.min(keys, mostAccounts) }, (_, nth): Account => {
+  const accounts = Array.from({ length: Math.min(keys, maxAccounts) }, (_, nth): Account => {
     const kind = nth % 5 === 0 ? troubles[(nth / 5) % troubles.length]! : 'healthy';
     return { key: `${kind}-${nth}`, kind };
   });

@@ -22,7 +22,7 @@ const quiet = [
 export const timeZone = 'Asia/Kolkata';
 
 /** A page has fewer elements that take the focus. */
-const mostTabs = 150;
+const maxTabs = 150;
 
 export interface Visitor {
   readonly page: Page;
@@ -53,7 +53,7 @@ export async function openBrowser(t: Test, viewport: { width: number; height: nu
     page,
     errors,
     async press(name, within = '') {
-      for (let tabs = 0; tabs < mostTabs; tabs += 1) {
+      for (let tabs = 0; tabs < maxTabs; tabs += 1) {
         await page.keyboard.press('Tab');
         if (await page.evaluate<boolean>(`(${hasFocus})(${JSON.stringify([name, within])})`)) {
           const isLink = await page.evaluate<boolean>('document.activeElement.matches("a[href^=\'#\']")');

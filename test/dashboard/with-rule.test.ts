@@ -1,5 +1,5 @@
 import t from 'tap';
-import { mostRules, withRule } from '../../src/dashboard/with-rule.ts';
+import { maxRules, withRule } from '../../src/dashboard/with-rule.ts';
 import { rulesSchema } from '../../src/engine/outcome/rules.ts';
 
 const other = { status: '5xx', then: 'retry' } as const;
@@ -17,8 +17,8 @@ t.test('the same conditions are never listed twice, in whatever order they are w
 
 t.test('the list is full exactly where the service refuses more', async (t) => {
   for (const [length, is] of [
-    [mostRules - 1, 'added'],
-    [mostRules, 'full'],
+    [maxRules - 1, 'added'],
+    [maxRules, 'full'],
   ] as const) {
     const rules = Array(length).fill(other);
     t.same([withRule(rules, rule).is, rulesSchema.safeParse([...rules, rule]).success], [is, is === 'added']);

@@ -28,7 +28,7 @@ function sendTimes(jobs: readonly Job[]): number[] {
  * Least and most that calls were on their way, in milliseconds. Only the difference matters to a bound at the upstream: what
  * arrives within some time left within that time and the difference.
  */
-function journeys(jobs: readonly Job[], log: RequestLog): { leastMs: number; mostMs: number; spreadMs: number } {
+function journeys(jobs: readonly Job[], log: RequestLog): { leastMs: number; maxMs: number; spreadMs: number } {
   const arrivals = new Map(log.requests.map(({ jobId, attempt, arrivedAt }) => [`${jobId} ${attempt}`, arrivedAt]));
   const times = jobs.flatMap(({ job_id, attempts }) =>
     attempts.flatMap(({ number, sent_at }) => {
@@ -36,9 +36,9 @@ function journeys(jobs: readonly Job[], log: RequestLog): { leastMs: number; mos
       return sent_at === null || arrived === undefined ? [] : [arrived - Date.parse(sent_at)];
     }),
   );
-  const [leastMs, mostMs] = [Math.min(...times), Math.max(...times)];
+  const [leastMs, maxMs] = [Math.min(...times), Math.max(...times)];
   // A stamp of the API is cut to whole milliseconds, at either end.
-  return { leastMs, mostMs, spreadMs: mostMs - leastMs + 2 };
+  return { leastMs, maxMs, spreadMs: maxMs - leastMs + 2 };
 }
 
 const keysOf = (items: ReturnType<typeof numberedItems>) => items.map((item) => item.idempotency_key);
@@ -48,8 +48,8 @@ function assertFiftyASecond(t: Test, jobs: readonly Job[], log: RequestLog, slac
   const byWorkers = fullestInterval(sendTimes(jobs), 1000).count;
   t.ok(byWorkers <= 50, `${byWorkers} starts in the fullest second by the stamps of the workers`);
   t.ok(byWorkers > 25, 'the calls came near the limit');
-  const { leastMs, mostMs, spreadMs } = journeys(jobs, log);
-  t.comment(`calls were on their way for ${Math.round(leastMs)} to ${Math.round(mostMs)} ms`);
+  const { leastMs, maxMs, spreadMs } = journeys(jobs, log);
+  t.comment(`calls were on their way for ${Math.round(leastMs)} to ${Math.round(maxMs)} ms`);
   // A busy machine delays calls by more than the slack absorbs; the rest comes off the interval in which they are counted.
   const lengthMs = Math.max(1, 1000 - Math.max(0, spreadMs - slackMs));
   const atUpstream = log.maxStartsInAny(lengthMs);

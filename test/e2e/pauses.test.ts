@@ -17,8 +17,8 @@ const runs = long ? Number(process.env.FUZZ_RUNS) * 4 : 100;
 const seed = Number(process.env.FUZZ_SEED ?? 1);
 const largestBytes = long ? 16 * 1_048_576 : 1_048_576;
 /** A short run has no time to warm up the code, and runs beside other tests. */
-const mostMs = long ? 200 : 1_000;
-const mostBytes = 300 * 1_048_576;
+const maxMs = long ? 200 : 1_000;
+const maxBytes = 300 * 1_048_576;
 
 /** Processor time of the main thread, in milliseconds. */
 function computedMs(): number {
@@ -73,12 +73,12 @@ t.test(`${runs} expensive requests and answers`, async (t) => {
   t.comment('longest pauses', slow.slice(0, long ? 20 : 3));
   t.comment('most memory', large.slice(0, long ? 20 : 3));
   t.same(
-    slow.filter(({ pauseMs }) => pauseMs > mostMs),
+    slow.filter(({ pauseMs }) => pauseMs > maxMs),
     [],
-    `no pause is longer than ${mostMs} ms`,
+    `no pause is longer than ${maxMs} ms`,
   );
   t.same(
-    large.filter(({ megabytes }) => megabytes * 1_048_576 > mostBytes),
+    large.filter(({ megabytes }) => megabytes * 1_048_576 > maxBytes),
     [],
     'none takes more than 300 MB',
   );

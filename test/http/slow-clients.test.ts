@@ -14,7 +14,7 @@ async function setup(t: Test) {
   const { database } = await useIntake(t);
   let nextLook: (() => void) | undefined;
   const { app } = await createTestApp(t, database, {
-    bodyPace: { checkMs, leastBytes: 10, mostSlow: 2 },
+    bodyPace: { checkMs, leastBytes: 10, maxSlow: 2 },
     clock: {
       ...systemClock,
       sleep: (ms, signal) =>

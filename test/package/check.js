@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 const versions = [20, 22, 24];
-const mostBytes = 3_500_000;
+const maxBytes = 3_500_000;
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 /** Each install has a folder of its own in here. None is inside another, because Node looks for packages in parent folders. */
@@ -26,7 +26,7 @@ const npm = (...args) => run('npm', [...args, '--no-audit', '--no-fund', '--pref
 try {
   const tarball = process.argv[2] === undefined ? pack() : resolve(process.argv[2]);
   const { size } = statSync(tarball);
-  if (size > mostBytes) throw new Error(`the package has ${size} bytes; at most ${mostBytes} are allowed`);
+  if (size > maxBytes) throw new Error(`the package has ${size} bytes; at most ${maxBytes} are allowed`);
 
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   copyFileSync(new URL('user.ts', import.meta.url), join(folder, 'user.ts'));

@@ -110,7 +110,7 @@ const faults: readonly Fault[] = [
     inObstacles: true,
   },
 ];
-const mostSeeds = 300;
+const maxSeeds = 300;
 
 /** The statement that replaces the function with one that has `text` in place of the right text. */
 function replacement({ name, of, right }: Fault, text: string): string {
@@ -126,7 +126,7 @@ await withSimulation(async (simulation) => {
   for (const fault of faults.filter(isSelected)) {
     let caught: Failure | null = null;
     simulation.checksObstacles = fault.inObstacles === true;
-    for (let nth = 1; nth <= mostSeeds && caught === null; nth += 1) {
+    for (let nth = 1; nth <= maxSeeds && caught === null; nth += 1) {
       const seed =
         fault.firstSeed === undefined ? nth : fault.firstSeed + (fault.firstSeed === 10 ? 10 : 20) * (nth - 1);
       const scenario = fault.withAccounts ? drawWithAccounts(seed) : drawScenario(seed);
@@ -142,7 +142,7 @@ await withSimulation(async (simulation) => {
   }
   simulation.checksObstacles = false;
   for (const fault of targetFaults.filter(isSelected))
-    report(fault.name, await catchFault(simulation, fault, mostSeeds));
+    report(fault.name, await catchFault(simulation, fault, maxSeeds));
 });
 
 function isSelected({ name }: { name: string }): boolean {
@@ -151,6 +151,6 @@ function isSelected({ name }: { name: string }): boolean {
 
 function report(name: string, caught: Failure | null): void {
   const verdict = caught && `caught by seed ${caught.scenario.seed}, ${caught.violation.message}`;
-  console.log(`${name}: ${verdict ?? `NOT CAUGHT by ${mostSeeds} seeds`}`);
+  console.log(`${name}: ${verdict ?? `NOT CAUGHT by ${maxSeeds} seeds`}`);
   if (caught === null) process.exitCode = 1;
 }

@@ -17,8 +17,8 @@ const never = Number.POSITIVE_INFINITY;
 const dayUs = 86_400_000_000;
 /** A job that fits starts within this time. */
 const promptUs = 1_000_000;
-const mostClaimsAtOnce = 200;
-const mostClaims = 3000;
+const maxClaimsAtOnce = 200;
+const maxClaims = 3000;
 
 /** What the fleet needs to know about the jobs of a scenario. */
 export interface Work {
@@ -81,7 +81,7 @@ export class Fleet {
     const isOpenEnded = untilUs === never;
     for (let claims = 0, rechecks = 0; ; ) {
       claims += await this.#comeToRest();
-      if (claims > mostClaims) throw new Violation('no busy loop', `${claims} claims`);
+      if (claims > maxClaims) throw new Violation('no busy loop', `${claims} claims`);
       if (this.#agenda.length === 0 && isOpenEnded && (await this.#work.haveAllEnded())) return;
       const nextUs = Math.min(this.#agenda[0]?.atUs ?? never, ...this.workers.map(({ claimsAtUs }) => claimsAtUs));
       const patienceUs = this.#progressUs + this.#work.patienceMs() * 1000;
@@ -124,7 +124,7 @@ export class Fleet {
 
   /** Does all that is due now. Returns the number of claims. */
   async #comeToRest(): Promise<number> {
-    for (let claims = 0; claims < mostClaimsAtOnce; claims += 1) {
+    for (let claims = 0; claims < maxClaimsAtOnce; claims += 1) {
       while (this.#agenda.length > 0 && this.#agenda[0]!.atUs <= this.nowUs) {
         await this.#agenda.shift()!.run();
         this.#progressed();
@@ -143,7 +143,7 @@ export class Fleet {
       this.#work.start(worker, claim);
       if (before !== null) await this.#checkObstacles(worker, claim, before);
     }
-    throw new Violation('no busy loop', `${mostClaimsAtOnce} claims at one instant`);
+    throw new Violation('no busy loop', `${maxClaimsAtOnce} claims at one instant`);
   }
 
   async #checkObstacles(worker: Worker, claim: Claim, before: readonly WaitingLane[]): Promise<void> {
@@ -158,8 +158,7 @@ export class Fleet {
     try {
       await resetHints(database);
       let again = await worker.tryClaim(database);
-      for (let claims = 0; again.more && claims < mostClaimsAtOnce; claims += 1)
-        again = await worker.tryClaim(database);
+      for (let claims = 0; again.more && claims < maxClaimsAtOnce; claims += 1) again = await worker.tryClaim(database);
       const [lane] = isLast(again) ? unexplained(await readWaitingLanes(database)) : [];
       if (lane === undefined) return;
       throw new Violation(
@@ -216,7 +215,7 @@ export class Fleet {
       if (stalls > 0) throw new Violation('no stall', `the sweep found ${stalls}`);
       for (const worker of idle) {
         await resetHints(database);
-        for (let claims = 0, more = true; more && claims < mostClaimsAtOnce; claims += 1) {
+        for (let claims = 0, more = true; more && claims < maxClaimsAtOnce; claims += 1) {
           const claim = await worker.tryClaim(database);
           if (claim.jobs.length > 0) return claim.jobs[0]!.jobId;
           more = claim.more;

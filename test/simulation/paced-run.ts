@@ -84,9 +84,9 @@ export function spanOf(seen: readonly { readonly atS: number; readonly isRefused
   };
 }
 
-export function holds(t: Test, seen: ReturnType<Span>, leastPerSecond: number, mostRefused: number): void {
+export function holds(t: Test, seen: ReturnType<Span>, leastPerSecond: number, maxRefused: number): void {
   t.ok(seen.perSecond >= leastPerSecond, `${seen.perSecond.toFixed(1)} calls accepted per second`);
-  t.ok(seen.refusedShare <= mostRefused, `${(seen.refusedShare * 100).toFixed(1)} % refused`);
+  t.ok(seen.refusedShare <= maxRefused, `${(seen.refusedShare * 100).toFixed(1)} % refused`);
 }
 
 /** As a worker decides it. */

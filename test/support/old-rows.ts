@@ -53,18 +53,18 @@ export async function archiveReceipts(client: TransactionClient, jobIds: readonl
 
 export interface Round extends Deleted {
   /** The most jobs that one step deleted. */
-  readonly mostJobs: number;
+  readonly maxJobs: number;
 }
 
 /** A whole round of retention, with what it deleted. */
 export async function retain(database: Database, policy: RetentionPolicy, most = 500): Promise<Round> {
-  let round: Round = { keys: 0, batches: 0, jobs: 0, mostJobs: 0 };
+  let round: Round = { keys: 0, batches: 0, jobs: 0, maxJobs: 0 };
   for await (const step of retentionRound(database, policy, most)) {
     round = {
       keys: round.keys + step.keys,
       batches: round.batches + step.batches,
       jobs: round.jobs + step.jobs,
-      mostJobs: Math.max(round.mostJobs, step.jobs),
+      maxJobs: Math.max(round.maxJobs, step.jobs),
     };
   }
   return round;

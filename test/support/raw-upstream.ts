@@ -20,7 +20,7 @@ export interface RawUpstream {
   /** In the order of their opening. */
   readonly connections: readonly RawConnection[];
   /** Most that were open at one time. */
-  mostOpen(): number;
+  maxOpen(): number;
   /** All that came in, over all connections. */
   received(): string;
 }
@@ -31,11 +31,11 @@ export type OnRequest = (connection: RawConnection, request: string, index: numb
 export async function rawUpstream(t: Test, onRequest: OnRequest = () => {}): Promise<RawUpstream> {
   const connections: RawConnection[] = [];
   let open = 0;
-  let mostOpen = 0;
+  let maxOpen = 0;
   let requests = 0;
   const server = net.createServer((socket) => {
     open += 1;
-    mostOpen = Math.max(mostOpen, open);
+    maxOpen = Math.max(maxOpen, open);
     let received = '';
     let unread = '';
     const closed = new Promise<void>((resolve) => {
@@ -69,7 +69,7 @@ export async function rawUpstream(t: Test, onRequest: OnRequest = () => {}): Pro
     port,
     url: (path = '/', host = '127.0.0.1') => new URL(path, `http://${host}:${port}`),
     connections,
-    mostOpen: () => mostOpen,
+    maxOpen: () => maxOpen,
     received: () => connections.map((connection) => connection.received()).join(''),
   };
 }

@@ -29,7 +29,7 @@ t.test('an owner who asks for many turns delays another by one', async (t) => {
   }
 });
 
-t.test('an owner has `mostEach` turns at once, and leaves the others free', async (t) => {
+t.test('an owner has `maxEach` turns at once, and leaves the others free', async (t) => {
   const { started, ask } = setup(new FairTurns(3, 2));
   void ask('a', 'a1');
   void ask('a', 'a2');

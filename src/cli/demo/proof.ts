@@ -21,7 +21,7 @@ export interface Proof {
   readonly doubled: readonly string[];
   /** Effects without an accepted item. */
   readonly strange: readonly string[];
-  readonly mostStarts: number;
+  readonly maxStarts: number;
   readonly limit: number;
   readonly periodMs: number;
 }
@@ -35,15 +35,15 @@ export function prove(items: readonly ReportedItem[], log: RequestLog, limit: nu
   const lost = [...accepted].filter(([key, succeeded]) => !succeeded || !effects.get(key)).map(([key]) => key);
   const strange = [...effects].filter(([key, count]) => count > 0 && !accepted.has(key)).map(([key]) => key);
   const doubled = log.doubles().map(({ by, id, effects }) => `${by} ${id} (${effects} effects)`);
-  const mostStarts = log.maxStartsInAny(periodMs);
+  const maxStarts = log.maxStartsInAny(periodMs);
   const nothingWrong = lost.length + strange.length + doubled.length === 0;
   return {
-    passed: nothingWrong && accepted.size > 0 && mostStarts <= limit,
+    passed: nothingWrong && accepted.size > 0 && maxStarts <= limit,
     keys: accepted.size,
     lost,
     doubled,
     strange,
-    mostStarts,
+    maxStarts,
     limit,
     periodMs,
   };

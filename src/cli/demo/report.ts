@@ -20,7 +20,7 @@ export interface BatchAnswer {
 }
 
 /** The number of wrong keys that are named. */
-const mostNamed = 5;
+const maxNamed = 5;
 
 export function verdictTable(batch: BatchAnswer): string {
   const first = new Map<string, number>();
@@ -35,11 +35,11 @@ export function verdictTable(batch: BatchAnswer): string {
 }
 
 export function proofTable(proof: Proof, log: RequestLog): string {
-  const { mostStarts, limit, periodMs, keys, lost, doubled, strange } = proof;
+  const { maxStarts, limit, periodMs, keys, lost, doubled, strange } = proof;
   const ok = (holds: boolean) => (holds ? 'ok' : 'WRONG');
   const calls = log.summary();
   const rows = [
-    [ok(mostStarts <= limit), `most starts in any ${periodMs} ms`, mostStarts, `of ${limit} allowed`],
+    [ok(maxStarts <= limit), `most starts in any ${periodMs} ms`, maxStarts, `of ${limit} allowed`],
     [ok(calls.effects === keys && keys > 0), 'effects', calls.effects, `of ${keys} keys accepted`],
     [ok(lost.length === 0), 'lost', lost.length, named(lost)],
     [ok(doubled.length === 0), 'done twice', doubled.length, named(doubled)],
@@ -61,8 +61,8 @@ export function spreadTable(calls: ReadonlyMap<string, number>, replicas: readon
 }
 
 function named(ids: readonly string[]): string {
-  const more = ids.length > mostNamed ? `, and ${ids.length - mostNamed} more` : '';
-  return ids.slice(0, mostNamed).join(', ') + more;
+  const more = ids.length > maxNamed ? `, and ${ids.length - maxNamed} more` : '';
+  return ids.slice(0, maxNamed).join(', ') + more;
 }
 
 function callsInWords(calls: ReturnType<RequestLog['summary']>): string {

@@ -10,7 +10,7 @@ import {
 } from '../../features/definitions/manage-definitions.ts';
 import type { LocalPlan } from './plan.ts';
 
-const mostLimits = 1_000_000;
+const maxLimits = 1_000_000;
 
 export async function applyPlan(
   deps: DefinitionDependencies,
@@ -20,7 +20,7 @@ export async function applyPlan(
   const before = await readStored(database, 'upstreams', upstream);
   // This also ends stops, so each run tries its credentials.
   await putDefinition(deps, 'upstreams', upstream, definition);
-  const stored = await listStored(database, 'rate_limits', '', mostLimits);
+  const stored = await listStored(database, 'rate_limits', '', maxLimits);
   for (const { name, definition: limit } of stored) {
     if (limit.upstreams.includes(upstream) && !rateLimits.has(name)) await deleteDefinition(deps, 'rate_limits', name);
   }

@@ -12,11 +12,11 @@ export interface FirstFailures {
   readonly message: string | null;
 }
 
-const mostFailures = 10;
+const maxFailures = 10;
 
 export class FirstCalls implements Valve {
   /** No call leaves before `begin`. */
-  mostJobs = 0;
+  maxJobs = 0;
   readonly #keepGoing: boolean;
   readonly #gaveUp = new AbortController();
   #failures = 0;
@@ -31,7 +31,7 @@ export class FirstCalls implements Valve {
   }
 
   begin(): void {
-    this.mostJobs = 1;
+    this.maxJobs = 1;
   }
 
   settled(rows: readonly SettleRow[]): void {
@@ -39,12 +39,12 @@ export class FirstCalls implements Valve {
     const last = calls.at(-1);
     if (last === undefined) return;
     if (this.#keepGoing || calls.some(({ outcome }) => outcome === 'success')) {
-      this.mostJobs = Infinity;
+      this.maxJobs = Infinity;
       return;
     }
     this.#failures += calls.length;
-    this.mostJobs = Math.max(0, mostFailures - this.#failures);
-    if (this.mostJobs > 0) return;
+    this.maxJobs = Math.max(0, maxFailures - this.#failures);
+    if (this.maxJobs > 0) return;
     const message = messageOfRow(last) ?? last.error;
     this.#gaveUp.abort({ calls: this.#failures, status: last.status, message } satisfies FirstFailures);
   }

@@ -18,8 +18,8 @@ export interface LocalFlags {
   readonly database?: string | undefined;
 }
 
-const mostInFlight = 5_000;
-const mostCalls = 1_000_000_000;
+const maxInFlight = 5_000;
+const maxCalls = 1_000_000_000;
 const units: ReadonlyArray<readonly [RegExp, number]> = [
   [/^(s|secs?|seconds?)$/, 1],
   [/^(m|mins?|minutes?)$/, 60],
@@ -72,8 +72,8 @@ export function parseRate(text: string): Rate {
   // 10.000 is ten thousand in many countries.
   if (/^[1-9]\d*\.\d{3}$/.test(calls!)) throw new InvalidArgumentError('Write the calls without a separator.');
   const rate = inWholeCalls(Number(calls), Number(count) * seconds);
-  if (!(rate.limit >= 1 && rate.limit <= mostCalls && rate.per >= 1 && rate.per <= maxPeriodSeconds)) {
-    throw new InvalidArgumentError(`It must be 1 to ${mostCalls} calls in a period of 1 second to 31 days.`);
+  if (!(rate.limit >= 1 && rate.limit <= maxCalls && rate.per >= 1 && rate.per <= maxPeriodSeconds)) {
+    throw new InvalidArgumentError(`It must be 1 to ${maxCalls} calls in a period of 1 second to 31 days.`);
   }
   return rate;
 }
@@ -84,6 +84,6 @@ function inWholeCalls(calls: number, per: number): Rate {
 }
 
 function parseConcurrency(text: string): number {
-  if (/^\d{1,9}$/.test(text) && Number(text) >= 1 && Number(text) <= mostInFlight) return Number(text);
-  throw new InvalidArgumentError(`It must be an integer from 1 to ${mostInFlight}.`);
+  if (/^\d{1,9}$/.test(text) && Number(text) >= 1 && Number(text) <= maxInFlight) return Number(text);
+  throw new InvalidArgumentError(`It must be an integer from 1 to ${maxInFlight}.`);
 }

@@ -3,7 +3,7 @@ import type { FailureGroup } from '../../client/index.ts';
 import { hasRows } from '../../files/submission/submission.ts';
 import { heldInDoubt, isRedirected } from '../failure-lines.ts';
 import type { Outcome, Run } from './send-calls.ts';
-import { mostRows, rowList } from './suspect-rows.ts';
+import { maxRows, rowList } from './suspect-rows.ts';
 
 export interface NextSteps {
   /** For stderr. */
@@ -30,7 +30,7 @@ export function nextSteps(
       calls.unit,
       indexes.map((index) => calls.numberOf(index)),
     );
-  const [refused, held] = [rows.first(mostRows + 1, 'failed', isRefused), rows.first(mostRows + 1, 'held')];
+  const [refused, held] = [rows.first(maxRows + 1, 'failed', isRefused), rows.first(maxRows + 1, 'held')];
   const others =
     rows.first(1, 'failed', (status) => !isRefused(status)).length + batch.jobs.expired + batch.jobs.cancelled;
   // An edited row is held without a job of its own.

@@ -18,7 +18,7 @@ export interface Report {
   readonly result: readonly string[];
 }
 
-const mostCauses = 10;
+const maxCauses = 10;
 
 /** @param api the name of the API for people */
 export async function reportOf(run: Run, outcome: Outcome, api: string): Promise<Report> {
@@ -72,7 +72,7 @@ function causesWithoutService({ local }: Run, batch: BatchProgress, groups: read
     // Job ids are of no use without a service, and the hints name the rows.
     ...failureLines(
       groups.map((group) => ({ ...group, upstream: api, label: null })),
-      mostCauses,
+      maxCauses,
     ).map((line) => line.replace(/ \(job [\da-f-]+\)/, '')),
   ];
   if (local!.gaveUp.aborted) {

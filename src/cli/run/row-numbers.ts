@@ -6,7 +6,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 export type RowChoice = boolean | readonly number[];
 
 /** A range is expanded in memory. This is the number of rows that a sheet can have. */
-const mostRows = 1_048_576;
+const maxRows = 1_048_576;
 
 /** Returns the numbers in ascending order. A repeated option adds to its list. */
 export function parseRowNumbers(text: string, earlier?: RowChoice): number[] {
@@ -18,8 +18,8 @@ export function parseRowNumbers(text: string, earlier?: RowChoice): number[] {
     }
     const [first, last] = [Number(from), Number(to)];
     if (last < first) throw new InvalidArgumentError(`A range begins with its lower number: ${last}-${first}.`);
-    if (numbers.size + last - first >= mostRows) {
-      throw new InvalidArgumentError(`It has more than ${mostRows} rows. For all held rows, leave out the list.`);
+    if (numbers.size + last - first >= maxRows) {
+      throw new InvalidArgumentError(`It has more than ${maxRows} rows. For all held rows, leave out the list.`);
     }
     for (let number = first; number <= last; number++) numbers.add(number);
   }

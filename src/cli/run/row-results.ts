@@ -41,9 +41,9 @@ export class RowResults {
   }
 
   /** The indexes of the first rows with this result. */
-  first(most: number, result: RowResult, hasStatus = (_status: number) => true): number[] {
+  first(max: number, result: RowResult, hasStatus = (_status: number) => true): number[] {
     const indexes: number[] = [];
-    for (let index = 0; index < this.#results.length && indexes.length < most; index++) {
+    for (let index = 0; index < this.#results.length && indexes.length < max; index++) {
       if (results[this.#results[index]!] === result && hasStatus(this.#statuses[index]!)) indexes.push(index);
     }
     return indexes;

@@ -5,7 +5,7 @@ import { findSuspect } from '../../engine/outcome/suspect.ts';
 import type { Run } from './send-calls.ts';
 
 /** The number of rows to name in one list. */
-export const mostRows = 20;
+export const maxRows = 20;
 
 /** For each group: `In rows 3, 4, 9`. */
 export async function suspectRows(
@@ -16,16 +16,16 @@ export async function suspectRows(
   const numbers = groups.map((): number[] => []);
   for await (const answer of client.answers(batchId, { state: 'succeeded', signal })) {
     const list = numbers[groupOf(answer, groups)];
-    if (list !== undefined && list.length <= mostRows) list.push(calls.numberOf(answer.index));
-    if (numbers.every(({ length }) => length > mostRows)) break;
+    if (list !== undefined && list.length <= maxRows) list.push(calls.numberOf(answer.index));
+    if (numbers.every(({ length }) => length > maxRows)) break;
   }
   return numbers.map((list) => (list.length === 0 ? '' : `In ${rowList(calls.unit, list)}`));
 }
 
-/** `rows 3, 4, 9`. @param numbers one more than `mostRows` shows that the list is incomplete */
+/** `rows 3, 4, 9`. @param numbers one more than `maxRows` shows that the list is incomplete */
 export function rowList(unit: string, numbers: readonly number[]): string {
-  const more = numbers.length > mostRows ? ' and more; the output has all of them' : '';
-  return `${unit}${numbers.length === 1 ? '' : 's'} ${numbers.slice(0, mostRows).join(', ')}${more}`;
+  const more = numbers.length > maxRows ? ' and more; the output has all of them' : '';
+  return `${unit}${numbers.length === 1 ? '' : 's'} ${numbers.slice(0, maxRows).join(', ')}${more}`;
 }
 
 /** Equal rules make a group. If only the start of the answer is stored, its pointer must do. -1: it is in none. */

@@ -51,7 +51,7 @@ export function Batches({ filter }: { readonly filter: Readonly<Record<string, s
 }
 
 /** More upstreams are only counted. */
-const mostUpstreams = 3;
+const maxUpstreams = 3;
 
 export function batchColumns(detail: Detail): Column<BatchSummary>[] {
   return [
@@ -78,7 +78,7 @@ export function batchColumns(detail: Detail): Column<BatchSummary>[] {
 
 function Name({ batch_id, name, correlation_id, upstreams, created_at }: BatchSummary) {
   const facts = [
-    ...(upstreams.length > mostUpstreams ? [counted(upstreams.length, 'API')] : upstreams),
+    ...(upstreams.length > maxUpstreams ? [counted(upstreams.length, 'API')] : upstreams),
     ...((name ?? correlation_id) === null ? [] : [shortId(batch_id)]),
   ];
   return (

@@ -8,7 +8,7 @@ import { link } from '../route.ts';
 import { nameOf } from './label.tsx';
 
 /** More calls than this do not fit into a dialog. */
-const mostListed = 10;
+const maxListed = 10;
 
 export function MayRepeat({ jobs }: { readonly jobs: number }) {
   return (
@@ -42,7 +42,7 @@ export function WentThrough({ job, asks = false }: { readonly job: Job; readonly
  */
 export async function heldCallsOf(group: FailureGroup, jobs: number, batchId: string | undefined) {
   const { upstream, reason, status } = group;
-  const query = { state: 'held', limit: mostListed };
+  const query = { state: 'held', limit: maxListed };
   const { items } = await (batchId === undefined
     ? call<Page<Job>>('GET', '/admin/dead-letter', {
         query: { ...query, upstream, reason: reason ?? undefined, status: status ?? undefined },

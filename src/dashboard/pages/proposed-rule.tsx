@@ -9,7 +9,7 @@ import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { counted, shortId } from '../format.ts';
-import { conditionsOf, mostRules, withRule } from '../with-rule.ts';
+import { conditionsOf, maxRules, withRule } from '../with-rule.ts';
 
 /** The proposals that the visitor has decided. A group stays until its answers are judged again, and its example can change. */
 const decided = signal<ReadonlySet<string>>(new Set());
@@ -56,9 +56,7 @@ async function addRule({ upstream, rule }: Proposal): Promise<string> {
   const { credentials: _shown, ...stored } = await call<Upstream>('GET', path);
   const placed = withRule(stored.rules, rule);
   if (placed.is === 'full') {
-    throw new Error(
-      `${upstream} has ${mostRules} rules, and cannot have more. Remove one on its page, then try again.`,
-    );
+    throw new Error(`${upstream} has ${maxRules} rules, and cannot have more. Remove one on its page, then try again.`);
   }
   if (!('rules' in placed)) return `${upstream} has this rule already.`;
   await call('PUT', path, { body: { ...stored, rules: placed.rules } });

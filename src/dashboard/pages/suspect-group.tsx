@@ -9,7 +9,7 @@ import { Example } from './label.tsx';
 import { AddRule, isDecided, JudgeAgain, RuleText } from './proposed-rule.tsx';
 
 /** The page of the job shows more. */
-const mostCharacters = 400;
+const maxCharacters = 400;
 const next = 'Judge the answers again to apply it to the stored ones.';
 /** The service no longer lists a harmless group. */
 const afterHarmless = 'To clear the marks of stored answers, judge them again on the page of their batch.';
@@ -36,7 +36,7 @@ export function SuspectGroup({ group, batchId }: { readonly group: Group; readon
         {answer && (
           <p>
             <span class="under">One answer</span>
-            <code>{answer.length > mostCharacters ? `${answer.slice(0, mostCharacters)}…` : answer}</code>
+            <code>{answer.length > maxCharacters ? `${answer.slice(0, maxCharacters)}…` : answer}</code>
           </p>
         )}
         <p>

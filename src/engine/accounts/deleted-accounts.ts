@@ -5,7 +5,7 @@
 import type { TransactionClient } from '../../db/transaction.ts';
 
 /** Each deletion removes up to this many rows that no job needs, so the table shrinks faster than it grows. */
-const mostForgotten = 1_000;
+const maxForgotten = 1_000;
 
 /**
  * Precedes the deletion, in its transaction. The caller has locked out submissions for these accounts.
@@ -28,6 +28,6 @@ export async function noteDeletedAccounts(
     `delete from sluice.deleted_accounts where ctid = any (array(
        select d.ctid from sluice.deleted_accounts d
         where d.deleted_at < least(now(), (select j.created_at from sluice.jobs j order by j.id limit 1)) - interval '1 day'
-        order by d.deleted_at limit ${mostForgotten} for update skip locked))`,
+        order by d.deleted_at limit ${maxForgotten} for update skip locked))`,
   );
 }

@@ -17,7 +17,7 @@ type SealedColumn = (typeof sealedColumns)[number];
 /** Claims that need a row wait while its page is sealed. */
 const pageRows = 200;
 /** Later passes find the rows that were held. */
-const mostPasses = 3;
+const maxPasses = 3;
 const pauseMs = 200;
 
 export interface Reencrypted {
@@ -32,7 +32,7 @@ export async function reencrypt(database: Database, vault: Vault, clock: Clock):
   for (let pass = 1; ; pass += 1) {
     for (const column of sealedColumns) sealed += await sealColumn(database, vault, column);
     const left = await countLeft(database, vault);
-    if (pass === mostPasses || !left.some(({ isKnown }) => isKnown)) return { sealed, left };
+    if (pass === maxPasses || !left.some(({ isKnown }) => isKnown)) return { sealed, left };
     await clock.sleep(pauseMs);
   }
 }

@@ -6,7 +6,7 @@ const text = z.string().max(maxFieldLength);
 const filled = text.min(1);
 /** Longer than the header names of all known APIs. */
 const headerName = z.string().min(1).max(256);
-const mostParams = 32;
+const maxParams = 32;
 
 const oauthFields = {
   token_url: filled.describe('The token endpoint. The same addresses are allowed as for `base_url`'),
@@ -18,7 +18,7 @@ const oauthFields = {
   token_request: z.enum(['form', 'json']).default('form').describe('The format of the body of the token request'),
   params: z
     .record(filled, text)
-    .refine((params) => Object.keys(params).length <= mostParams, `must have at most ${mostParams} members`)
+    .refine((params) => Object.keys(params).length <= maxParams, `must have at most ${maxParams} members`)
     .default({})
     .describe('More parameters of the token request, such as `audience`'),
   header: headerName.default('authorization').describe('The header that carries the access token'),

@@ -6,7 +6,7 @@
 import type { LoweredPace } from '../windows/pace-in-force.ts';
 
 /** The number of remembered upstreams and partitions. The oldest one is removed first. */
-const mostRemembered = 1_000;
+const maxRemembered = 1_000;
 /** Smaller changes are the usual probing around the rate. */
 const notableFactor = 1.5;
 /** After this time without a refusal, the next one is news again. */
@@ -19,7 +19,7 @@ export class PaceLines {
   note(pace: LoweredPace, nowMs: number): boolean {
     const key = `${pace.upstream}/${pace.partition_key.trim()}`;
     const known = this.#paces.get(key);
-    if (known === undefined && this.#paces.size >= mostRemembered) this.#paces.delete(this.#paces.keys().next().value!);
+    if (known === undefined && this.#paces.size >= maxRemembered) this.#paces.delete(this.#paces.keys().next().value!);
     this.#paces.set(key, { latest: pace, loggedPerSecond: known?.loggedPerSecond ?? pace.per_second, atMs: nowMs });
     return known === undefined || known.latest.max_in_flight !== pace.max_in_flight;
   }

@@ -22,7 +22,7 @@ import { readFailedJobs } from './failed-jobs.ts';
 import { PaceLines } from './pace-lines.ts';
 
 /** The number of observed upstreams and partitions. The oldest one is removed first. */
-const mostWatched = 1_000;
+const maxWatched = 1_000;
 const flushEveryMs = 10_000;
 /**
  * A rate limiter sends its 503s before the calls that it accepted have ended. So 503s count as failures only after this
@@ -203,7 +203,7 @@ export class WorkJournal {
     if (health === undefined) {
       // Most calls succeed, and an upstream without a record is healthy.
       if (sign === 'answer') return;
-      if (this.#health.size >= mostWatched) this.#health.delete(this.#health.keys().next().value!);
+      if (this.#health.size >= maxWatched) this.#health.delete(this.#health.keys().next().value!);
       health = new UpstreamHealth();
       this.#health.set(key, health);
     }

@@ -11,7 +11,7 @@ import type { ClaimedJob } from '../job.ts';
 import { AnswerBody, type BodyReader, type KeptBody } from '../outbound/answer-body.ts';
 import { codingsOf } from '../outbound/content-coding.ts';
 import { PieceRedactor } from '../outbound/redact-pieces.ts';
-import { mostParsedBytes } from '../outcome/answer-json.ts';
+import { maxParsedBytes } from '../outcome/answer-json.ts';
 import { contentTypeOf, textDecoderOf } from '../outcome/answer-text.ts';
 import { EventSearch, isEventStream } from '../outcome/event-stream.ts';
 import { readAnswer } from '../outcome/meaning.ts';
@@ -62,7 +62,7 @@ export class Relay implements BodyReader {
     this.#context = context;
     this.#redactor = new PieceRedactor(secrets);
     this.events = isEventStream(contentTypeOf(head)) ? new EventSearch({ rules: upstream.rules, pointers }) : null;
-    this.#json = pointers.length > 0 || upstream.rules.some(readsBody) ? new AnswerBody([], mostParsedBytes) : null;
+    this.#json = pointers.length > 0 || upstream.rules.some(readsBody) ? new AnswerBody([], maxParsedBytes) : null;
     // A 407 may come from Sluice's own proxy. The sender knows that at the end.
     this.#isWithheld = head.status === 407 || causesRepeat(this.#meaningSoFar(), job, upstream);
     if (this.#isWithheld) return;
@@ -111,7 +111,7 @@ export class Relay implements BodyReader {
       this.#decoder ??= textDecoderOf(piece, contentTypeOf(this.#head));
       this.events.add(this.#decoder.decode(piece, { stream: true }));
     }
-    if (this.#bytes > mostParsedBytes || this.events?.findings !== undefined) this.#json = null;
+    if (this.#bytes > maxParsedBytes || this.events?.findings !== undefined) this.#json = null;
     this.#json?.add(piece);
     this.#context.queue.push(piece);
   }

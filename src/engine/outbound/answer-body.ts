@@ -4,7 +4,7 @@
  */
 import * as crypto from 'node:crypto';
 import { sha256 } from '../../system/sha256.ts';
-import { mostParsedBytes } from '../outcome/answer-json.ts';
+import { maxParsedBytes } from '../outcome/answer-json.ts';
 import { isEventStream } from '../outcome/event-stream.ts';
 import { excerptBytes, excerptOf, upToCharacter } from '../outcome/excerpt.ts';
 import { longestEscape, redactBytes, redactCutSecret } from './redact-secrets.ts';
@@ -47,7 +47,7 @@ export class AnswerBody {
   readonly #longestSecret: number;
   readonly #secrets: readonly string[];
   readonly #limit: number;
-  readonly #mostKept: number;
+  readonly #maxKept: number;
   readonly #contentType: string;
 
   /** @param secrets the result of `longEnough` @param limit how many bytes are kept at the most */
@@ -56,11 +56,11 @@ export class AnswerBody {
     this.#secrets = secrets;
     this.#limit = limit;
     this.#longestSecret = longestEscape * Buffer.byteLength(secrets[0] ?? '');
-    let needed = parsesBody ? Math.max(limit, mostParsedBytes) : limit;
+    let needed = parsesBody ? Math.max(limit, maxParsedBytes) : limit;
     // The last event can be an error.
     if (isEventStream(contentType)) needed = limit + droppedBytes;
     // Keep extra bytes, to detect a secret or a UTF-8 character that crosses the limit.
-    this.#mostKept = needed + Math.max(1, this.#longestSecret);
+    this.#maxKept = needed + Math.max(1, this.#longestSecret);
   }
 
   /** More is kept than the excerpt. */
@@ -70,8 +70,8 @@ export class AnswerBody {
 
   /** Returns false if the body exceeds the read limit. */
   add(chunk: Buffer): boolean {
-    const mostRead = this.#limit + droppedBytes;
-    const taken = this.#read + chunk.length > mostRead ? chunk.subarray(0, mostRead - this.#read) : chunk;
+    const maxRead = this.#limit + droppedBytes;
+    const taken = this.#read + chunk.length > maxRead ? chunk.subarray(0, maxRead - this.#read) : chunk;
     if (this.#first === null) this.#first = taken;
     else {
       this.#hash ??= crypto.createHash('sha256').update(this.#first);
@@ -79,7 +79,7 @@ export class AnswerBody {
       this.#redactStep();
     }
     this.#read += taken.length;
-    if (this.#keptBytes < this.#mostKept) this.#keep(taken.subarray(0, this.#mostKept - this.#keptBytes));
+    if (this.#keptBytes < this.#maxKept) this.#keep(taken.subarray(0, this.#maxKept - this.#keptBytes));
     return taken === chunk;
   }
 
@@ -96,7 +96,7 @@ export class AnswerBody {
     if (this.#keptBytes === 0) this.#kept = piece;
     else {
       if (length > this.#kept.length) {
-        const larger = Buffer.allocUnsafeSlow(Math.min(this.#mostKept, Math.max(length, 2 * this.#kept.length)));
+        const larger = Buffer.allocUnsafeSlow(Math.min(this.#maxKept, Math.max(length, 2 * this.#kept.length)));
         this.#kept.copy(larger, 0, 0, this.#keptBytes);
         this.#kept = larger;
       }

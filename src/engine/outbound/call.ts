@@ -167,7 +167,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
       return this.#room();
     };
     // Compression adds only a few bytes to content that it cannot shrink.
-    const limits = { mostCodedBytes: isPassedOn ? Infinity : 2 * (this.#keepBytes + droppedBytes), reserve };
+    const limits = { maxCodedBytes: isPassedOn ? Infinity : 2 * (this.#keepBytes + droppedBytes), reserve };
     try {
       for await (const piece of withoutCodings(this.#coded, codings, limits)) {
         if (this.#ended) return;

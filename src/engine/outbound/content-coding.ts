@@ -8,7 +8,7 @@ import { createBrotliDecompress, createGunzip, createInflate, createInflateRaw }
 
 const knownCodings: ReadonlySet<string> = new Set(['gzip', 'x-gzip', 'deflate', 'br']);
 /** Each coding needs a decoder with its own memory (CVE-2026-22036). curl has the same limit. */
-const mostCodings = 5;
+const maxCodings = 5;
 
 /** In the order of their removal. Other names are ignored, as browsers do, because some servers put a charset there. */
 export function codingsOf(header: string | string[]): string[] {
@@ -21,7 +21,7 @@ export function codingsOf(header: string | string[]): string[] {
 
 export interface DecodingLimits {
   /** The most bytes that one decoder takes. Empty blocks decode to nothing, so a limit on the result is not enough. */
-  readonly mostCodedBytes: number;
+  readonly maxCodedBytes: number;
   /** Resolves when a decoder may allocate so many bytes. */
   reserve(bytes: number): Promise<void>;
 }
@@ -32,8 +32,8 @@ export function withoutCodings(
   codings: readonly string[],
   limits: DecodingLimits,
 ): AsyncIterable<Buffer> {
-  if (codings.length > mostCodings) throw new Error(`it has ${codings.length} codings, the limit is ${mostCodings}`);
-  return codings.reduce((coded, coding) => decode(checked(coded, limits.mostCodedBytes), coding, limits), body);
+  if (codings.length > maxCodings) throw new Error(`it has ${codings.length} codings, the limit is ${maxCodings}`);
+  return codings.reduce((coded, coding) => decode(checked(coded, limits.maxCodedBytes), coding, limits), body);
 }
 
 async function* decode(coded: AsyncGenerator<Buffer>, coding: string, limits: DecodingLimits): AsyncGenerator<Buffer> {
@@ -52,12 +52,12 @@ async function* decode(coded: AsyncGenerator<Buffer>, coding: string, limits: De
 }
 
 /** Enforces the limit, and makes the first piece at least two bytes long, which `decoderOf` needs. */
-async function* checked(coded: AsyncIterable<Buffer>, mostBytes: number): AsyncGenerator<Buffer> {
+async function* checked(coded: AsyncIterable<Buffer>, maxBytes: number): AsyncGenerator<Buffer> {
   let bytes = 0;
   let lone: Buffer | null = null;
   for await (const piece of coded) {
     bytes += piece.length;
-    if (bytes > mostBytes) throw new Error(`it has more than ${mostBytes} coded bytes`);
+    if (bytes > maxBytes) throw new Error(`it has more than ${maxBytes} coded bytes`);
     if (bytes === 1) lone = piece;
     else {
       yield lone === null ? piece : Buffer.concat([lone, piece]);

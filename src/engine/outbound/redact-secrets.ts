@@ -104,12 +104,12 @@ function escapedPattern(secrets: readonly string[]): RegExp {
 }
 
 /** Later letters and digits must be unescaped, as encoders leave them. Otherwise a long token needs too large a pattern. */
-const mostEscapedLetters = 256;
+const maxEscapedLetters = 256;
 
 const htmlNames: Readonly<Record<string, string>> = { '&': 'amp', '<': 'lt', '>': 'gt', '"': 'quot', "'": 'apos' };
 
 function characterPattern(character: string, at: number): string {
-  if (at >= mostEscapedLetters && /\w/.test(character)) return character;
+  if (at >= maxEscapedLetters && /\w/.test(character)) return character;
   const anyCase = (letter: string) => `[${letter}${letter.toUpperCase()}]`;
   const ways = escapesOf(character).map((way) => way.replace(/[a-f]/g, anyCase).replace('\\', '\\\\'));
   return `(?:${ways.join('|')}|\\u${hexOf(character)})`;

@@ -37,7 +37,7 @@ const keepAliveTimeoutMs = 4_000;
 /** Routes of old certificates and definitions are closed after this time without a call. */
 const unusedMs = 60_000;
 /** Each account can have an origin of its own. Beyond this number, the oldest route without a call is closed. */
-export const mostRoutes = 1_000;
+export const maxRoutes = 1_000;
 
 export class Routes {
   readonly #options: RouteOptions;
@@ -59,7 +59,7 @@ export class Routes {
     if (route === undefined) {
       const context = tls === null ? undefined : secureContextOf(tls);
       if (typeof context === 'string') return `tls of the upstream cannot be used: ${context} (${invalidTlsCode})`;
-      if (this.#routes.size >= mostRoutes) this.#closeOldest();
+      if (this.#routes.size >= maxRoutes) this.#closeOldest();
       route = new Route(request, context, this.#options);
       this.#routes.set(key, route);
     }
@@ -77,7 +77,7 @@ export class Routes {
       if (route.calls > 0) continue;
       this.#routes.delete(key);
       void route.destroy();
-      if (this.#routes.size < mostRoutes) return;
+      if (this.#routes.size < maxRoutes) return;
     }
   }
 

@@ -69,7 +69,7 @@ function unsendableHeader({ headers }: OutboundRequest): string | null {
     if (!sendableNames.has(name)) {
       if (name !== 'host' && isConnectionHeader(name)) return `header ${name} belongs to the connection; remove it`;
       if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(name)) return `${JSON.stringify(name)} is not a header name`;
-      if (sendableNames.size < mostNames) sendableNames.add(name);
+      if (sendableNames.size < maxNames) sendableNames.add(name);
     }
     if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(headers[name]!))
       return `header ${name} has a value with characters that no header can hold`;
@@ -79,4 +79,4 @@ function unsendableHeader({ headers }: OutboundRequest): string | null {
 
 /** Nearly all calls have the same few names of headers. */
 const sendableNames = new Set<string>();
-const mostNames = 1000;
+const maxNames = 1000;

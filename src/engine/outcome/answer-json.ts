@@ -7,14 +7,14 @@ import { answerText, contentTypeOf } from './answer-text.ts';
 import type { UpstreamAnswer } from './outcome.ts';
 
 /** Parsing a longer answer could hold up the event loop for over 0.1 s. */
-export const mostParsedBytes = 1_048_576;
+export const maxParsedBytes = 1_048_576;
 
 const parsed = new WeakMap<Buffer, unknown>();
 
 /** undefined: the body is not JSON, or is too long. */
 export function answerJson(answer: Pick<UpstreamAnswer, 'headers' | 'body' | 'uncut'>): unknown {
   const { body, uncut = body } = answer;
-  if (uncut.length > mostParsedBytes) return undefined;
+  if (uncut.length > maxParsedBytes) return undefined;
   if (!parsed.has(uncut)) parsed.set(uncut, parseJson(answerText(uncut, contentTypeOf(answer))));
   return parsed.get(uncut);
 }

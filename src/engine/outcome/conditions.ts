@@ -5,15 +5,15 @@ import { storableTextSchema } from '../../system/storable-text.ts';
 import type { UpstreamAnswer } from './outcome.ts';
 
 /** More than any known API needs. */
-const mostConditions = 20;
+const maxConditions = 20;
 
 const status = z.union(
   [z.number().int().min(100).max(599), z.string().regex(/^[1-5]xx$/)],
   'must be a status such as 429, or a class such as "5xx"',
 );
 const wanted = storableTextSchema.max(1000);
-const few = (conditions: object) => Object.keys(conditions).length <= mostConditions;
-const tooMany = `must have at most ${mostConditions} members`;
+const few = (conditions: object) => Object.keys(conditions).length <= maxConditions;
+const tooMany = `must have at most ${maxConditions} members`;
 
 const emptiness = z.strictObject({
   empty: z.boolean().describe('Whether the value is missing, null, `""`, `[]` or `{}`'),

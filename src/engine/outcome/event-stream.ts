@@ -4,7 +4,7 @@
  * also reads an event without data, a last event without its empty line, and JSON without `data:`, because each can be the error.
  */
 import { parseJson, valueAt } from '../../system/json/json-pointer.ts';
-import { mostParsedBytes } from './answer-json.ts';
+import { maxParsedBytes } from './answer-json.ts';
 import { answerTextPieces, contentTypeOf } from './answer-text.ts';
 import { isEmpty } from './conditions.ts';
 import type { StreamFindings, UpstreamAnswer } from './outcome.ts';
@@ -70,7 +70,7 @@ export class EventSearch {
     this.hasLastEvent ||= data === '[DONE]' || lastEvents.has(type);
     // Most events lack the word, and need not be parsed for it.
     const mayHaveError = this.#errorData === null && (type === '' || type === 'message') && data.includes('"error"');
-    const json = (this.#parses || mayHaveError) && data.length <= mostParsedBytes ? parseJson(data) : undefined;
+    const json = (this.#parses || mayHaveError) && data.length <= maxParsedBytes ? parseJson(data) : undefined;
     if (type === 'error' || (mayHaveError && isError(valueAt(json, '/error')))) this.#errorData ??= data;
     if (json === undefined) return;
     for (const [at, rule] of this.#wanted.rules.entries()) {
@@ -146,5 +146,5 @@ class EventParser {
 
 /** A text stops growing when it is too long to be parsed. */
 function extend(text: string, more: string): string {
-  return text.length > mostParsedBytes + 'data: '.length ? text : text + more;
+  return text.length > maxParsedBytes + 'data: '.length ? text : text + more;
 }

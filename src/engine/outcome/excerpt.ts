@@ -6,15 +6,15 @@ import { answerText } from './answer-text.ts';
 export const excerptBytes = 64 * 1024;
 
 /** @param bytes the body, or at least its first `most` + 1 bytes */
-export function excerptOf(bytes: Buffer, contentType: string, most = excerptBytes): string {
-  return withoutNul(answerText(upToCharacter(bytes, most), contentType));
+export function excerptOf(bytes: Buffer, contentType: string, max = excerptBytes): string {
+  return withoutNul(answerText(upToCharacter(bytes, max), contentType));
 }
 
 /** The first `most` bytes, or up to 3 less where a UTF-8 sequence (at most 4 bytes) would be cut in two. */
-export function upToCharacter(bytes: Buffer, most: number): Buffer {
-  if (bytes.length <= most) return bytes;
-  for (let at = most; at > most - 4 && at >= 0; at -= 1) {
+export function upToCharacter(bytes: Buffer, max: number): Buffer {
+  if (bytes.length <= max) return bytes;
+  for (let at = max; at > max - 4 && at >= 0; at -= 1) {
     if (((bytes[at] ?? 0) & 0xc0) !== 0x80) return bytes.subarray(0, at);
   }
-  return bytes.subarray(0, most);
+  return bytes.subarray(0, max);
 }

@@ -3,7 +3,7 @@
  * and because a response that meets it can still be suspect.
  */
 import { parseJson } from '../../system/json/json-pointer.ts';
-import { answerJson, mostParsedBytes } from './answer-json.ts';
+import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
 import { matchesBody } from './conditions.ts';
 import { searchEvents } from './event-stream.ts';
@@ -34,7 +34,7 @@ export function unmetExpectation(
 function lackOfBody(answer: UpstreamAnswer, pointers: readonly string[]): string | null {
   const { body } = answer;
   // A run has its process to itself, so it can take the time for a long body.
-  const json = body.length > mostParsedBytes ? parseJson(answerText(body, contentTypeOf(answer))) : answerJson(answer);
+  const json = body.length > maxParsedBytes ? parseJson(answerText(body, contentTypeOf(answer))) : answerJson(answer);
   if (json === undefined) return `${pointers[0]} is expected, but the answer is not JSON`;
   const empty = pointers.find((pointer) => matchesBody({ [pointer]: { empty: true } }, json));
   return empty === undefined ? null : `${empty} is empty`;

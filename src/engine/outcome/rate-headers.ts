@@ -56,7 +56,7 @@ export function costsByUnit(job: Pick<ClaimedJob, 'cost' | 'costs' | 'settleFrom
 }
 
 /** More than any fleet has slots for. */
-const mostCalls = 2_147_483_647;
+const maxCalls = 2_147_483_647;
 
 /** `auto` guesses what a header means. If the reset is over an hour away, one call asks again after five minutes. */
 const longestGuessMs = 3_660_000;
@@ -72,13 +72,13 @@ export function readQuota(form: RateHeaderForm, headers: Headers, context: Conte
   const waitMs = (resetMs: number) => Math.min(isGuess(resetMs) ? askAgainMs : resetMs, capMs);
   const quotas: QuotaLeft[] = [];
   const tokens: NonNullable<QuotaLeft['tokens']>[number][] = [];
-  let requests = mostCalls;
+  let requests = maxCalls;
   for (const { unit, remaining, size, reset, header } of readers[form](headers, fromMs)) {
     // A bucket that has room may say that there is nothing to wait for.
     if (remaining === null || reset === null || reset.resetMs + callMs < (remaining < 1 ? 1 : 0)) continue;
     // Zero in every header states no quota. It would let only one call run at a time.
     if (size === 0 && reset.resetMs <= 0) continue;
-    const calls = (amount: number) => Math.min(Math.max(1, Math.floor(amount / perCall[unit])), mostCalls);
+    const calls = (amount: number) => Math.min(Math.max(1, Math.floor(amount / perCall[unit])), maxCalls);
     const left = Math.floor(remaining);
     quotas.push({ calls: left === 0 ? 0 : calls(left), size: size === null ? null : calls(size), ...reset, header });
     if (unit === 'calls' || (unit === 'output' && limits.output === undefined)) requests = Math.min(requests, left);

@@ -3,7 +3,7 @@
  * "absent" doubles one, so every doubt makes the response unclear. `reconcile.ts` decides what follows for the job.
  */
 import type { Reconcile } from '../definitions/definitions.ts';
-import { answerJson, mostParsedBytes } from './answer-json.ts';
+import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { type Conditions, matchesBody, matchesHeaders, matchesStatus } from './conditions.ts';
 import type { UpstreamAnswer } from './outcome.ts';
 
@@ -63,7 +63,7 @@ function doubtAboutBody(answer: UpstreamAnswer): Finding | null {
     return { verdict: 'unclear', why };
   }
   const brokeOff =
-    json === undefined && answer.ended === false && (answer.uncut ?? answer.body).length < mostParsedBytes;
+    json === undefined && answer.ended === false && (answer.uncut ?? answer.body).length < maxParsedBytes;
   return brokeOff ? { verdict: 'unclear', why: ', but its body broke off' } : null;
 }
 

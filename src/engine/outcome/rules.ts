@@ -15,13 +15,13 @@ export const meanings = ['success', 'fail', 'retry', 'throttle', 'stop', 'hold']
 export type Meaning = (typeof meanings)[number];
 
 /** More than any known API needs. Each call is compared with all of them. */
-const mostRules = 50;
+const maxRules = 50;
 /** 31 days. */
 const longestWaitSeconds = 2_678_400;
 /** The wait is stored with the cooldown. A date or a useful number has fewer characters. */
 const longestWait = 100;
 /** A pointer with `*` can find any number of waits. */
-const mostWaits = 20;
+const maxWaits = 20;
 
 export const ruleSchema = z.strictObject({
   ...conditionsSchema.shape,
@@ -50,7 +50,7 @@ export const ruleSchema = z.strictObject({
     .describe('Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used'),
 });
 
-export const rulesSchema = z.array(ruleSchema).max(mostRules);
+export const rulesSchema = z.array(ruleSchema).max(maxRules);
 export type Rule = z.output<typeof ruleSchema>;
 
 export interface Ruling {
@@ -106,7 +106,7 @@ function waitsOf({ retry_after, retry_after_ms }: Rule, json: unknown): string[]
 
 /** @param wait a number, or a pointer into `json` */
 function findWaits(wait: Rule['retry_after'], json: unknown): Array<string | number> {
-  return (typeof wait === 'string' ? valuesAt(json, wait) : [wait]).filter(isWait).slice(0, mostWaits);
+  return (typeof wait === 'string' ? valuesAt(json, wait) : [wait]).filter(isWait).slice(0, maxWaits);
 }
 
 function isWait(value: unknown): value is string | number {

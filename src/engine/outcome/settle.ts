@@ -80,7 +80,7 @@ export interface Settlement {
 const longestConflictMs = 600_000;
 
 /** With the default `cap_ms`, the job waits ten minutes for an operator. */
-const mostCallsWithoutSecret = 20;
+const maxCallsWithoutSecret = 20;
 
 /** What a decision needs of a job. */
 export type SettledJob = Ledger &
@@ -374,12 +374,12 @@ function backoff(job: SettledJob, upstream: Upstream, context: SettleContext): n
 }
 
 /**
- * Another replica may have the secret, so the job waits, and spends no attempt. It is held after `mostCallsWithoutSecret`
+ * Another replica may have the secret, so the job waits, and spends no attempt. It is held after `maxCallsWithoutSecret`
  * calls, so that its list of attempts does not grow for ever.
  */
 function waitForSecret(job: SettledJob, upstream: Upstream, error: string): Settlement {
   const next: Next =
-    job.calls + 1 >= mostCallsWithoutSecret
+    job.calls + 1 >= maxCallsWithoutSecret
       ? { kind: 'held', reason: missingSecretCode }
       : { kind: 'scheduled', delayMs: upstream.retry.cap_ms, reason: missingSecretCode };
   return { ...withoutAnswer(job, 'not_sent', error), charge: 'none', next };

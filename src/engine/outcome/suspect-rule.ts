@@ -23,7 +23,7 @@ const filled = { empty: false };
 const longestName = 64;
 /** The cause of an error is named early in its message. */
 const searchedCharacters = 200;
-const mostDetails = 100;
+const maxDetails = 100;
 const codeNames = names('(?:err(?:or)?_|status_)?(?:code|type|status|name)|cod|errno|reason|errors?|result');
 const waitNames = names('retry_(?:after|in)(?:_seconds)?');
 const remarkNames = names('warnings?|messages?|notices?|links');
@@ -113,13 +113,13 @@ function hasContent(value: unknown): boolean {
 function detailsOf(signs: readonly Sign[]): Detail[] {
   const details: Detail[] = [];
   const add = (value: unknown, path: Path, levels: number): void => {
-    if (value === null || details.length === mostDetails) return;
+    if (value === null || details.length === maxDetails) return;
     if (typeof value !== 'object')
       details.push({ path, name: String(path.findLast((key) => typeof key === 'string')), value });
     else if (levels === 0) return;
     else if (Array.isArray(value)) add(value[0] ?? null, [...path, 0], levels - 1);
     else
-      for (const [name, inner] of Object.entries(value).slice(0, mostDetails)) add(inner, [...path, name], levels - 1);
+      for (const [name, inner] of Object.entries(value).slice(0, maxDetails)) add(inner, [...path, name], levels - 1);
   };
   // Other results of a bulk call have other errors.
   const first = signs[0]!;

@@ -22,9 +22,9 @@ export interface Sign {
 /** The error of one response in a batch is about five levels deep. */
 const deepest = 6;
 /** Enough for 2,000 results of a bulk call, and searched in a few milliseconds. */
-const mostMembers = 30_000;
+const maxMembers = 30_000;
 /** The first sign decides. The others only add words, or show that the call had parts. */
-const mostSigns = 10;
+const maxSigns = 10;
 
 /** What a user has stored or sent, or a list of records. */
 const contentNames = names(
@@ -59,7 +59,7 @@ export function findSigns(json: unknown): Sign[] {
   const signs: Sign[] = [];
   const places: Place[] =
     typeof json === 'object' && json !== null ? [{ value: json, path: [], inThing: false, isOneOfMany: false }] : [];
-  let left = mostMembers;
+  let left = maxMembers;
   // The list grows during the loop.
   for (const place of places) {
     const { value, path } = place;
@@ -70,7 +70,7 @@ export function findSigns(json: unknown): Sign[] {
     left -= keys.length;
     if (own === null) continue;
     signs.push(...own.signs);
-    if (signs.length >= mostSigns) break;
+    if (signs.length >= maxSigns) break;
     if (path.length === deepest) continue;
     const isOneOfMany = place.isOneOfMany || (path.length === 1 && path[0] === 'data' && keys.length > 1);
     for (const key of keys) {

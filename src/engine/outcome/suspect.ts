@@ -3,7 +3,7 @@
  * no outcome. Most responses are only scanned, and never parsed.
  * `suspect-forms.ts` has the forms, `suspect-signs.ts` tells errors from data, and `suspect-rule.ts` proposes the rule.
  */
-import { answerJson, mostParsedBytes } from './answer-json.ts';
+import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
 import type { UpstreamAnswer } from './outcome.ts';
 import type { Rule } from './rules.ts';
@@ -47,7 +47,7 @@ export function findSuspect(answer: Judged): Suspect | null {
 export function mayBeSuspect(answer: Judged): boolean {
   const { status, body, uncut = body } = answer;
   // If no byte of the body is kept, its words must not be stored either.
-  if (status < 200 || status > 299 || body.length === 0 || uncut.length > mostParsedBytes) return false;
+  if (status < 200 || status > 299 || body.length === 0 || uncut.length > maxParsedBytes) return false;
   // The forms are ASCII, and Latin-1 is the fastest to decode. In UTF-16, the second byte is 0.
   if ((uncut[0] === 0x7b || uncut[0] === 0x5b) && uncut[1] !== 0) return hasErrorForm(uncut.toString('latin1'));
   const type = contentTypeOf(answer);

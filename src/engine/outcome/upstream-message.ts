@@ -7,7 +7,7 @@ import { locationOf, mayFollowEffect, unknownRedirectMessage } from './redirect.
 /** Where APIs put it, the most specific place first. */
 const places = ['/error/message', '/message', '/error', '/detail', '/title'] as const;
 /** The length of the message if the response has none of these members, and no title. */
-const mostCharacters = 200;
+const maxCharacters = 200;
 /** The message is stored with the attempt and compared with messages of other jobs. */
 const longestMessage = 2_000;
 
@@ -37,7 +37,7 @@ export function upstreamMessage(excerpt: string | null): string | null {
     if (typeof value === 'string' && value.trim() !== '') return firstCharacters(value, longestMessage);
   }
   const title = titleOf(excerpt);
-  return title === '' ? firstCharacters(excerpt, mostCharacters) : firstCharacters(title, longestMessage);
+  return title === '' ? firstCharacters(excerpt, maxCharacters) : firstCharacters(title, longestMessage);
 }
 
 /** Empty: the text is no HTML page, or has no title. */
@@ -61,11 +61,11 @@ function characterOf(reference: string, name: string): string {
 }
 
 /** Replaces NUL and lone surrogates, which JSON escapes can produce and PostgreSQL cannot store. */
-export function firstCharacters(text: string, most: number): string {
+export function firstCharacters(text: string, max: number): string {
   // Two code units make up one character at most.
-  return Array.from(text.slice(0, 2 * most), (character) =>
+  return Array.from(text.slice(0, 2 * max), (character) =>
     /[\0\p{Surrogate}]/u.test(character) ? '\ufffd' : character,
   )
-    .slice(0, most)
+    .slice(0, max)
     .join('');
 }

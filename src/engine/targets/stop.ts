@@ -16,7 +16,7 @@ const quietMs = 60_000;
 /** … unless this many tries in a row are refused too. */
 const triesOfOldToken = 3;
 /** A claim reads past these jobs to find one that was never refused. */
-const mostSuspects = 512;
+const maxSuspects = 512;
 
 /** The stop after a refusal. null: the lane stays open. */
 export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop | null {
@@ -109,7 +109,7 @@ function resumed(stop: Stop | null, call: Call, at: number): Stop {
 }
 
 function suspectsAfter(stop: Stop | null, { jobId }: Call): string[] {
-  return [...new Set([...(stop?.suspects ?? []), ...(stop?.refused ?? []), jobId])].slice(-mostSuspects);
+  return [...new Set([...(stop?.suspects ?? []), ...(stop?.refused ?? []), jobId])].slice(-maxSuspects);
 }
 
 function evidenceOf({ jobId, row }: Call): Pick<Stop, 'job_id' | 'status' | 'message'> {

@@ -21,8 +21,8 @@ interface Given {
   readonly refresh_token: string;
 }
 
-const mostClients = 8;
-const mostReplaced = 100;
+const maxClients = 8;
+const maxReplaced = 100;
 
 export function refreshTokenToSend(grants: Grants, given: Given): string {
   return grantOf(grants, given)?.newest ?? given.refresh_token;
@@ -36,9 +36,9 @@ export function refreshTokensIn(text: string): string[] {
 /** The grants after the provider has replaced the token that was sent. */
 export function withRotated(grants: Grants, given: Given, newest: string): Grants {
   const earlier = grantOf(grants, given) ?? grants.find(({ clientId }) => clientId === given.client_id);
-  const replaced = [...new Set([digestOf(given), ...(earlier?.replaced ?? [])])].slice(0, mostReplaced);
+  const replaced = [...new Set([digestOf(given), ...(earlier?.replaced ?? [])])].slice(0, maxReplaced);
   const others = grants.filter((grant) => grant !== earlier);
-  return [{ clientId: given.client_id, replaced, newest }, ...others].slice(0, mostClients);
+  return [{ clientId: given.client_id, replaced, newest }, ...others].slice(0, maxClients);
 }
 
 function grantOf(grants: Grants, given: Given): Grant | undefined {

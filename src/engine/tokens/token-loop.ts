@@ -15,7 +15,7 @@ import { endFetch, type FetchEnd, leaseTokens, type TokenLease } from './token-s
 const pollMs = 5_000;
 /** The pause if another transaction holds a wanted token. */
 const busyMs = 20;
-const mostFetches = 64;
+const maxFetches = 64;
 /** So that a token endpoint that hangs leaves room for other upstreams. */
 const ofOneUpstream = 16;
 /** Well below the time that sql/token.sql gives the holder of an expired lease. */
@@ -68,15 +68,15 @@ export class TokenLoop {
   /** Returns how long to pause. */
   async #startWanted(): Promise<number> {
     const { database, clock, logger } = this.#options;
-    const most = mostFetches - this.#fetches.size;
-    if (most === 0) return pollMs;
+    const max = maxFetches - this.#fetches.size;
+    if (max === 0) return pollMs;
     const busy: Record<string, number> = Object.create(null);
     for (const upstream of this.#fetches.values()) busy[upstream] = (busy[upstream] ?? 0) + 1;
     const [startedAtMs, startedWallMs] = [clock.monotonicMs(), clock.wallMs()];
     // The monotonic clock stops while a machine is suspended.
     const elapsedMs = () => Math.max(clock.monotonicMs() - startedAtMs, clock.wallMs() - startedWallMs);
     try {
-      const { leases, nextInMs } = await leaseTokens(database, { most, ofOneUpstream, busy });
+      const { leases, nextInMs } = await leaseTokens(database, { max, ofOneUpstream, busy });
       for (const lease of leases) {
         this.#callsEndAtMs = Math.max(this.#callsEndAtMs, startedAtMs + lease.timeoutMs);
         const fetch: Promise<void> = this.#fetch(lease, elapsedMs).finally(() => {

@@ -7,7 +7,7 @@ import { expandTls, type OutboundRequest } from '../outbound/outbound-request.ts
 import { userAgent } from '../outbound/user-agent.ts';
 
 /** Several times the size of three large JWTs. */
-const mostResponseBytes = 256 * 1024;
+const maxResponseBytes = 256 * 1024;
 
 const grantTypes: Readonly<Record<OAuthCredentials['type'], string>> = {
   oauth2_client_credentials: 'client_credentials',
@@ -56,7 +56,7 @@ export function buildTokenRequest(
     timeoutMs,
     idleTimeoutMs: null,
     connectTimeoutMs: upstream.connect_timeout_ms,
-    keepBytes: mostResponseBytes,
+    keepBytes: maxResponseBytes,
     allowPrivateAddresses: upstream.allow_private_addresses,
     tls,
     proxy: upstream.proxy,

@@ -42,16 +42,16 @@ export type FetchEnd = (
 ) & { readonly newGrants?: string };
 
 export interface Room {
-  readonly most: number;
+  readonly max: number;
   readonly ofOneUpstream: number;
   /** The fetches that this worker has in progress, by upstream. */
   readonly busy: Readonly<Record<string, number>>;
 }
 
-export async function leaseTokens(database: Database, { most, ofOneUpstream, busy }: Room): Promise<TokenLeases> {
+export async function leaseTokens(database: Database, { max, ofOneUpstream, busy }: Room): Promise<TokenLeases> {
   const [row] = await database.query<{ result: TokenLeases }>(
     `select ${fn}.lease_tokens($1::uuid, $2::int, $3::int, $4::jsonb) as result`,
-    [newId(), most, ofOneUpstream, JSON.stringify(busy)],
+    [newId(), max, ofOneUpstream, JSON.stringify(busy)],
     'lease-tokens',
   );
   return row!.result;

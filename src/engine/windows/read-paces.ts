@@ -8,7 +8,7 @@ import { fn } from '../../db/functions.ts';
 import type { PaceRate } from './pace-in-force.ts';
 
 /** For each upstream. */
-const mostShown = 1_000;
+const maxShown = 1_000;
 
 export interface UpstreamPace extends PaceRate {
   readonly upstream: string;
@@ -29,6 +29,6 @@ export function readUpstreamPaces(database: Database, upstreams: readonly string
       cross join lateral (
         select * from ${fn}.paces_in_force(clock.now) x
          where x.upstream = u.name collate "C" order by x.partition_key collate "C" limit $2) p`,
-    [upstreams, mostShown],
+    [upstreams, maxShown],
   );
 }

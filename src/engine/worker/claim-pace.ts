@@ -10,9 +10,9 @@ const longestClaimMs = 5_000;
 /** Permits follow the 80th percentile of the recent claims. Longer permits would leave quota unused. */
 const recentClaims = 15;
 /** Permits grow by a factor after a claim whose permits expired, and shrink again after each other claim. */
-const stretch = { growth: 1.5, decay: 0.95, most: longestClaimMs / marginMs };
+const stretch = { growth: 1.5, decay: 0.95, max: longestClaimMs / marginMs };
 /** Jobs that a process holds beyond its slots. */
-export const mostPrefetched = 1_024;
+export const maxPrefetched = 1_024;
 /**
  * The fixed cost of a claim counts only at thousands of calls per second. So jobs that are cheap to prefetch wait longer
  * with growing speed: this many milliseconds for each thousand, up to a limit.
@@ -59,7 +59,7 @@ export class ClaimPace {
     this.#recentMs = [Math.min(longestClaimMs, tookMs), ...this.#recentMs].slice(0, recentClaims);
     this.#claimMs = this.#recentMs.toSorted((a, b) => b - a)[Math.floor(this.#recentMs.length / 5)]!;
     const factor = this.#expired ? stretch.growth : stretch.decay;
-    this.#stretch = Math.min(stretch.most, Math.max(1, this.#stretch * factor));
+    this.#stretch = Math.min(stretch.max, Math.max(1, this.#stretch * factor));
     this.#expired = false;
   }
 
@@ -116,7 +116,7 @@ export class ClaimPace {
     }
     if (group.untilPrefetch > 0) return 0;
     const waitMs = (this.#claimMs + marginMs) * (isCheap(group) ? 2 : 1) + extraWaitMs(group);
-    return Math.floor(Math.min(mostPrefetched / this.#groups.size, group.speed * waitMs));
+    return Math.floor(Math.min(maxPrefetched / this.#groups.size, group.speed * waitMs));
   }
 
   /** The time without a call does not count: with a distant database, calls end in bursts. */

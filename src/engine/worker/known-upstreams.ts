@@ -7,7 +7,7 @@ import { withFuseRules } from '../definitions/fuse.ts';
 import type { TermsByUpstream } from '../definitions/run-terms.ts';
 
 /** If there are more, all are parsed again. */
-const mostKept = 1_000;
+const maxKept = 1_000;
 
 export class KnownUpstreams {
   readonly #kept = new Map<string, { readonly updatedAt: number; readonly upstream: Upstream }>();
@@ -31,7 +31,7 @@ export class KnownUpstreams {
     // Fields of another version of the service are left out, and those that are missing get their defaults.
     const parsed = withFuseRules(schemas.upstreams.strip().parse(definition) as Upstream);
     const upstream = this.#mayIgnoreKeys ? { ...parsed, mayIgnoreKeys: true, ...this.#runTerms?.get(name) } : parsed;
-    if (this.#kept.size >= mostKept) this.#kept.clear();
+    if (this.#kept.size >= maxKept) this.#kept.clear();
     this.#kept.set(name, { updatedAt, upstream });
     return upstream;
   }

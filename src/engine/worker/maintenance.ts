@@ -18,20 +18,20 @@ import { newSweepCursor, type SweepCursor, sweepStalls } from '../sweep.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
 import { keepSweeping } from './sweep-loop.ts';
 
-const mostOrphans = 500;
-const mostWorkers = 50;
+const maxOrphans = 500;
+const maxWorkers = 50;
 /** A job of a dead worker waits for the rest of the lease and for this time. */
 const intervalMs = 1_000;
 /** Every this many rounds, look for jobs whose worker has no row any more. This reads all running jobs. */
 const roundsPerWholeLook = 20;
 /** Every this many rounds, look for lost wake-ups. The sweep locks windows as a claim does, so it checks few lanes at once. */
 const roundsPerStallSweep = 5;
-const mostCheckedForStalls = 100;
+const maxCheckedForStalls = 100;
 
 /** What features do beside the calls (src/features/chores.ts). The first two return how many batches they have handled. */
 export interface Chores {
   storeCallbacks(database: Database, logger: Logger): Promise<number>;
-  closeSilentStreams(database: Database, most: number): Promise<number>;
+  closeSilentStreams(database: Database, max: number): Promise<number>;
   /** Runs until `signal` aborts. */
   retain(options: MaintenanceOptions & { readonly workerId: string }, signal: AbortSignal): Promise<void>;
 }
@@ -60,7 +60,7 @@ async function runRounds(options: MaintenanceOptions, signal: AbortSignal): Prom
     try {
       await noteSynchronous(database);
       const reaped = await reap(options, round % roundsPerWholeLook === 1);
-      const workers = await sweepWorkers(database, mostWorkers);
+      const workers = await sweepWorkers(database, maxWorkers);
       if (reaped > 0) {
         logger.info({ reaped, workers }, 'jobs of workers that died were taken back');
         notifyWorkers?.();
@@ -94,7 +94,7 @@ async function wakeStalled(
   { database, logger, journal, notifyWorkers }: MaintenanceOptions,
   cursor: SweepCursor,
 ): Promise<void> {
-  const stalls = await sweepStalls(database, cursor, mostCheckedForStalls);
+  const stalls = await sweepStalls(database, cursor, maxCheckedForStalls);
   if (stalls === 0) return;
   logger.warn({ stalls }, 'jobs waited although they could start; they were woken');
   journal?.stallsFound(stalls);
@@ -109,7 +109,7 @@ export async function reap(
   { database, clock, journal, mayIgnoreKeys }: Omit<MaintenanceOptions, 'chores' | 'logger'>,
   whole: boolean,
 ): Promise<number> {
-  const orphans = await findOrphanedJobs(database, mostOrphans, whole);
+  const orphans = await findOrphanedJobs(database, maxOrphans, whole);
   const upstreams = new KnownUpstreams(mayIgnoreKeys).read(orphans.map(({ stored }) => stored));
   const byWorker = new Map<string, SettleRow[]>();
   for (const job of orphans) {

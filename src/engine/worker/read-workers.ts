@@ -19,7 +19,7 @@ export interface BucketLevel {
 export type LiveWorker = Awaited<ReturnType<typeof readWorkers>>[number];
 
 /** The jobs of one worker, those that run longest first. Usual settings have fewer slots. */
-const mostShown = 200;
+const maxShown = 200;
 
 /** At most `limit` workers by id, after `after` (null: from the first). Ids ascend with the start of the workers. */
 export async function readWorkers(database: Database, after: string | null, limit: number) {
@@ -62,6 +62,6 @@ async function readRunningJobs(database: Database, workerIds: readonly string[])
     .select({ workerId: r.workerId, count: r.count, job })
     .from(r)
     .innerJoin(jobs, eq(jobs.id, r.jobId))
-    .where(lte(r.position, mostShown))
+    .where(lte(r.position, maxShown))
     .orderBy(r.workerId, r.position);
 }

@@ -5,7 +5,7 @@ import type { ClaimedJob } from '../job.ts';
 import type { SettleRow } from '../settle-row.ts';
 
 /** A success matters for some seconds, and few targets have one in that time. */
-const mostTargets = 10_000;
+const maxTargets = 10_000;
 
 /** Names the target of a job, as `fn.route_of` finds it. @param partitioned groups under a limit by partition */
 export function targetOf(job: ClaimedJob, upstream: Upstream | undefined, partitioned: readonly number[]): string {
@@ -29,7 +29,7 @@ export class SeenResponses {
   note(lease: string, target: string, row: SettleRow): SettleRow {
     if (row.next.kind === 'stopped') this.#stops.set(lease, { laneId: row.laneId!, writtenAtMs: Infinity });
     if (row.outcome === 'success') {
-      if (this.#acceptedAtMs.size >= mostTargets) this.#acceptedAtMs.clear();
+      if (this.#acceptedAtMs.size >= maxTargets) this.#acceptedAtMs.clear();
       this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
     }
     const acceptedAtMs = row.ifRefused === null ? undefined : this.#acceptedAtMs.get(target);

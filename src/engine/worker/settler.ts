@@ -16,9 +16,9 @@ import type { Reaction } from '../targets/controller.ts';
 import type { AnswerMemory } from './answer-memory.ts';
 
 /** Outcomes in one write. */
-const mostRows = 500;
+const maxRows = 500;
 /** Bodies in one write, in bytes, unless a single one is longer. */
-const mostBodyBytes = 8_388_608;
+const maxBodyBytes = 8_388_608;
 /**
  * The pause after a write of many outcomes. A few large writes are cheaper than many small ones, and the slower the
  * database is, the larger they become.
@@ -245,7 +245,7 @@ function rowsOfWrite(rows: readonly SettleRow[]): number {
   let bytes = 0;
   const tooMany = rows.findIndex((row, at) => {
     bytes += bodyBytes(row);
-    return at === mostRows || (at > 0 && bytes > mostBodyBytes);
+    return at === maxRows || (at > 0 && bytes > maxBodyBytes);
   });
   return tooMany === -1 ? rows.length : tooMany;
 }

@@ -16,7 +16,7 @@ const slowFactor = 8;
 const periodMs = 15_000;
 /** The use of slots is an average over about this time. */
 const averageMs = 2_000;
-const mostCountedLanes = 10_000;
+const maxCountedLanes = 10_000;
 
 interface Period {
   readonly beganMs: number;
@@ -67,7 +67,7 @@ export class SlotShares {
     const isSlow = ms >= slowFromMs(use);
     if (!isSlow) use.fastSlots += ms / averageMs;
     const lanes = isSlow ? period.slowLanes : period.fastLanes;
-    if (lanes.size < mostCountedLanes) lanes.add(laneId);
+    if (lanes.size < maxCountedLanes) lanes.add(laneId);
   }
 
   /** @param prefetching groups whose jobs the worker prefetches */

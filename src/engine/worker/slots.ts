@@ -21,7 +21,7 @@ export interface SlotsOptions<Job> {
 interface Group<Job> {
   calls: number;
   /** How many calls it may have at once, by the last claim with jobs of the group. */
-  most: number;
+  max: number;
   /** These jobs need only a slot. */
   waiting: Job[];
   /** These jobs need a release first. */
@@ -51,9 +51,9 @@ export class Slots<Job> {
 
   /** The groups with jobs: how many slots they use, and how many of their jobs wait. */
   get groups(): { groupId: number; slots: number; waiting: number }[] {
-    return [...this.#groups].map(([groupId, { calls, most, waiting: ready, later }]) => {
+    return [...this.#groups].map(([groupId, { calls, max, waiting: ready, later }]) => {
       const waiting = ready.length + later.length;
-      return { groupId, slots: Math.max(calls, Math.min(most, calls + waiting)), waiting };
+      return { groupId, slots: Math.max(calls, Math.min(max, calls + waiting)), waiting };
     });
   }
 
@@ -95,8 +95,8 @@ export class Slots<Job> {
 
   #groupOf(job: Job): Group<Job> {
     const { groupId, groupSlots } = this.#options.groupOf(job);
-    const group = this.#groups.get(groupId) ?? { calls: 0, most: 0, waiting: [], later: [] };
-    group.most = groupSlots;
+    const group = this.#groups.get(groupId) ?? { calls: 0, max: 0, waiting: [], later: [] };
+    group.max = groupSlots;
     this.#groups.set(groupId, group);
     return group;
   }
@@ -116,7 +116,7 @@ export class Slots<Job> {
   /** Starts jobs while slots are free, and removes groups without jobs. */
   #fill(): void {
     for (const [id, group] of this.#groups) {
-      while (this.#calls < this.#options.size && group.calls < group.most && group.waiting.length > 0) {
+      while (this.#calls < this.#options.size && group.calls < group.max && group.waiting.length > 0) {
         group.calls += 1;
         this.#calls += 1;
         this.#options.start(group.waiting.shift()!);

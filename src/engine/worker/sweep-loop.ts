@@ -10,7 +10,7 @@ import { sweepClaimsAhead } from '../leases.ts';
 import { newSweepCursor, sweepLanes, sweepStops, sweepTargets, sweepWindows } from '../sweep.ts';
 
 /** The rows of one step, which takes some tens of milliseconds. */
-const most = 1_000;
+const max = 1_000;
 const usualPauseMs = 30_000;
 /** A sweep also reads the rows that are in use. If there are many, this takes at most this share of the time. */
 const searchShare = 0.02;
@@ -21,7 +21,7 @@ export interface SweepOptions {
   readonly database: Database;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly chores: { closeSilentStreams(database: Database, most: number): Promise<number> };
+  readonly chores: { closeSilentStreams(database: Database, max: number): Promise<number> };
 }
 
 interface Task {
@@ -53,7 +53,7 @@ async function sweep(options: SweepOptions, signal: AbortSignal): Promise<number
         const deleted = await task.step();
         const tookMs = clock.monotonicMs() - sinceMs;
         swept[name] = (swept[name] ?? 0) + deleted;
-        hasMore = task.hasMore?.() ?? deleted >= most;
+        hasMore = task.hasMore?.() ?? deleted >= max;
         // A small table on a distant server must not make sweeps rare.
         if (deleted === 0 && hasMore) searchMs += tookMs;
         if (hasMore) await clock.sleep(tookMs, signal);
@@ -70,13 +70,13 @@ function tasksOf({ database, chores }: SweepOptions): Record<string, Task> {
   const cursor = newSweepCursor();
   return {
     lanes: {
-      step: () => sweepLanes(database, cursor, { idleSeconds: idleLaneSeconds, most }),
+      step: () => sweepLanes(database, cursor, { idleSeconds: idleLaneSeconds, max }),
       hasMore: () => cursor.laneId !== 0,
     },
-    stops: { step: () => sweepStops(database, most) },
-    windows: { step: () => sweepWindows(database, cursor, { most }), hasMore: () => cursor.window.limit !== '' },
-    claims_ahead: { step: () => sweepClaimsAhead(database, most) },
-    targets: { step: () => sweepTargets(database, most) },
-    streams: { step: () => chores.closeSilentStreams(database, most) },
+    stops: { step: () => sweepStops(database, max) },
+    windows: { step: () => sweepWindows(database, cursor, { max }), hasMore: () => cursor.window.limit !== '' },
+    claims_ahead: { step: () => sweepClaimsAhead(database, max) },
+    targets: { step: () => sweepTargets(database, max) },
+    streams: { step: () => chores.closeSilentStreams(database, max) },
   };
 }

@@ -3,7 +3,7 @@
  * outcomes. It starts a call only while the permit and the lease are valid. It decides nothing about jobs.
  *
  * What a crash leaves in doubt is bounded. A job that is unsafe to repeat has a slot from the moment at which the database
- * takes it for called until its outcome is written. All jobs together are at most slots + `mostPrefetched` + `mostUnwritten`.
+ * takes it for called until its outcome is written. All jobs together are at most slots + `maxPrefetched` + `maxUnwritten`.
  */
 import { hostname } from 'node:os';
 import { v7 as uuidv7 } from 'uuid';
@@ -30,7 +30,7 @@ import type { Reaction } from '../targets/controller.ts';
 import { TokenLoop } from '../tokens/token-loop.ts';
 import { AnswerMemory } from './answer-memory.ts';
 import { ClaimLoop, type TimedClaim } from './claim-loop.ts';
-import { ClaimPace, mostPrefetched, type PrefetchCost } from './claim-pace.ts';
+import { ClaimPace, maxPrefetched, type PrefetchCost } from './claim-pace.ts';
 import { ConnectAhead } from './connect-ahead.ts';
 import { DatabaseTime } from './database-time.ts';
 import { Heartbeat } from './heartbeat.ts';
@@ -50,7 +50,7 @@ const lastClaimMs = 1_000;
 /** If claims fail for longer, the process is not ready. */
 const failingClaimsMs = 3_000;
 /** With so many outcomes that are not written, the worker claims nothing. They fill two writes. */
-const mostUnwritten = 1_024;
+const maxUnwritten = 1_024;
 
 /** The wall clock counts whole milliseconds, so a span differs by this much from the monotonic clock without a suspension. */
 const wallClockErrorMs = 2;
@@ -80,7 +80,7 @@ export interface WorkerPoolOptions extends RunAttemptDependencies {
 /** Holds calls back until the outcomes of earlier ones are known. */
 export interface Valve {
   /** The most jobs that the worker may have claimed and not settled. Infinity: the valve is open. */
-  readonly mostJobs: number;
+  readonly maxJobs: number;
   /** Called with outcomes after they were written. */
   settled(rows: readonly SettleRow[]): void;
 }
@@ -398,14 +398,14 @@ export class WorkerPool {
   #demand(kept: number): ClaimRequest | null {
     // The responses cannot be written fast enough, or the database is unreachable.
     const { unwritten } = this.#settler;
-    this.#waitsForWrites = unwritten >= mostUnwritten || this.#unknown.size > 0;
-    if (this.#answers.isFull || unwritten >= mostUnwritten) return null;
-    const mostJobs = this.#options.valve?.mostJobs ?? Infinity;
-    const isOpen = mostJobs === Infinity;
+    this.#waitsForWrites = unwritten >= maxUnwritten || this.#unknown.size > 0;
+    if (this.#answers.isFull || unwritten >= maxUnwritten) return null;
+    const maxJobs = this.#options.valve?.maxJobs ?? Infinity;
+    const isOpen = maxJobs === Infinity;
     const free = Math.max(0, this.#slots.free - this.#unknown.size);
-    const slots = isOpen ? free : Math.min(free, mostJobs - this.#unfinished - unwritten);
+    const slots = isOpen ? free : Math.min(free, maxJobs - this.#unfinished - unwritten);
     const held = new Map(this.#slots.groups.map((group) => [group.groupId, group]));
-    let room = isOpen ? mostPrefetched : 0;
+    let room = isOpen ? maxPrefetched : 0;
     for (const { waiting } of held.values()) room -= waiting;
     const groups = [...new Set([...held.keys(), ...this.#pace.groups])].map((groupId) => {
       const { slots: used = 0, waiting = 0 } = held.get(groupId) ?? {};
@@ -431,7 +431,7 @@ export class WorkerPool {
 
   /** Adds the live calls that wait. They need a claim even if the worker can take no job. */
   #withTickets(request: ClaimRequest | null): ClaimRequest | null {
-    if (!this.#tickets.wantsClaim || this.#settler.unwritten >= mostUnwritten) return request;
+    if (!this.#tickets.wantsClaim || this.#settler.unwritten >= maxUnwritten) return request;
     const noJobs = { workerId: this.workerId, slots: 0, permitMs: this.#pace.permitMs, memory: this.#claimMemory };
     return { ...(request ?? noJobs), live: () => this.#tickets.demand() };
   }
@@ -617,7 +617,7 @@ export class WorkerPool {
       const rate = { per_second: per_second!, status: pace_status, max_in_flight: pace_in_flight ?? undefined };
       journal.paceLowered({ upstream: name, partition_key, ...rate });
     }
-    if (valve !== undefined && valve.mostJobs !== Infinity) {
+    if (valve !== undefined && valve.maxJobs !== Infinity) {
       valve.settled(rows);
       this.#claims.wake();
     }

@@ -92,9 +92,9 @@ function onOneLine(json: Buffer): Buffer {
 export const usualFields = ['idempotency_key', 'state', 'status', 'reason', 'message'] as const;
 const fieldNames = new Set(['index', 'job_id', 'suspect', 'complete', 'headers', 'body', ...usualFields]);
 
-const mostFields = 200;
+const maxFields = 200;
 /** Limits the size of a row: each of these columns can be twice as long as the body. */
-const mostCopies = 3;
+const maxCopies = 3;
 
 const isPointer = (field: string) => field.startsWith('/');
 /** The name of the header that a column such as `header:location` selects. */
@@ -102,14 +102,14 @@ const headerOf = (field: string) => /^header:([!#$%&'*+\-.^`|~\w]+)$/.exec(field
 
 /** Why a table cannot have these columns, or null. */
 export function fieldsFault(fields: readonly string[]): string | null {
-  if (fields.length > mostFields) return `has ${fields.length} columns, the limit is ${mostFields}`;
+  if (fields.length > maxFields) return `has ${fields.length} columns, the limit is ${maxFields}`;
   for (const field of fields) {
     const shown = JSON.stringify(field.slice(0, 100));
     if (!fieldNames.has(field) && headerOf(field) === undefined && !jsonPointerSchema.safeParse(field).success) {
       return `has ${shown}, which is neither a member of a line nor a JSON pointer nor header:NAME`;
     }
     const copies = fields.filter((other) => contains(other, field)).length;
-    if (copies > mostCopies) return `has ${copies} columns that contain ${shown}, the limit is ${mostCopies}`;
+    if (copies > maxCopies) return `has ${copies} columns that contain ${shown}, the limit is ${maxCopies}`;
   }
   return null;
 }

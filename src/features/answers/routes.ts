@@ -172,7 +172,7 @@ async function* textOfGroup<T>(
   for (const [at, each] of group.entries()) {
     // All parts of a line are ready before the first is sent, so that an error does not end up inside a line.
     const parts = await write(each, at);
-    if (parts.every(({ length }) => length <= mostAtOnce)) short.push(...parts);
+    if (parts.every(({ length }) => length <= maxAtOnce)) short.push(...parts);
     else yield* [Buffer.concat(short.splice(0)), ...parts].filter(({ length }) => length > 0);
     await work.rest();
   }
@@ -180,7 +180,7 @@ async function* textOfGroup<T>(
 }
 
 /** Reading a longer body could hold up the event loop for 50 ms. */
-const mostAtOnce = 256 * 1024;
+const maxAtOnce = 256 * 1024;
 
 /** The text of an answer, written in a thread if it is long. Its body is then empty in this thread. */
 async function textOfAnswer(
@@ -189,7 +189,7 @@ async function textOfAnswer(
   answer: StoredAnswer,
   form: AnswerForm,
 ): Promise<Uint8Array[]> {
-  if (answer.body === null || answer.body.length <= mostAtOnce) return writeAnswer(answer, form);
+  if (answer.body === null || answer.body.length <= maxAtOnce) return writeAnswer(answer, form);
   return threads.lend(tenant, (ask) => ask('answer', [answer, form], movableMemory([answer.body])));
 }
 

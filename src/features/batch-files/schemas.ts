@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { integerParameter } from '../../http/list-schemas.ts';
 import { storableTextSchema } from '../../system/storable-text.ts';
 
-const text = (most: number) => storableTextSchema.min(1).max(most);
+const text = (max: number) => storableTextSchema.min(1).max(max);
 const added = text(1_000);
 
 const described = {

@@ -11,7 +11,7 @@ import { Semaphore } from '../../system/semaphore.ts';
 import { type BatchProgress, getBatch } from './batches.ts';
 
 /** Counts that run at once in this process, so that the database has time for other work. */
-const mostAtOnce = 2;
+const maxAtOnce = 2;
 /** The pause between two counts of a batch is as long as a count takes, up to this time. Readers then use half a processor. */
 const longestPauseMs = 250;
 /** How long a caller waits for its count to begin. */
@@ -41,7 +41,7 @@ export class BatchCounts {
   constructor({ database, clock }: { readonly database: Database; readonly clock: Clock }) {
     this.#database = database;
     this.#clock = clock;
-    this.#turns = new Semaphore(mostAtOnce, clock);
+    this.#turns = new Semaphore(maxAtOnce, clock);
   }
 
   /**

@@ -92,7 +92,7 @@ export class BatchWatches {
   readonly #firstPivot = jointReads(async (tenant: string, batchId: string) => {
     const { counts, cancelledAt } = await requireBatch(this.#database, tenant, batchId);
     if (cancelledAt !== null) return null;
-    return findUnfinished(this.#database, batchId, { below: counts.total, most: lastItems });
+    return findUnfinished(this.#database, batchId, { below: counts.total, max: lastItems });
   });
 
   /** @param counts shared with other readers, so that each batch is counted once */

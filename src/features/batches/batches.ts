@@ -185,7 +185,7 @@ export async function findLastUnfinished(
 ): Promise<UnfinishedJob | null> {
   const end = below ?? (await readBatchSnapshot(database, batchId))?.items ?? 0;
   for (let top = end; top > 0; top -= itemsOfLook) {
-    const found = await findUnfinished(database, batchId, { below: top, most: itemsOfLook });
+    const found = await findUnfinished(database, batchId, { below: top, max: itemsOfLook });
     if (found !== null) return found;
   }
   return null;

@@ -11,7 +11,7 @@ import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { type BatchDependencies, type BatchProgress, getBatch } from './batches.ts';
 
 /** A job changes its state a few times a second at most, so five attempts to catch it are enough unless it always runs. */
-const mostLooks = 5;
+const maxLooks = 5;
 /** The number of jobs in one transaction. */
 const stepSize = 500;
 
@@ -26,7 +26,7 @@ export async function cancelJob(deps: JobDependencies, tenant: string, jobId: st
       deps.notifyWorkers?.();
       return getJob(deps, tenant, jobId);
     }
-    if (looks === mostLooks) throw notNow((await getJob(deps, tenant, jobId)).state);
+    if (looks === maxLooks) throw notNow((await getJob(deps, tenant, jobId)).state);
   }
 }
 

@@ -47,7 +47,7 @@ export async function estimateSubmission(database: Database, batch: PlannedBatch
 }
 
 /** The estimate compares each lane with all others, so 10,000 lanes would block the event loop for seconds. */
-const mostOfEachKind = 50;
+const maxOfEachKind = 50;
 
 /** The lanes with the most work, the lanes with the latest jobs, and lanes of different queues and upstreams. */
 function likelyLast(lanes: readonly AddedWork[]): AddedWork[] {
@@ -58,7 +58,7 @@ function likelyLast(lanes: readonly AddedWork[]): AddedWork[] {
     lanes.toSorted((a, b) => (a.scheduled?.lastUs ?? 0) - (b.scheduled?.lastUs ?? 0)),
     [...new Map(lightestFirst.map((lane) => [`${lane.queue}/${lane.upstream}`, lane])).values()],
   ];
-  return [...new Set(kinds.flatMap((kind) => kind.slice(-mostOfEachKind)))];
+  return [...new Set(kinds.flatMap((kind) => kind.slice(-maxOfEachKind)))];
 }
 
 function etaOf(facts: EtaFacts): Eta | null {

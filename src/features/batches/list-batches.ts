@@ -25,7 +25,7 @@ export interface BatchPage {
   readonly next: string | null;
 }
 
-const usualBudget: ActivityBudget = { mostUnfinished: 20_000, mostItems: 100_000 };
+const usualBudget: ActivityBudget = { maxUnfinished: 20_000, maxItems: 100_000 };
 
 /** One page of batches. */
 export async function listBatches(database: Database, walk: BatchWalk, budget = usualBudget): Promise<BatchPage> {
@@ -36,7 +36,7 @@ export async function listBatches(database: Database, walk: BatchWalk, budget = 
             b.id in (select ${fn}.batches_with_suspects($1::uuid[])) as "hasSuspects"
        from ${fn}.batch_activity($1::uuid[], $2, $3) a join sluice.batches b on b.id = a.id
       order by b.id desc`,
-    [ids, budget.mostUnfinished, budget.mostItems],
+    [ids, budget.maxUnfinished, budget.maxItems],
   );
   return { items, next: items.length < ids.length ? (items.at(-1)?.batchId ?? ids.at(-1)!) : next };
 }

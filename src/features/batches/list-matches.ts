@@ -27,11 +27,11 @@ export interface BatchWalk {
 
 export interface ActivityBudget {
   /** Up to this number of unfinished jobs in all, they are read instead of the items. This takes some 100 ms. */
-  readonly mostUnfinished: number;
+  readonly maxUnfinished: number;
   /** Otherwise, the items that one page reads. This takes as long. */
-  readonly mostItems: number;
+  readonly maxItems: number;
   /** The batches that one page looks at, if the filter needs their jobs. */
-  readonly mostLookedAt?: number;
+  readonly maxLookedAt?: number;
 }
 
 interface Matches {
@@ -68,16 +68,16 @@ export async function findBatches(database: Database, walk: BatchWalk, budget: A
 async function lastToLookAt(
   database: Database,
   { tenant, before, filter: { upstream, state } = {} }: BatchWalk,
-  { mostItems, mostLookedAt = 2_000 }: ActivityBudget,
+  { maxItems, maxLookedAt = 2_000 }: ActivityBudget,
 ): Promise<string | null> {
-  const most = (upstream ?? state) === undefined ? mostLookedAt * searchFactor : mostLookedAt;
+  const max = (upstream ?? state) === undefined ? maxLookedAt * searchFactor : maxLookedAt;
   // The failures of duplicates are looked up one by one.
   const [row] = await database.query<{ id: string }>(
     `select x.id from (
        select b.id, row_number() over newest as place, sum(b.duplicate) over newest as duplicates from sluice.batches b
         where ${older} window newest as (order by b.id desc rows unbounded preceding) order by b.id desc limit $3) x
       where x.place = $3 or x.duplicates >= $4 limit 1`,
-    [tenant, before, most, state === 'with_failures' ? mostItems : null],
+    [tenant, before, max, state === 'with_failures' ? maxItems : null],
   );
   return row?.id ?? null;
 }
@@ -86,13 +86,13 @@ async function withStatus(
   database: Database,
   { ids, next }: Matches,
   state: BatchFilter['state'],
-  { mostUnfinished, mostItems }: ActivityBudget,
+  { maxUnfinished, maxItems }: ActivityBudget,
 ): Promise<Matches> {
   const rows = await database.query<{ id: string } & Parameters<typeof batchStatus>[0]>(
     `select a.id, a.unfinished as "hasUnfinished", a.own_active as "hasOwnActive", b.cancelled_at is not null as cancelled,
             exists (select 1 from sluice.batch_streams s where s.batch_id = a.id) as incomplete
        from ${fn}.batch_activity($1::uuid[], $2, $3) a join sluice.batches b on b.id = a.id order by a.id desc`,
-    [ids, mostUnfinished, mostItems],
+    [ids, maxUnfinished, maxItems],
   );
   const wanted: unknown[] = state === 'unfinished' ? ['incomplete', 'processing'] : [state];
   return {

@@ -13,11 +13,11 @@ import type { BatchLane, BusyLane, EtaFacts, EtaLimit, ScheduledWork } from './e
 import { sumOf, type Work } from './eta-turns.ts';
 
 /** The items of a batch that are read, and its lanes. */
-const mostItems = 200;
+const maxItems = 200;
 /** The waiting jobs that are counted, in all lanes together. */
-const mostRows = 2_000;
+const maxRows = 2_000;
 /** The busy lanes of all tenants. */
-const mostLanes = 1_000;
+const maxLanes = 1_000;
 /** The number of recent calls whose duration is read. */
 const recentCalls = 200;
 
@@ -71,7 +71,7 @@ interface LeftRow {
 }
 
 async function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left> {
-  const scale = 'items' in jobs ? Math.max(1, Math.ceil(jobs.items / mostItems)) : 1;
+  const scale = 'items' in jobs ? Math.max(1, Math.ceil(jobs.items / maxItems)) : 1;
   const [left] = await database.query<Left>(
     `with s as materialized (select case when $1::uuid is null then $2::uuid[] else ${fn}.sample_jobs($1, $3) end as ids),
      l as materialized (select x.* from s cross join lateral ${fn}.jobs_left(s.ids) x where x.lane_id is not null)
@@ -86,7 +86,7 @@ async function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left
        from s cross join lateral ${fn}.pace_of(s.ids, $4) p`,
     [
       ...('ids' in jobs ? [null, jobs.ids] : [jobs.batchId, []]),
-      mostItems,
+      maxItems,
       recentCalls,
       scale,
       assumedCalls,
@@ -147,8 +147,8 @@ function readLanes(
       added.map((work) => work.upstream),
       added.map((work) => work.partitionKey),
       tenant,
-      mostLanes,
-      mostRows,
+      maxLanes,
+      maxRows,
     ],
     'busy-lanes',
   );

@@ -16,11 +16,11 @@ export interface UnfinishedJob {
 export async function findUnfinished(
   database: Database,
   batchId: string,
-  { below, most }: { readonly below: number; readonly most: number },
+  { below, max }: { readonly below: number; readonly max: number },
 ): Promise<UnfinishedJob | null> {
   const [row] = await database.query<UnfinishedJob>(
     `select job_id as "jobId", index from ${fn}.find_unfinished($1::uuid, $2::int, $3::int)`,
-    [batchId, below, most],
+    [batchId, below, max],
     'find-unfinished',
   );
   return row ?? null;

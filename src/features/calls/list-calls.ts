@@ -20,9 +20,9 @@ export interface CallPage {
 }
 
 /** Candidates of one statement, and of one page. */
-const [largestLook, mostLookedAt] = [5_000, 20_000];
+const [largestLook, maxLookedAt] = [5_000, 20_000];
 /** A page ends with the body that exceeds this. */
-const mostBodyBytes = 4 * 1_048_576;
+const maxBodyBytes = 4 * 1_048_576;
 /** An id has the time of the replica that made it. */
 const clockSkewMs = 60_000;
 
@@ -36,7 +36,7 @@ export async function listCalls(
   let page: CallPage = { items: [], next: after };
   for (
     let [look, looked] = [filter.limit, 0];
-    page.items.length === 0 && page.next !== null && looked < mostLookedAt;
+    page.items.length === 0 && page.next !== null && looked < maxLookedAt;
   ) {
     page = await lookAt(deps, tenant, filter, page.next, look);
     looked += look;
@@ -140,7 +140,7 @@ function lookText(isOthers: boolean): string {
     measured as (
       select m.*, count(*) over ()::int as matches,
              coalesce(sum(octet_length(m.body_json)) over (order by m.place, m.job_id rows between unbounded preceding and 1 preceding), 0)
-               < ${mostBodyBytes} as fits
+               < ${maxBodyBytes} as fits
         from matched m)
     select seen.candidates, seen.last, page.*
       from (select count(*)::int as candidates,

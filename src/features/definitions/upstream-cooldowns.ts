@@ -19,7 +19,7 @@ export interface UpstreamCooldown {
 }
 
 /** The cooldowns of one upstream. Each of its partitions may have one. */
-const mostShown = 1_000;
+const maxShown = 1_000;
 
 /** For each upstream, the cooldown that ends last comes first. */
 export async function readUpstreamCooldowns(
@@ -35,6 +35,6 @@ export async function readUpstreamCooldowns(
         select * from ${fn}.cooldowns() x
          where x.kind = 'upstream' and x.name = u.name collate "C" and (x.until > clock_timestamp() or x.ramp is not null)
          order by x.until desc, x.partition_key limit $2) c`,
-    [upstreams, mostShown],
+    [upstreams, maxShown],
   );
 }

@@ -24,13 +24,13 @@ const filterSchema = z.strictObject({
 export type DeadLetterFilters = z.output<typeof filterSchema>;
 
 /** To select more jobs, use a filter. */
-const mostJobIds = 10_000;
+const maxJobIds = 10_000;
 
 const selection = {
   filter: filterSchema
     .optional()
     .describe('All dead letters that match. Without a filter, or with an empty one, `all` must be true'),
-  job_ids: z.array(z.uuid()).min(1).max(mostJobIds).optional().describe('These jobs, if they are dead letters'),
+  job_ids: z.array(z.uuid()).min(1).max(maxJobIds).optional().describe('These jobs, if they are dead letters'),
   all: z.boolean().default(false).describe('Selects all dead letters, if there is no filter'),
   dry_run: z.boolean().default(false).describe('Only count'),
 };

@@ -37,7 +37,7 @@ export interface JudgeRequest {
 /** The number of jobs in one transaction. */
 const stepSize = 200;
 /** A longer packed body is read by itself, so that a step holds only one of them in memory. */
-const mostBytesInStep = 32_768;
+const maxBytesInStep = 32_768;
 
 /** Throws a ProblemError `not_found`. */
 export async function judgeBatch(deps: JobDependencies, batchId: string, request: JudgeRequest): Promise<Judged> {
@@ -89,7 +89,7 @@ async function judgeStep(database: Database, jobIds: readonly string[], { tenant
   const rows = await database.query<Row>(`select * from ${fn}.last_responses($1, $2::uuid[], $3)`, [
     tenant,
     jobIds,
-    mostBytesInStep,
+    maxBytesInStep,
   ]);
   const definitions = await readDefinitions(database, 'upstreams', [...new Set(rows.map((row) => row.upstream))]);
   const upstreams = new Map<string, Upstream>();

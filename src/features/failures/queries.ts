@@ -34,13 +34,13 @@ export interface SuspectGroup extends Suspect {
 }
 
 /** More causes than a person would read. */
-const mostGroups = 100;
+const maxGroups = 100;
 
 /** The largest groups first. @param batchId null: all dead letters of the tenant */
 export function readFailureGroups(database: Database, tenant: string, batchId: string | null): Promise<FailureGroup[]> {
   return database.query<FailureGroup>(
     `select g.*, ${fn}.label_in($2::uuid, g."jobId") as label from ${fn}.failure_groups($1, $2, $3) g`,
-    [tenant, batchId, mostGroups],
+    [tenant, batchId, maxGroups],
   );
 }
 
@@ -49,7 +49,7 @@ export function readSuspectGroups(database: Database, tenant: string, batchId: s
   return database.query<SuspectGroup>(
     `select upstream, status, pointer, message, jobs, first_at, last_at, job_id, rule, ${fn}.label_in($2::uuid, job_id) as label
        from ${fn}.suspect_groups($1, $2, '-infinity', $3) where decided is distinct from 'success'`,
-    [tenant, batchId, mostGroups],
+    [tenant, batchId, maxGroups],
   );
 }
 

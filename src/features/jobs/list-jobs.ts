@@ -61,25 +61,25 @@ export interface ListedJob extends JobSummary {
 /** What one page may cost. */
 export interface WalkBounds {
   /** The most candidates per page. The last statement may exceed it. */
-  readonly mostLookedAt: number;
+  readonly maxLookedAt: number;
   /** Candidates of one statement, at most: bounds its memory. */
   readonly largestLook: number;
   /** How many of the newest jobs are looked at for ready ones before all ready ones are read. */
   readonly looksForReady: number;
   /** How many jobs of other tenants are looked at before the search continues among the tenant's own. */
-  readonly mostForeign: number;
+  readonly maxForeign: number;
 }
 
 /** Some tens of milliseconds; some hundreds where all of a million ready jobs have to be read. */
 const usualBounds: WalkBounds = {
-  mostLookedAt: 20_000,
+  maxLookedAt: 20_000,
   largestLook: 5_000,
   looksForReady: 2_000,
-  mostForeign: 10_000,
+  maxForeign: 10_000,
 };
 
 /** A short id has no index, but it is compared before a candidate is looked up. */
-const shortIdBounds: WalkBounds = { ...usualBounds, mostLookedAt: 200_000, largestLook: 50_000 };
+const shortIdBounds: WalkBounds = { ...usualBounds, maxLookedAt: 200_000, largestLook: 50_000 };
 
 /** One page of jobs. */
 export async function listJobs(
@@ -125,7 +125,7 @@ interface View {
 async function walkJobs<T extends Found>(
   database: Database,
   { tenant, filter, before, limit }: JobWalk,
-  { mostLookedAt, largestLook, looksForReady, mostForeign }: WalkBounds,
+  { maxLookedAt, largestLook, looksForReady, maxForeign }: WalkBounds,
   view: View,
 ): Promise<JobPage<T>> {
   const found: T[] = [];
@@ -150,8 +150,8 @@ async function walkJobs<T extends Found>(
     // Only the tenant's own jobs make a page short. Otherwise its length would reveal how many jobs other tenants have.
     looked += own;
     foreign += candidates - own;
-    if (looked >= mostLookedAt) return { items: found, next: from };
-    if (foreign >= mostForeign) lead = 'newest';
+    if (looked >= maxLookedAt) return { items: found, next: from };
+    if (foreign >= maxForeign) lead = 'newest';
     if (lead === 'newest' && looked >= looksForReady && isReadyOnly(filter)) lead = 'ready';
   }
 }

@@ -36,12 +36,12 @@ export interface StartGroup {
 }
 
 /** The latest part of the span that has at most `most` attempts, of any upstream. Returns its beginning. */
-export async function affordableFrom(database: Database, { fromUs, toUs }: Span, most: number): Promise<number> {
+export async function affordableFrom(database: Database, { fromUs, toUs }: Span, max: number): Promise<number> {
   for (let spanUs = toUs - fromUs; ; spanUs = Math.floor(spanUs / 3)) {
     const [row] = await database.query<{ fits: boolean }>(
       `select not exists (select from sluice.attempts a
                            where a.started_at >= ${fn}.at_us($1) and a.started_at < ${fn}.at_us($2) offset $3) as fits`,
-      [toUs - spanUs, toUs, most],
+      [toUs - spanUs, toUs, max],
     );
     if (row!.fits) return toUs - spanUs;
   }

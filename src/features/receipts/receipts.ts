@@ -28,7 +28,7 @@ export async function getReceipt(deps: ReceiptDependencies, tenant: string, key:
 }
 
 /** A receipt can have an excerpt of 64 KiB, so a look-up reads only this many at once. */
-const mostAtOnce = 25;
+const maxAtOnce = 25;
 
 /** Returns receipts in the order of the keys, in groups. */
 export async function* lookUpReceipts(
@@ -36,8 +36,8 @@ export async function* lookUpReceipts(
   tenant: string,
   keys: readonly string[],
 ): AsyncGenerator<LookedUp[], void> {
-  for (let from = 0; from < keys.length; from += mostAtOnce) {
-    const some = keys.slice(from, from + mostAtOnce);
+  for (let from = 0; from < keys.length; from += maxAtOnce) {
+    const some = keys.slice(from, from + maxAtOnce);
     const receipts = await readSome(deps, tenant, some);
     yield some.map((key, index) => receipts[index] ?? { idempotency_key: key, state: 'unknown_key' });
   }

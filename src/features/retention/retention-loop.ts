@@ -8,7 +8,7 @@ import type { Logger } from '../../system/logger.ts';
 import { isFirstWorker, type RetentionPolicy, retentionRound } from './retention.ts';
 
 /** The items of one step, which takes some tens of milliseconds. */
-const mostItems = 2_000;
+const maxItems = 2_000;
 /** The pauses between rounds, after a round that deleted something and after one that did not. */
 const busyPauseMs = 5_000;
 const idlePauseMs = 60_000;
@@ -42,7 +42,7 @@ async function runRound({ database, clock, logger, policy }: RetentionOptions, s
   const deleted = { keys: 0, batches: 0, jobs: 0 };
   let searchMs = 0;
   let sinceMs = clock.monotonicMs();
-  for await (const { keys, batches, jobs } of retentionRound(database, policy, mostItems)) {
+  for await (const { keys, batches, jobs } of retentionRound(database, policy, maxItems)) {
     const tookMs = clock.monotonicMs() - sinceMs;
     if (keys + batches + jobs === 0) searchMs += tookMs;
     deleted.keys += keys;

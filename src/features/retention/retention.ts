@@ -48,32 +48,32 @@ interface Limits {
 export async function* retentionRound(
   database: Database,
   { retentionDays, keyRetentionDays }: RetentionPolicy,
-  most: number,
+  max: number,
 ): AsyncGenerator<Deleted, void> {
   const [before] = await database.query<Limits>(
     `select (clock_timestamp() - make_interval(secs => $1::float8 * 86400))::text as rows,
             (clock_timestamp() - make_interval(secs => $2::float8 * 86400))::text as keys`,
     [retentionDays, keyRetentionDays],
   );
-  for (const batch of await leftBehind(database, most)) yield* deleteItems(database, [batch], before!, most);
-  for await (const batches of oldBatches(database, before!.rows, most, false)) {
-    const retired = new Set(yield* retire(database, batches, before!.rows, most));
+  for (const batch of await leftBehind(database, max)) yield* deleteItems(database, [batch], before!, max);
+  for await (const batches of oldBatches(database, before!.rows, max, false)) {
+    const retired = new Set(yield* retire(database, batches, before!.rows, max));
     yield* deleteItems(
       database,
       batches.filter(({ id }) => retired.has(id)),
       before!,
-      most,
+      max,
     );
   }
-  for await (const batches of oldBatches(database, before!.keys, most, true)) {
-    yield* expireKeys(database, batches, before!.keys, most);
+  for await (const batches of oldBatches(database, before!.keys, max, true)) {
+    yield* expireKeys(database, batches, before!.keys, max);
   }
-  for (let keys = most; keys === most; ) {
-    keys = await call<number>(database, 'expire_receipts($1, $2)', [before!.keys, most]);
+  for (let keys = max; keys === max; ) {
+    keys = await call<number>(database, 'expire_receipts($1, $2)', [before!.keys, max]);
     yield { ...nothing, keys };
   }
-  while ((await call<number>(database, 'delete_tickets($1, $2)', [before!.rows, most])) > most / 2) yield nothing;
-  await call<number>(database, 'delete_lost_answers($1)', [most]);
+  while ((await call<number>(database, 'delete_tickets($1, $2)', [before!.rows, max])) > max / 2) yield nothing;
+  await call<number>(database, 'delete_lost_answers($1)', [max]);
 }
 
 /** Whether no other worker with a valid lease comes before this one. */
@@ -90,14 +90,14 @@ export async function isFirstWorker(database: Database, workerId: string): Promi
 async function* oldBatches(
   database: Database,
   before: string,
-  most: number,
+  max: number,
   withKeys: boolean,
 ): AsyncGenerator<Batch[], void> {
   let after = { createdAt: '-infinity', id: '00000000-0000-0000-0000-000000000000' };
   for (;;) {
     const batches = await database.query<Batch & { readonly createdAt: string }>(
       `select * from ${fn}.old_batches($1, $2, $3, $4, $5)`,
-      [after.createdAt, after.id, before, most, withKeys],
+      [after.createdAt, after.id, before, max, withKeys],
     );
     if (batches.length === 0) return;
     after = batches.at(-1)!;
@@ -106,12 +106,12 @@ async function* oldBatches(
 }
 
 /** Retired batches with items: a process was killed while it deleted them, or a person has retried a job. */
-function leftBehind(database: Database, most: number): Promise<Batch[]> {
+function leftBehind(database: Database, max: number): Promise<Batch[]> {
   return database.query<Batch>(
     `select r.batch_id as id,
             coalesce((select i.index + 1 from sluice.batch_items i where i.batch_id = r.batch_id order by i.index desc limit 1), 0) as total
        from sluice.retired_batches r limit $1`,
-    [most],
+    [max],
   );
 }
 
@@ -120,10 +120,10 @@ async function* retire(
   database: Database,
   batches: readonly Batch[],
   before: string,
-  most: number,
+  max: number,
 ): AsyncGenerator<Deleted, string[]> {
   let ids = idsOf(batches);
-  const all = [...pieces(batches, most)];
+  const all = [...pieces(batches, max)];
   for (const piece of all) {
     const isLast = piece === all.at(-1);
     const step = isLast ? 'retire_batches' : 'ended_batches';
@@ -134,10 +134,10 @@ async function* retire(
 }
 
 /** Deletes all items of retired batches, with their jobs. */
-async function* deleteItems(database: Database, batches: readonly Batch[], before: Limits, most: number) {
+async function* deleteItems(database: Database, batches: readonly Batch[], before: Limits, max: number) {
   if (batches.length === 0) return;
   const ids = idsOf(batches);
-  for (const [from, to] of pieces(batches, most)) {
+  for (const [from, to] of pieces(batches, max)) {
     const jobs = await call<number>(database, 'delete_items($1, $2, $3, $4, $5)', [
       ids,
       from,
@@ -149,9 +149,9 @@ async function* deleteItems(database: Database, batches: readonly Batch[], befor
   }
 }
 
-async function* expireKeys(database: Database, batches: readonly Batch[], before: string, most: number) {
+async function* expireKeys(database: Database, batches: readonly Batch[], before: string, max: number) {
   const withoutKeys = new Set(idsOf(batches));
-  for (const [from, to] of pieces(batches, most)) {
+  for (const [from, to] of pieces(batches, max)) {
     const [expired] = await database.query<{ forgotten: number; remaining: string[] }>(
       `select * from ${fn}.expire_keys($1, $2, $3, $4)`,
       [idsOf(batches), from, to, before],
@@ -173,7 +173,7 @@ function idsOf(batches: readonly Batch[]): string[] {
 }
 
 /** Ranges of indexes. Together, they include all items of these batches. */
-function* pieces(batches: readonly Batch[], most: number): Generator<readonly [from: number, to: number]> {
+function* pieces(batches: readonly Batch[], max: number): Generator<readonly [from: number, to: number]> {
   const longest = Math.max(1, ...batches.map(({ total }) => total));
-  for (let from = 0; from < longest; from += most) yield [from, from + most];
+  for (let from = 0; from < longest; from += max) yield [from, from + max];
 }

@@ -21,13 +21,13 @@ export interface StreamLine {
   item(): SubmittedItem;
 }
 
-const mostLines = 1_000;
+const maxLines = 1_000;
 const longestMs = 250;
 /**
  * A longer line is a chunk of its own. Each line exists in about ten forms on its way to PostgreSQL, so this value decides how much
  * memory a stream needs. With lines of 1 MiB, a process took 440 MB at 4 MiB, and takes 280 MB now.
  */
-const mostBytes = 1_048_576;
+const maxBytes = 1_048_576;
 
 /**
  * Returns the chunks in order. If the source fails, it first returns the lines before the failure, and then throws. If `signal`
@@ -47,7 +47,7 @@ export async function* chunkLines(
   const come = new WakeSignal(clock);
   const room = new WakeSignal(clock);
   const isStopped = () => left || signal.aborted;
-  const isFull = () => waiting.length >= mostLines || bytes >= mostBytes;
+  const isFull = () => waiting.length >= maxLines || bytes >= maxBytes;
 
   const read = async () => {
     for await (const lines of source) {
@@ -108,9 +108,9 @@ function takeChunk(lines: readonly StreamLine[]): readonly StreamLine[] {
   let count = 0;
   for (const line of lines) {
     bytes += line.bytes;
-    if (count > 0 && bytes > mostBytes) break;
+    if (count > 0 && bytes > maxBytes) break;
     count += 1;
-    if (count === mostLines) break;
+    if (count === maxLines) break;
   }
   return lines.slice(0, count);
 }

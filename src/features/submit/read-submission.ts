@@ -17,9 +17,9 @@ import { crowdedMember, type ItemContext, prototypeFault, readItem } from './rea
 import { envelopeSchema } from './schemas.ts';
 
 /** Each item gets a copy of the defaults. Without this limit, a request of 16 MiB could grow to 160 GB. */
-const mostDefaultsBytes = 32 * 1_048_576;
+const maxDefaultsBytes = 32 * 1_048_576;
 /** Each different name of a header or a cost takes about 1 kB until the batch is stored. */
-const mostNames = 20_000;
+const maxNames = 20_000;
 /** Reading a batch of this size takes milliseconds. An invalid item takes much longer than a valid one. */
 export const small = { bytes: 192 * 1024, items: 1_000, faults: 100 } as const;
 
@@ -39,11 +39,8 @@ export function readSubmission(text: string): ReadSubmission {
   const read = items.map((sent, index) => {
     const item = readItem(sent, bodies[index], index, context);
     for (const name of namesIn(item)) names.add(name);
-    if (names.size <= mostNames) return item;
-    throw new ProblemError(
-      'payload_too_large',
-      `the items have over ${mostNames} different names of headers and costs`,
-    );
+    if (names.size <= maxNames) return item;
+    throw new ProblemError('payload_too_large', `the items have over ${maxNames} different names of headers and costs`);
   });
   return withItems(read);
 }
@@ -85,8 +82,8 @@ function readEnvelope(text: string) {
   const { bodies, defaultBody } = writtenBodies(text, items);
   const defaultsText = JSON.stringify({ ...defaults, body: undefined }) + (defaultBody?.text ?? '');
   const defaultsBytes = Buffer.byteLength(defaultsText) * items.length;
-  if (defaultsBytes > mostDefaultsBytes) {
-    const detail = `the defaults of all ${items.length} items have ${defaultsBytes} bytes together, the limit is ${mostDefaultsBytes}; send fewer items in one batch`;
+  if (defaultsBytes > maxDefaultsBytes) {
+    const detail = `the defaults of all ${items.length} items have ${defaultsBytes} bytes together, the limit is ${maxDefaultsBytes}; send fewer items in one batch`;
     throw new ProblemError('payload_too_large', detail);
   }
   const context: ItemContext = { queue, deriveKeys, defaults, defaultBody };
@@ -96,7 +93,7 @@ function readEnvelope(text: string) {
       name: envelope.name ?? undefined,
       callback,
       correlationId: envelope.correlation_id ?? null,
-      items: withoutMostFaults(read),
+      items: withoutMaxFaults(read),
     },
     fingerprint() {
       const losesDigits = [defaultBody, ...bodies].some((body) => body && body.rounding !== 'none');
@@ -128,13 +125,13 @@ function writtenBodies(text: string, items: readonly unknown[]) {
 }
 
 /** If a batch has more errors, each further item reports only its first one. */
-const mostFaults = 5_000;
+const maxFaults = 5_000;
 
-function withoutMostFaults(items: readonly SubmittedItem[]): SubmittedItem[] {
+function withoutMaxFaults(items: readonly SubmittedItem[]): SubmittedItem[] {
   let reported = 0;
   return items.map((item) => {
     reported += item.faults.length;
-    return reported > mostFaults && item.faults.length > 1 ? { ...item, faults: item.faults.slice(0, 1) } : item;
+    return reported > maxFaults && item.faults.length > 1 ? { ...item, faults: item.faults.slice(0, 1) } : item;
   });
 }
 

@@ -13,7 +13,7 @@ import { namesIn, readSubmission, textOf } from './read-submission.ts';
  * Items, headers, costs and errors per message. The main event loop needs about 20 ms to receive this many. With smaller
  * messages, a batch would wait for many turns of a busy loop.
  */
-const mostParts = 2_000;
+const maxParts = 2_000;
 
 let left: SubmittedItem[] = [];
 
@@ -32,7 +32,7 @@ const functions = {
   /** Empty: there are no more. */
   nextItems(): readonly SubmittedItem[] {
     let count = 0;
-    for (let parts = 0; count < left.length && parts < mostParts; count += 1) parts += partsOf(left[count]!);
+    for (let parts = 0; count < left.length && parts < maxParts; count += 1) parts += partsOf(left[count]!);
     return left.splice(0, count);
   },
 

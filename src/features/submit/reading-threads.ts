@@ -9,7 +9,7 @@ import { FairTurns } from '../../system/fair-turns.ts';
 import type { Call, Functions, Result } from './reading-thread.ts';
 
 /** A text can be made to take some seconds. A tenant that sends such texts has one thread, and leaves the other free. */
-const mostThreads = 2;
+const maxThreads = 2;
 /** With a smaller heap than the default, V8 collects garbage earlier. No text within the limits comes near this size. */
 const resourceLimits = { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: 512 };
 
@@ -21,7 +21,7 @@ export type Ask = <K extends keyof Functions>(
 ) => Promise<ReturnType<Functions[K]>>;
 
 export class ReadingThreads {
-  readonly #turns = new FairTurns(mostThreads, 1);
+  readonly #turns = new FairTurns(maxThreads, 1);
   readonly #idle: Worker[] = [];
 
   async close(): Promise<void> {

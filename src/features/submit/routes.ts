@@ -39,7 +39,7 @@ import { type SubmitDependencies, submitBatch } from './submit-batch.ts';
 export const largestBatchBytes = 16 * 1_048_576;
 
 /** Chunks of streams that are stored at once: each takes some 10 MB, and the database takes about as many. */
-const mostChunks = 16;
+const maxChunks = 16;
 
 const path = '/v1/batches';
 const tags = ['batches'];
@@ -59,7 +59,7 @@ function addSubmission(app: FastifyInstance, deps: BatchRouteDependencies): void
     done(null, body),
   );
   const reader = new SubmissionReader(deps.threads);
-  const streamDeps = { ...deps, chunkTurns: new FairTurns(mostChunks, mostChunks - 1), reader };
+  const streamDeps = { ...deps, chunkTurns: new FairTurns(maxChunks, maxChunks - 1), reader };
   const streams = new OpenStreams();
   const closing = new AbortController();
   app.addHook('preClose', async () => {

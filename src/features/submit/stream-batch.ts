@@ -151,7 +151,7 @@ class Intake {
     this.#storedMs = this.#heardMs;
     this.#verdicts = new VerdictQueue({
       clock: deps.clock,
-      read: (from, most) => readVerdicts(deps.database, batch.batchId, { from, most }),
+      read: (from, max) => readVerdicts(deps.database, batch.batchId, { from, max }),
     });
   }
 
@@ -225,7 +225,7 @@ class Intake {
   async #answerAgain(lines: readonly StreamLine[]): Promise<void> {
     const first = this.#count;
     const { database } = this.#deps;
-    const verdicts = await readVerdicts(database, this.#batch.batchId, { from: first, most: lines.length });
+    const verdicts = await readVerdicts(database, this.#batch.batchId, { from: first, max: lines.length });
     const rounded = verdicts.filter(({ line }, at) => line === lines[at]!.roundedSha256);
     const exact = await withExactNumbers(database, this.#stream.tenant, rounded);
     const differs = lines.findIndex(({ sha256, roundedSha256 = sha256, labelledSha256 }, at) => {

@@ -11,15 +11,15 @@ import { type ReadSubmission, readSmallSubmission, small, textOf } from './read-
 import type { ReadingThreads } from './reading-threads.ts';
 
 /** Small batches in memory at once. The database cannot store more at the same time. */
-const mostSmall = 16;
+const maxSmall = 16;
 /** A large one can take 100 MB until it is stored. */
-const mostLarge = 3;
+const maxLarge = 3;
 
 export class SubmissionReader {
   readonly #threads: ReadingThreads;
   readonly #loop = new LoopShare(systemClock);
-  readonly #small = new FairTurns(mostSmall, mostSmall - 1);
-  readonly #large = new FairTurns(mostLarge, mostLarge - 1);
+  readonly #small = new FairTurns(maxSmall, maxSmall - 1);
+  readonly #large = new FairTurns(maxLarge, maxLarge - 1);
 
   constructor(threads: ReadingThreads) {
     this.#threads = threads;

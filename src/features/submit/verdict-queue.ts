@@ -8,14 +8,14 @@ import type { Clock } from '../../system/clock.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 
 /** The most verdicts in memory. A fast client needs only one or two chunks. A verdict with all its errors takes 16 kB. */
-const mostInMemory = 2_000;
+const maxInMemory = 2_000;
 /** The number of verdicts that one statement reads. */
-const mostRead = 1_000;
+const maxRead = 1_000;
 
 export interface VerdictQueueOptions {
   readonly clock: Clock;
   /** Reads stored verdicts from this index on, at most `most`. */
-  readonly read: (from: number, most: number) => Promise<readonly ItemVerdict[]>;
+  readonly read: (from: number, max: number) => Promise<readonly ItemVerdict[]>;
 }
 
 export class VerdictQueue {
@@ -36,7 +36,7 @@ export class VerdictQueue {
   add(items: readonly ItemVerdict[]): void {
     if (items.length === 0) return;
     this.#added += items.length;
-    if (this.#inMemoryCount + items.length <= mostInMemory) {
+    if (this.#inMemoryCount + items.length <= maxInMemory) {
       this.#inMemory.push(items);
       this.#inMemoryCount += items.length;
     }
@@ -73,7 +73,7 @@ export class VerdictQueue {
       return nearest;
     }
     const end = nearest?.[0]?.index ?? this.#added;
-    const items = await this.#options.read(next, Math.min(end - next, mostRead));
+    const items = await this.#options.read(next, Math.min(end - next, maxRead));
     if (items.length === 0) throw new Error(`the verdicts from item ${next} on are gone`);
     return items;
   }

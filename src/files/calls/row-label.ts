@@ -109,7 +109,7 @@ function tellingCell(row: SourceRow, { keyColumn, inUrl, inBody, secret }: Label
   const first = keyColumn === undefined ? ofUrl[0] : ofUrl.find(isKey);
   if (first !== undefined) return first;
   const ofBody = (inBody === 'whole' ? cellsOf(row.wholeBody()) : inBody.map(read)).filter(mayShow);
-  return ofBody.find(isKey) ?? ofUrl[0] ?? mostTelling(ofBody);
+  return ofBody.find(isKey) ?? ofUrl[0] ?? maxTelling(ofBody);
 }
 
 function cellsOf(body: string): Candidate[] {
@@ -122,7 +122,7 @@ function cellsOf(body: string): Candidate[] {
 const ranks = { mail: 4, name: 3, id: 2, other: 1, none: 0 } as const;
 
 /** Of equally telling cells, the first. */
-function mostTelling(candidates: readonly Candidate[]): Candidate | undefined {
+function maxTelling(candidates: readonly Candidate[]): Candidate | undefined {
   let best: Candidate | undefined;
   let bestRank: number = ranks.none;
   for (const candidate of candidates) {
@@ -159,7 +159,7 @@ interface Column {
 
 /** Each row asks for the same names. JSON objects can have other names in each line, so the number is limited. */
 const columns = new Map<string, Column>();
-const mostColumns = 20_000;
+const maxColumns = 20_000;
 
 function columnOf(name: string): Column {
   const known = columns.get(name);
@@ -171,7 +171,7 @@ function columnOf(name: string): Column {
     .toLowerCase();
   const rank = nameOfName.test(words) ? ranks.name : nameOfId.test(words) ? ranks.id : ranks.other;
   const column = { key: columnKey(name), isSecret: secretName.test(words), rank };
-  if (columns.size === mostColumns) columns.clear();
+  if (columns.size === maxColumns) columns.clear();
   columns.set(name, column);
   return column;
 }

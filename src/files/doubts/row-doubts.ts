@@ -18,14 +18,14 @@ const errorValue = new RegExp(
 );
 /** A spreadsheet shows a whole number in this form from 12 digits on, and saves it so in CSV. */
 const scientific = /^\s*[1-9](?:[.,](\d+))?E\+(\d{2,3})\s*$/i;
-const [leastIdDigits, mostIdDigits] = [12, 40];
+const [leastIdDigits, maxIdDigits] = [12, 40];
 /** A workbook keeps 15 digits of a number, and fills the rest with zeros. */
 const cutNumber = /^\d{15}0+$/;
 
 export function isRounded(cell: string): boolean {
   const [, fraction = '', exponent] = scientific.exec(cell) ?? [];
   const digits = Number(exponent) + 1;
-  return digits >= leastIdDigits && digits <= mostIdDigits && fraction.length + 1 < digits;
+  return digits >= leastIdDigits && digits <= maxIdDigits && fraction.length + 1 < digits;
 }
 
 export class RowDoubts {

@@ -32,7 +32,7 @@ export interface PlanSummary {
   readonly firstSent: number[];
 }
 
-const [mostRows, mostExamples] = [10, 5];
+const [maxRows, maxExamples] = [10, 5];
 
 export function emptySummary(unit: Calls['unit']): PlanSummary {
   const kinds = { unchanged: noRows(), changed: noRows(), new: noRows() };
@@ -45,7 +45,7 @@ function noRows(): RowCount {
 }
 
 function addRow(group: RowCount, number: number): void {
-  if (group.count++ < mostRows) group.rows.push(number);
+  if (group.count++ < maxRows) group.rows.push(number);
 }
 
 export function isSent({ action }: Decision): boolean {
@@ -73,7 +73,7 @@ export function countRow(summary: PlanSummary, { index, number, isFirst, call, d
     if (notSentWords[decision.why].state === 'held') addRow(summary.held, number);
   } else if (isSent(decision)) {
     if (decision.kind === 'unchanged') addRow(call?.state === 'waiting' ? summary.waiting : summary.resent, number);
-    if (isFirst && summary.calls++ < mostExamples) summary.firstSent.push(index);
+    if (isFirst && summary.calls++ < maxExamples) summary.firstSent.push(index);
   } else if ((call?.state === 'failed' || call?.state === 'held') && !decision.recordsDone) {
     addRow(summary[call.state], number);
   }

@@ -77,7 +77,7 @@ function callOf(job: JobSummary, receipt: Receipt | undefined): ListedCall {
 }
 
 /** Characters in one dry run. A JSON batch has at most 16 MiB. */
-const mostCharacters = 1_000_000;
+const maxCharacters = 1_000_000;
 
 /**
  * A key has only the cells of the headers, but the service compares whole requests, and shows no header. So only a dry run tells
@@ -94,7 +94,7 @@ export async function withOtherHeaders(
     for (let characters = 0; from + items.length < known.length; ) {
       const { text, key } = known[from + items.length]!;
       characters += text.length;
-      if (items.length > 0 && characters > mostCharacters) break;
+      if (items.length > 0 && characters > maxCharacters) break;
       items.push(withKey(text, key));
     }
     const batch = `${start},"items":[${items.join(',')}]}`;

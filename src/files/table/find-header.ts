@@ -54,13 +54,13 @@ export function findHeader<R extends Row>(
         sample.slice(0, maxTitleRows).findLastIndex((_, at) => followsTitle(sample, at)),
       )
     ]!;
-  const most = Math.max(...headers.map(({ matches }) => matches));
-  if (most > 0) {
-    const first = headers.find(({ matches }) => matches === most)!;
+  const max = Math.max(...headers.map(({ matches }) => matches));
+  if (max > 0) {
+    const first = headers.find(({ matches }) => matches === max)!;
     // A title may name a column too, as in "Region,North".
-    if (byShape.matches === most && filled(byShape.row) > filled(first.row)) return byShape;
+    if (byShape.matches === max && filled(byShape.row) > filled(first.row)) return byShape;
     const isBelow = first.row.number > byShape.row.number;
-    return isBelow && continuesTable(sample, first.row) ? { ...byShape, matches: most, rival: first.row } : first;
+    return isBelow && continuesTable(sample, first.row) ? { ...byShape, matches: max, rival: first.row } : first;
   }
   if (keys.size > 0) return byShape;
   const at = sample.indexOf(byShape.row);

@@ -126,18 +126,18 @@ export function writtenMember(reader: JsonReader, wanted: string, parsed?: unkno
 }
 
 function roundingIn(text: string): Rounding {
-  let most: Rounding = 'none';
-  for (let at = 0; at < text.length && most !== 'unsafe'; at++) {
+  let max: Rounding = 'none';
+  for (let at = 0; at < text.length && max !== 'unsafe'; at++) {
     const char = text.charCodeAt(at);
     if (char === quote) at = endOfString(text, at);
     else if (char === minus || (char >= zero && char <= nine)) {
       const end = endOfLiteral(text, at);
       const own = roundingOf(text.slice(at, end));
-      if (own !== 'none') most = own;
+      if (own !== 'none') max = own;
       at = end - 1;
     }
   }
-  return most;
+  return max;
 }
 
 /** The position behind a number, `true`, `false` or `null`. */

@@ -5,7 +5,7 @@
 import { namesOf } from './json-pointer.ts';
 
 /** The scanner recurses once per level. */
-const mostLevels = 512;
+const maxLevels = 512;
 
 /** The members or elements to find, each with the ones to find inside it. */
 type Wanted = Map<string, Wanted>;
@@ -69,7 +69,7 @@ class Scanner {
     this.#skipBlanks();
     const start = this.#at;
     const first = this.#text[start];
-    if (first === '{' || first === '[') return depth < mostLevels ? this.#container(wanted, depth) : null;
+    if (first === '{' || first === '[') return depth < maxLevels ? this.#container(wanted, depth) : null;
     const valid = first === '"' ? this.#string() : this.#skip(literal);
     return valid ? { start, end: this.#at, members: undefined } : null;
   }

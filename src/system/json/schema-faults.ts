@@ -11,9 +11,9 @@ type Issue = z.core.$ZodIssue;
 type Checked<T> = { readonly value: T; readonly faults?: never } | { readonly value?: never; readonly faults: Fault[] };
 
 /** Most faults that one value gets. */
-const mostFaults = 100;
+const maxFaults = 100;
 /** Most unknown fields of one object that get a suggestion. More unknown fields are unlikely to be typos. */
-const mostSuggestions = 3;
+const maxSuggestions = 3;
 
 /**
  * The parsed value, or what is wrong with it.
@@ -23,8 +23,8 @@ export function checkShape<S extends z.ZodType>(schema: S, input: unknown, prefi
   const result = schema.safeParse(input);
   if (result.success) return { value: result.data };
   const { issues } = result.error;
-  const faults = issues.slice(0, mostFaults).flatMap((issue) => faultsOf(issue, schema, input, prefix));
-  return { faults: faults.slice(0, mostFaults) };
+  const faults = issues.slice(0, maxFaults).flatMap((issue) => faultsOf(issue, schema, input, prefix));
+  return { faults: faults.slice(0, maxFaults) };
 }
 
 /** RFC 6901 section 3: `~` and `/` in a member's name are escaped. */
@@ -33,14 +33,14 @@ export function jsonPointer(path: readonly PropertyKey[], prefix = ''): string {
 }
 
 /** The number of faults in the summary. `errors` lists the rest. */
-const mostInWords = 5;
+const maxInWords = 5;
 
 /**
  * For people, in a line: `limit must be an integer; per is required`. Each fault names its field (an element of a list by
  * the list's name too: `keys/0`), unless its message does.
  */
 export function faultsInWords(faults: readonly Fault[]): string {
-  const listed = faults.slice(0, mostInWords).map(inWords);
+  const listed = faults.slice(0, maxInWords).map(inWords);
   const more = faults.length - listed.length;
   return `${listed.join('; ')}${more > 0 ? `; and ${more} more` : ''}`;
 }
@@ -64,10 +64,10 @@ function faultsOf(issue: Issue, schema: z.ZodType, input: unknown, prefix: strin
   const pointer = jsonPointer(issue.path, prefix);
   if (issue.code === 'unrecognized_keys') {
     const fields = fieldsAt(schema, issue.path);
-    return issue.keys.slice(0, mostFaults).map((key, at) => ({
+    return issue.keys.slice(0, maxFaults).map((key, at) => ({
       pointer: jsonPointer([key], pointer),
       code: 'unknown_field',
-      message: `there is no field ${quoted(key)}${at < mostSuggestions ? didYouMean(key, fields) : ''}`,
+      message: `there is no field ${quoted(key)}${at < maxSuggestions ? didYouMean(key, fields) : ''}`,
     }));
   }
   if (issue.code === 'invalid_key') {

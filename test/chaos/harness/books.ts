@@ -68,12 +68,12 @@ export interface BooksOptions {
 /** Reads in flight at once. */
 const readsAtOnce = 4;
 /** A read may still meet a connection that fell silent: it is refused after the service's own limit, and then asked again. */
-const mostRefusals = 5;
+const maxRefusals = 5;
 const refusalPauseMs = 1_000;
 /** The server ends a session that fell silent in mid-transaction after 15 s: it was told nothing of its client. */
 const silentSessionMs = 20_000;
 /** Batches that have not ended and are looked into. */
-const mostExplained = 5;
+const maxExplained = 5;
 
 export async function readBooks(options: BooksOptions): Promise<Books> {
   const { url, databaseUrl, sent, rateLimit, log, standstills } = options;
@@ -93,7 +93,7 @@ export async function readBooks(options: BooksOptions): Promise<Books> {
   };
   await Promise.all(Array.from({ length: readsAtOnce }, read));
   const audit = await patiently(() => client.call<Audit>('GET', `/admin/rate-windows/${rateLimit}/audit`));
-  const unended = batches.filter(({ status }) => status !== 'completed').slice(0, mostExplained);
+  const unended = batches.filter(({ status }) => status !== 'completed').slice(0, maxExplained);
   const holdUps: string[] = [];
   for (const batch of unended) holdUps.push(await whatHolds(client, batch));
   const stored = await readStore(databaseUrl);
@@ -116,7 +116,7 @@ async function patiently<T>(read: () => Promise<T>): Promise<T> {
     try {
       return await read();
     } catch (error) {
-      if (refusals === mostRefusals) throw error;
+      if (refusals === maxRefusals) throw error;
       await clock.sleep(refusalPauseMs);
     }
   }

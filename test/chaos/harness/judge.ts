@@ -54,7 +54,7 @@ export interface Verdict {
 }
 
 const endedStates = new Set(['succeeded', 'failed', 'cancelled', 'expired']);
-const mostNamed = 5;
+const maxNamed = 5;
 
 export function judge(books: Books, terms: Terms): Verdict {
   const { accepted, log, calls, batches } = books;
@@ -240,6 +240,6 @@ function matchArrivals({ log, calls, standstills }: Books, { permitMs, slackMs }
 }
 
 function inShort(named: readonly string[]): string {
-  const more = named.length > mostNamed ? `, and ${named.length - mostNamed} more` : '';
-  return named.slice(0, mostNamed).join(', ') + more;
+  const more = named.length > maxNamed ? `, and ${named.length - maxNamed} more` : '';
+  return named.slice(0, maxNamed).join(', ') + more;
 }

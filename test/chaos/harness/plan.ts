@@ -91,7 +91,7 @@ function bagsOf<T>(set: readonly T[], count: number, seed: number): T[] {
 }
 
 /** Places at which a replica may be told to die; how often each is passed in a second of work differs, so does how far away it is. */
-const mortalPoints: ReadonlyArray<readonly [point: FaultPoint, mostPassed: number]> = [
+const mortalPoints: ReadonlyArray<readonly [point: FaultPoint, maxPassed: number]> = [
   ['intake.before_commit', 5],
   ['intake.after_commit', 5],
   ['claim.after', 200],
@@ -113,7 +113,7 @@ const mortalPoints: ReadonlyArray<readonly [point: FaultPoint, mostPassed: numbe
  */
 export function fatalPoint(seed: number, nth: number): string | null {
   if (draw(seed, `mortal ${nth}`) < 0.5) return null;
-  const [point, mostPassed] = mortalPoints[Math.floor(draw(seed, `where ${nth}`) * mortalPoints.length)]!;
-  const passed = Math.floor(draw(seed, `how often ${nth}`) * mostPassed);
+  const [point, maxPassed] = mortalPoints[Math.floor(draw(seed, `where ${nth}`) * mortalPoints.length)]!;
+  const passed = Math.floor(draw(seed, `how often ${nth}`) * maxPassed);
   return `${point}=${passed > 0 ? `pass*${passed},` : ''}kill`;
 }

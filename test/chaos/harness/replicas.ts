@@ -44,7 +44,7 @@ const readyWithinMs = 90_000;
 const startPauseMs = 300;
 const pollMs = 50;
 /** Of a kind of line, as examples. */
-const mostTold = 3;
+const maxTold = 3;
 
 export class Replicas {
   readonly #options: ReplicasOptions;
@@ -244,7 +244,7 @@ export class Replicas {
     const kind = text.slice(0, 40);
     const times = (this.#told.get(kind) ?? 0) + 1;
     this.#told.set(kind, times);
-    if (times <= mostTold) this.#options.onProblem(`replica ${number} logged: ${text}`);
+    if (times <= maxTold) this.#options.onProblem(`replica ${number} logged: ${text}`);
     return undefined;
   }
 }

@@ -37,14 +37,14 @@ interface BatchToSend {
 /** How many post at once; on the same pace none of them waits for another's retries. */
 const posters = 4;
 const fewestItems = 5;
-const mostItems = 95;
+const maxItems = 95;
 /** Of the batches, a single new item. */
 const singles = 0.5;
 /** Also a short run has so many batches, about. */
 const fewestBatches = 40;
 /** A replica that stands still answers nobody. */
 const answerWithinMs = 6_000;
-const [leastPauseMs, mostPauseMs] = [100, 500] as const;
+const [leastPauseMs, maxPauseMs] = [100, 500] as const;
 /** Partition keys. */
 const accounts = 2_000;
 /** Of accepted batches, asked for once more. */
@@ -110,7 +110,7 @@ export class Submitter {
       const told = Number(answer?.headers.get('retry-after') ?? 0) * 1000;
       const drawn = draw(this.#options.seed, `pause ${batch.key} ${tries}`);
       await clock.sleep(
-        Math.min(2_000, Math.max(told, leastPauseMs + (mostPauseMs - leastPauseMs) * drawn)),
+        Math.min(2_000, Math.max(told, leastPauseMs + (maxPauseMs - leastPauseMs) * drawn)),
         this.#options.signal,
       );
     }
@@ -160,7 +160,7 @@ function verdicts({ items }: BatchAnswer): string {
 function batchesOf({ seed, items, upstream, spreadMs }: SubmitterOptions): BatchToSend[] {
   const batches: BatchToSend[] = [];
   const digits = String(items).length;
-  const most = Math.max(fewestItems, Math.min(mostItems, (2 * items) / fewestBatches - fewestItems));
+  const most = Math.max(fewestItems, Math.min(maxItems, (2 * items) / fewestBatches - fewestItems));
   for (let from = 0; from < items; ) {
     const drawn = draw(seed, `size ${batches.length}`);
     const isSingle = draw(seed, `single ${batches.length}`) < singles;

@@ -38,7 +38,7 @@ t.test('every key done once and the limit kept: passed', async (t) => {
     arrived({ arrivedMs: 500 }),
     arrived({ key: 'k2', jobId: 'j2', arrivedMs: 1000 }),
   ]);
-  t.match(prove([succeeded('k1'), succeeded('k2')], log, limit, periodMs), { passed: true, keys: 2, mostStarts: 2 });
+  t.match(prove([succeeded('k1'), succeeded('k2')], log, limit, periodMs), { passed: true, keys: 2, maxStarts: 2 });
 });
 
 t.test('items that were not accepted ask for nothing', async (t) => {
@@ -88,5 +88,5 @@ t.test('one start too many in a period fails, refused calls included', async (t)
     arrived({ arrivedMs: 100, outcome: 'throttled' }),
     arrived({ arrivedMs: 999 }),
   ]);
-  t.match(prove([succeeded('k1')], log, limit, periodMs), { passed: false, mostStarts: 3, lost: [] });
+  t.match(prove([succeeded('k1')], log, limit, periodMs), { passed: false, maxStarts: 3, lost: [] });
 });

@@ -54,7 +54,7 @@ t.test('a list without time to count gives each batch the condition and held_by 
     t.same([items[at].condition, items[at].held_by], [condition, held_by]);
   }
   const walk = { tenant: 'default', limit: 50, before: null };
-  const page = await listBatches(s.database, walk, { mostUnfinished: 1, mostItems: 10 });
+  const page = await listBatches(s.database, walk, { maxUnfinished: 1, maxItems: 10 });
   t.equal(page.items.length, 4, 'batches whose last job waits cost none of the budget of a page');
 });
 

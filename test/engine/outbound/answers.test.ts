@@ -11,7 +11,7 @@ import { answered, setupSender } from './setup-sender.ts';
 
 const sha256 = (bytes: Buffer | string) => createHash('sha256').update(bytes).digest('hex');
 const excerptBytes = 64 * 1024;
-const mostRead = excerptBytes + 1024 * 1024;
+const maxRead = excerptBytes + 1024 * 1024;
 
 t.test('the request goes out as it was given, and nothing else with it', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
@@ -100,8 +100,8 @@ t.test(
       }),
     );
     t.same([...digests], [`${sha256(body)} ${excerptBytes} true`]);
-    t.ok(upstream.mostOpen() <= 10, `${upstream.mostOpen()} sockets at one time`);
-    t.equal(upstream.connections.length, upstream.mostOpen(), 'none was given up');
+    t.ok(upstream.maxOpen() <= 10, `${upstream.maxOpen()} sockets at one time`);
+    t.equal(upstream.connections.length, upstream.maxOpen(), 'none was given up');
     // Buffers are given back a turn or two after their collection; those that somebody holds never are.
     while (used() - before > 20 * 1024 * 1024) await new Promise(setImmediate);
     t.pass('of 100 MB of bodies less than 20 MB is still in use');
@@ -122,21 +122,21 @@ t.test('an endless body is cut, and the digest is over what was read', async (t)
   const result = answered(await send({ url: upstream.url() }));
   t.match(result.answer, { status: 200, truncated: true });
   t.equal(result.answer.excerpt.length, excerptBytes);
-  t.equal(result.answer.sha256, sha256(Buffer.alloc(mostRead, 'e')));
+  t.equal(result.answer.sha256, sha256(Buffer.alloc(maxRead, 'e')));
   t.notOk('bodyError' in result, 'what is cut by rule is no fault');
   await upstream.connections[0]?.closed;
 });
 
 t.test('a body up to the bound is read whole; one byte more is cut', async (t) => {
   for (const [length, connections] of [
-    [mostRead, 1],
-    [mostRead + 1, 2],
+    [maxRead, 1],
+    [maxRead + 1, 2],
   ] as const) {
     const body = Buffer.alloc(length, 'b');
     const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200, body)));
     const { send } = setupSender(t, { connectionsPerOrigin: 1 });
     const { answer: first } = answered(await send({ url: upstream.url() }));
-    t.equal(first.sha256, sha256(body.subarray(0, mostRead)));
+    t.equal(first.sha256, sha256(body.subarray(0, maxRead)));
     t.equal(first.truncated, true);
     await send({ url: upstream.url() });
     t.equal(upstream.connections.length, connections, `${length} bytes`);

@@ -80,7 +80,7 @@ t.test('a bound on connections holds for any number of calls at once, which shar
   const { send } = setupSender(t, { connectionsPerOrigin: 3 });
   const results = await Promise.all(Array.from({ length: 50 }, () => send({ url: upstream.url() })));
   t.same(new Set(results.map(({ kind }) => kind)), new Set(['answered']));
-  t.equal(upstream.mostOpen(), 3);
+  t.equal(upstream.maxOpen(), 3);
   t.equal(upstream.connections.length, 3);
 });
 
@@ -91,7 +91,7 @@ t.test('after any mixture of ends every connection is of use again, and there ar
     else if (request.includes('/close')) socket.end(answer(200));
     else if (!request.includes('/silent')) socket.write(answer(200));
   });
-  const mostOpen = countOurSockets(t);
+  const maxOpen = countOurSockets(t);
   const { send } = setupSender(t, { connectionsPerOrigin: 4 });
   const calls = Array.from({ length: 240 }, (_, n) => {
     switch (n % 8) {
@@ -120,21 +120,21 @@ t.test('after any mixture of ends every connection is of use again, and there ar
   for (const { received, closed } of upstream.connections) if (received().includes('/close')) await closed;
   const after = await Promise.all(Array.from({ length: 40 }, () => send({ url: upstream.url('/after') })));
   t.same(new Set(after.map(({ kind }) => kind)), new Set(['answered']));
-  t.equal(mostOpen(), 4);
+  t.equal(maxOpen(), 4);
 });
 
 /** Seen from our side: a server may hear of a new connection before it hears of the end of the one that it replaces. */
 function countOurSockets(t: Test): () => number {
   let open = 0;
-  let mostOpen = 0;
+  let maxOpen = 0;
   const onConnected = (message: unknown) => {
     open += 1;
-    mostOpen = Math.max(mostOpen, open);
+    maxOpen = Math.max(maxOpen, open);
     (message as { socket: net.Socket }).socket.once('close', () => {
       open -= 1;
     });
   };
   diagnostics.subscribe('undici:client:connected', onConnected);
   t.teardown(() => diagnostics.unsubscribe('undici:client:connected', onConnected));
-  return () => mostOpen;
+  return () => maxOpen;
 }

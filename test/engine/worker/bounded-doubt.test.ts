@@ -35,7 +35,7 @@ async function count({ database }: Claims, from: string): Promise<number> {
 }
 
 /** The most jobs in doubt that were seen until the condition held. */
-async function mostInDoubt(store: Claims, until: () => boolean | Promise<boolean>, which = 'true'): Promise<number> {
+async function maxInDoubt(store: Claims, until: () => boolean | Promise<boolean>, which = 'true'): Promise<number> {
   const from = `sluice.running_jobs r join sluice.jobs j on j.id = r.job_id
                  where not exists (select from sluice.claims_ahead a where a.id = r.claim_ahead) and ${which}`;
   let most = 0;
@@ -55,11 +55,11 @@ for (const [what, definition, sqlState] of [
   t.test(`of ${what}, at most one per slot is in doubt, also while settles fail`, async (t) => {
     const { store, settles, start, calls } = await setup(t, definition, 200);
     const worker = await start();
-    t.ok((await mostInDoubt(store, () => calls() >= 80)) <= slots, 'at full speed');
+    t.ok((await maxInDoubt(store, () => calls() >= 80)) <= slots, 'at full speed');
     settles.failWith = sqlState;
     await eventually('all slots wait for a write', () => worker.unwritten >= slots);
     const tries = settles.failed + 3;
-    t.equal(await mostInDoubt(store, () => settles.failed >= tries), slots, 'while settles fail');
+    t.equal(await maxInDoubt(store, () => settles.failed >= tries), slots, 'while settles fail');
     settles.failWith = null;
     await eventually('all have ended', haveEnded(store, 200));
     t.equal(calls(), 200);
@@ -73,7 +73,7 @@ t.test('unsafe jobs that are prefetched among safe ones are in doubt only while 
       where id in (select id from (select id, row_number() over (order by seq) as n from sluice.jobs) x where n > 500 and n % 10 > 0)`,
   );
   await start();
-  const most = await mostInDoubt(store, haveEnded(store, 1_000), 'j.max_attempts = 1');
+  const most = await maxInDoubt(store, haveEnded(store, 1_000), 'j.max_attempts = 1');
   t.ok(most <= slots, `${most} in doubt`);
   t.equal(calls(), 1_000);
   t.equal(await count(store, `sluice.done_jobs where state = 'succeeded' and calls = 1`), 1_000);
@@ -84,7 +84,7 @@ t.test('the jobs of a lost claim take slots until their return is written', asyn
   const { store, settles, start, calls } = await setup(t, { idempotency_header: null }, 40);
   settles.failWith = '57P01';
   await start(faultPointsOf('claim.after=57P01'));
-  t.equal(await mostInDoubt(store, () => settles.failed >= 3), slots);
+  t.equal(await maxInDoubt(store, () => settles.failed >= 3), slots);
   settles.failWith = null;
   await eventually('all have ended', haveEnded(store, 40));
   t.equal(calls(), 40);
@@ -96,7 +96,7 @@ t.test('claims of safe jobs stop while 1,024 outcomes are unwritten, and then go
   const worker = await start();
   await eventually('1,024 outcomes', () => worker.unwritten >= 1_024);
   let last = { calls: calls(), failed: settles.failed };
-  const most = await mostInDoubt(store, () => {
+  const most = await maxInDoubt(store, () => {
     if (calls() > last.calls) last = { calls: calls(), failed: settles.failed };
     return settles.failed >= last.failed + 5;
   });

@@ -10,7 +10,7 @@ import { startWorker } from '../../support/worker.ts';
 const outageMs = Number(process.env.OUTAGE_SECONDS ?? 2) * 1000;
 
 /** Each job can meet the outage once before it is recognised. Then single calls ask whether it is over. */
-const mostProbes = 10;
+const maxProbes = 10;
 
 t.test(
   '50 jobs meet an outage: none fails, and none spends an attempt on it',
@@ -48,7 +48,7 @@ t.test(
     t.match(await batch(), { jobs: { succeeded: 50, failed: 0, held: 0 } });
     t.same(await intake.database.query('select distinct attempts_used from sluice.done_jobs'), [{ attempts_used: 1 }]);
     t.comment(`${calls - 50} calls met the outage of ${outageMs} ms`);
-    t.ok(calls - 50 <= 50 + mostProbes, `${calls - 50} calls met the outage`);
+    t.ok(calls - 50 <= 50 + maxProbes, `${calls - 50} calls met the outage`);
   },
 );
 

@@ -15,64 +15,64 @@ interface Form {
   readonly answer: Answer;
   readonly definition?: object;
   readonly leastMs: number;
-  readonly mostMs: number;
+  readonly maxMs: number;
   readonly capped?: boolean;
 }
 
 const forms: readonly Form[] = [
-  { name: 'seconds', answer: throttle(['Retry-After', '120']), leastMs: 120_000, mostMs: 120_000 },
+  { name: 'seconds', answer: throttle(['Retry-After', '120']), leastMs: 120_000, maxMs: 120_000 },
   {
     name: 'an IMF-fixdate, against the Date of the answer (nodejs/undici#4084)',
     answer: throttle(['Date', date], ['Retry-After', 'Thu, 01 Jan 2026 00:02:00 GMT']),
     leastMs: 120_000,
-    mostMs: 120_000,
+    maxMs: 120_000,
   },
   {
     name: 'an RFC 850 date',
     answer: throttle(['Date', date], ['Retry-After', 'Thursday, 01-Jan-26 00:02:00 GMT']),
     leastMs: 120_000,
-    mostMs: 120_000,
+    maxMs: 120_000,
   },
   {
     name: 'an asctime date',
     answer: throttle(['Date', date], ['Retry-After', 'Thu Jan  1 00:02:00 2026']),
     leastMs: 120_000,
-    mostMs: 120_000,
+    maxMs: 120_000,
   },
-  { name: 'a plain decimal', answer: throttle(['Retry-After', '2.0']), leastMs: 2_000, mostMs: 2_000 },
+  { name: 'a plain decimal', answer: throttle(['Retry-After', '2.0']), leastMs: 2_000, maxMs: 2_000 },
   {
     name: 'two headers: the larger (aaronpowell/httpstatus#153)',
     answer: throttle(['Retry-After', '1'], ['Retry-After', '30']),
     leastMs: 30_000,
-    mostMs: 30_000,
+    maxMs: 30_000,
   },
   {
     name: 'an epoch second: the cap, marked (openclaw/clawhub#407)',
     answer: throttle(['Retry-After', '9999999999']),
     leastMs: 86_400_000,
-    mostMs: 86_400_000,
+    maxMs: 86_400_000,
     capped: true,
   },
-  { name: '0: the first step of the streak', answer: throttle(['Retry-After', '0']), leastMs: 250, mostMs: 375 },
+  { name: '0: the first step of the streak', answer: throttle(['Retry-After', '0']), leastMs: 250, maxMs: 375 },
   {
     name: 'garbage: as absent (open-telemetry/opentelemetry-js#7010)',
     answer: throttle(['Retry-After', '30s']),
     leastMs: 250,
-    mostMs: 375,
+    maxMs: 375,
   },
-  { name: 'none', answer: throttle(), leastMs: 250, mostMs: 375 },
+  { name: 'none', answer: throttle(), leastMs: 250, maxMs: 375 },
   {
     name: 'none, with `cooldown_s`',
     answer: throttle(),
     definition: { cooldown_s: 30 },
     leastMs: 30_000,
-    mostMs: 30_000,
+    maxMs: 30_000,
   },
   {
     name: '503 with a time',
     answer: { ...throttle(['Retry-After', '7']), status: 503 },
     leastMs: 7_000,
-    mostMs: 7_000,
+    maxMs: 7_000,
   },
 ];
 
@@ -110,7 +110,7 @@ t.test('each form closes the upstream for what it says, to the millisecond, and 
       );
       return rows[0];
     });
-    t.ok(seen.wait_ms >= form.leastMs - 0.01 && seen.wait_ms <= form.mostMs + 0.01, `${form.name}: ${seen.wait_ms} ms`);
+    t.ok(seen.wait_ms >= form.leastMs - 0.01 && seen.wait_ms <= form.maxMs + 0.01, `${form.name}: ${seen.wait_ms} ms`);
     t.match(seen, { charged: 'throttle', outcome: 'throttled', retry_after_capped: form.capped ?? false }, form.name);
   }
 });

@@ -188,10 +188,10 @@ t.test('batches are listed newest first, each with the status that its own page 
   // The other way to find it out: batch by batch, as many as the budget has items for.
   const walk = { tenant: 'default', before: null, limit: 100 };
   const inOne = await listBatches(database, walk);
-  t.same(await listBatches(database, walk, { mostUnfinished: 0, mostItems: 1_000 }), inOne);
+  t.same(await listBatches(database, walk, { maxUnfinished: 0, maxItems: 1_000 }), inOne);
   const pages: string[][] = [];
   for (let before: string | null = null, first = true; first || before !== null; first = false) {
-    const page = await listBatches(database, { ...walk, before, limit: 3 }, { mostUnfinished: 0, mostItems: 2 });
+    const page = await listBatches(database, { ...walk, before, limit: 3 }, { maxUnfinished: 0, maxItems: 2 });
     pages.push(page.items.map(({ batchId }) => batchId));
     before = page.next;
   }

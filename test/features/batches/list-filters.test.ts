@@ -72,7 +72,7 @@ t.test('each filter finds its batches, and none of another tenant', async (t) =>
 
 t.test('pages with a small budget find the same batches', async (t) => {
   const { tenant } = (await database.query<{ tenant: string }>('select tenant from sluice.batches'))[0]!;
-  for (const mostLookedAt of [1, 3]) {
+  for (const maxLookedAt of [1, 3]) {
     for (const [filter, expected] of cases) {
       const ids: string[] = [];
       let before: string | null = null;
@@ -80,7 +80,7 @@ t.test('pages with a small budget find the same batches', async (t) => {
         const page = await listBatches(
           database,
           { tenant, filter, before, limit: 1 },
-          { mostUnfinished: 0, mostItems: 1, mostLookedAt },
+          { maxUnfinished: 0, maxItems: 1, maxLookedAt },
         );
         ids.push(...page.items.map(({ batchId }) => batchId));
         before = page.next;

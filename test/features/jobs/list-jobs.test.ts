@@ -14,7 +14,7 @@ const anyJob: JobFilter = {
   key: null,
   correlationId: null,
 };
-const tight: WalkBounds = { mostLookedAt: 6, largestLook: 4, looksForReady: 3, mostForeign: 5 };
+const tight: WalkBounds = { maxLookedAt: 6, largestLook: 4, looksForReady: 3, maxForeign: 5 };
 
 interface Listed extends Claims {
   /** All jobs by their number, 1 the first accepted. */

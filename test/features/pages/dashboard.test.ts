@@ -5,7 +5,7 @@ import t from 'tap';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 
 /** For the page and its first data; the data is a few kilobytes. */
-const mostBytes = 55_000;
+const maxBytes = 55_000;
 
 t.test('the page and its assets are open, small, and may run nothing but their own script', async (t) => {
   const { app } = await createTestApp(t, unreachableDatabase(t), { adminKey: 'secret' });
@@ -41,7 +41,7 @@ t.test('the page and its assets are open, small, and may run nothing but their o
     t.equal((await get(url, { 'if-none-match': file.headers.etag })).statusCode, 304);
     t.same((await get(url, { 'accept-encoding': 'identity' })).rawPayload, gunzipSync(file.rawPayload));
   }
-  t.ok(bytes < mostBytes, `${bytes} bytes`);
+  t.ok(bytes < maxBytes, `${bytes} bytes`);
   t.comment(`the page takes ${bytes} bytes with gzip`);
 });
 

@@ -251,7 +251,7 @@ t.test('small steps', async (t) => {
       if (jobs > 0) break;
     }
     t.equal(await count('jobs'), 25);
-    t.match(await retain(database, policy, 10), { batches: 0, jobs: 25, mostJobs: 10 }, 'another one clears the rest');
+    t.match(await retain(database, policy, 10), { batches: 0, jobs: 25, maxJobs: 10 }, 'another one clears the rest');
     t.same(Object.values(await rows()), [0, 0, 0, 0, 0, 0, 0, 0]);
     t.equal(await count('retired_batches'), 0);
   });
@@ -295,7 +295,7 @@ t.test('small steps', async (t) => {
       for (const part of ['a', 'b', 'c']) await endJob(database, `${i}-${part}`, '60 days');
       await ageBatch(database, id, `90 days ${i} minutes`);
     }
-    t.match(await retain(database, policy, 10), { batches: 12, jobs: 36, mostJobs: 12 });
+    t.match(await retain(database, policy, 10), { batches: 12, jobs: 36, maxJobs: 12 });
     t.equal(await count('jobs'), 0);
   });
 });

@@ -55,9 +55,9 @@ export const targetFaults: readonly TargetFault[] = [
 export async function catchFault(
   simulation: Simulation,
   fault: TargetFault,
-  mostSeeds: number,
+  maxSeeds: number,
 ): Promise<Failure | null> {
-  for (let seed = 1; seed <= mostSeeds; seed += 1) {
+  for (let seed = 1; seed <= maxSeeds; seed += 1) {
     const scenario = drawTargets(seed);
     if (!fault.suits(scenario)) continue;
     const failure = await simulation.run(scenario, fault);

@@ -12,7 +12,7 @@ export interface Sheet {
 /** The user's columns beside `id`. Any other column is from Sluice. */
 const ownColumns = ['name', 'tier', 'note', 'city'];
 /** A dry run shows so many requests, so it names every row of its plan. */
-const mostRows = 5;
+const maxRows = 5;
 
 export function firstSheet(): Sheet {
   const rows = ['1', '2', '3', '4'].map((id) => ({ id, name: 'gold', tier: 'silver' }));
@@ -76,7 +76,7 @@ export class Editor {
       }
       case 'add row': {
         const cells = Object.fromEntries(own.map((name) => [name, edit.value]));
-        if (rows.length < mostRows) rows.splice(edit.row, 0, { ...cells, id: String(++this.#lastId) });
+        if (rows.length < maxRows) rows.splice(edit.row, 0, { ...cells, id: String(++this.#lastId) });
         return;
       }
       case 'remove row':
@@ -84,7 +84,7 @@ export class Editor {
         return;
       case 'restore row': {
         const row = this.#removed.pop();
-        if (row && rows.length < mostRows && !rows.some(({ id }) => id === row.id)) rows.push(row);
+        if (row && rows.length < maxRows && !rows.some(({ id }) => id === row.id)) rows.push(row);
         return;
       }
       case 'add column': {

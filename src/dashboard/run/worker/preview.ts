@@ -84,8 +84,8 @@ function columnDoubts({ notSent: { reshaped } }: PlanSummary): Doubt[] {
 function bytesOf(file: File) {
   if (file.size === 0) throw new FileError('The file is empty.');
   if (file.size <= largestFileBytes) return blobBytes(file);
-  const most = largestFileBytes / 1_048_576;
-  throw new FileError(`The page takes files of up to ${most} MiB. Pack a CSV file with gzip, or use "sluice run".`);
+  const max = largestFileBytes / 1_048_576;
+  throw new FileError(`The page takes files of up to ${max} MiB. Pack a CSV file with gzip, or use "sluice run".`);
 }
 
 async function glanceAt(table: Table): Promise<Glance> {

@@ -9,17 +9,17 @@ export function wellFormed(text: string): string {
 }
 
 /** Enough for 16 MiB in which every byte needs an escape. */
-const mostBytes = 64 * 1_048_576;
+const maxBytes = 64 * 1_048_576;
 
 /**
  * Returns a function that counts the length of an encoded body, and throws a BodyError when it gets too long. Each element of
  * a list repeats the name of the list, so a short body could grow to gigabytes.
  */
 export function lengthGuard(json: string): (length: number) => void {
-  const most = Math.min(mostBytes, 10 * json.length + 262_144);
+  const max = Math.min(maxBytes, 10 * json.length + 262_144);
   let total = 0;
   return (length) => {
     total += length;
-    if (total > most) throw new BodyError(`would have more than ${most} bytes when it is encoded`);
+    if (total > max) throw new BodyError(`would have more than ${max} bytes when it is encoded`);
   };
 }

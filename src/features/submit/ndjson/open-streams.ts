@@ -2,7 +2,7 @@
 import { finished, type Writable } from 'node:stream';
 import { ProblemError } from '../../../system/errors.ts';
 
-const mostStreams = 256;
+const maxStreams = 256;
 const retryAfterSeconds = 5;
 
 export class OpenStreams {
@@ -11,8 +11,8 @@ export class OpenStreams {
   /** Counts a stream until its response ends. Throws a ProblemError `overloaded` if the tenant has too many. */
   add(tenant: string, response: Writable): void {
     const open = this.#counts.get(tenant) ?? 0;
-    if (open === mostStreams) {
-      const detail = `this tenant has ${mostStreams} open streams in this process; end one, or use another replica`;
+    if (open === maxStreams) {
+      const detail = `this tenant has ${maxStreams} open streams in this process; end one, or use another replica`;
       throw new ProblemError('overloaded', detail, { retryAfterSeconds });
     }
     this.#counts.set(tenant, open + 1);

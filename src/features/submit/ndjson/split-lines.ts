@@ -16,7 +16,7 @@ export type RawLine =
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
 /** Room for a CR before the LF. */
-const mostKept = maxLineBytes + 1;
+const maxKept = maxLineBytes + 1;
 
 export class LineSplitter {
   /** The bytes of the unfinished line. */
@@ -55,7 +55,7 @@ export class LineSplitter {
   #endLine(rest: Buffer): RawLine | null {
     let bytes = rest;
     // Most lines lie within one piece.
-    if (this.#length > 0 || this.#hash !== undefined || rest.length > mostKept) {
+    if (this.#length > 0 || this.#hash !== undefined || rest.length > maxKept) {
       this.#keep(rest);
       if (this.#hash !== undefined) {
         const sha256 = this.#hash.digest('hex');
@@ -75,7 +75,7 @@ export class LineSplitter {
   }
 
   #keep(bytes: Buffer): void {
-    if (this.#hash === undefined && this.#length + bytes.length > mostKept) {
+    if (this.#hash === undefined && this.#length + bytes.length > maxKept) {
       this.#hash = createHash('sha256').update(this.#begun.subarray(0, this.#length));
       this.#length = 0;
       this.#begun = Buffer.alloc(0);
@@ -87,7 +87,7 @@ export class LineSplitter {
     const length = this.#length + bytes.length;
     if (length > this.#begun.length) {
       // Doubled, so that a line that comes byte by byte is not copied each time.
-      const grown = Buffer.allocUnsafe(Math.min(mostKept, Math.max(length, 2 * this.#begun.length, 4_096)));
+      const grown = Buffer.allocUnsafe(Math.min(maxKept, Math.max(length, 2 * this.#begun.length, 4_096)));
       this.#begun.copy(grown, 0, 0, this.#length);
       this.#begun = grown;
     }

@@ -69,7 +69,7 @@ export async function answerStream(
   const onPiece = (isBetweenLines: boolean) => markLineEnd(request.raw, isBetweenLines);
   onPiece(true);
   const read = (raw: RawLine, index: number) =>
-    sizeOf(raw) > mostAtOnce && raw.kind === 'line'
+    sizeOf(raw) > maxAtOnce && raw.kind === 'line'
       ? deps.reader.readLine(request.principal.tenant, raw.bytes, index, context)
       : readLine(raw, index, context);
   const events = run(readLines(answer.body ?? Readable.from([]), read, stop.signal, memory, onPiece));
@@ -110,14 +110,14 @@ function showLine(item: ItemVerdict, stored: number, showVerdict: (item: ItemVer
 }
 
 /** A longer line could take over 25 ms to read. */
-const mostAtOnce = 32 * 1024;
+const maxAtOnce = 32 * 1024;
 /** A stream can wait longer than a single request. */
 const longestMemoryWaitMs = 60_000;
 /**
  * An unfinished line that is longer needs memory from the budget. It takes enough for the longest line at once, because lines
  * that took it piece by piece could all wait for each other.
  */
-const mostUncounted = 1_048_576;
+const maxUncounted = 1_048_576;
 
 /** After `stop`, it reads and discards the rest, so that the client can finish its write. */
 async function* readLines(
@@ -163,10 +163,10 @@ async function* readLines(
     }
     onPiece(splitter.isBetweenLines);
     yield lines;
-    if (reserved === 0 && splitter.keptBytes > mostUncounted) {
+    if (reserved === 0 && splitter.keptBytes > maxUncounted) {
       await take(maxLineBytes);
       reserved = maxLineBytes;
-    } else if (reserved > 0 && splitter.keptBytes <= mostUncounted) {
+    } else if (reserved > 0 && splitter.keptBytes <= maxUncounted) {
       // The line is too long, or was blank.
       tryTake(0);
     }

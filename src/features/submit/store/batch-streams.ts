@@ -127,14 +127,14 @@ export async function closeStream(database: Database, batchId: string): Promise<
 /** Ends at most `most` streams that were silent for this time. Returns how many. */
 export async function closeSilentStreams(
   database: Database,
-  { silentSeconds, most }: { silentSeconds: number; most: number },
+  { silentSeconds, max }: { silentSeconds: number; max: number },
 ): Promise<number> {
   const silent = orm(database)
     .select({ batchId: streams.batchId })
     .from(streams)
     .where(lt(streams.heldUntil, inSeconds(-silentSeconds)))
     .orderBy(streams.heldUntil)
-    .limit(most)
+    .limit(max)
     .for('update', { skipLocked: true });
   return (await orm(database).delete(streams).where(inArray(streams.batchId, silent)).returning()).length;
 }

@@ -34,8 +34,8 @@ export async function insertCallback(
 }
 
 /** The callbacks `ended` of batches that may have ended. */
-export function findCallbacks(database: Database, most: number): Promise<PendingCallback[]> {
-  return database.query<PendingCallback>(`select * from ${fn}.find_callbacks($1)`, [most], 'find-callbacks');
+export function findCallbacks(database: Database, max: number): Promise<PendingCallback[]> {
+  return database.query<PendingCallback>(`select * from ${fn}.find_callbacks($1)`, [max], 'find-callbacks');
 }
 
 /** The batches that are next to be checked for `needs_action`. Other workers do not get them for a second or longer. */

@@ -22,7 +22,7 @@ export interface CheckedItems {
 }
 
 /** How many unknown names of a batch get a suggestion. */
-const mostSuggestions = 10;
+const maxSuggestions = 10;
 
 /** Runs under `withLaneGroups`. @param first the index of the first item, for pointers */
 export async function checkItems(
@@ -43,7 +43,7 @@ export async function checkItems(
   const missing = groups.filter(isMissing);
   if (missing.length > 0) throw new LaneGroupsMissing(missing);
   const unknown = groups.filter(({ queueExists, upstreamExists }) => !queueExists || !upstreamExists);
-  const suggestions = await suggest(client, unknown.slice(0, mostSuggestions));
+  const suggestions = await suggest(client, unknown.slice(0, maxSuggestions));
   const byName = new Map(groups.map((group) => [groupName(group), group]));
   const groupOf = names.map((name) => byName.get(name));
   const rulesOf = await rulesOfItems(client, tenant, items, groupOf);

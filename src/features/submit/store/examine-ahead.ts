@@ -12,14 +12,14 @@ import { LongWork } from '../../../system/clock.ts';
 import { groupName, rulesOfItems } from './check-items.ts';
 
 /** The length of all bodies together that `checkItems` reads in 25 ms at most. */
-const mostAtOnce = 128 * 1024;
+const maxAtOnce = 128 * 1024;
 
 export async function examineAhead(
   database: Database,
   tenant: string,
   items: readonly SubmittedItem[],
 ): Promise<readonly SubmittedItem[]> {
-  if (items.reduce((sum, { job }) => sum + (job?.body?.length ?? 0), 0) <= mostAtOnce) return items;
+  if (items.reduce((sum, { job }) => sum + (job?.body?.length ?? 0), 0) <= maxAtOnce) return items;
   const keys = new Map(
     items.flatMap(({ job }) =>
       job === null ? [] : [[groupName(job), { queue: job.queue, upstream: job.upstream }] as const],

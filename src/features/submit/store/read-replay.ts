@@ -29,7 +29,7 @@ export async function readReplay(database: Database, tenant: string, requestKey:
   const isRounded =
     batch.fingerprint !== requestKey.fingerprint && batch.fingerprint !== requestKey.labelledFingerprint;
   if (isRounded && batch.fingerprint !== requestKey.roundedFingerprint) return other;
-  const items = await readVerdicts(database, batch.id, { from: 0, most: null });
+  const items = await readVerdicts(database, batch.id, { from: 0, max: null });
   if (isRounded && (await withExactNumbers(database, tenant, items)).size > 0) return other;
   // A batch can be visible before the standby has it: after a restart of the server, or if a person cancelled the wait.
   await commitNothing(database);
@@ -46,7 +46,7 @@ export async function readReplay(database: Database, tenant: string, requestKey:
 export async function readVerdicts(
   database: Database,
   batchId: string,
-  { from, most }: { readonly from: number; readonly most: number | null },
+  { from, max }: { readonly from: number; readonly max: number | null },
 ) {
   const { index, idempotencyKey: key, keySource, verdict, jobId, jobState } = batchItems;
   const faults = sql<ItemVerdict['faults']>`coalesce(${batchItems.errors}::json, '[]')`;
@@ -56,5 +56,5 @@ export async function readVerdicts(
     .where(and(eq(batchItems.batchId, batchId), gte(index, from)))
     .orderBy(index)
     .limit(sql.placeholder('most'))
-    .execute({ most });
+    .execute({ max });
 }

@@ -51,7 +51,7 @@ export function growthOf(
 
 export function grownTable(xml: string, { table, names }: Growth): string {
   const ids = [...xml.matchAll(tagPattern('tableColumn'))].map(([tag]) => Number(attributeOf(tag, 'id')) || 0);
-  const lastId = ids.reduce((most, id) => Math.max(most, id), 0);
+  const lastId = ids.reduce((max, id) => Math.max(max, id), 0);
   const columns = (prefix: string) =>
     names.map((name, at) => `<${prefix}tableColumn id="${lastId + 1 + at}" name="${asAttribute(name)}"/>`).join('');
   return withRefs(xml, 'table|autoFilter|sortState', (ref) => widened(ref, table.right + names.length))

@@ -34,7 +34,7 @@ declare
   taken bigint[] := array_fill(0, array[windows]);
   estimates boolean := false;
   settle_from jsonb;
-  priced fn.candidate;  -- max_jobs jobs cost the same as the one before
+  priced fn.candidate;  -- most jobs cost the same as the one before
   price fn.price;
   turn float8 := 0;
   bytes bigint := 0;

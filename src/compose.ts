@@ -254,7 +254,7 @@ async function start(
     adminKey: config.adminKey,
     intakePerMinute: config.intakePerMinute,
     loadLimits: config.shedDelayMs === undefined ? undefined : { loopDelayMs: config.shedDelayMs },
-    readiness: () => worker?.faults() ?? [],
+    readiness: () => worker?.issues() ?? [],
     live: config.roles.has('api') ? live : undefined,
     healthOnly: !config.roles.has('api'),
   });

@@ -72,14 +72,14 @@ export interface Config {
   readonly warnings: readonly string[];
 }
 
-/** The environment is invalid. Each fault is one line of the message. */
+/** The environment is invalid. Each issue is one line of the message. */
 export class ConfigError extends Error {
-  readonly faults: readonly string[];
+  readonly issues: readonly string[];
 
-  constructor(faults: readonly string[]) {
-    super(faults.join('\n'));
+  constructor(issues: readonly string[]) {
+    super(issues.join('\n'));
     this.name = 'ConfigError';
-    this.faults = faults;
+    this.issues = issues;
   }
 }
 
@@ -183,23 +183,23 @@ const clientVariables = Object.keys(clientSchema.shape);
 const fromFiles = ['DATABASE_URL', 'SLUICE_DIRECT_URL', 'SLUICE_ADMIN_KEY', keysVariable, callbackSecretName];
 const mayBeSecret = new Set([...fromFiles, 'SLUICE_API_KEY', 'SLUICE_URL']);
 
-/** Checks the environment. Throws a ConfigError with every fault in it. */
+/** Checks the environment. Throws a ConfigError with every issue in it. */
 export function loadConfig(given: Environment = process.env): Config {
-  const faults: string[] = [];
+  const issues: string[] = [];
   const warnings: string[] = [];
-  const env = withFiles(given, faults, warnings);
-  const proxies = readProxies(env, faults);
-  const [databaseUrl, directUrl] = ['DATABASE_URL', 'SLUICE_DIRECT_URL'].map((name) => completeUrl(name, env, faults));
+  const env = withFiles(given, issues, warnings);
+  const proxies = readProxies(env, issues);
+  const [databaseUrl, directUrl] = ['DATABASE_URL', 'SLUICE_DIRECT_URL'].map((name) => completeUrl(name, env, issues));
   const parsed = schema.safeParse(env);
-  if (!parsed.success) faults.push(...parsed.error.issues.map((issue) => describe(issue, env)));
+  if (!parsed.success) issues.push(...parsed.error.issues.map((issue) => describe(issue, env)));
   const { misspelt, unknown } = strangers(env);
-  faults.push(...misspelt);
-  const openHost = openHostFault(env);
-  if (openHost !== undefined) faults.push(openHost);
+  issues.push(...misspelt);
+  const openHost = openHostIssue(env);
+  if (openHost !== undefined) issues.push(openHost);
   if (env.SLUICE_FAULT_POINTS !== undefined && env.NODE_ENV !== 'test') {
-    faults.push('SLUICE_FAULT_POINTS: breaks the process on purpose, so it is allowed only with NODE_ENV=test');
+    issues.push('SLUICE_FAULT_POINTS: breaks the process on purpose, so it is allowed only with NODE_ENV=test');
   }
-  if (!parsed.success || faults.length > 0) throw new ConfigError(faults);
+  if (!parsed.success || issues.length > 0) throw new ConfigError(issues);
 
   const found = parsed.data;
   const secrets = new Set(found.SLUICE_SECRETS);
@@ -271,9 +271,9 @@ function findConfigFile(warnings: string[]): string | undefined {
 }
 
 /** Returns the environment with each of `fromFiles` read from its `NAME_FILE`, if that is set. */
-function withFiles(env: Environment, faults: string[], warnings: string[]): Environment {
+function withFiles(env: Environment, issues: string[], warnings: string[]): Environment {
   const values = fromFiles.flatMap((name) => {
-    const value = openSecretFile(name, env, { unreadable: faults, warnings })?.read();
+    const value = openSecretFile(name, env, { unreadable: issues, warnings })?.read();
     return value === undefined ? [] : [[name, value]];
   });
   return { ...env, ...Object.fromEntries(values) };
@@ -306,13 +306,13 @@ function isTracing(endpoint: string, warnings: string[]): boolean {
 }
 
 /** `PG…` variables supply the parameters that the URL omits. */
-function completeUrl(name: string, env: Environment, faults: string[]): string | undefined {
+function completeUrl(name: string, env: Environment, issues: string[]): string | undefined {
   const url = env[name];
   if (url === undefined || url === '') return undefined;
   try {
     return completeDatabaseUrl(url, env);
   } catch (error) {
-    faults.push(`${name}: ${(error as Error).message}`);
+    issues.push(`${name}: ${(error as Error).message}`);
     return undefined;
   }
 }
@@ -352,7 +352,7 @@ function shortKeyWarning(key: string | undefined): string[] {
 }
 
 /** Without keys everybody who reaches the port may do everything, so only this machine may reach it. */
-function openHostFault(env: Environment): string | undefined {
+function openHostIssue(env: Environment): string | undefined {
   const host = env.HOST ?? '127.0.0.1';
   if (env.SLUICE_ADMIN_KEY !== undefined || !isHost(host) || isLoopback(host)) return undefined;
   return `SLUICE_ADMIN_KEY: must be set if HOST is not a loopback address (127.0.0.1, ::1, localhost), and HOST is ${JSON.stringify(host)}`;

@@ -29,7 +29,7 @@ try {
 process.exit();
 
 async function linesOf(error: unknown): Promise<readonly string[]> {
-  if (error instanceof ConfigError) return error.faults;
+  if (error instanceof ConfigError) return error.issues;
   if (error instanceof StartError) return error.lines;
   const { DatabaseUnavailableError } = await import('./db/database.ts');
   const { MigrationRefusedError } = await import('./db/migrate.ts');

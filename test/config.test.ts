@@ -5,12 +5,12 @@ import t from 'tap';
 import { ConfigError, type Environment, loadConfig, loadSecrets } from '../src/config.ts';
 
 /** The faults of an environment; none: it is accepted. */
-function faultsOf(env: Environment): readonly string[] {
+function issuesOf(env: Environment): readonly string[] {
   try {
     loadConfig(env);
     return [];
   } catch (error) {
-    if (error instanceof ConfigError) return error.faults;
+    if (error instanceof ConfigError) return error.issues;
     throw error;
   }
 }
@@ -130,7 +130,7 @@ t.test('every variable is taken', async (t) => {
 
 t.test('all faults are told at once, each with its variable and what is allowed', async (t) => {
   t.same(
-    faultsOf({
+    issuesOf({
       DATABASE_URL: 'mysql://root:hunter2@db/x',
       HOST: 'a b',
       PORT: '65536',
@@ -160,7 +160,7 @@ t.test('all faults are told at once, each with its variable and what is allowed'
 
 t.test('a variable that is set but empty is a fault and never a zero, a default or an open door', async (t) => {
   // colinhacks/zod#5501: coercing "" gives 0.
-  t.match(faultsOf({ PORT: '' }), [/^PORT: must be an integer from 0 to 65535; it is set, but empty$/]);
+  t.match(issuesOf({ PORT: '' }), [/^PORT: must be an integer from 0 to 65535; it is set, but empty$/]);
   for (const name of [
     'DATABASE_URL',
     'SLUICE_DATA_DIR',
@@ -181,26 +181,26 @@ t.test('a variable that is set but empty is a fault and never a zero, a default 
     'SLUICE_CELL',
     'LOG_LEVEL',
   ]) {
-    t.match(faultsOf({ [name]: '' }), [new RegExp(`^${name}: .*it is set, but empty$`)], name);
+    t.match(issuesOf({ [name]: '' }), [new RegExp(`^${name}: .*it is set, but empty$`)], name);
   }
-  t.same(faultsOf({ SLUICE_SECRETS: '' }), [], 'but no secrets is a list too');
+  t.same(issuesOf({ SLUICE_SECRETS: '' }), [], 'but no secrets is a list too');
 });
 
 t.test('numbers are digits and nothing else', async (t) => {
   for (const value of [' 80', '80 ', '0x50', '8e1', '+80', '80.0', '٣', 'NaN', 'Infinity', '99999999999']) {
-    t.match(faultsOf({ PORT: value }), [/^PORT: must be an integer/], JSON.stringify(value));
+    t.match(issuesOf({ PORT: value }), [/^PORT: must be an integer/], JSON.stringify(value));
   }
   t.equal(loadConfig({ PORT: '0080' }).port, 80);
 });
 
 t.test('without a key only this machine may reach it', async (t) => {
-  for (const HOST of ['127.0.0.1', '127.8.9.1', '::1', 'localhost', 'LOCALHOST']) t.same(faultsOf({ HOST }), [], HOST);
+  for (const HOST of ['127.0.0.1', '127.8.9.1', '::1', 'localhost', 'LOCALHOST']) t.same(issuesOf({ HOST }), [], HOST);
   for (const HOST of ['0.0.0.0', '::', '10.0.0.1', 'example.test', '127.0.0.1.example.test', '127.evil.test']) {
-    t.match(faultsOf({ HOST }), [/^SLUICE_ADMIN_KEY: must be set if HOST is not a loopback address.* HOST is/], HOST);
-    t.same(faultsOf({ HOST, SLUICE_ADMIN_KEY: 'key' }), [], `${HOST} with a key`);
+    t.match(issuesOf({ HOST }), [/^SLUICE_ADMIN_KEY: must be set if HOST is not a loopback address.* HOST is/], HOST);
+    t.same(issuesOf({ HOST, SLUICE_ADMIN_KEY: 'key' }), [], `${HOST} with a key`);
   }
-  t.match(faultsOf({ SLUICE_ADMIN_KEY: 'two words' }), [/^SLUICE_ADMIN_KEY: must be/]);
-  t.notMatch(faultsOf({ SLUICE_ADMIN_KEY: 'two words' }).join(), 'two words', 'a key is never repeated');
+  t.match(issuesOf({ SLUICE_ADMIN_KEY: 'two words' }), [/^SLUICE_ADMIN_KEY: must be/]);
+  t.notMatch(issuesOf({ SLUICE_ADMIN_KEY: 'two words' }).join(), 'two words', 'a key is never repeated');
 });
 
 t.test('a key that can be guessed is taken, with a warning that does not repeat it', async (t) => {
@@ -212,7 +212,7 @@ t.test('a key that can be guessed is taken, with a warning that does not repeat 
 });
 
 t.test('names that nearly are ours', async (t) => {
-  t.same(faultsOf({ SLUICE_CONCURENCY: '8', SLUICE_LEASE: '5' }), [
+  t.same(issuesOf({ SLUICE_CONCURENCY: '8', SLUICE_LEASE: '5' }), [
     'SLUICE_CONCURENCY: there is no such variable (did you mean SLUICE_CONCURRENCY?)',
     'SLUICE_LEASE: there is no such variable (did you mean SLUICE_LEASE_SECONDS?)',
   ]);
@@ -264,7 +264,7 @@ t.test('values in files', async (t) => {
   });
 
   t.test('a file without a value is a fault if the service needs it to start', async (t) => {
-    t.same(faultsOf({ DATABASE_URL_FILE: join(folder, 'empty'), SLUICE_ADMIN_KEY_FILE: '/none' }), [
+    t.same(issuesOf({ DATABASE_URL_FILE: join(folder, 'empty'), SLUICE_ADMIN_KEY_FILE: '/none' }), [
       'DATABASE_URL_FILE: must be the path of a file that has a value',
       'SLUICE_ADMIN_KEY_FILE: must be the path of a file that has a value',
     ]);
@@ -291,7 +291,7 @@ t.test('what the first release ignored does not prevent the start', async (t) =>
   t.match(loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: '' }), { tracing: false, warnings: { length: 0 } });
   t.match(loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4317' }), { tracing: false, warnings: [/no traces/] });
   t.match(loadConfig({ SLUICE_CELLS: '1' }).warnings, [/did you mean SLUICE_CELL\?/]);
-  t.same(faultsOf({ DATABASE_URL: 'postgresql://db/jobs?schema=public&sslmode=no-verify&statement_timeout=9' }), []);
+  t.same(issuesOf({ DATABASE_URL: 'postgresql://db/jobs?schema=public&sslmode=no-verify&statement_timeout=9' }), []);
 });
 
 t.test('the secrets alone can be had where the rest of the environment is wrong', async (t) => {
@@ -303,15 +303,15 @@ t.test('the secrets alone can be had where the rest of the environment is wrong'
 
 t.test('fault points are taken in tests only', async (t) => {
   const plan = { SLUICE_FAULT_POINTS: 'settle.before=40001' };
-  t.same(faultsOf(plan), [
+  t.same(issuesOf(plan), [
     'SLUICE_FAULT_POINTS: breaks the process on purpose, so it is allowed only with NODE_ENV=test',
   ]);
-  t.same(faultsOf({ ...plan, NODE_ENV: 'production' }).length, 1);
+  t.same(issuesOf({ ...plan, NODE_ENV: 'production' }).length, 1);
   t.same(
     [...(loadConfig({ ...plan, NODE_ENV: 'test' }).faultPlan ?? [])],
     [['settle.before', [{ kind: 'fail', sqlState: '40001' }]]],
   );
-  t.match(faultsOf({ SLUICE_FAULT_POINTS: 'settle.befor=kill', NODE_ENV: 'test' }), [
+  t.match(issuesOf({ SLUICE_FAULT_POINTS: 'settle.befor=kill', NODE_ENV: 'test' }), [
     /^SLUICE_FAULT_POINTS: has no point "settle.befor"; there are .*settle\.before/,
   ]);
 });

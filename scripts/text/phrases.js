@@ -1,4 +1,4 @@
-/** Finds phrases that readers have to read twice, in the documentation, comments and messages. Part of `npm run lint`. */
+/** Finds phrases and names that readers have to read twice, in the documentation and the source. Part of `npm run lint`. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -10,6 +10,12 @@ const rules = [
   [/\bof it\b(?! \w+ing)/i, 'repeat the noun, or use "its"'],
   [/\bthose of\b/i, 'repeat the noun'],
   [/\bdear(er|est)?\b/i, 'write "slow" or "expensive"'],
+  [/\b#?most[A-Z_]\w*|\w_most\b|\b(?:const|let|readonly) most\b|[({,] ?most[:,)] /, 'name a bound `max…`'],
+  [
+    /\b(?:[a-z]\w*)?Faults?\b(?=[^ ]| [={(])|\bfaults?(?:Of|In)\w*/,
+    'an error in the input is an `Issue`; a fault is an injected crash',
+    /^src\/(?!simulator|cli\/demo)/,
+  ],
 ];
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -25,7 +31,8 @@ for (const file of files.trim().split('\n')) {
   for (const [index, line] of readFileSync(root + file, 'utf8')
     .split('\n')
     .entries()) {
-    for (const [phrase, advice] of rules) {
+    for (const [phrase, advice, onlyIn] of rules) {
+      if (onlyIn?.test(file) === false) continue;
       const found = phrase.exec(line);
       if (found === null) continue;
       process.stdout.write(`${file}:${index + 1}: "${found[0]}": ${advice}\n`);

@@ -13,12 +13,12 @@ export function cellsCommand(): Command {
     .description('print which upstreams must share a database because they share rate limits, one group per line')
     .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .action(async (file: string) => {
-      const { definitions, faultLines } = await openDefinitionsFile(file);
+      const { definitions, issueLines } = await openDefinitionsFile(file);
       // This check does not need the secrets.
-      const faults = checkConfigFile(definitions, { secrets: new Set() }).filter(
+      const issues = checkConfigFile(definitions, { secrets: new Set() }).filter(
         ({ code }) => code !== 'secret_not_allowed',
       );
-      if (faults.length > 0) throw new StartError(faultLines(faults));
+      if (issues.length > 0) throw new StartError(issueLines(issues));
       const { upstreams = {}, rate_limits = {} } = definitions as Record<string, Record<string, unknown>>;
       const limits = Object.entries(rate_limits).map(([name, limit]) => [name, rateLimitSchema.parse(limit)]);
       for (const group of groupUpstreams(Object.keys(upstreams), Object.fromEntries(limits))) {

@@ -22,9 +22,9 @@ export function checkCommand(): Command {
       '\nEnvironment:\n  SLUICE_SECRETS  names of environment variables that definitions may use; each one used must be set',
     )
     .action(async (file: string) => {
-      const { definitions, warnings, faultLines, lineAbout } = await openDefinitionsFile(file);
-      const faults = checkConfigFile(definitions, loadSecrets());
-      if (faults.length > 0) throw new StartError(faultLines(faults));
+      const { definitions, warnings, issueLines, lineAbout } = await openDefinitionsFile(file);
+      const issues = checkConfigFile(definitions, loadSecrets());
+      if (issues.length > 0) throw new StartError(issueLines(issues));
       print(warnings, 'stderr');
       const { upstreams = {}, rate_limits = {} } = definitions as { upstreams?: object; rate_limits?: object };
       for (const [name, upstream] of Object.entries(upstreams)) {

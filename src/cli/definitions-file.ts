@@ -4,7 +4,7 @@ import { blobBytes } from '../files/bytes.ts';
 import { FileError } from '../files/file-error.ts';
 import { openText } from '../files/text.ts';
 import { codeOf } from '../system/error-code.ts';
-import type { Fault } from '../system/errors.ts';
+import type { Issue } from '../system/errors.ts';
 import type { Parsed } from './definitions-file/parsed.ts';
 import { StartError } from './start-error.ts';
 
@@ -13,7 +13,7 @@ export interface DefinitionsFile {
   readonly definitions: unknown;
   readonly warnings: readonly string[];
   /** One line per error: file, JSON pointer, code, message and line. */
-  faultLines(faults: readonly Fault[]): string[];
+  issueLines(issues: readonly Issue[]): string[];
   lineAbout(pointer: string, message: string): string;
 }
 
@@ -25,7 +25,7 @@ export async function openDefinitionsFile(path: string): Promise<DefinitionsFile
   if (error !== undefined) {
     const lines = linesBefore(error.offset);
     const place = `line ${lines.length}, column ${lines.at(-1)!.length + 1}`;
-    const message = pastingFault(text.split('\n')[lines.length - 1]!) ?? error.message;
+    const message = pastingIssue(text.split('\n')[lines.length - 1]!) ?? error.message;
     throw new StartError([`${path}: is not ${formatOf(path, text)}: ${message} (${place})`]);
   }
   const lineAbout = (pointer: string, message: string) =>
@@ -35,7 +35,7 @@ export async function openDefinitionsFile(path: string): Promise<DefinitionsFile
     warnings: warnings.map(
       ({ offset, message }) => `${path}: warning: ${message} (line ${linesBefore(offset).length})`,
     ),
-    faultLines: (faults) => faults.map(({ pointer = '', code, message }) => lineAbout(pointer, `${code}: ${message}`)),
+    issueLines: (issues) => issues.map(({ pointer = '', code, message }) => lineAbout(pointer, `${code}: ${message}`)),
     lineAbout,
   };
 }
@@ -79,7 +79,7 @@ async function parse(path: string, text: string): Promise<Parsed> {
 }
 
 /** What text that was copied from a web page brings along. The parsers' own messages do not name it. */
-function pastingFault(line: string): string | undefined {
+function pastingIssue(line: string): string | undefined {
   if (line.startsWith('```')) return 'remove the lines that start with ```';
   return line.includes('\u00a0') ? 'the line has a no-break space; replace it with a plain one' : undefined;
 }

@@ -12,7 +12,7 @@ export async function invalidItems(calls: Calls, defaults: LineDefaults): Promis
   const context = itemContext(defaults);
   let index = 0;
   for await (const text of calls.items()) {
-    if (readItem(parseJson(text), undefined, index, context).faults.length > 0) invalid[index] = 1;
+    if (readItem(parseJson(text), undefined, index, context).issues.length > 0) invalid[index] = 1;
     index += 1;
   }
   return invalid;

@@ -98,7 +98,7 @@ export function tell({ lines }: Failure): void {
 function failureOf(error: unknown): Failure | undefined {
   if (error instanceof UsageError || error instanceof FileError)
     return { exitCode: exitCodes.usage, code: 'usage', lines: error.lines };
-  if (error instanceof ConfigError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.faults };
+  if (error instanceof ConfigError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.issues };
   if (error instanceof SluiceConnectionError) {
     return { exitCode: exitCodes.unreachable, code: 'unreachable', lines: [error.message] };
   }
@@ -108,8 +108,8 @@ function failureOf(error: unknown): Failure | undefined {
   // If a key is set, it is wrong.
   const advice = error.status === 401 ? ['set SLUICE_API_KEY to a key that the service knows'] : [];
   // The message ends with one line for each error. Other line breaks in it come from the response.
-  const faults = error.problem.errors.map(({ pointer, message }) => `  ${pointer ?? ''} ${message}`);
-  const first = error.message.replace(faults.map((line) => `\n${line}`).join(''), '');
-  const lines = [first, ...faults, ...advice];
+  const issues = error.problem.errors.map(({ pointer, message }) => `  ${pointer ?? ''} ${message}`);
+  const first = error.message.replace(issues.map((line) => `\n${line}`).join(''), '');
+  const lines = [first, ...issues, ...advice];
   return { exitCode: away ? exitCodes.unreachable : exitCodes.refused, code: error.code, lines };
 }

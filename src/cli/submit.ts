@@ -13,9 +13,9 @@ import { dryRunLines, forecastOf } from '../files/submission/dry-run.ts';
 import { submissionKey } from '../files/submission/submission.ts';
 import { print, printData } from '../system/terminal.ts';
 import { notesOf } from './batch-notes.ts';
-import { FaultLines } from './fault-lines.ts';
 import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
 import { invalidItems } from './invalid-items.ts';
+import { IssueLines } from './issue-lines.ts';
 import type { ItemPipe } from './item-pipe.ts';
 import { type FileOptions, fileOptions, openCalls, openCallsOrPipe } from './open-calls.ts';
 import { groupOptions } from './option-groups.ts';
@@ -183,7 +183,7 @@ class Run {
   readonly #input: Input;
   readonly #submission: LineSubmission;
   readonly #view: ProgressView;
-  readonly #faults: FaultLines;
+  readonly #issues: IssueLines;
   readonly #counts = { total: 0, accepted: 0, duplicate: 0, conflict: 0, rejected: 0 };
   readonly #notTaken: NotTaken[] = [];
   #needRetry = 0;
@@ -195,7 +195,7 @@ class Run {
     this.#input = input;
     this.#submission = submission;
     this.#view = view;
-    this.#faults = new FaultLines(view, input.unit);
+    this.#issues = new IssueLines(view, input.unit);
   }
 
   async readVerdicts(): Promise<void> {
@@ -206,7 +206,7 @@ class Run {
       }
     } finally {
       this.#view.end();
-      this.#faults.end(this.#itemsHint());
+      this.#issues.end(this.#itemsHint());
     }
   }
 
@@ -218,7 +218,7 @@ class Run {
     if (verdict.verdict === 'accepted' || verdict.verdict === 'duplicate') return;
     const { index, idempotency_key, errors = [] } = verdict;
     const line = this.#input.numberOf(index);
-    this.#faults.tell(line, verdict);
+    this.#issues.tell(line, verdict);
     if (this.#notTaken.length === maxListed) return;
     this.#notTaken.push({ line, index, idempotency_key, verdict: verdict.verdict, errors });
   }

@@ -16,8 +16,8 @@ export class SluiceError extends Error {
   readonly retryAfterMs: number | undefined;
 
   constructor(request: string, problem: Problem, retryAfterMs?: number) {
-    const faults = problem.errors.map(({ pointer, message }) => `\n  ${pointer ?? ''} ${message}`).join('');
-    super(`${request} was answered ${problem.status}: ${problem.detail}${faults}`);
+    const issues = problem.errors.map(({ pointer, message }) => `\n  ${pointer ?? ''} ${message}`).join('');
+    super(`${request} was answered ${problem.status}: ${problem.detail}${issues}`);
     this.name = 'SluiceError';
     this.status = problem.status;
     this.code = problem.code;

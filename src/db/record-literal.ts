@@ -12,11 +12,11 @@ export function recordWriter<Sources extends readonly unknown[]>(
   getters: Readonly<Record<string, (...sources: Sources) => ColumnValue>>,
 ): (...sources: Sources) => string {
   const columns = columnsOfType(type);
-  const faults = [
+  const issues = [
     ...columns.filter((name) => !Object.hasOwn(getters, name)).map((name) => `the column ${name} gets no value`),
     ...Object.keys(getters).flatMap((name) => (columns.includes(name) ? [] : `there is no column ${name}`)),
   ];
-  if (faults.length > 0) throw new Error(`fn.${type} differs from its declaration in sql/: ${faults.join('; ')}`);
+  if (issues.length > 0) throw new Error(`fn.${type} differs from its declaration in sql/: ${issues.join('; ')}`);
   const ordered = columns.map((name) => getters[name]!);
   let last: { readonly values: readonly ColumnValue[]; readonly text: string } | undefined;
   return (...sources) => {

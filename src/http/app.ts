@@ -41,7 +41,7 @@ import { addIntakeLimit } from '../features/submit/intake-limit.ts';
 import { ReadingThreads } from '../features/submit/reading-threads.ts';
 import { batchRoutes } from '../features/submit/routes.ts';
 import type { Clock } from '../system/clock.ts';
-import { type Fault, ProblemError } from '../system/errors.ts';
+import { type Issue, ProblemError } from '../system/errors.ts';
 import type { Logger } from '../system/logger.ts';
 import type { MemoryBudget } from '../system/memory-budget.ts';
 import { watchMethods } from './allowed-methods.ts';
@@ -81,7 +81,7 @@ export interface AppDependencies extends WorkHints, MetricsDependencies {
   /** How long a key is kept after its job's end, in days. */
   readonly keyRetentionDays: number;
   /** Why this process should get no traffic apart from the database: claims have stopped. Empty: nothing. */
-  readonly readiness: () => readonly Fault[];
+  readonly readiness: () => readonly Issue[];
   /** Most submissions a minute of one key or address; undefined: any number. */
   readonly intakePerMinute?: number | undefined;
   /** The load above which expensive requests are refused. undefined: never. */
@@ -144,7 +144,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
   const readiness = createReadinessCheck({
     database: deps.database,
     clock,
-    ownFaults: () => [...deps.readiness(), ...shutdown()],
+    ownIssues: () => [...deps.readiness(), ...shutdown()],
   });
   const threads = new ReadingThreads();
   app.addHook('onClose', () => threads.close());
@@ -182,7 +182,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
 }
 
 /** While connections drain, a request that comes on one of them is answered at once, and the connection ends. */
-function refuseWhenClosing(app: FastifyInstance): () => Fault[] {
+function refuseWhenClosing(app: FastifyInstance): () => Issue[] {
   let closing = false;
   app.addHook('preClose', async () => {
     closing = true;

@@ -14,7 +14,7 @@ import { errorHeader, problemDocument, problemMediaType, problems } from './prob
 /** PostgreSQL restarts and fails over in seconds; an earlier retry is pointless. */
 const databaseRetryAfterSeconds = 2;
 
-/** Faults of the framework by its code. `limit`: the body limit of the route, in bytes. */
+/** Issues of the framework by its code. `limit`: the body limit of the route, in bytes. */
 const frameworkProblems: Readonly<Record<string, (error: FastifyError, limit: number) => [ProblemCode, string]>> = {
   FST_ERR_CTP_BODY_TOO_LARGE: (_error, limit) => [
     'payload_too_large',

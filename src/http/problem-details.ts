@@ -4,7 +4,7 @@
  */
 import type {} from '@fastify/swagger';
 import { z } from 'zod';
-import type { Fault, ProblemCode } from '../system/errors.ts';
+import type { Issue, ProblemCode } from '../system/errors.ts';
 
 declare module 'fastify' {
   interface FastifySchema {
@@ -61,7 +61,7 @@ export const problems: Readonly<Record<ProblemCode, ProblemKind>> = {
   internal_error: { status: 500, title: 'Something went wrong on our side' },
 };
 
-export const faultSchema = z.object({
+export const issueSchema = z.object({
   pointer: z
     .string()
     .optional()
@@ -78,7 +78,7 @@ export const problemSchema = z
     status: z.number().int().describe('HTTP status of the response'),
     detail: z.string().describe('What happened, with which value, and what is allowed'),
     code: z.string().describe('Stable, for programs'),
-    errors: z.array(faultSchema).describe('All errors in the request'),
+    errors: z.array(issueSchema).describe('All errors in the request'),
     request_id: z.string().describe('Names this request in the log'),
     state: z
       .string()
@@ -113,7 +113,7 @@ export function problemDocument(
   code: ProblemCode,
   detail: string,
   requestId: string,
-  errors: readonly Fault[] = [],
+  errors: readonly Issue[] = [],
   state?: string,
 ): ProblemDocument {
   const { status, title } = problems[code];

@@ -1,11 +1,11 @@
 /**
- * Checks a request against the route's zod schemas and reports every fault with a JSON pointer. Faults in the body
- * point into the body; faults elsewhere start with /query, /params or /headers.
+ * Checks a request against the route's zod schemas and reports every issue with a JSON pointer. Issues in the body
+ * point into the body; issues elsewhere start with /query, /params or /headers.
  */
 import type { FastifyInstance, FastifyRequest, FastifySchemaCompiler } from 'fastify';
 import { z } from 'zod';
 import { ProblemError } from '../system/errors.ts';
-import { checkShape, faultsInWords } from '../system/json/schema-faults.ts';
+import { checkShape, issuesInWords } from '../system/json/schema-issues.ts';
 
 const places: Readonly<Record<string, { prefix: string; words: string }>> = {
   body: { prefix: '', words: 'the body' },
@@ -18,10 +18,10 @@ const places: Readonly<Record<string, { prefix: string; words: string }>> = {
 export const requestValidator: FastifySchemaCompiler<unknown> = ({ schema, httpPart = 'body' }) => {
   const { prefix, words } = places[httpPart]!;
   return (input) => {
-    const { value, faults } = checkShape(schema as z.ZodType, input, prefix);
-    if (faults === undefined) return { value };
-    const detail = `${words}: ${faultsInWords(faults)}`;
-    return { error: new ProblemError('invalid_request', detail, { errors: faults }) };
+    const { value, issues } = checkShape(schema as z.ZodType, input, prefix);
+    if (issues === undefined) return { value };
+    const detail = `${words}: ${issuesInWords(issues)}`;
+    return { error: new ProblemError('invalid_request', detail, { errors: issues }) };
   };
 };
 

@@ -4,7 +4,7 @@
  */
 
 /** One thing that is wrong with what a client or an operator sent. */
-export interface Fault {
+export interface Issue {
   /** JSON pointer (RFC 6901) into the input; absent if the error concerns the whole input. */
   readonly pointer?: string;
   /** Stable, for programs. */
@@ -60,7 +60,7 @@ export type ProblemCode =
 /** A request that is refused as a whole. Thrown by use cases, answered as problem+json. */
 export class ProblemError extends Error {
   readonly code: ProblemCode;
-  readonly errors: readonly Fault[];
+  readonly errors: readonly Issue[];
   /** Seconds for a Retry-After header, where coming back later makes sense. */
   readonly retryAfterSeconds: number | undefined;
   /** The state of the job, batch or upstream that prevents the action. */
@@ -69,7 +69,7 @@ export class ProblemError extends Error {
   constructor(
     code: ProblemCode,
     detail: string,
-    options: { errors?: readonly Fault[]; retryAfterSeconds?: number; state?: string } = {},
+    options: { errors?: readonly Issue[]; retryAfterSeconds?: number; state?: string } = {},
   ) {
     super(detail);
     this.name = 'ProblemError';

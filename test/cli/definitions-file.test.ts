@@ -48,9 +48,9 @@ const savings: Record<string, (text: string) => string | Buffer> = {
 for (const [name, text] of Object.entries({ 'a.json': json, 'a.yaml': yaml, 'json.conf': json, 'yaml.conf': yaml })) {
   for (const [saving, save] of Object.entries(savings)) {
     t.test(`${name}, ${saving}: gives the same definitions, and errors with their lines`, async (t) => {
-      const { definitions, faultLines } = await open(t, name, save(text));
+      const { definitions, issueLines } = await open(t, name, save(text));
       t.strictSame(structuredClone(definitions), expected);
-      t.match(faultLines(checkConfigFile(definitions, { secrets: new Set() })), [
+      t.match(issueLines(checkConfigFile(definitions, { secrets: new Set() })), [
         /: \/rate_limits\/api\/limit invalid_limit: .* \(line 4\)$/,
         /: \/rate_limits\/api\/upstreams\/1 unknown_upstream: .* \(line 5\)$/,
       ]);
@@ -84,8 +84,8 @@ for (const [name, text, message] of [
 }
 
 t.test('a missing field has the line of its definition, and a repeated name gets a warning', async (t) => {
-  const { definitions, faultLines, warnings } = await open(t, 'a.json', '{ "upstreams": {\n"a": {},\n"a":\n{} } }');
-  t.match(faultLines(checkConfigFile(definitions, { secrets: new Set() })), [/\/a\/base_url required: .*\(line 3\)$/]);
+  const { definitions, issueLines, warnings } = await open(t, 'a.json', '{ "upstreams": {\n"a": {},\n"a":\n{} } }');
+  t.match(issueLines(checkConfigFile(definitions, { secrets: new Set() })), [/\/a\/base_url required: .*\(line 3\)$/]);
   t.match(warnings, [/"a" is ignored, .*\(line 2\)$/]);
 });
 

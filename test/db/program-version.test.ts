@@ -32,8 +32,8 @@ t.test('when a newer version takes over the database, a worker claims nothing mo
   });
   await store.addJobs({ count: 1 });
   worker.wake();
-  await eventually('it knows', () => worker.faults().length > 0);
-  t.match(worker.faults(), [{ code: 'claims_stopped', message: /newer version/ }]);
+  await eventually('it knows', () => worker.issues().length > 0);
+  t.match(worker.issues(), [{ code: 'claims_stopped', message: /newer version/ }]);
   t.equal(upstream.log.requests.length, calls);
   await t.rejects(migrate(store.connectionString, createLogger('silent')), {
     name: 'OutdatedError',

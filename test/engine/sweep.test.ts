@@ -32,16 +32,20 @@ t.test('idle lanes and empty windows of partition keys go; what has jobs, counts
     (await database.query<{ partition_key: string }>('select partition_key from sluice.lanes order by 1')).map(
       (lane) => lane.partition_key,
     );
-  t.equal(await sweepLanes(database, newSweepCursor(), { idleSeconds: 60, most: 100 }), 0, 'not idle for long enough');
-  t.equal(await sweepLanes(database, newSweepCursor(), { idleSeconds: 0, most: 100 }), 1);
+  t.equal(
+    await sweepLanes(database, newSweepCursor(), { idleSeconds: 60, maxRows: 100 }),
+    0,
+    'not idle for long enough',
+  );
+  t.equal(await sweepLanes(database, newSweepCursor(), { idleSeconds: 0, maxRows: 100 }), 1);
   t.same(await lanes(), ['busy', 'parked', 'running']);
 
-  t.equal(await sweepWindows(database, newSweepCursor(), { most: 100 }), 0, 'they still count');
+  t.equal(await sweepWindows(database, newSweepCursor(), { maxRows: 100 }), 0, 'they still count');
   await store.setClock((await store.clockUs()) + 300_000_000);
   await database.query(`update sluice.rate_windows set paused = true where partition_key = 'parked'`);
   t.equal(
-    (await sweepWindows(database, newSweepCursor(), { most: 2 })) +
-      (await sweepWindows(database, newSweepCursor(), { most: 100 })),
+    (await sweepWindows(database, newSweepCursor(), { maxRows: 2 })) +
+      (await sweepWindows(database, newSweepCursor(), { maxRows: 100 })),
     3,
   );
   t.same(await database.query('select partition_key from sluice.rate_windows'), [{ partition_key: 'parked' }]);
@@ -55,7 +59,7 @@ t.test('a walk goes on where it stopped and comes round again', async (t) => {
   await store.claim(1);
   const cursor = newSweepCursor();
   const swept: number[] = [];
-  for (let i = 0; i < 4; i += 1) swept.push(await sweepLanes(store.database, cursor, { idleSeconds: 0, most: 4 }));
+  for (let i = 0; i < 4; i += 1) swept.push(await sweepLanes(store.database, cursor, { idleSeconds: 0, maxRows: 4 }));
   t.equal(
     swept.reduce((sum, n) => sum + n, 0),
     10,
@@ -85,10 +89,10 @@ t.test('a deleted limit goes once its windows are empty, an old cooldown once no
   await store.settle((await store.claim(1)).jobs, throttledFor(1));
   await deleteDefinition(definitionDependencies(database), 'rate_limits', 'all');
   const limits = async () => (await database.query('select name from sluice.rate_limits')).length;
-  await sweepWindows(database, newSweepCursor(), { most: 100 });
+  await sweepWindows(database, newSweepCursor(), { maxRows: 100 });
   t.equal(await limits(), 1, 'it still counts');
   await store.setClock((await store.clockUs()) + 300_000_000);
-  await sweepWindows(database, newSweepCursor(), { most: 100 });
+  await sweepWindows(database, newSweepCursor(), { maxRows: 100 });
   t.equal(await limits(), 0);
   const age = (time: string) =>
     database.query(
@@ -125,7 +129,7 @@ t.test('a lane that gets a job for later while a sweep looks at it stays', async
   const holder = openDatabase({ connectionString, max: 1, logger: createLogger('silent') });
   t.teardown(() => holder.close());
   await holder.query('select pg_advisory_lock(77)');
-  const sweep = sweepLanes(sweeper, newSweepCursor(), { idleSeconds: 60, most: 100 });
+  const sweep = sweepLanes(sweeper, newSweepCursor(), { idleSeconds: 60, maxRows: 100 });
   await waitsForALock({ database });
   await intake.submit([{ idempotency_key: 'later', run_at: '2999-01-01T00:00:00Z' }]);
   await holder.query('select pg_advisory_unlock(77)');

@@ -43,7 +43,7 @@ t.test('query parameters that are not listed, or not of their kind', async (t) =
   const pointerOf = async (url: string) => {
     const response = await app.inject({ url });
     isProblem(t, response, 400, 'invalid_request');
-    return response.json().errors.map((fault: { pointer: string; code: string }) => `${fault.pointer} ${fault.code}`);
+    return response.json().errors.map((issue: { pointer: string; code: string }) => `${issue.pointer} ${issue.code}`);
   };
   t.same(await pointerOf('/livez?a=1'), ['/query/a unknown_field']);
   t.same(await pointerOf('/openapi.json?a=1'), ['/query/a unknown_field']);

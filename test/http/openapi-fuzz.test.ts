@@ -251,6 +251,6 @@ t.test('no request makes a 500, and every answer is what the document says', asy
   );
   // A run that is refused all the time tries nothing.
   for (const status of [200, 202, 400, 404, 409, 422]) t.ok(counts.has(status), `some are answered ${status}`);
-  const faults = intake.app.logLines().filter(({ level }) => (level as number) >= 50);
-  t.same(faults, [], 'and the log has no error');
+  const issues = intake.app.logLines().filter(({ level }) => (level as number) >= 50);
+  t.same(issues, [], 'and the log has no error');
 });

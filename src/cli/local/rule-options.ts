@@ -6,7 +6,7 @@ import { jsonProblem } from '../../files/json/json-object.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { quoted } from '../../system/errors.ts';
 import { jsonPointerOrRootSchema } from '../../system/json/json-pointer.ts';
-import { checkShape, faultsInWords } from '../../system/json/schema-faults.ts';
+import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
 import { UsageError } from '../run-client-command.ts';
 
 const example = '{"status": 200, "body": {"/status": "ERROR"}, "then": "fail"}';
@@ -21,9 +21,9 @@ export function readRules(texts: readonly string[]): Rule[] {
     if (problem !== null) throw new UsageError(`${where} ${problem}. Write a rule like '${example}', or @file`);
     const given: unknown = JSON.parse(json);
     return [given].flat().map((rule, nth) => {
-      const { value, faults } = checkShape(ruleSchema, rule);
-      if (faults === undefined) return value;
-      throw new UsageError(`${where}${Array.isArray(given) ? `, rule ${nth + 1}` : ''}: ${faultsInWords(faults)}`);
+      const { value, issues } = checkShape(ruleSchema, rule);
+      if (issues === undefined) return value;
+      throw new UsageError(`${where}${Array.isArray(given) ? `, rule ${nth + 1}` : ''}: ${issuesInWords(issues)}`);
     });
   });
 }
@@ -39,9 +39,9 @@ function readFile(path: string): string {
 
 /** The user's rules come first. Throws a UsageError. */
 export function joinRules(own: readonly Rule[], ofPreset: readonly unknown[]): Rule[] {
-  const { value, faults } = checkShape(rulesSchema, [...own, ...ofPreset]);
-  if (faults === undefined) return value;
-  throw new UsageError(`--rule: too many rules, with ${ofPreset.length} of the preset (${faultsInWords(faults)})`);
+  const { value, issues } = checkShape(rulesSchema, [...own, ...ofPreset]);
+  if (issues === undefined) return value;
+  throw new UsageError(`--rule: too many rules, with ${ofPreset.length} of the preset (${issuesInWords(issues)})`);
 }
 
 /** Throws a UsageError. */

@@ -3,7 +3,7 @@
  * is a secret, except in headers that are known to have none. Secrets stay in memory, and the engine redacts them from answers.
  */
 import { scryptSync } from 'node:crypto';
-import { headerFault, secretPattern } from '../../engine/outbound/outbound-request.ts';
+import { headerIssue, secretPattern } from '../../engine/outbound/outbound-request.ts';
 import { quoted } from '../../system/errors.ts';
 import { UsageError } from '../run-client-command.ts';
 
@@ -38,8 +38,8 @@ export function hideSecrets(headers: readonly Header[], readVariable: (name: str
       );
     }
     const text = value.replace(secretPattern, (_whole, variable: string) => readVariable(variable));
-    const fault = headerFault(name, text, keyHeader, seen);
-    if (fault !== null) throw new UsageError(`the header ${quoted(name)} ${fault[1]}`);
+    const issue = headerIssue(name, text, keyHeader, seen);
+    if (issue !== null) throw new UsageError(`the header ${quoted(name)} ${issue[1]}`);
     return [name.toLowerCase(), text];
   });
   const prefix = `HEADER_${versionOf(expanded)}_`;

@@ -126,7 +126,7 @@ function configOf({ environment, database, secrets, concurrency }: LocalPlan): C
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     throw new UsageError(
-      error.faults.map((fault) => fault.replace(/^DATABASE_URL/, '--database')),
+      error.issues.map((issue) => issue.replace(/^DATABASE_URL/, '--database')),
       { cause: error },
     );
   }

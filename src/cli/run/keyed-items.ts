@@ -1,6 +1,6 @@
 /** Finds the key that the service will give each item of a file. */
 import type { LineDefaults } from '../../client/index.ts';
-import { keyFault } from '../../engine/items/idempotency.ts';
+import { keyIssue } from '../../engine/items/idempotency.ts';
 import { type ItemContext, readItem } from '../../features/submit/read-item.ts';
 import type { KeyedItem } from '../../files/submission/item-keys.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
@@ -22,6 +22,6 @@ export async function* keyedItems(items: AsyncIterable<string>, defaults: LineDe
     if (isObject && key == null && context.deriveKeys) {
       key = readItem(json, writtenMember(new JsonReader(text), 'body', json), index, context).key;
     }
-    yield { index: index++, text, fields, key: typeof key === 'string' && keyFault(key) === null ? key : null };
+    yield { index: index++, text, fields, key: typeof key === 'string' && keyIssue(key) === null ? key : null };
   }
 }

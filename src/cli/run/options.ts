@@ -84,7 +84,7 @@ const withService: readonly Name[] = ['url', 'upstream', 'queue'];
 /** Throws a UsageError with one line for each option that does not fit. */
 export function checkOptions(options: RunOptions): void {
   const given = (names: readonly Name[]) => names.filter((name) => options[name] !== undefined);
-  const faults = isLocal(options)
+  const issues = isLocal(options)
     ? given(withService).map(
         (name) => `${flagOf(name)} is for a service, but ${options.to ? '--to' : '--preset'} runs without one`,
       )
@@ -93,17 +93,17 @@ export function checkOptions(options: RunOptions): void {
       );
   if (options.again) {
     for (const name of given(['retry', 'retryHeld', 'heldDone', 'columns', 'key'])) {
-      faults.push(`--again sends everything anew, so leave out ${flagOf(name)}`);
+      issues.push(`--again sends everything anew, so leave out ${flagOf(name)}`);
     }
   }
-  faults.push(...heldFaults(options));
-  if (!options.out && !options.dryRun) faults.push('--out is missing: name the file for the answers');
-  if (options.out === '-') faults.push('--out needs the name of a file');
-  if (faults.length > 0) throw new UsageError(faults);
+  issues.push(...heldIssues(options));
+  if (!options.out && !options.dryRun) issues.push('--out is missing: name the file for the answers');
+  if (options.out === '-') issues.push('--out needs the name of a file');
+  if (issues.length > 0) throw new UsageError(issues);
 }
 
 /** A held row has either taken effect or not. */
-function heldFaults({ heldDone, retryHeld }: RunOptions): string[] {
+function heldIssues({ heldDone, retryHeld }: RunOptions): string[] {
   if (!heldDone || !retryHeld) return [];
   if (heldDone === true || retryHeld === true) {
     return [

@@ -10,9 +10,9 @@ import { plannedEntry } from '../../files/submission/not-sent.ts';
 import type { Plan } from '../../files/submission/plan-submission.ts';
 import type { Submission } from '../../files/submission/submission.ts';
 import type { ShowBatch } from '../batch-progress.ts';
-import { FaultLines } from '../fault-lines.ts';
 import { followBatch, sayOnce } from '../follow-batch.ts';
 import { beforeRetry } from '../held-notes.ts';
+import { IssueLines } from '../issue-lines.ts';
 import type { ProgressView } from '../progress-view.ts';
 import type { RunOptions } from './options.ts';
 import type { Output } from './output.ts';
@@ -94,17 +94,17 @@ async function submit(
   const { lines, idempotencyKey } = plan;
   const patience = { onOutage: sayOnce(view), patienceMs: usualPatienceMs, signal };
   const submission = client.submitLines(lines, { defaults, name, idempotencyKey, onBatch, ...patience });
-  const faults = new FaultLines(view, calls.unit);
+  const issues = new IssueLines(view, calls.unit);
   for await (const verdict of submission) {
     const stored = verdict.index + 1;
     if (!isPipe && stored % 1000 === 0) view.show(stored, null, `of ${calls.total} ${calls.unit}s stored`);
     // The plan has reported these rows.
     if (plannedEntry(verdict.idempotency_key) !== undefined) continue;
     if (verdict.verdict === 'rejected' || verdict.verdict === 'conflict') {
-      faults.tell(calls.numberOf(verdict.index), verdict);
+      issues.tell(calls.numberOf(verdict.index), verdict);
     }
   }
-  faults.end(
+  issues.end(
     local ? 'see the output' : `GET /v1/batches/${submission.batchId}/items?verdict=rejected, or verdict=conflict`,
   );
 }

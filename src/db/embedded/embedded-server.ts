@@ -84,7 +84,7 @@ export async function startServer(place: ServerPlace, port?: number, signal?: Ab
 }
 
 /** Log lines that mean "try again": somebody else starts it, took the port, or its killed predecessor is still ending. */
-const passingFaults =
+const temporaryErrors =
   /lock file "postmaster\.pid"|could not bind|pre-existing shared memory block|is another postmaster/;
 
 /** An eighth of the memory, from PostgreSQL's default of 128 MB to 512 MB, because other programs run on the same machine. */
@@ -142,7 +142,7 @@ async function spawnServer(
   if (!exited) return 'it is still starting';
   const code = await end;
   const said = (await readFile(join(folder, 'server.log'), 'utf8')).slice(from).trim();
-  if (passingFaults.test(said)) return said;
+  if (temporaryErrors.test(said)) return said;
   throw new EmbeddedError(`PostgreSQL in ${folder} ended with ${code} as it started: ${said}`);
 }
 

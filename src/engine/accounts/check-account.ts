@@ -1,13 +1,13 @@
 /** Finds all errors in an account, with the codes of `check-definitions.ts`. A message never repeats a header or a credential. */
-import { type Fault, quoted } from '../../system/errors.ts';
-import { checkShape, jsonPointer } from '../../system/json/schema-faults.ts';
+import { type Issue, quoted } from '../../system/errors.ts';
+import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
 import { didYouMean } from '../../system/near-name.ts';
-import { baseUrlFaults, type CheckOptions, headersFaults } from '../definitions/check-upstream.ts';
+import { baseUrlIssues, type CheckOptions, headersIssues } from '../definitions/check-upstream.ts';
 import { definitionNamePattern, type RateLimit, type Upstream } from '../definitions/definitions.ts';
 import { isObject, membersOf, soundFields } from '../definitions/sound-fields.ts';
-import { keyFault } from '../items/idempotency.ts';
+import { keyIssue } from '../items/idempotency.ts';
 import { accountSchema } from './account.ts';
-import { givenCredentialsFaults, withoutCredentials } from './given-credentials.ts';
+import { givenCredentialsIssues, withoutCredentials } from './given-credentials.ts';
 
 /** The definitions that an account refers to. A field is missing if it has an error of its own. */
 export interface AccountContext {
@@ -22,28 +22,28 @@ export function checkAccount(
   definition: unknown,
   context: AccountContext,
   options: CheckOptions,
-): Fault[] {
-  const faults: Fault[] = [];
-  const wrongKey = keyFault(partitionKey);
+): Issue[] {
+  const issues: Issue[] = [];
+  const wrongKey = keyIssue(partitionKey);
   if (wrongKey !== null) {
-    faults.push({ code: 'invalid_name', message: `the partition key ${quoted(partitionKey)} ${wrongKey}` });
+    issues.push({ code: 'invalid_name', message: `the partition key ${quoted(partitionKey)} ${wrongKey}` });
   }
-  for (const fault of checkShape(accountSchema, withoutCredentials(definition)).faults ?? []) {
-    const isSize = fault.code === 'invalid' && fault.pointer?.startsWith('/limits/');
-    faults.push(isSize ? { ...fault, code: 'invalid_limit' } : fault);
+  for (const issue of checkShape(accountSchema, withoutCredentials(definition)).issues ?? []) {
+    const isSize = issue.code === 'invalid' && issue.pointer?.startsWith('/limits/');
+    issues.push(isSize ? { ...issue, code: 'invalid_limit' } : issue);
   }
-  if (!isObject(definition)) return faults;
+  if (!isObject(definition)) return issues;
   const { base_url, headers = {} } = soundFields(accountSchema, definition);
   const { allow_private_addresses = false, idempotency_header = null } = context.upstream;
-  if (base_url != null) faults.push(...baseUrlFaults(base_url, allow_private_addresses));
+  if (base_url != null) issues.push(...baseUrlIssues(base_url, allow_private_addresses));
   const ofAccount = { ...options, listed: context.upstream.account_secrets };
-  faults.push(...headersFaults(headers, idempotency_header, ofAccount));
-  faults.push(...givenCredentialsFaults(definition, context.upstream, ofAccount));
+  issues.push(...headersIssues(headers, idempotency_header, ofAccount));
+  issues.push(...givenCredentialsIssues(definition, context.upstream, ofAccount));
   for (const name of limitsNamedBy(definition)) {
     const message = whyNoSize(name, context);
-    if (message !== null) faults.push({ pointer: jsonPointer(['limits', name]), code: 'invalid_limit', message });
+    if (message !== null) issues.push({ pointer: jsonPointer(['limits', name]), code: 'invalid_limit', message });
   }
-  return faults;
+  return issues;
 }
 
 /** Accepts an unchecked account. */

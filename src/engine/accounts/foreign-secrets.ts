@@ -4,7 +4,7 @@
  * a stored account keeps working. A message names the secret, and repeats nothing else of the account's values.
  */
 import type { Queryable } from '../../db/database.ts';
-import { type Fault, quoted } from '../../system/errors.ts';
+import { type Issue, quoted } from '../../system/errors.ts';
 import { isSecret } from '../credentials/fill-secrets.ts';
 import { openCredentials } from '../credentials/store-credentials.ts';
 import type { Vault } from '../credentials/vault.ts';
@@ -37,7 +37,7 @@ export async function foreignSecretsOfAccount(
   scope: SecretScope,
   partitionKey: string,
   given: SecretHolder,
-): Promise<Fault[]> {
+): Promise<Issue[]> {
   const { upstream } = scope;
   if (upstream.account_secrets !== null) return [];
   if (given.credentials !== undefined && usesOfAccount(given, upstream).length === 0) return [];
@@ -60,7 +60,7 @@ export async function foreignSecretsOfUpstream(
   scope: SecretScope,
   before: Upstream,
   isExempt: (partitionKey: string) => boolean = () => false,
-): Promise<Fault[]> {
+): Promise<Issue[]> {
   const { upstream } = scope;
   const listed = before.account_secrets;
   if (upstream.account_secrets !== null) return [];

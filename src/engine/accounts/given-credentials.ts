@@ -3,8 +3,8 @@
  * is parsed, compared or stored. If it is omitted, the stored credentials stay. null removes them.
  */
 import type { z } from 'zod';
-import type { Fault } from '../../system/errors.ts';
-import { checkShape } from '../../system/json/schema-faults.ts';
+import type { Issue } from '../../system/errors.ts';
+import { checkShape } from '../../system/json/schema-issues.ts';
 import { checkCredentials } from '../credentials/check-credentials.ts';
 import { type Credentials, credentialsSchema } from '../credentials/schema.ts';
 import type { CheckOptions } from '../definitions/check-upstream.ts';
@@ -36,12 +36,12 @@ export function credentialsIn(definition: unknown): GivenCredentials {
 }
 
 /** Pointers count from the definition. No message repeats a value. */
-export function givenCredentialsFaults(
+export function givenCredentialsIssues(
   { credentials }: Record<string, unknown>,
   upstream: Partial<Upstream>,
   options: CheckOptions,
-): Fault[] {
+): Issue[] {
   if (credentials == null) return [];
-  const { value, faults } = checkShape(credentialsSchema, credentials, '/credentials');
-  return faults ?? checkCredentials(value, upstream, options);
+  const { value, issues } = checkShape(credentialsSchema, credentials, '/credentials');
+  return issues ?? checkCredentials(value, upstream, options);
 }

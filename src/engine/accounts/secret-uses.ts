@@ -1,5 +1,5 @@
 /** Finds the secrets that an account or an upstream names, and the origins that receive them. Pure. */
-import { jsonPointer } from '../../system/json/schema-faults.ts';
+import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { secretsIn } from '../credentials/fill-secrets.ts';
 import { type Credentials, isOAuth, textsOf } from '../credentials/schema.ts';
 import type { Upstream } from '../definitions/definitions.ts';

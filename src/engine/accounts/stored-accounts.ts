@@ -5,7 +5,7 @@ import { anyOf, clockTime, orm } from '../../db/orm.ts';
 import { accounts } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import type { Place } from '../credentials/vault.ts';
-import { keyFault } from '../items/idempotency.ts';
+import { keyIssue } from '../items/idempotency.ts';
 import type { Account } from './account.ts';
 import { noteDeletedAccounts } from './deleted-accounts.ts';
 
@@ -23,7 +23,7 @@ type Row = Pick<typeof accounts.$inferSelect, keyof typeof columns>;
 /** The accounts with these keys that exist. */
 export function readAccounts(database: Queryable, of: string, keys: readonly string[]): Promise<StoredAccount[]> {
   // PostgreSQL cannot even be asked for some illegal keys (NUL).
-  const legal = keys.filter((key) => keyFault(key) === null);
+  const legal = keys.filter((key) => keyIssue(key) === null);
   return select(database, of, anyOf(partitionKey, legal), legal.length);
 }
 
@@ -41,7 +41,7 @@ export async function lockAccount(
   place: Place,
   strength: 'no key update' | 'update',
 ): Promise<StoredAccount | undefined> {
-  if (keyFault(place.partitionKey) !== null) return undefined;
+  if (keyIssue(place.partitionKey) !== null) return undefined;
   return (await orm(client).select(columns).from(accounts).where(at(place)).for(strength)).map(toStored)[0];
 }
 

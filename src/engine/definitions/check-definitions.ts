@@ -5,13 +5,13 @@
  * `missing_environment_variable`, `base_url_private`, and the general `invalid`, `required`, `unknown_field`.
  */
 
-import { type Fault, quoted } from '../../system/errors.ts';
-import { checkShape, jsonPointer } from '../../system/json/schema-faults.ts';
+import { type Issue, quoted } from '../../system/errors.ts';
+import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
 import { didYouMean } from '../../system/near-name.ts';
 import { checkAccount } from '../accounts/check-account.ts';
-import { givenCredentialsFaults, withoutCredentials } from '../accounts/given-credentials.ts';
+import { givenCredentialsIssues, withoutCredentials } from '../accounts/given-credentials.ts';
 import { foreignFieldsOf, periodFieldOf } from '../windows/rate-window.ts';
-import { type CheckOptions, upstreamFaults } from './check-upstream.ts';
+import { type CheckOptions, upstreamIssues } from './check-upstream.ts';
 import {
   algorithmOfLimit,
   type DefinitionKind,
@@ -49,30 +49,30 @@ const members = ['$schema', 'revision', ...definitionKinds, 'accounts'];
  * Checks definitions in the shape of the config file: `{ $schema?, revision?, upstreams?, rate_limits?, queues? }`, each a map by
  * name, and `accounts?`, a map by upstream and partition key.
  * @param known what the input may refer to besides itself
- * @returns every fault, in the order of the input, with pointers into it; empty: all is well
+ * @returns every issue, in the order of the input, with pointers into it; empty: all is well
  */
-export function checkDefinitions(input: unknown, known: KnownNames, options: CheckOptions): Fault[] {
+export function checkDefinitions(input: unknown, known: KnownNames, options: CheckOptions): Issue[] {
   if (!isObject(input)) return [{ code: 'invalid', message: 'must be a JSON object' }];
-  const faults: Fault[] = [];
+  const issues: Issue[] = [];
   const names = namesIn(input, known);
   for (const [member, value] of Object.entries(input)) {
     const pointer = jsonPointer([member]);
-    if (member === 'revision') faults.push(...revisionFaults(value));
+    if (member === 'revision') issues.push(...revisionIssues(value));
     else if (member === '$schema') {
-      if (typeof value !== 'string') faults.push({ pointer, code: 'invalid', message: 'must be a string' });
-    } else if (member === 'accounts') faults.push(...accountsFaults(input, known, options));
+      if (typeof value !== 'string') issues.push({ pointer, code: 'invalid', message: 'must be a string' });
+    } else if (member === 'accounts') issues.push(...accountsIssues(input, known, options));
     else if (!isKind(member)) {
       const message = `there is no member ${quoted(member)}${didYouMean(member, members)}`;
-      faults.push({ pointer, code: 'unknown_field', message });
-    } else if (!isObject(value)) faults.push(notByName(pointer));
+      issues.push({ pointer, code: 'unknown_field', message });
+    } else if (!isObject(value)) issues.push(notByName(pointer));
     else {
       for (const [name, definition] of Object.entries(value)) {
-        if (!definitionNamePattern.test(name)) faults.push(invalidName(name, jsonPointer([name], pointer)));
-        faults.push(...below([member, name], definitionFaults(member, definition, names, options)));
+        if (!definitionNamePattern.test(name)) issues.push(invalidName(name, jsonPointer([name], pointer)));
+        issues.push(...below([member, name], definitionIssues(member, definition, names, options)));
       }
     }
   }
-  return faults;
+  return issues;
 }
 
 /** Checks one definition, as PUT does; pointers count from the definition. */
@@ -82,16 +82,16 @@ export function checkDefinition(
   definition: unknown,
   known: KnownNames,
   options: CheckOptions,
-): Fault[] {
-  const { pointer: _inPath, ...fault } = invalidName(name, '');
-  return [...(definitionNamePattern.test(name) ? [] : [fault]), ...definitionFaults(kind, definition, known, options)];
+): Issue[] {
+  const { pointer: _inPath, ...issue } = invalidName(name, '');
+  return [...(definitionNamePattern.test(name) ? [] : [issue]), ...definitionIssues(kind, definition, known, options)];
 }
 
 /**
  * Checks a config file on its own: it must define every name that it uses, except the queue `default`, which always
  * exists.
  */
-export function checkConfigFile(json: unknown, options: CheckOptions): Fault[] {
+export function checkConfigFile(json: unknown, options: CheckOptions): Issue[] {
   return checkDefinitions(json, { upstreams: new Set(), queues: new Set(['default']) }, options);
 }
 
@@ -112,7 +112,7 @@ export const omittedHeaderWarning =
   'an upstream has no "idempotency_header": Sluice assumes that the API honours Idempotency-Key. If it does not, a repeated POST takes effect twice. Name the header, or set it to null';
 
 /** A definition in the input takes the place of the stored one. */
-function accountsFaults(input: Record<string, unknown>, { ofAccounts }: KnownNames, options: CheckOptions): Fault[] {
+function accountsIssues(input: Record<string, unknown>, { ofAccounts }: KnownNames, options: CheckOptions): Issue[] {
   if (!isObject(input.accounts)) return [notByName('/accounts')];
   const upstreams = new Map<string, Partial<Upstream>>(ofAccounts?.upstreams);
   const rateLimits = new Map<string, Partial<RateLimit>>(ofAccounts?.rateLimits);
@@ -137,20 +137,20 @@ function accountsFaults(input: Record<string, unknown>, { ofAccounts }: KnownNam
   });
 }
 
-function below(path: readonly string[], faults: readonly Fault[]): Fault[] {
-  return faults.map((fault) => ({ ...fault, pointer: jsonPointer(path) + (fault.pointer ?? '') }));
+function below(path: readonly string[], issues: readonly Issue[]): Issue[] {
+  return issues.map((issue) => ({ ...issue, pointer: jsonPointer(path) + (issue.pointer ?? '') }));
 }
 
-function notByName(pointer: string): Fault {
+function notByName(pointer: string): Issue {
   return { pointer, code: 'invalid', message: 'must be an object, by name' };
 }
 
-function revisionFaults(value: unknown): Fault[] {
+function revisionIssues(value: unknown): Issue[] {
   if (Number.isInteger(value) && (value as number) >= 0 && (value as number) <= maxRevision) return [];
   return [{ pointer: '/revision', code: 'invalid', message: `must be an integer from 0 to ${maxRevision}` }];
 }
 
-function invalidName(name: string, pointer: string): Fault {
+function invalidName(name: string, pointer: string): Issue {
   return {
     pointer,
     code: 'invalid_name',
@@ -158,38 +158,38 @@ function invalidName(name: string, pointer: string): Fault {
   };
 }
 
-function definitionFaults(
+function definitionIssues(
   kind: DefinitionKind,
   definition: unknown,
   known: KnownNames,
   options: CheckOptions,
-): Fault[] {
-  const { faults = [] } = checkShape(schemas[kind], kind === 'upstreams' ? withoutCredentials(definition) : definition);
-  if (!isObject(definition)) return faults;
+): Issue[] {
+  const { issues = [] } = checkShape(schemas[kind], kind === 'upstreams' ? withoutCredentials(definition) : definition);
+  if (!isObject(definition)) return issues;
   // One wrong field does not hide what is wrong with the others.
   if (kind === 'upstreams') {
     const upstream = soundFields(upstreamSchema, definition);
-    return [...faults, ...upstreamFaults(upstream, options), ...givenCredentialsFaults(definition, upstream, options)];
+    return [...issues, ...upstreamIssues(upstream, options), ...givenCredentialsIssues(definition, upstream, options)];
   }
   if (kind === 'rate_limits') {
     const fields = soundFields(rateLimitSchema, definition);
     const sound =
       fields.algorithm === undefined ? fields : { ...fields, algorithm: algorithmOfLimit(fields as RateLimit) };
     const field = missingPeriod(definition, sound);
-    if (field !== null && field !== '/per' && !faults.some(({ pointer }) => pointer === field)) {
-      faults.push({ pointer: field, code: 'required', message: 'is required if limit is above 0' });
+    if (field !== null && field !== '/per' && !issues.some(({ pointer }) => pointer === field)) {
+      issues.push({ pointer: field, code: 'required', message: 'is required if limit is above 0' });
     }
     return [
-      ...faults.map(withLimitCode),
-      ...processFaults(definition, sound),
-      ...foreignFaults(definition, sound),
-      ...coverageFaults(sound, known),
+      ...issues.map(withLimitCode),
+      ...processIssues(definition, sound),
+      ...foreignIssues(definition, sound),
+      ...coverageIssues(sound, known),
     ];
   }
-  return faults;
+  return issues;
 }
 
-/** Fields of a rate limit whose faults have codes of their own. */
+/** Fields of a rate limit whose issues have codes of their own. */
 const limitCodes: Readonly<Record<string, string>> = {
   '/limit': 'invalid_limit',
   '/burst': 'invalid_limit',
@@ -197,8 +197,8 @@ const limitCodes: Readonly<Record<string, string>> = {
   '/per': 'invalid_period',
 };
 
-function withLimitCode(fault: Fault): Fault {
-  return { ...fault, code: limitCodes[fault.pointer ?? ''] ?? fault.code };
+function withLimitCode(issue: Issue): Issue {
+  return { ...issue, code: limitCodes[issue.pointer ?? ''] ?? issue.code };
 }
 
 /** Returns the pointer of the period field if a limit on starts has none, else null. */
@@ -209,7 +209,7 @@ function missingPeriod(definition: Record<string, unknown>, { limit, algorithm }
 }
 
 /** Refuses fields of other algorithms, which would otherwise be ignored silently. */
-function foreignFaults(definition: Record<string, unknown>, { algorithm }: Partial<RateLimit>): Fault[] {
+function foreignIssues(definition: Record<string, unknown>, { algorithm }: Partial<RateLimit>): Issue[] {
   const foreign = algorithm === undefined ? [] : foreignFieldsOf(algorithm);
   return foreign
     .filter((field) => definition[field] !== undefined)
@@ -217,7 +217,7 @@ function foreignFaults(definition: Record<string, unknown>, { algorithm }: Parti
 }
 
 /** Refuses options that the scope `process` does not support. */
-function processFaults(definition: Record<string, unknown>, { scope }: Partial<RateLimit>): Fault[] {
+function processIssues(definition: Record<string, unknown>, { scope }: Partial<RateLimit>): Issue[] {
   if (scope !== 'process') return [];
   const {
     algorithm = 'token_bucket',
@@ -240,22 +240,22 @@ function processFaults(definition: Record<string, unknown>, { scope }: Partial<R
     .map(([field]) => ({ pointer: `/${field}`, code: 'invalid', message: 'is not available with scope "process"' }));
 }
 
-function coverageFaults({ upstreams, queues }: Partial<RateLimit>, known: KnownNames): Fault[] {
+function coverageIssues({ upstreams, queues }: Partial<RateLimit>, known: KnownNames): Issue[] {
   if (upstreams?.length === 0 && queues?.length === 0) {
     return [{ code: 'limit_covers_nothing', message: 'covers nothing: list at least one name in upstreams or queues' }];
   }
   return [...unknownNames('upstreams', upstreams ?? [], known), ...unknownNames('queues', queues ?? [], known)];
 }
 
-function unknownNames(kind: 'upstreams' | 'queues', names: readonly string[], known: KnownNames): Fault[] {
+function unknownNames(kind: 'upstreams' | 'queues', names: readonly string[], known: KnownNames): Issue[] {
   const word = kind.slice(0, -1);
-  const faults: Fault[] = [];
+  const issues: Issue[] = [];
   for (const [index, name] of names.entries()) {
     if (known[kind].has(name)) continue;
     const message = `there is no ${word} "${name}"${didYouMean(name, known[kind].keys())}`;
-    faults.push({ pointer: `/${kind}/${index}`, code: `unknown_${word}`, message });
+    issues.push({ pointer: `/${kind}/${index}`, code: `unknown_${word}`, message });
   }
-  return faults;
+  return issues;
 }
 
 /** Names that the input declares count as known, even if their definitions are invalid. */

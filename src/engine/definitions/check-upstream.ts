@@ -4,21 +4,21 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Fault } from '../../system/errors.ts';
-import { jsonPointer } from '../../system/json/schema-faults.ts';
+import type { Issue } from '../../system/errors.ts';
+import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { didYouMean } from '../../system/near-name.ts';
 import { type Listed, secretsIn } from '../credentials/fill-secrets.ts';
 import { isPublicAddress } from '../outbound/ip-address.ts';
 import {
   checkPath,
-  headerFault,
+  headerIssue,
   isConnectionHeader,
   keyPlaceholder,
   secretPattern,
 } from '../outbound/outbound-request.ts';
 import { asConditions, isBareStatus } from '../outcome/reconcile-verdict.ts';
 import type { Reconcile, Upstream } from './definitions.ts';
-import { pemFaults, type Tls } from './pem-faults.ts';
+import { pemIssues, type Tls } from './pem-issues.ts';
 
 export interface CheckOptions {
   /** Environment variables that headers and `tls` may use as `${NAME}`. */
@@ -30,77 +30,77 @@ export interface CheckOptions {
 }
 
 /** Pointers count from the definition. */
-export function upstreamFaults(upstream: Partial<Upstream>, options: CheckOptions): Fault[] {
+export function upstreamIssues(upstream: Partial<Upstream>, options: CheckOptions): Issue[] {
   const { base_url, allow_private_addresses = false, idempotency_header = null, headers = {}, reconcile } = upstream;
-  const faults = [
-    ...(base_url === undefined ? [] : baseUrlFaults(base_url, allow_private_addresses)),
-    ...idempotencyHeaderFaults(idempotency_header),
-    ...headersFaults(headers, idempotency_header, options),
+  const issues = [
+    ...(base_url === undefined ? [] : baseUrlIssues(base_url, allow_private_addresses)),
+    ...idempotencyHeaderIssues(idempotency_header),
+    ...headersIssues(headers, idempotency_header, options),
   ];
   for (const [at, name] of (upstream.account_secrets ?? []).entries()) {
-    faults.push(
-      ...secretFaults(`\${${name}}`, options).map((fault) => ({ ...fault, pointer: `/account_secrets/${at}` })),
+    issues.push(
+      ...secretIssues(`\${${name}}`, options).map((issue) => ({ ...issue, pointer: `/account_secrets/${at}` })),
     );
   }
-  if (reconcile != null) faults.push(...reconcileFaults(reconcile));
-  if (upstream.tls != null) faults.push(...tlsFaults(upstream.tls, options));
-  return faults;
+  if (reconcile != null) issues.push(...reconcileIssues(reconcile));
+  if (upstream.tls != null) issues.push(...tlsIssues(upstream.tls, options));
+  return issues;
 }
 
-export function headersFaults(
+export function headersIssues(
   headers: Upstream['headers'],
   idempotencyHeader: string | null,
   options: CheckOptions,
-): Fault[] {
-  const faults: Fault[] = [];
+): Issue[] {
+  const issues: Issue[] = [];
   const seen = new Set<string>();
   for (const [name, value] of Object.entries(headers)) {
-    const fault = headerFault(name, value, idempotencyHeader, seen);
+    const issue = headerIssue(name, value, idempotencyHeader, seen);
     const pointer = jsonPointer(['headers', name]);
-    if (fault !== null) faults.push({ pointer, code: 'invalid', message: fault[1] });
-    faults.push(...secretFaults(value, options).map((fault) => ({ ...fault, pointer })));
+    if (issue !== null) issues.push({ pointer, code: 'invalid', message: issue[1] });
+    issues.push(...secretIssues(value, options).map((issue) => ({ ...issue, pointer })));
   }
-  return faults;
+  return issues;
 }
 
 /** The texts of secrets are checked only where they can be read. */
-function tlsFaults(tls: Tls, options: CheckOptions): Fault[] {
-  const faults: Fault[] = [];
+function tlsIssues(tls: Tls, options: CheckOptions): Issue[] {
+  const issues: Issue[] = [];
   const invalid = (field: string, message: string) =>
-    faults.push({ pointer: `/tls/${field}`, code: 'invalid', message });
+    issues.push({ pointer: `/tls/${field}`, code: 'invalid', message });
   const texts: Tls = {};
   for (const field of ['ca', 'cert', 'key'] as const) {
     const template = tls[field];
     if (template === undefined) continue;
     const written = template.replace(secretPattern, '');
-    const ofSecrets = secretFaults(template, options);
+    const ofSecrets = secretIssues(template, options);
     if (field === 'key' ? written !== '' : written.includes('PRIVATE KEY-----')) {
       invalid(field, `must be a secret like \${NAME}, because a private key is never stored`);
     } else if (ofSecrets.length > 0) {
-      faults.push(...ofSecrets.map((fault) => ({ ...fault, pointer: `/tls/${field}` })));
+      issues.push(...ofSecrets.map((issue) => ({ ...issue, pointer: `/tls/${field}` })));
     } else if (written === template || options.readSecret !== undefined) {
       texts[field] = template.replace(secretPattern, (_whole, name: string) => options.readSecret?.(name) ?? '');
     }
   }
   if (tls.cert !== undefined && tls.key === undefined) invalid('key', 'is required, because cert is set');
   if (tls.key !== undefined && tls.cert === undefined) invalid('cert', 'is required, because key is set');
-  for (const { field, message } of pemFaults(texts)) invalid(field, message);
-  return faults;
+  for (const { field, message } of pemIssues(texts)) invalid(field, message);
+  return issues;
 }
 
-function reconcileFaults({ path, applied_when, absent_when }: Reconcile): Fault[] {
-  const faults: Fault[] = [];
-  const pathFault = checkPath(path);
-  if (pathFault !== null) faults.push({ pointer: '/reconcile/path', code: 'invalid', message: pathFault.message });
+function reconcileIssues({ path, applied_when, absent_when }: Reconcile): Issue[] {
+  const issues: Issue[] = [];
+  const pathIssue = checkPath(path);
+  if (pathIssue !== null) issues.push({ pointer: '/reconcile/path', code: 'invalid', message: pathIssue.message });
   else if (!path.includes(keyPlaceholder)) {
     const message = `must have ${keyPlaceholder}, which stands for the key that is asked about`;
-    faults.push({ pointer: '/reconcile/path', code: 'invalid', message });
+    issues.push({ pointer: '/reconcile/path', code: 'invalid', message });
   }
   for (const [list, entries] of Object.entries({ applied_when, absent_when })) {
     for (const [at, entry] of entries.map(asConditions).entries()) {
       if (entry.status !== undefined || !isBareStatus(entry)) continue;
       const message = 'must have a condition: status, header or body';
-      faults.push({ pointer: `/reconcile/${list}/${at}`, code: 'invalid', message });
+      issues.push({ pointer: `/reconcile/${list}/${at}`, code: 'invalid', message });
     }
   }
   const both = absent_when.filter((entry) =>
@@ -109,12 +109,12 @@ function reconcileFaults({ path, applied_when, absent_when }: Reconcile): Fault[
   if (both.length > 0) {
     const listed = both.map((entry) => JSON.stringify(entry)).join(', ');
     const message = `has ${listed}, which applied_when also has: an entry can be in only one of them`;
-    faults.push({ pointer: '/reconcile/absent_when', code: 'invalid', message });
+    issues.push({ pointer: '/reconcile/absent_when', code: 'invalid', message });
   }
-  return faults;
+  return issues;
 }
 
-export function baseUrlFaults(baseUrl: string, allowPrivateAddresses: boolean): Fault[] {
+export function baseUrlIssues(baseUrl: string, allowPrivateAddresses: boolean): Issue[] {
   const pointer = '/base_url';
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the check looks for them
   if (/[\x00-\x20\x7f-\x9f]|\p{Surrogate}/u.test(baseUrl)) {
@@ -141,23 +141,23 @@ function isPrivateHost({ hostname }: URL): boolean {
   return isAddress && !isPublicAddress(hostname.replace(/^\[|\]$/g, ''));
 }
 
-function idempotencyHeaderFaults(name: string | null): Fault[] {
+function idempotencyHeaderIssues(name: string | null): Issue[] {
   if (name === null || !(isConnectionHeader(name) || name.toLowerCase().startsWith('sluice-'))) return [];
   return [{ pointer: '/idempotency_header', code: 'invalid', message: `${name} has another meaning already` }];
 }
 
-export function secretFaults(template: string, { secrets, readSecret, listed }: CheckOptions): Fault[] {
-  const faults: Fault[] = [];
+export function secretIssues(template: string, { secrets, readSecret, listed }: CheckOptions): Issue[] {
+  const issues: Issue[] = [];
   for (const name of secretsIn(template, listed)) {
     if (!secrets.has(name)) {
       const message = `\${${name}} may not be used: ${name} is not in SLUICE_SECRETS${didYouMean(name, secrets)}`;
-      faults.push({ code: 'secret_not_allowed', message });
+      issues.push({ code: 'secret_not_allowed', message });
     } else if (readSecret !== undefined && readSecret(name) === undefined) {
-      faults.push({ code: 'missing_environment_variable', message: `the environment variable ${name} is not set` });
+      issues.push({ code: 'missing_environment_variable', message: `the environment variable ${name} is not set` });
     }
   }
   if (listed == null && template.replace(secretPattern, '').includes('${')) {
-    faults.push({ code: 'invalid', message: `has \${ that does not begin a \${NAME} (letters, digits, underscore)` });
+    issues.push({ code: 'invalid', message: `has \${ that does not begin a \${NAME} (letters, digits, underscore)` });
   }
-  return faults;
+  return issues;
 }

@@ -2,7 +2,7 @@
  * Compares a definition in the config file with the stored one, and words the result for the log and the overview. Pure.
  * A difference never contains a value of `headers`, `credentials` or `tls`, at whatever depth.
  */
-import { jsonPointer } from '../../system/json/schema-faults.ts';
+import { jsonPointer } from '../../system/json/schema-issues.ts';
 import type { Place } from '../credentials/vault.ts';
 import { type DefinitionKind, kindWords } from './definitions.ts';
 import { isObject } from './sound-fields.ts';

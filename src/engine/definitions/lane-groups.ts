@@ -8,7 +8,7 @@ import type { Database, Queryable } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import type { FaultPointsAround } from '../../system/fault-points.ts';
-import type { ItemRules } from '../items/item-faults.ts';
+import type { ItemRules } from '../items/item-issues.ts';
 import { definitionNamePattern } from './definitions.ts';
 
 /** A queue at an upstream. */

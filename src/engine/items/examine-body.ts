@@ -2,7 +2,7 @@
  * The checks of an item that need both its body and the definitions: its estimated costs, and whether its content type can
  * carry it. They take time in proportion to the body, so the intake runs them in a thread if the body is long.
  */
-import type { Fault } from '../../system/errors.ts';
+import type { Issue } from '../../system/errors.ts';
 import { BodyError } from '../outbound/request-body/body-error.ts';
 import { encodeBody, isForm } from '../outbound/request-body/encode-body.ts';
 import { type WindowRule, windowCapacity } from '../windows/rate-window.ts';
@@ -18,7 +18,7 @@ export interface BodyRules {
 export interface ExaminedBody {
   readonly costs: Costs | null;
   /** The pointer starts at the item. */
-  readonly fault: Fault | null;
+  readonly issue: Issue | null;
 }
 
 interface ExaminedJob extends PricedJob {
@@ -28,8 +28,8 @@ interface ExaminedJob extends PricedJob {
 export function examineBody(job: ExaminedJob, rules: BodyRules): ExaminedBody {
   const type = formTypeOf(job, rules);
   const encoded = type === undefined ? undefined : encodeBody(job.body!, job, type);
-  const fault = encoded instanceof BodyError ? { pointer: '/body', code: 'invalid', message: encoded.message } : null;
-  return { costs: costsOf(job, withCapacities(rules.limits)), fault };
+  const issue = encoded instanceof BodyError ? { pointer: '/body', code: 'invalid', message: encoded.message } : null;
+  return { costs: costsOf(job, withCapacities(rules.limits)), issue };
 }
 
 /** The costs of a live call, whose body is sent as these bytes. */

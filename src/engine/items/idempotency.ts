@@ -6,7 +6,7 @@ import { sha256 } from '../../system/sha256.ts';
 import type { JobState, Method, Verdict } from '../job.ts';
 
 /** The error in a key; null: it is legal. Keys are compared code point by code point, without normalisation. */
-export function keyFault(key: string): string | null {
+export function keyIssue(key: string): string | null {
   if (/^[\x21-\x7e]{1,255}$/.test(key)) return null;
   if (key === '') return 'must not be empty';
   // A code point has one or two units, so most keys need no counting.

@@ -1,9 +1,9 @@
 /**
  * A batch as it was sent, checked for its shape but not yet against definitions and stored keys. Each item has its own
- * faults, which do not affect other items.
+ * issues, which do not affect other items.
  */
 
-import type { Fault } from '../../system/errors.ts';
+import type { Issue } from '../../system/errors.ts';
 import type { Callback } from '../callback.ts';
 import type { BodyKind, CallOptions, JobState, KeySource, Method, Verdict } from '../job.ts';
 import type { Costs } from './estimate-cost.ts';
@@ -69,7 +69,7 @@ export interface SubmittedItem {
   /** The readable terms of an invalid item, so that all its errors can be reported at once. */
   readonly terms?: JobTerms | undefined;
   /** The errors of the item. Pointers start at the root of the request. */
-  readonly faults: readonly Fault[];
+  readonly issues: readonly Issue[];
   /** Replaces `examineBody` for a body that is too long to be read on the event loop. */
   readonly examineInThread?: (rules: BodyRules) => Promise<ExaminedBody>;
   /** The result of `examineBody`, if it is known already. */
@@ -99,7 +99,7 @@ export interface ItemVerdict {
   readonly jobId: string | null;
   /** The state of the job at the time of the verdict; null: there is no job, or its rows are deleted. */
   readonly jobState: JobState | null;
-  readonly faults: readonly Fault[];
+  readonly issues: readonly Issue[];
 }
 
 /** The result of a submission. */

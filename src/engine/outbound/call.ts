@@ -290,7 +290,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     this.#end({ kind: 'no_answer', reason, error: redactText(error, this.#secrets), sentAfterMs });
   }
 
-  #endAnswered(ended: boolean, fault?: { bodyError?: string; bodyTimedOut?: boolean }): void {
+  #endAnswered(ended: boolean, issue?: { bodyError?: string; bodyTimedOut?: boolean }): void {
     if (this.#ended || this.#head === null || this.#body === null) return;
     const { body, uncut, complete, excerpt, truncated, sha256 } = this.#body.finish(ended);
     const { status } = this.#head;
@@ -299,7 +299,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     const kept = { status, headers, body, complete, excerpt, truncated, sha256 };
     const answer = complete ? kept : { ...kept, uncut, ended };
     const answered = { kind: 'answered', answer, sentAfterMs: this.#sentAfterMs ?? 0 } as const;
-    this.#end(fault === undefined ? answered : { ...answered, ...fault });
+    this.#end(issue === undefined ? answered : { ...answered, ...issue });
   }
 
   #withoutSecrets(

@@ -9,10 +9,10 @@
  */
 import { createHash } from 'node:crypto';
 import { defaultTenant } from '../../system/access.ts';
-import { type Fault, quoted } from '../../system/errors.ts';
-import { jsonPointer } from '../../system/json/schema-faults.ts';
+import { type Issue, quoted } from '../../system/errors.ts';
+import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { hasParentSegment } from '../../system/request/path-segments.ts';
-import { headerFault, pathProblem, splitQuery } from '../../system/request/request-rules.ts';
+import { headerIssue, pathProblem, splitQuery } from '../../system/request/request-rules.ts';
 import { isCallback } from '../callback.ts';
 import { type CallCredential, credentialHeader, type SecretSources } from '../credentials/credential-header.ts';
 import { expandSecrets, listedFor, type NotSent, type ReadSecret, secretsIn } from '../credentials/fill-secrets.ts';
@@ -28,7 +28,7 @@ import { BodyError } from './request-body/body-error.ts';
 import { encodeBody, isForm } from './request-body/encode-body.ts';
 import { userAgent } from './user-agent.ts';
 
-export { headerFault, isConnectionHeader, secretPattern } from '../../system/request/request-rules.ts';
+export { headerIssue, isConnectionHeader, secretPattern } from '../../system/request/request-rules.ts';
 
 export interface OutboundRequest {
   readonly url: URL;
@@ -351,7 +351,7 @@ function preparedOf(upstream: Upstream): Prepared {
 }
 
 /** The error in the path of an item; null: there is none. The pointer starts at the item. */
-export function checkPath(path: string): Fault | null {
+export function checkPath(path: string): Issue | null {
   const problem = pathProblem(path);
   if (problem === null) return null;
   return {
@@ -372,12 +372,12 @@ function withoutCredentials(path: string): string {
  * @param headers names in any case
  * @param idempotencyHeader of the item's upstream
  */
-export function checkItemHeaders(headers: Readonly<Record<string, string>>, idempotencyHeader: string | null): Fault[] {
+export function checkItemHeaders(headers: Readonly<Record<string, string>>, idempotencyHeader: string | null): Issue[] {
   const seen = new Set<string>();
   return Object.entries(headers).flatMap(([name, value]) => {
-    const fault = headerFault(name, value, idempotencyHeader, seen);
-    if (fault === null) return [];
-    const [code, problem] = fault;
+    const issue = headerIssue(name, value, idempotencyHeader, seen);
+    if (issue === null) return [];
+    const [code, problem] = issue;
     return [{ pointer: jsonPointer(['headers', name]), code, message: `header ${quoted(name)} ${problem}` }];
   });
 }

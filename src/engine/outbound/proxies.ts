@@ -20,15 +20,15 @@ export interface Proxies {
   readonly exceptions: readonly string[];
 }
 
-/** Adds a line to `faults` for each invalid variable. The line never repeats the value, which may have a password. */
-export function readProxies(env: Readonly<Record<string, string | undefined>>, faults: string[]): Proxies {
+/** Adds a line to `issues` for each invalid variable. The line never repeats the value, which may have a password. */
+export function readProxies(env: Readonly<Record<string, string | undefined>>, issues: string[]): Proxies {
   const spelling = (name: string) => (env[name.toLowerCase()]?.trim() ? name.toLowerCase() : name);
   const [http, https] = ['HTTP_PROXY', 'HTTPS_PROXY'].map(spelling).map((name) => {
     const value = env[name]?.trim();
     if (!value) return undefined;
     const proxy = parseProxy(value);
     if (proxy === undefined) {
-      faults.push(`${name}: must be an http or https URL like http://proxy:3128, with a password percent-encoded`);
+      issues.push(`${name}: must be an http or https URL like http://proxy:3128, with a password percent-encoded`);
     }
     return proxy;
   });

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { Agent, type Dispatcher } from 'undici';
 import type { Clock } from '../../system/clock.ts';
-import { pemFaults, type Tls } from '../definitions/pem-faults.ts';
+import { pemIssues, type Tls } from '../definitions/pem-issues.ts';
 import type { CallResult } from '../outcome/outcome.ts';
 import type { Lookup } from './address-guard.ts';
 import { invalidTlsCode, proxyCredentialsCode, proxyRefusedCode, unprocessedCode } from './connection-failure.ts';
@@ -222,8 +222,8 @@ function ifProcessed(result: CallResult): CallResult {
 
 /** A text: why the certificates cannot be used. */
 function secureContextOf(tls: Tls): SecureContext | string {
-  const [fault] = pemFaults(tls);
-  if (fault !== undefined) return `${fault.field} ${fault.message}`;
+  const [issue] = pemIssues(tls);
+  if (issue !== undefined) return `${issue.field} ${issue.message}`;
   try {
     return createSecureContext(tls);
   } catch (error) {

@@ -38,8 +38,8 @@ export function createSender({ faultPoints = noFaultPoints, ...routeOptions }: S
       return new Promise((resolve) => {
         const refuse = (code: string, error: string) =>
           new Call(request, options, context, resolve).endUnsent(code, error);
-        const fault = unsendableHeader(request);
-        if (fault !== null) return refuse('invalid_header', fault);
+        const issue = unsendableHeader(request);
+        if (issue !== null) return refuse('invalid_header', issue);
         if (closing.signal.aborted || options.signal.aborted) return refuse(cancelledCode, givenUpText);
         const route = routes.of(request);
         if (typeof route === 'string') return refuse(invalidTlsCode, route);

@@ -3,7 +3,7 @@ import { cancelledCode, missingSecretCode } from './outcome.ts';
 import type { SettledCall, Settlement } from './settle.ts';
 
 /** Codes of calls that were not sent for reasons of our own: a drain, the definition, or the job. */
-const ownFaults: ReadonlySet<string> = new Set([
+const ownErrors: ReadonlySet<string> = new Set([
   cancelledCode,
   missingSecretCode,
   'address_refused',
@@ -16,7 +16,7 @@ const ownFaults: ReadonlySet<string> = new Set([
 export function failedAsInOutage(result: SettledCall, { outcome, reconciliation, serverError }: Settlement): boolean {
   switch (result.kind) {
     case 'not_sent':
-      return !ownFaults.has(result.code);
+      return !ownErrors.has(result.code);
     case 'no_answer':
       return result.reason !== 'aborted';
     case 'answered':

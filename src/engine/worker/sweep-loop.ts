@@ -21,7 +21,7 @@ export interface SweepOptions {
   readonly database: Database;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly chores: { closeSilentStreams(database: Database, max: number): Promise<number> };
+  readonly chores: { closeSilentStreams(database: Database, maxRows: number): Promise<number> };
 }
 
 interface Task {
@@ -70,11 +70,14 @@ function tasksOf({ database, chores }: SweepOptions): Record<string, Task> {
   const cursor = newSweepCursor();
   return {
     lanes: {
-      step: () => sweepLanes(database, cursor, { idleSeconds: idleLaneSeconds, max }),
+      step: () => sweepLanes(database, cursor, { idleSeconds: idleLaneSeconds, maxRows: max }),
       hasMore: () => cursor.laneId !== 0,
     },
     stops: { step: () => sweepStops(database, max) },
-    windows: { step: () => sweepWindows(database, cursor, { max }), hasMore: () => cursor.window.limit !== '' },
+    windows: {
+      step: () => sweepWindows(database, cursor, { maxRows: max }),
+      hasMore: () => cursor.window.limit !== '',
+    },
     claims_ahead: { step: () => sweepClaimsAhead(database, max) },
     targets: { step: () => sweepTargets(database, max) },
     streams: { step: () => chores.closeSilentStreams(database, max) },

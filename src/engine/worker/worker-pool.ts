@@ -9,7 +9,7 @@ import { hostname } from 'node:os';
 import { v7 as uuidv7 } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
-import type { Fault } from '../../system/errors.ts';
+import type { Issue } from '../../system/errors.ts';
 import { noFaultPoints } from '../../system/fault-points.ts';
 import type { MemoryBudget } from '../../system/memory-budget.ts';
 import type { ClaimMemory, ClaimRequest } from '../claim-jobs.ts';
@@ -248,21 +248,21 @@ export class WorkerPool {
   }
 
   /** Why this process is not ready. Empty: it is. */
-  faults(): Fault[] {
+  issues(): Issue[] {
     if (this.#outdated) {
       return [{ code: 'claims_stopped', message: 'a newer version of Sluice has taken over the database' }];
     }
-    const faults: Fault[] = [];
+    const issues: Issue[] = [];
     const failing = this.#claims.failingForMs;
     if (failing !== null && failing >= failingClaimsMs) {
-      faults.push({ code: 'claims_stopped', message: `claims have failed for ${Math.round(failing / 1000)} s` });
+      issues.push({ code: 'claims_stopped', message: `claims have failed for ${Math.round(failing / 1000)} s` });
     }
     const { stuckForMs } = this.#settler;
     if (stuckForMs >= slowWriteMs) {
       const message = `outcomes of calls could not be written for ${Math.round(stuckForMs / 1000)} s`;
-      faults.push({ code: 'outcomes_unwritten', message });
+      issues.push({ code: 'outcomes_unwritten', message });
     }
-    return faults;
+    return issues;
   }
 
   /**

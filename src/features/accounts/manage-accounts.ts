@@ -22,8 +22,8 @@ import type { Upstream } from '../../engine/definitions/definitions.ts';
 import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
 import { isObject, membersOf } from '../../engine/definitions/sound-fields.ts';
 import { highestRevision, readDefinitions } from '../../engine/definitions/stored-definitions.ts';
-import { type Fault, ProblemError, quoted } from '../../system/errors.ts';
-import { refuseFaults } from '../definitions/change-definitions.ts';
+import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
+import { refuseIssues } from '../definitions/change-definitions.ts';
 import { type DefinitionDependencies, getDefinition } from '../definitions/manage-definitions.ts';
 import { withoutShownCredentials } from '../definitions/shown-credentials.ts';
 import { publishAccounts, writeAccount } from './change-account.ts';
@@ -53,7 +53,7 @@ export async function putAccount(
 ): Promise<{ created: boolean; stored: StoredAccount }> {
   const upstream = await getDefinition(deps, 'upstreams', place.upstream);
   const definition = await withoutShownCredentials(deps.database, place, body);
-  refuseFaults(subjectOf(place), await faultsOf(deps, deps.database, place, upstream.definition, definition));
+  refuseIssues(subjectOf(place), await issuesOf(deps, deps.database, place, upstream.definition, definition));
   const change = await storeAccount(deps, place, upstream.definition, async () => definition);
   return { created: change.before === undefined, stored: change.after };
 }
@@ -74,12 +74,12 @@ export async function patchAccount(deps: DefinitionDependencies, place: Place, b
     // The sizes of a deleted rate limit stay in the account, and must not block a new token.
     const sizes = Object.entries(before.definition.limits).filter(([name]) => limitsNamedBy(patch).includes(name));
     const checked = patchedAccount({ ...before.definition, limits: Object.fromEntries(sizes) }, credentials, patch);
-    const faults = await faultsOf(deps, client, place, upstream, checked);
-    if (state && !credentials && faults.some(({ pointer }) => pointer?.startsWith('/credentials/'))) {
+    const issues = await issuesOf(deps, client, place, upstream, checked);
+    if (state && !credentials && issues.some(({ pointer }) => pointer?.startsWith('/credentials/'))) {
       const message = vault.whyClosed(state.sealed, 'send them complete');
-      faults.unshift({ pointer: '/credentials', code: 'invalid', message });
+      issues.unshift({ pointer: '/credentials', code: 'invalid', message });
     }
-    refuseFaults(subjectOf(place), faults);
+    refuseIssues(subjectOf(place), issues);
     return definition;
   });
   return change.after;
@@ -102,13 +102,13 @@ export async function deleteAccount(deps: DefinitionDependencies, place: Place):
   await publishAccounts(deps, [{ ...place, before, after: undefined }]);
 }
 
-async function faultsOf(
+async function issuesOf(
   { secrets }: DefinitionDependencies,
   database: Queryable,
   place: Place,
   upstream: Upstream,
   definition: unknown,
-): Promise<Fault[]> {
+): Promise<Issue[]> {
   const rateLimits = await readDefinitions(database, 'rate_limits', limitsNamedBy(definition));
   const context = { upstreamName: place.upstream, upstream, rateLimits };
   return checkAccount(place.partitionKey, definition, context, { secrets });
@@ -131,7 +131,7 @@ async function storeAccount(
     const definition = await define(client);
     const scope = { database: client, vault: deps.vault, name: place.upstream, upstream };
     const approve = async (account: SecretHolder) =>
-      refuseFaults(subjectOf(place), await foreignSecretsOfAccount(scope, place.partitionKey, account));
+      refuseIssues(subjectOf(place), await foreignSecretsOfAccount(scope, place.partitionKey, account));
     const written = await writeAccount(deps, client, place, definition, await highestRevision(client), approve);
     await reviewDifferences(client, 'accounts', filedNameOf(place), written.after, definition);
     return written;

@@ -101,7 +101,7 @@ const isPointer = (field: string) => field.startsWith('/');
 const headerOf = (field: string) => /^header:([!#$%&'*+\-.^`|~\w]+)$/.exec(field)?.[1]?.toLowerCase();
 
 /** Why a table cannot have these columns, or null. */
-export function fieldsFault(fields: readonly string[]): string | null {
+export function fieldsIssue(fields: readonly string[]): string | null {
   if (fields.length > maxFields) return `has ${fields.length} columns, the limit is ${maxFields}`;
   for (const field of fields) {
     const shown = JSON.stringify(field.slice(0, 100));

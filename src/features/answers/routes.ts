@@ -17,7 +17,7 @@ import { type EventPosition, parseEventId, startPosition } from '../batches/even
 import { movableMemory } from '../submit/movable-memory.ts';
 import { ndjson } from '../submit/ndjson/verdict-stream.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';
-import { type AnswerForm, fieldsFault, tableHead, usualFields, writeAnswer } from './answer-lines.ts';
+import { type AnswerForm, fieldsIssue, tableHead, usualFields, writeAnswer } from './answer-lines.ts';
 import { exportAnswers, followAnswers, getAnswer, type StoredAnswer } from './export-answers.ts';
 import { answerFilters, answerLineSchema, followParameters } from './schemas.ts';
 
@@ -212,8 +212,8 @@ function sendLines(
 function columnsOf(fields: string | undefined): readonly string[] {
   if (fields === undefined) return usualFields;
   const columns = fields.split(',').map((field) => field.trim());
-  const fault = fieldsFault(columns);
-  if (fault !== null) throw invalid('fields', fault);
+  const issue = fieldsIssue(columns);
+  if (issue !== null) throw invalid('fields', issue);
   return columns;
 }
 

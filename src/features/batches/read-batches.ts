@@ -6,7 +6,7 @@
 import type { Database } from '../../db/database.ts';
 import type { JobState, KeySource, Verdict } from '../../engine/job.ts';
 import { jobRows, type StoredState, stateOfRows } from '../../engine/job-state.ts';
-import type { Fault } from '../../system/errors.ts';
+import type { Issue } from '../../system/errors.ts';
 
 export interface StoredBatch {
   readonly batchId: string;
@@ -59,7 +59,7 @@ export interface StoredItem {
   readonly responseStatus: number | null;
   /** Why the job did not succeed; null: it did, it has not ended, or the reason is unknown. */
   readonly message: string | null;
-  readonly faults: readonly Fault[];
+  readonly issues: readonly Issue[];
 }
 
 export interface ItemFilter {
@@ -88,7 +88,7 @@ export async function readBatchItems(
               case when i.verdict <> 'conflict' then ${stateOfRows} end as "jobState",
               case when i.verdict <> 'conflict' then done.status end as "responseStatus",
               case when i.verdict <> 'conflict' then done.message end as message,
-              coalesce(i.errors::json, '[]') as faults,
+              coalesce(i.errors::json, '[]') as issues,
               case when i.verdict = 'accepted' and job.id is not null then job.label
                    else (select x.label from sluice.stored_items x where x.batch_id = $1 and x.index = i.index) end as label
          from sluice.batch_items i ${jobRows('i.job_id')}

@@ -154,7 +154,7 @@ function showItem(item: StoredItem): z.output<typeof batchItemSchema> {
     job_state: item.jobState,
     response_status: item.responseStatus,
     message: item.message,
-    errors: [...item.faults],
+    errors: [...item.issues],
   };
 }
 

@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { integerParameter } from '../../http/list-schemas.ts';
-import { faultSchema, problemSchema } from '../../http/problem-details.ts';
+import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { count, instant, jobMessage, jobState, jobsByState, keySource, sample } from '../../http/schemas.ts';
 
 export const verdict = z.enum(['accepted', 'duplicate', 'conflict', 'rejected']);
@@ -179,7 +179,7 @@ export const batchItemSchema = z
     job_state: jobState.nullable().describe('The current state of the job; null if the item has no job'),
     response_status: z.number().int().nullable().describe('HTTP status of the response that ended the job'),
     message: jobMessage,
-    errors: z.array(faultSchema).describe('The errors; empty or absent if there are none'),
+    errors: z.array(issueSchema).describe('The errors; empty or absent if there are none'),
   })
   .meta({
     id: 'BatchItem',

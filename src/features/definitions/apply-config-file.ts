@@ -13,8 +13,8 @@ import type { Actor } from '../../engine/definitions/pauses.ts';
 import { membersOf } from '../../engine/definitions/sound-fields.ts';
 import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/definitions/stored-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/stopped-lanes.ts';
-import { type Fault, ProblemError } from '../../system/errors.ts';
-import { jsonPointer } from '../../system/json/schema-faults.ts';
+import { type Issue, ProblemError } from '../../system/errors.ts';
+import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { type AccountChange, publishAccounts, writeAccount } from '../accounts/change-account.ts';
 import {
   change,
@@ -84,8 +84,8 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
   return report;
 }
 
-function refuseFile(faults: Fault[]): void {
-  if (faults.length > 0) throw new ProblemError('invalid_definition', 'the config file has faults', { errors: faults });
+function refuseFile(issues: Issue[]): void {
+  if (issues.length > 0) throw new ProblemError('invalid_definition', 'the config file has faults', { errors: issues });
 }
 
 /** If the file removes `account_secrets`, a text that a customer has typed must not become the secret of another upstream. */
@@ -95,8 +95,8 @@ async function guardPlainText({ deps, client, file }: Application, before: Map<s
     const upstream = (await readStored(client, 'upstreams', name))!.definition;
     const scope = { database: client, vault: deps.vault, name, upstream };
     const isFiled = (partitionKey: string) => Object.hasOwn(file.accounts?.[name] ?? {}, partitionKey);
-    const faults = await foreignSecretsOfUpstream(scope, earlier, isFiled);
-    refuseFile(faults.map((fault) => ({ ...fault, pointer: jsonPointer(['upstreams', name]) + fault.pointer })));
+    const issues = await foreignSecretsOfUpstream(scope, earlier, isFiled);
+    refuseFile(issues.map((issue) => ({ ...issue, pointer: jsonPointer(['upstreams', name]) + issue.pointer })));
   }
 }
 

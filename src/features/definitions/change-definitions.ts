@@ -29,8 +29,8 @@ import {
   writeStored,
 } from '../../engine/definitions/stored-definitions.ts';
 import type { Clock } from '../../system/clock.ts';
-import { type Fault, ProblemError } from '../../system/errors.ts';
-import { faultsInWords } from '../../system/json/schema-faults.ts';
+import { type Issue, ProblemError } from '../../system/errors.ts';
+import { issuesInWords } from '../../system/json/schema-issues.ts';
 import type { Logger } from '../../system/logger.ts';
 import { moveUpstream } from './unfinished-jobs.ts';
 
@@ -75,9 +75,9 @@ export async function change<T>(
 }
 
 /** Throws ProblemError `invalid_definition` if there are any. @param subject such as `the upstream "mail"` */
-export function refuseFaults(subject: string, faults: Fault[]): void {
-  if (faults.length === 0) return;
-  throw new ProblemError('invalid_definition', `${subject}: ${faultsInWords(faults)}`, { errors: faults });
+export function refuseIssues(subject: string, issues: Issue[]): void {
+  if (issues.length === 0) return;
+  throw new ProblemError('invalid_definition', `${subject}: ${issuesInWords(issues)}`, { errors: issues });
 }
 
 /** Applies the defaults to a checked definition. A rate limit without `per` keeps the stored one. */

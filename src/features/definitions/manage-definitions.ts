@@ -26,7 +26,7 @@ import {
   parse,
   placeOfUpstream,
   readCoveredNames,
-  refuseFaults,
+  refuseIssues,
   warnOfOmittedHeader,
   wordOfPause,
   write,
@@ -99,14 +99,14 @@ export async function putDefinition<K extends DefinitionKind>(
     const definition = kind === 'upstreams' ? await withoutShownCredentials(client, place, body) : body;
     const known = await readCoveredNames(client, [definition]);
     const subject = `the ${words[kind]} ${quoted(name)}`;
-    refuseFaults(subject, checkDefinition(kind, name, definition, known, { secrets: deps.secrets }));
+    refuseIssues(subject, checkDefinition(kind, name, definition, known, { secrets: deps.secrets }));
     const before = await readStored(client, kind, name);
     const parsed = parse(deps, kind, name, definition, before);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
     await writeCredentials(deps, client, place, credentialsIn(definition));
     if (kind === 'upstreams' && before !== undefined) {
       const scope = { database: client, vault: deps.vault, name, upstream: parsed as Upstream };
-      refuseFaults(subject, await foreignSecretsOfUpstream(scope, before.definition as Upstream));
+      refuseIssues(subject, await foreignSecretsOfUpstream(scope, before.definition as Upstream));
     }
     await reviewDifferences(client, kind, name, stored, definition);
     return { created: before === undefined, stored };

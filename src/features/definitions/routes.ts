@@ -1,6 +1,6 @@
 /**
  * Upstreams, rate limits and queues: read, put, delete, pause. The three kinds have the same routes; what differs is in
- * `kinds`. Bodies are checked by the use case, whose faults have codes of their own.
+ * `kinds`. Bodies are checked by the use case, whose issues have codes of their own.
  */
 
 import type { FastifyInstance } from 'fastify';
@@ -43,7 +43,7 @@ const kinds = {
   queues: { path: '/admin/queues', one: 'a queue', many: 'queues', id: 'Queue' },
 } as const satisfies Record<DefinitionKind, { path: string; one: string; many: string; id: string }>;
 
-/** Any text: a name that breaks the rule is a fault of the definition when it is put, and simply unknown otherwise. */
+/** Any text: a name that breaks the rule is an issue of the definition when it is put, and simply unknown otherwise. */
 const nameParameter = z.object({ name: z.string().describe('Name of the definition') });
 const access = { scope: 'admin' } as const;
 

@@ -7,7 +7,7 @@ import { credentialsSchema } from '../../engine/credentials/schema.ts';
 import type { Place } from '../../engine/credentials/vault.ts';
 import { definitionNamePattern } from '../../engine/definitions/definitions.ts';
 import { membersOf } from '../../engine/definitions/sound-fields.ts';
-import { keyFault } from '../../engine/items/idempotency.ts';
+import { keyIssue } from '../../engine/items/idempotency.ts';
 
 const stateSchema = z
   .strictObject({
@@ -68,7 +68,7 @@ export async function withoutShownCredentials(
 ): Promise<unknown> {
   const { data: shown } = stateSchema.safeParse(membersOf(definition).credentials);
   const { upstream, partitionKey } = place;
-  const isLegal = definitionNamePattern.test(upstream) && (partitionKey === '' || keyFault(partitionKey) === null);
+  const isLegal = definitionNamePattern.test(upstream) && (partitionKey === '' || keyIssue(partitionKey) === null);
   if (shown === undefined || !isLegal) return definition;
   const [stored] = await readCredentialStates(database, [place]);
   return stored?.type === shown.type ? withoutCredentials(definition) : definition;

@@ -4,11 +4,11 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { z } from 'zod';
 import { definitionName } from '../../engine/definitions/definitions.ts';
 import { largestCost } from '../../engine/items/estimate-cost.ts';
-import { keyFault } from '../../engine/items/idempotency.ts';
+import { keyIssue } from '../../engine/items/idempotency.ts';
 import { defaultQueue } from '../../engine/items/submission.ts';
 import type { LiveCall } from '../../engine/live/ticket.ts';
-import { type Fault, ProblemError } from '../../system/errors.ts';
-import { checkShape, faultsInWords } from '../../system/json/schema-faults.ts';
+import { type Issue, ProblemError } from '../../system/errors.ts';
+import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
 import { nearName } from '../../system/near-name.ts';
 
 export type CallOptions = Pick<LiveCall, 'queue' | 'partitionKey' | 'cost' | 'costs' | 'waitMs'>;
@@ -21,8 +21,8 @@ const prefix = 'sluice-';
 export const optionHeaders = z.object({
   'sluice-partition-key': z
     .string()
-    .refine((text) => keyFault(decoded(text)) === null, {
-      error: ({ input }) => keyFault(decoded(String(input))) ?? '',
+    .refine((text) => keyIssue(decoded(text)) === null, {
+      error: ({ input }) => keyIssue(decoded(String(input))) ?? '',
     })
     .optional()
     .describe('A label for counting quota, or the name of an account, in UTF-8'),
@@ -51,10 +51,10 @@ export const optionHeaders = z.object({
 
 /** Throws ProblemError `invalid_request`. */
 export function readOptions(headers: IncomingHttpHeaders): CallOptions {
-  const { value, faults = [] } = checkShape(optionHeaders, headers, '/headers');
-  const errors = [...faults, ...Object.keys(headers).flatMap(misspelling)];
+  const { value, issues = [] } = checkShape(optionHeaders, headers, '/headers');
+  const errors = [...issues, ...Object.keys(headers).flatMap(misspelling)];
   if (value === undefined || errors.length > 0) {
-    throw new ProblemError('invalid_request', `the headers: ${faultsInWords(errors)}`, { errors });
+    throw new ProblemError('invalid_request', `the headers: ${issuesInWords(errors)}`, { errors });
   }
   const key = value['sluice-partition-key'];
   return {
@@ -66,7 +66,7 @@ export function readOptions(headers: IncomingHttpHeaders): CallOptions {
 }
 
 /** A misspelt partition key would send the call with the wrong credentials. Other `Sluice-*` headers, such as a job's, are ignored. */
-function misspelling(name: string): Fault[] {
+function misspelling(name: string): Issue[] {
   if (!name.startsWith(prefix) || Object.hasOwn(optionHeaders.shape, name)) return [];
   const options = Object.keys(optionHeaders.shape).map((option) => option.slice(prefix.length));
   const near = nearName(name.slice(prefix.length), options);

@@ -4,7 +4,7 @@ import { withAccountRules } from '../../engine/accounts/rules-of-accounts.ts';
 import { findLaneGroups, isMissing, type LaneGroup, makeLaneGroups } from '../../engine/definitions/lane-groups.ts';
 import type { Costs } from '../../engine/items/estimate-cost.ts';
 import { costsOfBytes } from '../../engine/items/examine-body.ts';
-import { createItemCheck } from '../../engine/items/item-faults.ts';
+import { createItemCheck } from '../../engine/items/item-issues.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
 import { jointReads } from '../../system/joint-reads.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';
@@ -58,9 +58,9 @@ export async function priceCall(
       ? await threads.lend(tenant, (ask) => ask('costsOfBytes', [options.costs, bytes, limits]))
       : costsOfBytes(options.costs, bytes, limits);
   const check = createItemCheck(rules, { queues: [], upstreams: [] });
-  const [fault] = check({ ...options, upstream, priority: 0, headers: null }, costs);
-  if (fault === undefined) return costs;
-  const { code, message } = fault;
+  const [issue] = check({ ...options, upstream, priority: 0, headers: null }, costs);
+  if (issue === undefined) return costs;
+  const { code, message } = issue;
   const detail = message.replace(/name it in partition_key$/, 'name it in Sluice-Partition-Key');
   throw new ProblemError(
     code === 'unknown_account' || code === 'cost_exceeds_limit' ? code : 'invalid_request',

@@ -2,11 +2,11 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { type Fault, ProblemError } from '../../system/errors.ts';
+import { type Issue, ProblemError } from '../../system/errors.ts';
 
 export function healthRoutes(
   app: FastifyInstance,
-  { readiness }: { readiness: () => Promise<readonly Fault[]> },
+  { readiness }: { readiness: () => Promise<readonly Issue[]> },
 ): void {
   const typed = app.withTypeProvider<ZodTypeProvider>();
 
@@ -40,10 +40,10 @@ export function healthRoutes(
       },
     },
     async () => {
-      const faults = await readiness();
-      if (faults.length > 0) {
-        throw new ProblemError('not_ready', faults.map((fault) => fault.message).join('; '), {
-          errors: faults,
+      const issues = await readiness();
+      if (issues.length > 0) {
+        throw new ProblemError('not_ready', issues.map((issue) => issue.message).join('; '), {
+          errors: issues,
           retryAfterSeconds: 1,
         });
       }

@@ -7,7 +7,7 @@ import { checkWritable } from '../../db/check-writable.ts';
 import { commitsHangSince, type Database } from '../../db/database.ts';
 import { commitsHangMessage } from '../../db/silence-watch.ts';
 import type { Clock } from '../../system/clock.ts';
-import type { Fault } from '../../system/errors.ts';
+import type { Issue } from '../../system/errors.ts';
 
 /** How long a response of PostgreSQL stays valid. */
 const believedMs = 1_000;
@@ -18,18 +18,18 @@ export interface ReadinessOptions {
   readonly database: Database;
   readonly clock: Clock;
   /** Reasons within this process, such as failing claims or a shutdown. Empty: none. */
-  readonly ownFaults: () => readonly Fault[];
+  readonly ownIssues: () => readonly Issue[];
 }
 
 /** Returns a function that lists all reasons against traffic. Empty: ready. The function never rejects. */
-export function createReadinessCheck({ database, clock, ownFaults }: ReadinessOptions): () => Promise<Fault[]> {
-  let asked: Promise<Fault[]> | undefined;
+export function createReadinessCheck({ database, clock, ownIssues }: ReadinessOptions): () => Promise<Issue[]> {
+  let asked: Promise<Issue[]> | undefined;
   let believedUntil = 0;
 
-  async function ask(): Promise<Fault[]> {
-    const faults = await databaseFaults(database, clock);
+  async function ask(): Promise<Issue[]> {
+    const issues = await databaseIssues(database, clock);
     believedUntil = clock.monotonicMs() + believedMs;
-    return faults;
+    return issues;
   }
 
   return async () => {
@@ -37,13 +37,13 @@ export function createReadinessCheck({ database, clock, ownFaults }: ReadinessOp
       believedUntil = Number.POSITIVE_INFINITY;
       asked = ask();
     }
-    const faults = await asked;
+    const issues = await asked;
     const hang = { code: 'commits_hang', message: commitsHangMessage };
-    return [...(commitsHangSince(database) === undefined ? faults : [hang]), ...ownFaults()];
+    return [...(commitsHangSince(database) === undefined ? issues : [hang]), ...ownIssues()];
   };
 }
 
-async function databaseFaults(database: Database, clock: Clock): Promise<Fault[]> {
+async function databaseIssues(database: Database, clock: Clock): Promise<Issue[]> {
   const decided = new AbortController();
   const answer = checkWritable(database).then(
     () => [],

@@ -6,7 +6,7 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { keyRow } from '../../db/key-row.ts';
-import { keyFault } from '../../engine/items/idempotency.ts';
+import { keyIssue } from '../../engine/items/idempotency.ts';
 import { jobRows, stateOfRows } from '../../engine/job-state.ts';
 import { packedExcerptBytes, unpackExcerpt } from '../../engine/packed-body.ts';
 import type { Receipt } from './schemas.ts';
@@ -48,7 +48,7 @@ export async function readReceipts(
                              and receipt.evidence is distinct from 'receipt' offset 0) long on true
       order by u.place`,
     // PostgreSQL refuses some texts that cannot be keys.
-    [tenant, keys.map((key) => (keyFault(key) === null ? key : null))],
+    [tenant, keys.map((key) => (keyIssue(key) === null ? key : null))],
     'read-receipts',
   );
   return Promise.all(

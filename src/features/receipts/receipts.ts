@@ -5,7 +5,7 @@
 
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
-import { keyFault } from '../../engine/items/idempotency.ts';
+import { keyIssue } from '../../engine/items/idempotency.ts';
 import { AnswerBody } from '../../engine/outbound/answer-body.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { putReceipt as storeReceipt } from './put-receipt.ts';
@@ -63,7 +63,7 @@ export async function putReceipt(
   key: string,
   { status = null, body = null, note = null }: Evidence,
 ): Promise<Receipt> {
-  if (keyFault(key) !== null) throw unknownKey(key);
+  if (keyIssue(key) !== null) throw unknownKey(key);
   const put = await storeReceipt(deps.database, tenant, key, {
     status,
     ...(body === null ? { excerpt: null, truncated: false, sha256: null } : keptOf(body)),

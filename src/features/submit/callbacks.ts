@@ -109,7 +109,7 @@ async function storeReport(
 ): Promise<boolean> {
   const [item] = (await insertBatch(database, batchOf(callback, report), report.note))?.items ?? [];
   if (item !== undefined && item.verdict !== 'accepted') {
-    logger.warn({ batch_id: callback.batchId, errors: item.faults }, 'the callback of a batch could not be stored');
+    logger.warn({ batch_id: callback.batchId, errors: item.issues }, 'the callback of a batch could not be stored');
   }
   return item?.verdict === 'accepted';
 }
@@ -137,7 +137,7 @@ function batchOf({ tenant, correlationId, upstream, path }: PendingCallback, { k
     maxAttempts: callbackAttempts,
     replaces: null,
   } as const;
-  const items = [{ key, keySource: 'derived', job, faults: [] } as const];
+  const items = [{ key, keySource: 'derived', job, issues: [] } as const];
   // With this request key, a second attempt stores nothing.
   return { tenant, correlationId, requestKey: { key, fingerprint: print }, callback: null, items };
 }

@@ -46,8 +46,8 @@ export async function dryRunBatch(
     const found = await checkItems(client, tenant, examined, 0);
     return { groups: found.groups, checked: (await lockReplaced(client, tenant, found.items, 0)).items };
   });
-  const keyed = checked.map(({ job, faults }) =>
-    job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: faults.length === 0 },
+  const keyed = checked.map(({ job, issues }) =>
+    job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: issues.length === 0 },
   );
   const keys = [...new Set(keyed.flatMap((item) => (item === null ? [] : [item.key])))];
   const known = await readKnownKeys(
@@ -59,14 +59,14 @@ export async function dryRunBatch(
   const decided = await withNamedJobs(database, tenant, checked, keyVerdicts(keyed, known));
   const scheduledOf = ({ job }: SubmittedItem) => job!.runAt !== null && Date.parse(job!.runAt) * 1_000 > nowUs;
   const verdicts = decided.map((each, index): ItemVerdict => {
-    const { key, keySource, faults } = checked[index]!;
+    const { key, keySource, issues } = checked[index]!;
     const { verdict } = each;
-    const base = { index, key, keySource, verdict, jobId: null, jobState: null, faults: [] };
-    if (verdict === 'rejected') return { ...base, faults };
+    const base = { index, key, keySource, verdict, jobId: null, jobState: null, issues: [] };
+    if (verdict === 'rejected') return { ...base, issues };
     const first = 'first' in each ? each.first : index;
     const known = 'known' in each ? each.known : null;
     const jobId = known?.jobId ?? null;
-    if (verdict === 'conflict') return { ...base, jobId, faults: [reusedKey(index)] };
+    if (verdict === 'conflict') return { ...base, jobId, issues: [reusedKey(index)] };
     const jobState = known === null ? (scheduledOf(checked[first]!) ? 'scheduled' : 'ready') : known.jobState;
     return { ...base, jobId, jobState };
   });

@@ -11,8 +11,8 @@ import type { callbackSchema } from './callback-schemas.ts';
  */
 export function readCallback(given: z.output<typeof callbackSchema>, pointerPrefix: string): Callback {
   const { upstream, path, events = ['ended'] } = given;
-  const fault = checkPath(path);
-  if (fault === null) return { upstream, path, events };
-  const errors = [{ ...fault, pointer: `${pointerPrefix}path` }];
-  throw new ProblemError('invalid_request', `the callback: ${fault.message}`, { errors });
+  const issue = checkPath(path);
+  if (issue === null) return { upstream, path, events };
+  const errors = [{ ...issue, pointer: `${pointerPrefix}path` }];
+  throw new ProblemError('invalid_request', `the callback: ${issue.message}`, { errors });
 }

@@ -1,16 +1,16 @@
 /**
  * Reads one item: validates it, applies the defaults, and computes its fingerprint and key.
- * Returns errors as faults and never throws, so an invalid item does not affect the others.
+ * Returns errors as issues and never throws, so an invalid item does not affect the others.
  */
 
-import { derivedKey, type FingerprintedRequest, fingerprint, keyFault } from '../../engine/items/idempotency.ts';
+import { derivedKey, type FingerprintedRequest, fingerprint, keyIssue } from '../../engine/items/idempotency.ts';
 import type { JobTerms, SubmittedItem } from '../../engine/items/submission.ts';
 import type { KeySource } from '../../engine/job.ts';
 import { checkItemHeaders, checkPath } from '../../engine/outbound/outbound-request.ts';
 import { base64Rule, isBase64 } from '../../engine/outbound/request-body/base64.ts';
-import type { Fault } from '../../system/errors.ts';
+import type { Issue } from '../../system/errors.ts';
 import type { WrittenJson } from '../../system/json/json-reader.ts';
-import { checkShape, jsonPointer } from '../../system/json/schema-faults.ts';
+import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
 import { hasLabel } from '../../system/request/item-label.ts';
 import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
 
@@ -28,12 +28,12 @@ type Body = FingerprintedRequest['body'];
 /** Far more than the number of fields. An item with more members gets one error instead of one for each. */
 const maxMembers = 100;
 /** The most errors that are stored and returned for one item. */
-const maxFaults = 20;
+const maxIssues = 20;
 /** A longer pointer is replaced by the pointer of the item, to limit the size of errors. */
 const maxPointer = 512;
 
 /**
- * Faults point from the root of the request: `/items/4/method`.
+ * Issues point from the root of the request: `/items/4/method`.
  * @param written the `body` of the item as it was written; undefined: it has none
  */
 export function readItem(
@@ -44,11 +44,11 @@ export function readItem(
 ): SubmittedItem {
   const checked = checkItem(sent, written, index, context);
   const item = hasLabel(sent) ? { ...checked, label: sent.label } : checked;
-  if (item.faults.length === 0) return item;
-  const faults = item.faults
-    .slice(0, maxFaults)
-    .map((fault) => ((fault.pointer?.length ?? 0) <= maxPointer ? fault : { ...fault, pointer: `/items/${index}` }));
-  return { ...item, faults };
+  if (item.issues.length === 0) return item;
+  const issues = item.issues
+    .slice(0, maxIssues)
+    .map((issue) => ((issue.pointer?.length ?? 0) <= maxPointer ? issue : { ...issue, pointer: `/items/${index}` }));
+  return { ...item, issues };
 }
 
 function checkItem(
@@ -60,9 +60,9 @@ function checkItem(
   const pointer = `/items/${index}`;
   if (isPlain(sent)) return checkSound(sent, written, pointer, context);
   const crowded = crowdedMember(sent, pointer);
-  if (crowded !== null) return { key: null, keySource: null, job: null, faults: [crowded] };
-  const { value: item, faults } = checkShape(itemSchema, sent, pointer);
-  return faults === undefined ? checkSound(item, written, pointer, context) : misshapen(sent, pointer, context, faults);
+  if (crowded !== null) return { key: null, keySource: null, job: null, issues: [crowded] };
+  const { value: item, issues } = checkShape(itemSchema, sent, pointer);
+  return issues === undefined ? checkSound(item, written, pointer, context) : misshapen(sent, pointer, context, issues);
 }
 
 /** An item whose shape is right. */
@@ -73,14 +73,14 @@ function checkSound(
   context: ItemContext,
 ): SubmittedItem {
   const { defaults } = context;
-  const faults: Fault[] = [];
-  const { body, keyIsWrong } = checkContent(item, pointer, context, faults, nothingWrong);
+  const issues: Issue[] = [];
+  const { body, keyIsWrong } = checkContent(item, pointer, context, issues, nothingWrong);
   const given = item.idempotency_key ?? null;
   const keySource: KeySource = given === null ? 'derived' : 'given';
-  if (faults.length > 0) {
+  if (issues.length > 0) {
     const key = keyIsWrong ? null : given;
-    const rejected = { key, keySource: key === null ? null : keySource, job: null, faults };
-    return { ...rejected, terms: termsOf(item, pointer, context, faults) };
+    const rejected = { key, keySource: key === null ? null : keySource, job: null, issues };
+    return { ...rejected, terms: termsOf(item, pointer, context, issues) };
   }
 
   const { upstream = defaults.upstream, path = defaults.path, headers = defaults.headers } = item;
@@ -96,12 +96,12 @@ function checkSound(
   const replaces = item.replaces ?? null;
   if (replaces === key) {
     const message = 'is the key of the item itself; a corrected item needs a new key';
-    faults.push({ pointer: `${pointer}/replaces`, code: 'cannot_replace', message });
+    issues.push({ pointer: `${pointer}/replaces`, code: 'cannot_replace', message });
   }
   const duplicateOf = item.duplicate_of?.toLowerCase();
   // The item must make no job. If its job is found, the error does not count (store/named-jobs.ts).
   if (duplicateOf !== undefined) {
-    faults.push({ pointer: `${pointer}/duplicate_of`, code: 'invalid', message: 'no job has this id and this key' });
+    issues.push({ pointer: `${pointer}/duplicate_of`, code: 'invalid', message: 'no job has this id and this key' });
   }
   const job = {
     key,
@@ -128,7 +128,7 @@ function checkSound(
     replaces,
     ...(duplicateOf && { duplicateOf }),
   };
-  return { key, keySource, job, faults };
+  return { key, keySource, job, issues };
 }
 
 /** Whether an item has only a key, a body and a label. Most items do, and they can skip the schema check. */
@@ -143,38 +143,38 @@ function isPlain(sent: unknown): sent is SentItem {
 }
 
 /** An item whose shape is wrong somewhere; one wrong field does not hide what is wrong with the others. */
-function misshapen(sent: unknown, pointer: string, context: ItemContext, shapeFaults: readonly Fault[]): SubmittedItem {
-  const faults = shapeFaults.map((fault) =>
-    fault.pointer === `${pointer}/idempotency_key` ? { ...fault, code: 'invalid_key' } : fault,
+function misshapen(sent: unknown, pointer: string, context: ItemContext, shapeIssues: readonly Issue[]): SubmittedItem {
+  const issues = shapeIssues.map((issue) =>
+    issue.pointer === `${pointer}/idempotency_key` ? { ...issue, code: 'invalid_key' } : issue,
   );
   const key = legalKeyOf(sent);
-  const rejected = { key, keySource: key === null ? null : ('given' as const), job: null, faults };
+  const rejected = { key, keySource: key === null ? null : ('given' as const), job: null, issues };
   if (typeof sent !== 'object' || sent === null || Array.isArray(sent)) return rejected;
-  const wrong = new Set(faults.map((fault) => (fault.pointer ?? '').slice(pointer.length + 1).split('/', 1)[0]!));
+  const wrong = new Set(issues.map((issue) => (issue.pointer ?? '').slice(pointer.length + 1).split('/', 1)[0]!));
   const sound = Object.fromEntries(Object.entries(sent).filter(([field]) => !wrong.has(field))) as SentItem;
   if (wrong.has('headers')) sound.headers = textsIn((sent as { headers: unknown }).headers);
-  checkContent(sound, pointer, context, faults, wrong);
+  checkContent(sound, pointer, context, issues, wrong);
   const judged = ['upstream', 'queue', 'cost', 'costs', 'priority'].every((field) => !wrong.has(field));
-  return judged ? { ...rejected, terms: termsOf(sound, pointer, context, faults) } : rejected;
+  return judged ? { ...rejected, terms: termsOf(sound, pointer, context, issues) } : rejected;
 }
 
 const nothingWrong: ReadonlySet<string> = new Set();
 const requiredFields = ['upstream', 'path'] as const;
 
 /**
- * Adds errors in the content of valid fields to `faults`.
+ * Adds errors in the content of valid fields to `issues`.
  * @param wrong fields that are not in `item` because their type is wrong. Their errors are reported already.
  */
 function checkContent(
   item: SentItem,
   pointer: string,
   context: ItemContext,
-  faults: Fault[],
+  issues: Issue[],
   wrong: ReadonlySet<string>,
 ): { readonly body: Body; readonly keyIsWrong: boolean } {
   const { defaults } = context;
   const blame = (field: string, code: string, message: string) =>
-    faults.push({ pointer: `${pointer}/${field}`, code, message });
+    issues.push({ pointer: `${pointer}/${field}`, code, message });
 
   for (const field of requiredFields) {
     if ((item[field] ?? defaults[field]) !== undefined || wrong.has(field)) continue;
@@ -182,14 +182,14 @@ function checkContent(
   }
   const path = item.path ?? (wrong.has('path') ? undefined : defaults.path);
   const { headers = defaults.headers } = item;
-  const pathFault = path === undefined ? null : checkPath(path);
+  const pathIssue = path === undefined ? null : checkPath(path);
   const relative = headers === undefined ? [] : checkItemHeaders(headers, null);
-  if (pathFault !== null) relative.unshift(pathFault);
-  for (const fault of relative) faults.push({ ...fault, pointer: `${pointer}${fault.pointer ?? ''}` });
-  const body = wrong.has('body_text') || wrong.has('body_base64') ? null : readBody(item, pointer, context, faults);
+  if (pathIssue !== null) relative.unshift(pathIssue);
+  for (const issue of relative) issues.push({ ...issue, pointer: `${pointer}${issue.pointer ?? ''}` });
+  const body = wrong.has('body_text') || wrong.has('body_base64') ? null : readBody(item, pointer, context, issues);
 
   const given = item.idempotency_key ?? null;
-  const wrongKey = given === null ? null : keyFault(given);
+  const wrongKey = given === null ? null : keyIssue(given);
   if (wrongKey !== null) blame('idempotency_key', 'invalid_key', wrongKey);
   if (given === null && !context.deriveKeys && !wrong.has('idempotency_key')) {
     blame('idempotency_key', 'missing_idempotency_key', 'is required, unless the batch has derive_keys: true');
@@ -202,12 +202,12 @@ function termsOf(
   item: SentItem,
   pointer: string,
   context: ItemContext,
-  faults: readonly Fault[],
+  issues: readonly Issue[],
 ): JobTerms | undefined {
   const { defaults } = context;
   const { upstream = defaults.upstream, headers = defaults.headers ?? {} } = item;
   if (upstream === undefined) return undefined;
-  const reported = new Set(faults.map((fault) => fault.pointer));
+  const reported = new Set(issues.map((issue) => issue.pointer));
   const unreported = Object.entries(headers).filter(([name]) => !reported.has(jsonPointer(['headers', name], pointer)));
   return {
     upstream,
@@ -228,8 +228,8 @@ function textsIn(value: unknown): Record<string, string> {
   return Object.fromEntries(Object.entries(value).filter(([, member]) => typeof member === 'string'));
 }
 
-/** A fault for an object with too many members, where members are read by name. */
-export function crowdedMember(value: unknown, pointer: string): Fault | null {
+/** An issue for an object with too many members, where members are read by name. */
+export function crowdedMember(value: unknown, pointer: string): Issue | null {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return null;
   const count = Object.keys(value).length;
   if (count > maxMembers) {
@@ -238,25 +238,25 @@ export function crowdedMember(value: unknown, pointer: string): Fault | null {
   return 'headers' in value ? crowdedMember(value.headers, `${pointer}/headers`) : null;
 }
 
-/** A fault for a member named `__proto__`, in an item or in its headers. */
-export function prototypeFault(item: unknown, pointer: string): Fault | null {
+/** An issue for a member named `__proto__`, in an item or in its headers. */
+export function prototypeIssue(item: unknown, pointer: string): Issue | null {
   if (typeof item !== 'object' || item === null) return null;
   if (Object.hasOwn(item, '__proto__')) {
     return { pointer: `${pointer}/__proto__`, code: 'forbidden_member', message: 'this name is not allowed here' };
   }
-  return 'headers' in item ? prototypeFault(item.headers, `${pointer}/headers`) : null;
+  return 'headers' in item ? prototypeIssue(item.headers, `${pointer}/headers`) : null;
 }
 
 const bodyFields = ['body', 'body_text', 'body_base64'] as const;
 
 /** Returns the body of the item, or else the default body; null: none. */
-function readBody(item: SentItem, itemPointer: string, context: ItemContext, faults: Fault[]): Body {
+function readBody(item: SentItem, itemPointer: string, context: ItemContext, issues: Issue[]): Body {
   const own = 'body' in item || 'body_text' in item || 'body_base64' in item;
   const source = own ? item : context.defaults;
   const { body_text: text, body_base64: base64 } = source;
   if (text === undefined && base64 === undefined) return 'body' in source ? { json: source.body } : null;
   const pointer = own ? itemPointer : '/defaults';
-  const blame = (place: string, message: string) => faults.push({ pointer: pointer + place, code: 'invalid', message });
+  const blame = (place: string, message: string) => issues.push({ pointer: pointer + place, code: 'invalid', message });
   const [first, second] = bodyFields.filter((field) => field in source);
   if (second !== undefined) blame('', `has both ${first} and ${second}; give one of them`);
   if (text !== undefined) {
@@ -284,5 +284,5 @@ function lowerCased(headers: Readonly<Record<string, string>>): Record<string, s
 function legalKeyOf(sent: unknown): string | null {
   if (typeof sent !== 'object' || sent === null || !('idempotency_key' in sent)) return null;
   const key = sent.idempotency_key;
-  return typeof key === 'string' && keyFault(key) === null ? key : null;
+  return typeof key === 'string' && keyIssue(key) === null ? key : null;
 }

@@ -10,10 +10,10 @@ import { defaultQueue, maxItems, type Submission, type SubmittedItem } from '../
 import { batchLimits, limitProblem } from '../../http/json-limits.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/json-reader.ts';
-import { checkShape, faultsInWords } from '../../system/json/schema-faults.ts';
+import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
 import { batchWithoutLabels } from '../../system/request/item-label.ts';
 import { readCallback } from './read-callback.ts';
-import { crowdedMember, type ItemContext, prototypeFault, readItem } from './read-item.ts';
+import { crowdedMember, type ItemContext, prototypeIssue, readItem } from './read-item.ts';
 import { envelopeSchema } from './schemas.ts';
 
 /** Each item gets a copy of the defaults. Without this limit, a request of 16 MiB could grow to 160 GB. */
@@ -21,7 +21,7 @@ const maxDefaultsBytes = 32 * 1_048_576;
 /** Each different name of a header or a cost takes about 1 kB until the batch is stored. */
 const maxNames = 20_000;
 /** Reading a batch of this size takes milliseconds. An invalid item takes much longer than a valid one. */
-export const small = { bytes: 192 * 1024, items: 1_000, faults: 100 } as const;
+export const small = { bytes: 192 * 1024, items: 1_000, issues: 100 } as const;
 
 export interface ReadSubmission {
   readonly submission: Submission;
@@ -31,7 +31,7 @@ export interface ReadSubmission {
 
 /**
  * Throws a ProblemError where the envelope is at fault: `malformed_json`, `invalid_request`, `empty_batch`,
- * `too_many_items`. What is wrong with an item is in its faults.
+ * `too_many_items`. What is wrong with an item is in its issues.
  */
 export function readSubmission(text: string): ReadSubmission {
   const { items, bodies, context, withItems } = readEnvelope(text);
@@ -56,12 +56,12 @@ export function readSmallSubmission(text: string): ReadSubmission | null {
   const { items, bodies, defaultsBytes, context, withItems } = readEnvelope(text);
   if (items.length > small.items || defaultsBytes > small.bytes) return null;
   const read: SubmittedItem[] = [];
-  let faults = 0;
+  let issues = 0;
   for (const [index, sent] of items.entries()) {
     const item = readItem(sent, bodies[index], index, context);
     read.push(item);
-    faults += item.faults.length;
-    if (faults > small.faults) return null;
+    issues += item.issues.length;
+    if (issues > small.issues) return null;
   }
   return withItems(read);
 }
@@ -70,9 +70,9 @@ export function readSmallSubmission(text: string): ReadSubmission | null {
 function readEnvelope(text: string) {
   const value = parse(text);
   refusePrototypes(value);
-  const { value: envelope, faults } = checkEnvelope(value);
-  if (faults !== undefined) {
-    throw new ProblemError('invalid_request', `the batch: ${faultsInWords(faults)}`, { errors: faults });
+  const { value: envelope, issues } = checkEnvelope(value);
+  if (issues !== undefined) {
+    throw new ProblemError('invalid_request', `the batch: ${issuesInWords(issues)}`, { errors: issues });
   }
   const { queue = defaultQueue, derive_keys: deriveKeys = false, defaults = {}, items } = envelope;
   if (items.length === 0) throw new ProblemError('empty_batch', 'items is empty; a batch has at least one');
@@ -93,7 +93,7 @@ function readEnvelope(text: string) {
       name: envelope.name ?? undefined,
       callback,
       correlationId: envelope.correlation_id ?? null,
-      items: withoutMaxFaults(read),
+      items: withoutMaxIssues(read),
     },
     fingerprint() {
       const losesDigits = [defaultBody, ...bodies].some((body) => body && body.rounding !== 'none');
@@ -125,13 +125,13 @@ function writtenBodies(text: string, items: readonly unknown[]) {
 }
 
 /** If a batch has more errors, each further item reports only its first one. */
-const maxFaults = 5_000;
+const maxIssues = 5_000;
 
-function withoutMaxFaults(items: readonly SubmittedItem[]): SubmittedItem[] {
+function withoutMaxIssues(items: readonly SubmittedItem[]): SubmittedItem[] {
   let reported = 0;
   return items.map((item) => {
-    reported += item.faults.length;
-    return reported > maxFaults && item.faults.length > 1 ? { ...item, faults: item.faults.slice(0, 1) } : item;
+    reported += item.issues.length;
+    return reported > maxIssues && item.issues.length > 1 ? { ...item, issues: item.issues.slice(0, 1) } : item;
   });
 }
 
@@ -144,7 +144,7 @@ export function textOf(bytes: Uint8Array): string {
 function checkEnvelope(value: unknown): ReturnType<typeof checkShape<typeof envelopeSchema>> {
   const defaults = typeof value === 'object' && value !== null && 'defaults' in value ? value.defaults : null;
   const crowded = crowdedMember(value, '') ?? crowdedMember(defaults, '/defaults');
-  return crowded === null ? checkShape(envelopeSchema, value) : { faults: [crowded] };
+  return crowded === null ? checkShape(envelopeSchema, value) : { issues: [crowded] };
 }
 
 function parse(text: string): unknown {
@@ -165,8 +165,8 @@ function parse(text: string): unknown {
 /** Checks the envelope, the defaults, the items and their headers, but not bodies. */
 function refusePrototypes(value: unknown): void {
   const refuseIn = (item: unknown, pointer: string) => {
-    const fault = prototypeFault(item, pointer);
-    if (fault !== null) throw new ProblemError('invalid_request', 'a member is named __proto__', { errors: [fault] });
+    const issue = prototypeIssue(item, pointer);
+    if (issue !== null) throw new ProblemError('invalid_request', 'a member is named __proto__', { errors: [issue] });
   };
   refuseIn(value, '');
   if (typeof value !== 'object' || value === null) return;

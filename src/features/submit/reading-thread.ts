@@ -51,7 +51,7 @@ const functions = {
 };
 
 function partsOf(item: SubmittedItem): number {
-  return 1 + namesIn(item).length + item.faults.length;
+  return 1 + namesIn(item).length + item.issues.length;
 }
 
 export type Functions = typeof functions;

@@ -9,7 +9,7 @@ import type { FastifyInstance, FastifyRequest, FastifySerializerCompiler } from 
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
-import { keyFault, keyFromHeader, needsRetry } from '../../engine/items/idempotency.ts';
+import { keyFromHeader, keyIssue, needsRetry } from '../../engine/items/idempotency.ts';
 import type { BatchVerdict, ItemVerdict } from '../../engine/items/submission.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { answerSerializer } from '../../http/response-serializer.ts';
@@ -157,7 +157,7 @@ function requestKey(header: string | undefined): string | null {
   // Node reads header bytes as Latin-1.
   const bytes = Buffer.from(header, 'latin1');
   const key = keyFromHeader(isUtf8(bytes) ? bytes.toString('utf8') : header);
-  const message = keyFault(key);
+  const message = keyIssue(key);
   if (message === null) return key;
   throw new ProblemError('invalid_request', `the Idempotency-Key ${message}`, {
     errors: [{ pointer: '/headers/idempotency-key', code: 'invalid_key', message }],
@@ -207,7 +207,7 @@ function countVerdicts(items: readonly ItemVerdict[]): BatchAnswer['counts'] {
 }
 
 /** JSON omits undefined members. Adding members conditionally would be several times slower. */
-function showVerdict({ index, key, keySource, verdict, jobId, jobState, faults }: ItemVerdict) {
+function showVerdict({ index, key, keySource, verdict, jobId, jobState, issues }: ItemVerdict) {
   return {
     index,
     idempotency_key: key,
@@ -216,6 +216,6 @@ function showVerdict({ index, key, keySource, verdict, jobId, jobState, faults }
     job_id: jobId ?? undefined,
     job_state: jobState ?? undefined,
     needs_retry: needsRetry(verdict, jobState) ? (true as const) : undefined,
-    errors: faults.length === 0 ? undefined : [...faults],
+    errors: issues.length === 0 ? undefined : [...issues],
   };
 }

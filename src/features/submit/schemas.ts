@@ -4,11 +4,11 @@
  */
 import { z } from 'zod';
 import { definitionName, maxTimeoutMs } from '../../engine/definitions/definitions.ts';
-import { keyFault } from '../../engine/items/idempotency.ts';
+import { keyIssue } from '../../engine/items/idempotency.ts';
 import { maxItems } from '../../engine/items/submission.ts';
-import { faultSchema, problemSchema } from '../../http/problem-details.ts';
+import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { instant, jobState, keySource, sample } from '../../http/schemas.ts';
-import { labelFault, maxLabelLength } from '../../system/request/item-label.ts';
+import { labelIssue, maxLabelLength } from '../../system/request/item-label.ts';
 import { maxFieldLength, maxKeyLength } from '../../system/request/request-rules.ts';
 import { batchProgressSchema, countsSchema, etaSchema, verdict } from '../batches/schemas.ts';
 import { callbackSchema } from './callback-schemas.ts';
@@ -18,8 +18,8 @@ const int32Max = 2_147_483_647;
 /** The rules of keys, for other names that a client gives. */
 const name = z
   .string()
-  .refine((text) => keyFault(text) === null, {
-    error: ({ input }) => keyFault(String(input)) ?? 'is not valid',
+  .refine((text) => keyIssue(text) === null, {
+    error: ({ input }) => keyIssue(String(input)) ?? 'is not valid',
   })
   .describe(
     `1 to ${maxKeyLength} Unicode code points; no control characters, no lone surrogates, no white space at the ends`,
@@ -44,7 +44,7 @@ export const itemSchema = z.strictObject({
     ),
   label: z
     .string()
-    .refine((text) => labelFault(text) === null, { error: ({ input }) => labelFault(String(input)) ?? 'is not valid' })
+    .refine((text) => labelIssue(text) === null, { error: ({ input }) => labelIssue(String(input)) ?? 'is not valid' })
     .meta({ maxLength: maxLabelLength })
     .nullable()
     .optional()
@@ -206,7 +206,7 @@ const verdictSchema = z.object({
     .literal(true)
     .optional()
     .describe('The existing job ended as failed, cancelled or expired; it does not run again by itself'),
-  errors: z.array(faultSchema).optional().describe('The errors; empty or absent if there are none'),
+  errors: z.array(issueSchema).optional().describe('The errors; empty or absent if there are none'),
 });
 
 const verdictExample = {

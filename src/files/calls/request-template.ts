@@ -7,7 +7,7 @@
 import { quoted } from '../../system/errors.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 import { hasParentSegment } from '../../system/request/path-segments.ts';
-import { headerFault, maxFieldLength, pathProblem, secretPattern } from '../../system/request/request-rules.ts';
+import { headerIssue, maxFieldLength, pathProblem, secretPattern } from '../../system/request/request-rules.ts';
 import { FileError } from '../file-error.ts';
 import { jsonProblem, type Members } from '../json/json-object.ts';
 import { RowProblem } from './problems.ts';
@@ -81,8 +81,8 @@ export function parseHeaders(headers: readonly string[]): HeaderTemplate[] {
         );
       }
       const value = parseTemplate(text.trim(), where);
-      const fault = headerFault(name, withSamples(value), null, seen);
-      if (fault !== null) throw new FileError(`${where} ${fault[1]}`);
+      const issue = headerIssue(name, withSamples(value), null, seen);
+      if (issue !== null) throw new FileError(`${where} ${issue[1]}`);
       return { name: name.toLowerCase(), value };
     })
     .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -105,8 +105,8 @@ export function fillHeader({ name, value }: HeaderTemplate, values: Values): str
     .map((part) => {
       if (typeof part === 'string') return part;
       const cell = values.text(part);
-      const fault = headerFault(name, cell, null, new Set());
-      if (fault !== null) throw new RowProblem(`the header ${quoted(name)} ${fault[1]}`, part.column);
+      const issue = headerIssue(name, cell, null, new Set());
+      if (issue !== null) throw new RowProblem(`the header ${quoted(name)} ${issue[1]}`, part.column);
       return cell;
     })
     .join('');

@@ -49,8 +49,8 @@ export async function csvLayout(text: Text, fileBytes: number, options: TableOpt
   const sample = await sampleOf(counted(), options);
   const header = certainRow(findHeader(sample, options), options, 'the file');
   // A record with a bad quote may have swallowed the real header.
-  const faulty = sample.find(({ number, fault }) => fault !== undefined && number <= header.number);
-  if (faulty !== undefined) throw new FileError(`row ${faulty.number} ${faulty.fault}`);
+  const invalid = sample.find(({ number, issue }) => issue !== undefined && number <= header.number);
+  if (invalid !== undefined) throw new FileError(`row ${invalid.number} ${invalid.issue}`);
   const spaced = isSpaced(sample.slice(sample.indexOf(header)), delimiter);
   return { delimiter, firstNumber, header: spaced ? withoutSpaces(header, delimiter) : header, isSpaced: spaced };
 }
@@ -86,14 +86,14 @@ async function readWith(head: string, delimiter: string, options: TableOptions):
   const sample = await sampleOf(csvRecords(slices(head), delimiter), options);
   const header = findHeader(sample, options);
   if (header === undefined) return { delimiter, header, scores: [0, 0, 0, 0, 0, 0, 0] };
-  const { number, cells, fault } = header.row;
-  const isSplit = cells.length > 1 && fault === undefined;
+  const { number, cells, issue } = header.row;
+  const isSplit = cells.length > 1 && issue === undefined;
   const rows = sample.filter((row) => row.number >= number);
-  const fitting = rows.filter((row) => row.fault === undefined && row.cells.length === cells.length).length;
+  const fitting = rows.filter((row) => row.issue === undefined && row.cells.length === cells.length).length;
   // With a wrong separator, the quotes around a cell end up inside cells.
   const hasLooseQuotes = cells.some((cell) => cell.includes('"'));
   const scores = isSplit ? [fitting / rows.length, Number(!hasLooseQuotes), fitting] : [0, 0, 0];
-  const isWellFormed = sample.every((row) => row.fault === undefined);
+  const isWellFormed = sample.every((row) => row.issue === undefined);
   // A tab is rarely part of a name, and a comma often is.
   return {
     delimiter,

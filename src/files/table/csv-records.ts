@@ -10,7 +10,7 @@ export interface CsvRecord extends Row {
   /** Empty in a last line that has none. */
   readonly lineEnd: string;
   /** What is wrong with its quotes. */
-  readonly fault: string | undefined;
+  readonly issue: string | undefined;
 }
 
 type Parsed = Papa.ParseResult<string[]>;
@@ -44,7 +44,7 @@ export async function* csvRecords(
       emptyLines = text === '' ? emptyLines + 1 : 0;
       if (emptyLines > maxEmptyLines)
         throw new FileError(`row ${number}: more than the limit of ${maxEmptyLines} lines in a row are empty.`);
-      yield { number: number++, cells, text, lineEnd, fault: faultOf(errors[0], cells) };
+      yield { number: number++, cells, text, lineEnd, issue: issueOf(errors[0], cells) };
       from = end + lineEnd.length;
     }
     held = held.slice(from);
@@ -62,9 +62,9 @@ export async function* csvRecords(
 }
 
 /** @param text one record without its line end */
-export function splitRecord(text: string, delimiter: string): Pick<CsvRecord, 'cells' | 'fault'> {
+export function splitRecord(text: string, delimiter: string): Pick<CsvRecord, 'cells' | 'issue'> {
   const { data, errors } = parse(text, delimiter, true)[0]!;
-  return { cells: data[0]!, fault: faultOf(errors[0], data[0]!) };
+  return { cells: data[0]!, issue: issueOf(errors[0], data[0]!) };
 }
 
 function parse(text: string, delimiter: string, isLast: boolean): Parsed[] {
@@ -74,7 +74,7 @@ function parse(text: string, delimiter: string, isLast: boolean): Parsed[] {
   return results;
 }
 
-function faultOf(error: Papa.ParseError | undefined, cells: readonly string[]): string | undefined {
+function issueOf(error: Papa.ParseError | undefined, cells: readonly string[]): string | undefined {
   if (error?.code === 'MissingQuotes') return `opens a quote that is never closed. ${quoteAdvice}`;
   if (error !== undefined) return `has a stray quote, or a quote that is not closed. ${quoteAdvice}`;
   return cells.length > maxColumns ? `has more than the limit of ${maxColumns} cells.` : undefined;

@@ -28,7 +28,7 @@ export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Tabl
   async function* records(): AsyncGenerator<CsvRecord> {
     for await (const read of csvRecords(text.chunks(), delimiter, firstNumber)) {
       const record = isSpaced ? withoutSpaces(read, delimiter) : read;
-      if (record.fault !== undefined) throw new FileError(`row ${record.number} ${record.fault}`);
+      if (record.issue !== undefined) throw new FileError(`row ${record.number} ${record.issue}`);
       if (record.number > header.number) checkSplit(record, header.cells.length);
       yield record;
     }

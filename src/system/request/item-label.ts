@@ -10,7 +10,7 @@ import { JsonReader } from '../json/json-reader.ts';
 export const maxLabelLength = 200;
 
 /** The error in a label; null: it is legal. PostgreSQL stores no NUL, and UTF-8 has no lone surrogates. */
-export function labelFault(label: string): string | null {
+export function labelIssue(label: string): string | null {
   // A code point has one or two units, so most labels need no counting.
   if (label.length > maxLabelLength && (label.length > 2 * maxLabelLength || [...label].length > maxLabelLength)) {
     return `must have at most ${maxLabelLength} Unicode code points`;
@@ -22,7 +22,7 @@ export function labelFault(label: string): string | null {
 /** Whether a parsed item has a legal `label`. null is legal. */
 export function hasLabel(item: unknown): item is { readonly label: string | null } {
   const label = (item as { readonly label?: unknown } | null)?.label;
-  return label === null || (typeof label === 'string' && labelFault(label) === null);
+  return label === null || (typeof label === 'string' && labelIssue(label) === null);
 }
 
 /** Well-formed JSON and its value. */

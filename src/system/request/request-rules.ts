@@ -64,7 +64,7 @@ export function isConnectionHeader(name: string): boolean {
  * Why this header cannot be set by an item or an upstream; null: it can.
  * @param seen names of the headers before it. This one is added
  */
-export function headerFault(
+export function headerIssue(
   name: string,
   value: string,
   idempotencyHeader: string | null,

@@ -4,7 +4,7 @@ import {
   checkDefinition,
   checkDefinitions,
 } from '../../../src/engine/definitions/check-definitions.ts';
-import type { Fault } from '../../../src/system/errors.ts';
+import type { Issue } from '../../../src/system/errors.ts';
 
 /** How a header refers to an environment variable. */
 const ref = (name: string) => `\${${name}}`;
@@ -12,7 +12,7 @@ const secrets = new Set(['STRIPE_KEY', 'OTHER_KEY']);
 const stripe = { base_url: 'https://api.example.test' };
 const noNames = { upstreams: new Set<string>(), queues: new Set<string>() };
 
-const codesOf = (faults: readonly Fault[]) => faults.map(({ pointer, code }) => `${pointer ?? ''} ${code}`);
+const codesOf = (issues: readonly Issue[]) => issues.map(({ pointer, code }) => `${pointer ?? ''} ${code}`);
 const upstreamCodes = (upstream: unknown, options: object = {}) =>
   codesOf(checkDefinition('upstreams', 'stripe', upstream, noNames, { secrets, ...options }));
 const limitCodes = (limit: object) =>
@@ -49,7 +49,7 @@ t.test('the example of the documentation has no faults', async (t) => {
 });
 
 t.test('all faults come in one go, each with its pointer, code and words', async (t) => {
-  const faults = checkConfigFile(
+  const issues = checkConfigFile(
     {
       revision: -1,
       upstream: {},
@@ -66,7 +66,7 @@ t.test('all faults come in one go, each with its pointer, code and words', async
     },
     { secrets },
   );
-  t.same(codesOf(faults), [
+  t.same(codesOf(issues), [
     '/revision invalid',
     '/upstream unknown_field',
     '/upstreams/Stripe invalid_name',
@@ -82,7 +82,7 @@ t.test('all faults come in one go, each with its pointer, code and words', async
     '/queues/a~1b invalid_name',
     '/queues/a~1b/ordering invalid',
   ]);
-  const messages = faults.map((fault) => fault.message).join('\n');
+  const messages = issues.map((issue) => issue.message).join('\n');
   for (const near of ['upstreams', 'timeout_ms', 'STRIPE_KEY', 'mail', 'default']) {
     t.match(messages, `(did you mean "${near}"?)`, near);
   }
@@ -263,15 +263,15 @@ t.test('one wrong field does not hide what is wrong with the others', async (t) 
 });
 
 t.test('a message never repeats the value of a header', async (t) => {
-  const faults = checkDefinition(
+  const issues = checkDefinition(
     'upstreams',
     's',
     { ...stripe, headers: { 'x-a': 'tópsecret-value', host: 'tópsecret-value', 'x-b': 17 } },
     noNames,
     { secrets },
   );
-  t.not(faults.length, 0);
-  t.notMatch(JSON.stringify(faults), 'psecret');
+  t.not(issues.length, 0);
+  t.notMatch(JSON.stringify(issues), 'psecret');
 });
 
 t.test('a limit with the scope process cannot estimate or correct costs', async (t) => {
@@ -281,7 +281,7 @@ t.test('a limit with the scope process cannot estimate or correct costs', async 
 });
 
 t.test('rules and pointers cannot have characters that PostgreSQL refuses', async (t) => {
-  for (const [text, faults] of [
+  for (const [text, issues] of [
     ['/\ud800', 1],
     ['/\0', 1],
     ['/😀', 0],
@@ -292,8 +292,8 @@ t.test('rules and pointers cannot have characters that PostgreSQL refuses', asyn
       { header: { [text]: 'a' } },
       { retry_after: text },
     ]) {
-      t.equal(upstreamCodes({ ...stripe, rules: [{ ...rule, then: 'retry' }] }).length, faults);
+      t.equal(upstreamCodes({ ...stripe, rules: [{ ...rule, then: 'retry' }] }).length, issues);
     }
-    t.equal(limitCodes({ cost_from: { add: [text] } }).length, faults);
+    t.equal(limitCodes({ cost_from: { add: [text] } }).length, issues);
   }
 });

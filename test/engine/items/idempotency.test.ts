@@ -7,8 +7,8 @@ import {
   fingerprint,
   type KeyedItem,
   type KnownKey,
-  keyFault,
   keyFromHeader,
+  keyIssue,
   keyVerdicts,
   needsRetry,
 } from '../../../src/engine/items/idempotency.ts';
@@ -23,10 +23,10 @@ const request = {
 
 t.test('a key has 1 to 255 code points, whatever their size (paveg/hono-idempotency#93)', async (t) => {
   for (const key of ['a', 'x'.repeat(255), '😀'.repeat(128), '😀'.repeat(255), 'a b', 'é', 'e\u0301', '../../etc']) {
-    t.equal(keyFault(key), null, key.slice(0, 20));
+    t.equal(keyIssue(key), null, key.slice(0, 20));
   }
   for (const key of ['', 'x'.repeat(256), '😀'.repeat(256), 'a'.repeat(4000)]) {
-    t.type(keyFault(key), 'string', key.slice(0, 20));
+    t.type(keyIssue(key), 'string', key.slice(0, 20));
   }
 });
 
@@ -35,7 +35,7 @@ t.test('a long key is refused whether or not it compresses (triggerdotdev/trigge
   for (let block = 0; random.length < 4000; block++) {
     random += createHash('sha256').update(String(block)).digest('base64');
   }
-  t.equal(keyFault(random), keyFault('a'.repeat(4000)));
+  t.equal(keyIssue(random), keyIssue('a'.repeat(4000)));
 });
 
 t.test('controls, lone surrogates and white space at the ends are refused (josipmusa/idempotency4j#50)', async (t) => {
@@ -53,7 +53,7 @@ t.test('controls, lone surrogates and white space at the ends are refused (josip
     'a\u00a0',
     '\ufeffa',
   ]) {
-    t.type(keyFault(key), 'string', JSON.stringify(key));
+    t.type(keyIssue(key), 'string', JSON.stringify(key));
   }
 });
 

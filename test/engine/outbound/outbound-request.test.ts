@@ -439,9 +439,9 @@ t.test('checkItemHeaders', async (t) => {
 
   t.test('refuses values that no header holds, and does not repeat them', async (t) => {
     for (const value of ['a\nb', 'a\rb', 'a\u0000', 'é', '😀', '\u007f', '\u0085', '\ud800']) {
-      const [fault] = checkItemHeaders({ 'x-a': value }, null);
-      t.match(fault, { pointer: '/headers/x-a', code: 'invalid_header' }, encodeURIComponent(JSON.stringify(value)));
-      t.notOk(fault?.message.includes(value));
+      const [issue] = checkItemHeaders({ 'x-a': value }, null);
+      t.match(issue, { pointer: '/headers/x-a', code: 'invalid_header' }, encodeURIComponent(JSON.stringify(value)));
+      t.notOk(issue?.message.includes(value));
     }
   });
 

@@ -35,9 +35,9 @@ t.test('NO_PROXY covers hosts with their subdomains, ports and blocks of address
 
 t.test('a proxy that cannot be used is a fault that does not repeat the password', async (t) => {
   for (const https_proxy of ['socks5://me:hidden@a:1', 'http://me:hidden%@a', 'http://me:12/hidden@a', 'http://']) {
-    const faults: string[] = [];
-    t.equal(readProxies({ https_proxy }, faults).https, undefined);
-    t.match(faults, [/^https_proxy: must be an http or https URL/]);
-    t.notMatch(faults[0], /hidden/);
+    const issues: string[] = [];
+    t.equal(readProxies({ https_proxy }, issues).https, undefined);
+    t.match(issues, [/^https_proxy: must be an http or https URL/]);
+    t.notMatch(issues[0], /hidden/);
   }
 });

@@ -31,7 +31,7 @@ function rowsReadBy(call: string): Promise<number> {
 }
 
 t.test('an upstream with many wanted tokens leaves room for another', async (t) => {
-  const { leases } = await leaseTokens(database, { most: 64, ofOneUpstream: 16, busy: { large: 13 } });
+  const { leases } = await leaseTokens(database, { max: 64, ofOneUpstream: 16, busy: { large: 13 } });
   t.same(
     leases.map(({ upstream }) => upstream.name),
     ['large', 'large', 'large', 'small', 'small'],

@@ -90,7 +90,7 @@ t.test('in every time zone, SQL and the model say the same, and each local day h
 });
 
 t.test('a definition needs a calendar, and a time zone that exists', async (t) => {
-  const faults = (more: object) =>
+  const issues = (more: object) =>
     checkDefinition(
       'rate_limits',
       'daily',
@@ -98,12 +98,12 @@ t.test('a definition needs a calendar, and a time zone that exists', async (t) =
       { upstreams: new Set(), queues: new Set(['default']) },
       { secrets: new Set() },
     ).map(({ pointer, code }) => `${pointer} ${code}`);
-  t.same(faults({ calendar: 'day' }), []);
-  t.same(faults({ calendar: 'month', timezone: 'America/Argentina/Buenos_Aires' }), []);
-  t.same(faults({ per: 60 }), ['/calendar required']);
-  t.same(faults({ calendar: 'week' }), ['/calendar invalid']);
+  t.same(issues({ calendar: 'day' }), []);
+  t.same(issues({ calendar: 'month', timezone: 'America/Argentina/Buenos_Aires' }), []);
+  t.same(issues({ per: 60 }), ['/calendar required']);
+  t.same(issues({ calendar: 'week' }), ['/calendar invalid']);
   for (const timezone of ['Mars/Olympus', 'CET', '+01:00', '', 'Europe/Berlin; drop table']) {
-    t.same(faults({ calendar: 'day', timezone }), ['/timezone invalid'], timezone);
+    t.same(issues({ calendar: 'day', timezone }), ['/timezone invalid'], timezone);
   }
 });
 

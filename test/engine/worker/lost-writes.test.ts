@@ -157,7 +157,7 @@ t.test('statements that wait behind a lock', async (t) => {
     const gate = new Gate();
     const worker = await startWorker(t, { connectionString: store.connectionString, around: behind(gate) });
     await eventually('the job to be claimed', () => gate.waiting === 1);
-    const codes = () => worker.faults().map(({ code }) => code);
+    const codes = () => worker.issues().map(({ code }) => code);
     await whileLocked(store, 'done_jobs', async () => {
       gate.open();
       await eventually('the fault', () => codes().includes('outcomes_unwritten'), 15_000);

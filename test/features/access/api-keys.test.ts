@@ -114,7 +114,7 @@ t.test('wishes that are not legal are refused with every fault', async (t) => {
     const { status, body: problem } = await operator.send<Problem>('POST', '/admin/api-keys', { body });
     t.match({ status, code: problem.code }, { status: 400, code: 'invalid_request' }, JSON.stringify(body));
     t.ok(
-      problem.errors.some((fault) => fault.pointer === pointer),
+      problem.errors.some((issue) => issue.pointer === pointer),
       `${JSON.stringify(problem.errors)} has ${pointer}`,
     );
   }

@@ -60,19 +60,19 @@ t.test('only listed secrets are filled into an account, and the upstream keeps i
 });
 
 t.test('plain text is checked as what it is, also in the config file', async (t) => {
-  const faultsOf = (account_secrets: unknown, account: object) =>
+  const issuesOf = (account_secrets: unknown, account: object) =>
     checkConfigFile(
       { upstreams: { api: { base_url: shop, account_secrets } }, accounts: { api: { a: account } } },
       { secrets },
     ).map(({ pointer, code }) => `${pointer?.split('/').at(-1)} ${code}`);
   const odd = { headers: { a: `\${PATH} \${` } };
-  t.same(faultsOf([], odd), []);
-  t.same(faultsOf(undefined, odd), ['a secret_not_allowed', 'a invalid']);
-  t.same(faultsOf(['PATH'], {}), ['0 secret_not_allowed']);
-  t.same(faultsOf([own], {}), ['0 invalid']);
+  t.same(issuesOf([], odd), []);
+  t.same(issuesOf(undefined, odd), ['a secret_not_allowed', 'a invalid']);
+  t.same(issuesOf(['PATH'], {}), ['0 secret_not_allowed']);
+  t.same(issuesOf([own], {}), ['0 invalid']);
   const named = { credentials: { ...client, token_url: own, header: own } };
-  t.same(faultsOf([], named), ['header invalid', 'token_url invalid']);
-  t.same(faultsOf(['API_KEY'], named), []);
+  t.same(issuesOf([], named), ['header invalid', 'token_url invalid']);
+  t.same(issuesOf(['API_KEY'], named), []);
 });
 
 t.test('without the list, no field of an account takes a foreign secret to another origin', async (t) => {

@@ -10,7 +10,7 @@ const secret = 'a-value-that-must-stay-hidden';
 t.test('accounts and credentials through the admin API', async (t) => {
   const intake = await useIntake(t);
   const accounts = accountsOf(intake.app);
-  const faultsOf = ({ errors }: AccountAnswer) => errors.map(({ pointer, code }) => `${pointer} ${code}`).sort();
+  const issuesOf = ({ errors }: AccountAnswer) => errors.map(({ pointer, code }) => `${pointer} ${code}`).sort();
   await intake.putUpstream('other');
   await intake.putLimit('each', { limit: 5, per: 1, by_partition: true, upstreams: ['api'] });
   await intake.putLimit('all', { limit: 5, per: 1, upstreams: ['api'] });
@@ -73,7 +73,7 @@ t.test('accounts and credentials through the admin API', async (t) => {
       header: {},
     });
     t.equal(status, 422);
-    t.same(faultsOf(body), [
+    t.same(issuesOf(body), [
       '/base_url base_url_private',
       '/credentials/token_url base_url_private',
       '/header unknown_field',

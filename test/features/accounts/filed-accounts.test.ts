@@ -116,7 +116,7 @@ t.test('an account that an operator has changed is kept, and the warning has its
 });
 
 t.test('the check of a file finds the errors of its accounts by the definitions in that file', async (t) => {
-  const faults = checkConfigFile(
+  const issues = checkConfigFile(
     {
       upstreams: {
         api: { ...api, credentials: headerCredentials('${UNSET}') },
@@ -132,7 +132,7 @@ t.test('the check of a file finds the errors of its accounts by the definitions 
     { secrets: new Set(['UNSET']), readSecret: () => undefined },
   );
   t.same(
-    faults.map(({ pointer, code }) => `${pointer} ${code}`),
+    issues.map(({ pointer, code }) => `${pointer} ${code}`),
     [
       '/upstreams/api/credentials/value missing_environment_variable',
       '/accounts/api/a~1b/base_url base_url_private',

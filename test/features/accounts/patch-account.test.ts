@@ -11,7 +11,7 @@ import { newKey, recordingServer, useVault } from '../../support/vault-api.ts';
 const mergePatch = 'application/merge-patch+json';
 const hidden = 'a-value-that-must-stay-hidden';
 const pathOf = (key: string) => `/admin/upstreams/api/accounts/${encodeURIComponent(key)}`;
-const faultsOf = ({ errors }: AccountAnswer) => errors.map(({ pointer, code }) => `${pointer} ${code}`).sort();
+const issuesOf = ({ errors }: AccountAnswer) => errors.map(({ pointer, code }) => `${pointer} ${code}`).sort();
 
 async function setup(t: Test) {
   const server = await recordingServer(t, ({ url, headers }) => ({
@@ -75,7 +75,7 @@ t.test('a patch of a stored account', async (t) => {
     t.strictSame(await credentialsOf('a'), { ...others, params: { b: '2', c: '3' } });
     const empty = await patch('a', { base_url: null, headers: null, limits: null, credentials: null });
     t.strictSame([empty.base_url, empty.headers, empty.limits, empty.credentials], [null, {}, {}, null]);
-    t.same(faultsOf(await patch('a', { credentials: { value: 'v' } })), ['/credentials/type required']);
+    t.same(issuesOf(await patch('a', { credentials: { value: 'v' } })), ['/credentials/type required']);
   });
 
   await t.test('with a new type keeps only the values that this type has', async (t) => {
@@ -92,7 +92,7 @@ t.test('a patch of a stored account', async (t) => {
     const before = await get('a');
     const wrong = { tenant: 'Not A Name', header: null, headers: { host: 'x' }, limits: { none: {} } };
     const refused = await patch('a', { ...wrong, credentials: { client_id: null, scopes: null } });
-    t.same(faultsOf(refused), [
+    t.same(issuesOf(refused), [
       '/credentials/client_id required',
       '/credentials/scopes unknown_field',
       '/header unknown_field',
@@ -135,7 +135,7 @@ t.test('a patch of a stored account', async (t) => {
     await reset();
     await api.send('DELETE', '/admin/rate-limits/each');
     t.match(await patch('a', { credentials: { refresh_token: 'new' } }), { status: 200, limits: fields.limits });
-    t.same(faultsOf(await patch('a', { limits: { each: { limit: 1 } } })), ['/limits/each invalid_limit']);
+    t.same(issuesOf(await patch('a', { limits: { each: { limit: 1 } } })), ['/limits/each invalid_limit']);
     t.strictSame((await patch('a', { limits: { each: null } })).limits, {});
   });
 
@@ -144,8 +144,8 @@ t.test('a patch of a stored account', async (t) => {
     await api.send('PUT', '/admin/upstreams/pay', { base_url, headers: { authorization: foreign } });
     await api.putAccount('a', { credentials: { ...server.grant, token_url: base_url, refresh_token: foreign } });
     const refused = ['/credentials/refresh_token secret_not_allowed'];
-    t.same(faultsOf(await patch('a', { base_url: fields.base_url })), refused);
-    t.same(faultsOf(await patch('a', { credentials: { token_url: fields.base_url } })), refused);
+    t.same(issuesOf(await patch('a', { base_url: fields.base_url })), refused);
+    t.same(issuesOf(await patch('a', { credentials: { token_url: fields.base_url } })), refused);
     await api.putApi({ account_secrets: [] });
     t.equal((await patch('a', { credentials: { token_url: fields.base_url } })).status, 200, 'it is plain text now');
   });

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { fieldsFault, writeAnswer } from '../../../src/features/answers/answer-lines.ts';
+import { fieldsIssue, writeAnswer } from '../../../src/features/answers/answer-lines.ts';
 
 const job = { index: 0, key: 'k', jobId: 'j', state: 'succeeded', reason: null, message: null, headers: {} } as const;
 
@@ -21,9 +21,9 @@ t.test('a long text keeps all its characters in a line', async (t) => {
 
 t.test('a table has at most 200 columns, and three copies of a value', async (t) => {
   const pointers = (length: number) => Array.from({ length }, (_, n) => `/${n}`);
-  t.equal(fieldsFault(pointers(200)), null);
-  t.match(fieldsFault(pointers(201)), /201 columns/);
-  t.equal(fieldsFault(['body', '/a', '/a/b', '/a/bc']), null);
-  t.match(fieldsFault(['body', '/a', '/a/b', '/a/b/c']), /4 columns that contain "\/a\/b\/c"/);
-  t.match(fieldsFault(['body', 'body', 'body', 'body']), /4 columns/);
+  t.equal(fieldsIssue(pointers(200)), null);
+  t.match(fieldsIssue(pointers(201)), /201 columns/);
+  t.equal(fieldsIssue(['body', '/a', '/a/b', '/a/bc']), null);
+  t.match(fieldsIssue(['body', '/a', '/a/b', '/a/b/c']), /4 columns that contain "\/a\/b\/c"/);
+  t.match(fieldsIssue(['body', 'body', 'body', 'body']), /4 columns/);
 });

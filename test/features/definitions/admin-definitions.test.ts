@@ -104,14 +104,14 @@ t.test('a definition with faults is a 422 that lists all of them', async (t) => 
     ['/admin/queues/q', null, ['undefined invalid']],
     ['/admin/queues/q', 'x', ['undefined invalid']],
   ];
-  for (const [url, payload, faults] of refusals) {
+  for (const [url, payload, issues] of refusals) {
     const { status, body, headers } = await call('PUT', url, payload);
     t.equal(status, 422, url);
     t.equal(headers['content-type'], 'application/problem+json');
     t.equal(body.code, 'invalid_definition');
     t.same(
-      body.errors.map((fault: { pointer?: string; code: string }) => `${fault.pointer} ${fault.code}`),
-      faults,
+      body.errors.map((issue: { pointer?: string; code: string }) => `${issue.pointer} ${issue.code}`),
+      issues,
       url,
     );
   }

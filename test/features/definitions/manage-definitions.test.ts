@@ -26,10 +26,10 @@ async function setup(t: Test) {
   return { database, deps };
 }
 
-const problem = (code: string, ...faults: string[]) => ({
+const problem = (code: string, ...issues: string[]) => ({
   name: 'ProblemError',
   code,
-  ...(faults.length === 0 ? {} : { errors: faults.map((fault) => ({ code: fault })) }),
+  ...(issues.length === 0 ? {} : { errors: issues.map((issue) => ({ code: issue })) }),
 });
 
 t.test('put creates, then replaces; what is left out is the default again', async (t) => {

@@ -145,7 +145,7 @@ t.test('a lane that was swept away is made anew, and is woken', async (t) => {
   const id = await settledJob(store, failed);
   await store.claim(1);
   const before = await store.database.query('select id from sluice.lanes');
-  t.equal(await sweepLanes(store.database, newSweepCursor(), { idleSeconds: 0, most: 10 }), 1);
+  t.equal(await sweepLanes(store.database, newSweepCursor(), { idleSeconds: 0, maxRows: 10 }), 1);
   await retry(store, [id]);
   t.equal((await claimOne(store)).jobId, id);
   const [lane] = await store.database.query<{ same: boolean }>(

@@ -72,12 +72,12 @@ t.test('the calls of replicas add up, by upstream, by minute and by half hour', 
 
 t.test('a write that fails is repeated, and its calls count once in their own minute', async (t) => {
   const { store, replica, pass, last } = await setup(t);
-  const faults = ['request', 'response'];
+  const issues = ['request', 'response'];
   const { calls, writer } = replica({
     async query<R>(text: string, values?: readonly unknown[]) {
-      const fault = faults.shift();
-      const rows = fault === 'request' ? [] : await store.database.query<R>(text, values);
-      if (fault !== undefined) throw new Error(`the ${fault} was lost`);
+      const issue = issues.shift();
+      const rows = issue === 'request' ? [] : await store.database.query<R>(text, values);
+      if (issue !== undefined) throw new Error(`the ${issue} was lost`);
       return rows;
     },
   });

@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap';
 import { openDatabase } from '../../../src/db/database.ts';
 import { systemClock } from '../../../src/system/clock.ts';
-import type { Fault } from '../../../src/system/errors.ts';
+import type { Issue } from '../../../src/system/errors.ts';
 import { createLogger } from '../../../src/system/logger.ts';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
@@ -12,7 +12,7 @@ import { startTcpProxy } from '../../support/tcp-proxy.ts';
 const lossShownWithinMs = 5_500;
 const backWithinMs = 10_500;
 
-async function setup(t: Test, { readiness = () => [] as Fault[] } = {}) {
+async function setup(t: Test, { readiness = () => [] as Issue[] } = {}) {
   const { connectionString } = await createTestDatabase(t);
   const proxy = await startTcpProxy(t, connectionString);
   const database = openDatabase({ connectionString: proxy.connectionString, max: 2, logger: createLogger('silent') });
@@ -37,14 +37,14 @@ t.test('alive whatever happens, ready only with PostgreSQL', async (t) => {
 });
 
 t.test('claims that have stopped are a reason of their own', async (t) => {
-  let faults: Fault[] = [];
-  const { ask } = await setup(t, { readiness: () => faults });
+  let issues: Issue[] = [];
+  const { ask } = await setup(t, { readiness: () => issues });
   t.equal((await ask()).statusCode, 200);
-  faults = [{ code: 'claims_stopped', message: 'no claim has succeeded for 30 s' }];
+  issues = [{ code: 'claims_stopped', message: 'no claim has succeeded for 30 s' }];
   const response = await ask();
   t.equal(response.statusCode, 503);
-  t.match(response.json(), { detail: 'no claim has succeeded for 30 s', errors: faults });
-  faults = [];
+  t.match(response.json(), { detail: 'no claim has succeeded for 30 s', errors: issues });
+  issues = [];
   t.equal((await ask()).statusCode, 200);
 });
 

@@ -93,7 +93,7 @@ t.test('a chunk goes right after what is stored, once', async (t) => {
       { index: 3, verdict: 'duplicate' },
     ],
   });
-  const stored = await readVerdicts(intake.database, batchId, { from: 1, most: 2 });
+  const stored = await readVerdicts(intake.database, batchId, { from: 1, max: 2 });
   t.same(
     stored.map(({ index, verdict, line }) => [index, verdict, Buffer.from(line!, 'hex').toString()[0]]),
     [
@@ -135,10 +135,10 @@ t.test('streams that are silent for a day are ended by themselves', async (t) =>
   const since = (age: string) =>
     database.query(`update sluice.batch_streams set held_until = clock_timestamp() - $1::interval`, [age]);
   await since('86340 seconds');
-  t.equal(await closeSilentStreams(database, { silentSeconds, most: 10 }), 0);
+  t.equal(await closeSilentStreams(database, { silentSeconds, max: 10 }), 0);
   await since('86401 seconds');
-  t.equal(await closeSilentStreams(database, { silentSeconds, most: 0 }), 0);
-  t.equal(await closeSilentStreams(database, { silentSeconds, most: 10 }), 1);
+  t.equal(await closeSilentStreams(database, { silentSeconds, max: 0 }), 0);
+  t.equal(await closeSilentStreams(database, { silentSeconds, max: 10 }), 1);
   t.same(await append(intake, batchId, holder, 1, ['b']), { kind: 'not_held' });
   t.equal((await intake.get<{ status: string }>(`/v1/batches/${batchId}`)).body.status, 'processing');
 });

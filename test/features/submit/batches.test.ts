@@ -240,7 +240,7 @@ t.test('what is wrong with an item is told with a pointer and a code, all of it 
   const { submit, putQueue, putLimit } = await useIntake(t);
   await putQueue('sms', { ordering: 'fifo' });
   await putLimit('small', { limit: 5, per: 60, upstreams: ['api'] });
-  const wrong: Array<[item: unknown, faults: Array<[pointer: string, code: string]>]> = [
+  const wrong: Array<[item: unknown, issues: Array<[pointer: string, code: string]>]> = [
     [5, [['', 'invalid']]],
     [null, [['', 'invalid']]],
     [[], [['', 'invalid']]],
@@ -295,11 +295,11 @@ t.test('what is wrong with an item is told with a pointer and a code, all of it 
   );
   const good = [{ idempotency_key: 'good', cost: 5, queue: 'sms' }];
   const answered = await submit([...items, ...good]);
-  for (const [index, [item, faults]] of wrong.entries()) {
+  for (const [index, [item, issues]] of wrong.entries()) {
     t.equal(answered[index]!.verdict, 'rejected');
     t.same(
       answered[index]!.errors?.map(({ pointer, code }) => [pointer, code]),
-      faults.map(([pointer, code]) => [`/items/${index}${pointer}`, code]),
+      issues.map(([pointer, code]) => [`/items/${index}${pointer}`, code]),
       JSON.stringify(item),
     );
   }
@@ -336,8 +336,8 @@ t.test('costs by limit are checked, estimated and shown, and are no part of the 
   t.same(await costsOf(estimated), { tokens: 525 }, '100 bytes and 500');
   const [long] = await submit([{ idempotency_key: 'f', body_text: `{"list":[${'{},'.repeat(100_000)}1],"max":1700}` }]);
   t.match(long!.errors, [{ message: /estimated cost of 1700 / }], 'a long body has the same estimate');
-  const faults = [dear, tooLong, wrong].map((item) => item!.errors!.map(({ pointer, code }) => [pointer, code]));
-  t.same(faults, [
+  const issues = [dear, tooLong, wrong].map((item) => item!.errors!.map(({ pointer, code }) => [pointer, code]));
+  t.same(issues, [
     [['/items/2/costs/tokens', 'cost_exceeds_limit']],
     [['/items/3/body', 'cost_exceeds_limit']],
     [['/items/4/costs/tokens', 'invalid']],

@@ -91,13 +91,13 @@ t.test('an accepted item is its job, without a row beside it, and reads as any o
   );
   t.equal(await intake.count('stored_items'), 4, 'those that were not accepted');
   const { database } = intake;
-  const stored = await readVerdicts(database, batchId, { from: 0, most: null });
+  const stored = await readVerdicts(database, batchId, { from: 0, max: null });
   t.same(
     stored,
     items.map((item) => ({ ...item, line: null })),
     'verdicts and states as they were given',
   );
-  t.same(await readVerdicts(database, batchId, { from: 3, most: 3 }), stored.slice(3, 6), 'a part of them');
+  t.same(await readVerdicts(database, batchId, { from: 3, max: 3 }), stored.slice(3, 6), 'a part of them');
 
   const ids = items.filter(({ verdict }) => verdict === 'accepted').map(({ jobId }) => jobId!);
   t.same(ids, [...ids].sort(), 'ids ascend with the items');
@@ -113,7 +113,7 @@ t.test('an accepted item is its job, without a row beside it, and reads as any o
 
   const { jobs } = await claimJobs(database, { workerId: await newWorker(database), slots: 10 });
   t.equal(jobs.length, 4);
-  const again = await readVerdicts(database, batchId, { from: 0, most: null });
+  const again = await readVerdicts(database, batchId, { from: 0, max: null });
   t.same(again, stored, 'also once the jobs have gone on');
   const now = await readBatchItems(database, batchId, { verdict: null, state: null, after: -1, limit: 100 });
   t.same(
@@ -249,7 +249,7 @@ t.test('items are checked against the definitions at the time of the store', asy
   await intake.database.query(`delete from sluice.upstreams where name = 'gone'`);
   const inserted = await insertBatch(intake.database, { tenant: 'default', requestKey: null, ...batch });
   t.match(inserted!.items, [
-    { verdict: 'rejected', faults: [{ pointer: '/items/0/upstream', code: 'unknown_upstream' }] },
+    { verdict: 'rejected', issues: [{ pointer: '/items/0/upstream', code: 'unknown_upstream' }] },
     { verdict: 'accepted' },
   ]);
   t.equal(await intake.count('idempotency_keys'), 1);

@@ -31,18 +31,18 @@ function linesOf(text: string): Json[] {
 }
 
 t.test('a label has up to 200 code points that can be stored', async (t) => {
-  const faultsOf = (label: unknown, more = {}) =>
-    submissionOf([{ idempotency_key: 'a', label, ...more }]).items[0]!.faults.map(
+  const issuesOf = (label: unknown, more = {}) =>
+    submissionOf([{ idempotency_key: 'a', label, ...more }]).items[0]!.issues.map(
       ({ pointer, message }) => `${pointer} ${message}`,
     );
   for (const more of [{}, { method: 'PUT' }]) {
-    for (const label of ['😀'.repeat(200), 'a'.repeat(200), '', null]) t.strictSame(faultsOf(label, more), []);
+    for (const label of ['😀'.repeat(200), 'a'.repeat(200), '', null]) t.strictSame(issuesOf(label, more), []);
     for (const label of ['😀'.repeat(201), 'a'.repeat(201)]) {
-      t.strictSame(faultsOf(label, more), ['/items/0/label must have at most 200 Unicode code points']);
+      t.strictSame(issuesOf(label, more), ['/items/0/label must have at most 200 Unicode code points']);
     }
-    t.strictSame(faultsOf('a\0', more), ['/items/0/label must not have the character U+0000']);
-    t.strictSame(faultsOf('\ud800', more), ['/items/0/label must not have lone surrogates']);
-    t.strictSame(faultsOf(7, more), ['/items/0/label must be a string']);
+    t.strictSame(issuesOf('a\0', more), ['/items/0/label must not have the character U+0000']);
+    t.strictSame(issuesOf('\ud800', more), ['/items/0/label must not have lone surrogates']);
+    t.strictSame(issuesOf(7, more), ['/items/0/label must be a string']);
   }
   t.throws(() => submissionOf([{}], { defaults: { label: 'a' } }), /no field "label"/);
 });

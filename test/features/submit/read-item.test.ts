@@ -20,21 +20,21 @@ t.test('property: an item of a key and a body is taken exactly where the schema 
     fc.property(record, (given) => {
       const item = JSON.parse(JSON.stringify(given)) as object;
       const { success, data } = itemSchema.safeParse(item);
-      const { job, faults } = readItem(item, undefined, 0, context);
+      const { job, issues } = readItem(item, undefined, 0, context);
       if (!success) {
         assert.equal(job, null);
-        assert.equal(faults[0]!.code, 'invalid_key');
+        assert.equal(issues[0]!.code, 'invalid_key');
         return;
       }
       assert.deepEqual(data, item);
-      assert.ok(faults.every(({ message }) => !message.startsWith('must be a')));
+      assert.ok(issues.every(({ message }) => !message.startsWith('must be a')));
     }),
   );
 });
 
 t.test('what has any other member is shown to it', async (t) => {
   const codes = (item: object) =>
-    readItem(item, undefined, 0, context).faults.map(({ pointer, code }) => `${pointer} ${code}`);
+    readItem(item, undefined, 0, context).issues.map(({ pointer, code }) => `${pointer} ${code}`);
   t.same(codes({ idempotency_key: 'k', body: 1, bodies: 1 }), ['/items/0/bodies unknown_field']);
   t.same(codes({ idempotency_key: 'k', body_text: 1 }), ['/items/0/body_text invalid']);
   t.same(codes({ body: {}, path: 1 }), ['/items/0/path invalid']);

@@ -12,7 +12,7 @@ function verdicts(from: number, count: number): ItemVerdict[] {
     verdict: 'rejected',
     jobId: null,
     jobState: null,
-    faults: [],
+    issues: [],
   }));
 }
 

@@ -6,7 +6,7 @@ import { prepareCalls } from '../../../src/files/calls/prepare-calls.ts';
 import { RowItems } from '../../../src/files/calls/row-items.ts';
 import { withLabel } from '../../../src/files/calls/row-label.ts';
 import { callsWithout } from '../../../src/files/submission/dry-run.ts';
-import { labelFault } from '../../../src/system/request/item-label.ts';
+import { labelIssue } from '../../../src/system/request/item-label.ts';
 import { plan } from './plan.ts';
 
 function labelOf(cells: Readonly<Record<string, string>>, options: Partial<CallOptions> = {}): string {
@@ -67,7 +67,7 @@ t.test('any cell makes a legal label of one line', async (t) => {
   t.equal(labelOf({ name: '😀'.repeat(80) }), `row 17: ${'😀'.repeat(80)}`);
   const long = labelOf({ name: '😀'.repeat(500) });
   t.equal(long, `row 17: ${'😀'.repeat(79)}…`);
-  t.equal(labelFault(long), null);
+  t.equal(labelIssue(long), null);
   t.strictSame(JSON.parse(withLabel('{"body":{}}', 'a "b"')), { body: {}, label: 'a "b"' });
 });
 

@@ -61,7 +61,7 @@ t.test('no cell changes the host, another segment, another parameter, another he
     sent.add(place);
     const item = planned.items[0]!;
     const context = { queue: 'default', deriveKeys: false, defaults: { upstream: 'api' } };
-    if (readItem(item, undefined, 0, context).faults.length > 0) return false;
+    if (readItem(item, undefined, 0, context).issues.length > 0) return false;
     const url = new URL(item.path, 'https://api.example.com');
     const equal = (one: unknown, other: unknown) => JSON.stringify(one) === JSON.stringify(other);
     const segments = url.pathname.split('/').map(decodeURIComponent);

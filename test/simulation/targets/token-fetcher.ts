@@ -9,7 +9,7 @@ import type { History } from './history.ts';
 import { credentialsOf } from './scenario.ts';
 
 const fetchMs = 30;
-const room = { most: 64, ofOneUpstream: 16, busy: {} };
+const room = { max: 64, ofOneUpstream: 16, busy: {} };
 
 export class TokenFetcher {
   readonly #database: Database;

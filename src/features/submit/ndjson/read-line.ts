@@ -6,12 +6,12 @@ import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { requestFingerprint } from '../../../engine/items/idempotency.ts';
 import { maxNesting, maxValues, type SubmittedItem } from '../../../engine/items/submission.ts';
-import type { Fault } from '../../../system/errors.ts';
+import type { Issue } from '../../../system/errors.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../../system/json/json-reader.ts';
 import { exceededLimit } from '../../../system/json/json-source.ts';
 import { itemWithoutLabel } from '../../../system/request/item-label.ts';
 import type { StreamLine } from '../line-chunks.ts';
-import { type ItemContext, prototypeFault, readItem } from '../read-item.ts';
+import { type ItemContext, prototypeIssue, readItem } from '../read-item.ts';
 import { maxLineBytes, type RawLine } from './split-lines.ts';
 
 /** What all lines of a stream share. */
@@ -79,10 +79,10 @@ function parse(text: string): { readonly value: unknown } | undefined {
 }
 
 function readValue(value: unknown, body: WrittenJson | undefined, index: number, context: LineContext): SubmittedItem {
-  const forbidden = prototypeFault(value, `/items/${index}`);
+  const forbidden = prototypeIssue(value, `/items/${index}`);
   return forbidden === null ? readItem(value, body, index, context) : rejected(forbidden);
 }
 
-function rejected(fault: Fault): SubmittedItem {
-  return { key: null, keySource: null, job: null, faults: [fault] };
+function rejected(issue: Issue): SubmittedItem {
+  return { key: null, keySource: null, job: null, issues: [issue] };
 }

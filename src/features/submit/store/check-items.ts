@@ -11,7 +11,7 @@ import {
 } from '../../../engine/definitions/lane-groups.ts';
 import { readNamesNear } from '../../../engine/definitions/stored-definitions.ts';
 import { examineBody } from '../../../engine/items/examine-body.ts';
-import { createItemCheck } from '../../../engine/items/item-faults.ts';
+import { createItemCheck } from '../../../engine/items/item-issues.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
 
 export interface CheckedItems {
@@ -77,14 +77,14 @@ export interface CheckingGroup extends LaneGroup {
 export function checkItem(item: SubmittedItem, index: number, group: CheckingGroup | undefined): SubmittedItem {
   const terms = item.job ?? item.terms;
   if (terms === undefined || group === undefined) return item;
-  const { costs, fault } =
-    item.job === null ? { costs: terms.costs, fault: null } : (item.examined ?? examineBody(item.job, group));
-  const faults = group.check(terms, costs);
-  if (fault !== null) faults.push(fault);
+  const { costs, issue } =
+    item.job === null ? { costs: terms.costs, issue: null } : (item.examined ?? examineBody(item.job, group));
+  const issues = group.check(terms, costs);
+  if (issue !== null) issues.push(issue);
   const job = item.job === null || costs === item.job.costs ? item.job : { ...item.job, costs };
-  if (faults.length === 0) return job === item.job ? item : { ...item, job };
-  const placed = faults.map((fault) => ({ ...fault, pointer: `/items/${index}${fault.pointer}` }));
-  return { ...item, job, faults: [...item.faults, ...placed] };
+  if (issues.length === 0) return job === item.job ? item : { ...item, job };
+  const placed = issues.map((issue) => ({ ...issue, pointer: `/items/${index}${issue.pointer}` }));
+  return { ...item, job, issues: [...item.issues, ...placed] };
 }
 
 async function suggest(client: Queryable, unknown: readonly LaneGroup[]) {

@@ -13,7 +13,7 @@ import type { Callback } from '../../../engine/callback.ts';
 import type { RequestedJob, RequestKey, SubmittedItem } from '../../../engine/items/submission.ts';
 import type { KeySource, Verdict } from '../../../engine/job.ts';
 import type { StoredState } from '../../../engine/job-state.ts';
-import type { Fault } from '../../../system/errors.ts';
+import type { Issue } from '../../../system/errors.ts';
 
 export interface BatchToInsert {
   readonly tenant: string;
@@ -45,7 +45,7 @@ export interface BatchRow {
   readonly behind: ItemJob | null;
   /** The lane of the new job; null: the item is not accepted. */
   readonly laneId: number | null;
-  readonly faults: readonly Fault[];
+  readonly issues: readonly Issue[];
 }
 
 /** The batch, and the place of the rows in it. */
@@ -159,7 +159,7 @@ const keySource = `case when i.derived then 'derived' when i.key is not null the
 
 const itemArrays = {
   job_state: ofRows('text', ({ behind }) => (behind?.kind === 'stored' ? (behind.state ?? gone) : null)),
-  errors: ofRows('text', ({ faults }) => (faults.length === 0 ? null : JSON.stringify(faults)), 'long'),
+  errors: ofRows('text', ({ issues }) => (issues.length === 0 ? null : JSON.stringify(issues)), 'long'),
   line: parameter('text[]', ({ batch }) => batch.lines ?? []),
 };
 

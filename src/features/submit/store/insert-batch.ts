@@ -17,7 +17,7 @@ import { holdLanes, type LaneKey } from '../../../engine/definitions/lanes.ts';
 import type { KeyVerdict } from '../../../engine/items/idempotency.ts';
 import type { BatchVerdict, ItemVerdict, RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
 import type { Verdict } from '../../../engine/job.ts';
-import type { Fault } from '../../../system/errors.ts';
+import type { Issue } from '../../../system/errors.ts';
 import { newId } from './ascending-ids.ts';
 import { insertCallback } from './callback-rows.ts';
 import { checkItems } from './check-items.ts';
@@ -101,8 +101,8 @@ export async function storeItems(
   );
   const replacing = await lockReplaced(client, tenant, checked, first);
   const { items, replaces } = replacing;
-  const lanes = items.map(({ job, faults }, at) =>
-    job === null || faults.length > 0 ? null : laneOf(job, groups[at]!),
+  const lanes = items.map(({ job, issues }, at) =>
+    job === null || issues.length > 0 ? null : laneOf(job, groups[at]!),
   );
   const [keys, laneIds] = await Promise.all([takeKeys(client, tenant, items), holdLanes(client, tenant, lanes)]);
   const taken = { ...keys, verdicts: await withNamedJobs(client, tenant, items, keys.verdicts) };
@@ -173,7 +173,7 @@ function laneOf(job: RequestedJob, group: LaneGroup): LaneKey {
 }
 
 function toRow(
-  { key, keySource, label = null, faults }: SubmittedItem,
+  { key, keySource, label = null, issues }: SubmittedItem,
   { at, first }: { readonly at: number; readonly first: number },
   items: readonly SubmittedItem[],
   { verdicts, jobIds }: TakenKeys,
@@ -190,12 +190,12 @@ function toRow(
       laneId,
       jobId: jobIds[at]!,
       behind: { kind: 'new', job: items[at]!.job! },
-      faults,
+      issues,
     };
   }
-  const base = { key, keySource, label, verdict, laneId: null, jobId: null, behind: null, faults };
+  const base = { key, keySource, label, verdict, laneId: null, jobId: null, behind: null, issues };
   if (verdict === 'rejected') return base;
-  const found = { ...base, faults: verdict === 'conflict' ? [reusedKey(first + at)] : [] };
+  const found = { ...base, issues: verdict === 'conflict' ? [reusedKey(first + at)] : [] };
   if ('known' in decided) {
     const { jobId, jobState } = decided.known;
     return { ...found, jobId, behind: { kind: 'stored', state: jobState } };
@@ -204,7 +204,7 @@ function toRow(
 }
 
 /** The error of a conflict. @param index the index of the item */
-export function reusedKey(index: number): Fault {
+export function reusedKey(index: number): Issue {
   return {
     pointer: `/items/${index}/idempotency_key`,
     code: 'idempotency_key_reused',
@@ -218,10 +218,10 @@ function toVerdict(
   index: number,
   { scheduled, held }: Readonly<Record<'scheduled' | 'held', ReadonlySet<string>>>,
 ): ItemVerdict {
-  const { key, keySource, verdict, jobId, behind, faults } = row;
+  const { key, keySource, verdict, jobId, behind, issues } = row;
   let jobState: ItemVerdict['jobState'] = null;
   if (jobId !== null && held.has(jobId)) jobState = 'held';
   else if (behind?.kind === 'stored') jobState = behind.state;
   else if (behind !== null) jobState = scheduled.has(jobId!) ? 'scheduled' : 'ready';
-  return { index, key, keySource, verdict, jobId, jobState: verdict === 'conflict' ? null : jobState, faults };
+  return { index, key, keySource, verdict, jobId, jobState: verdict === 'conflict' ? null : jobState, issues };
 }

@@ -49,12 +49,12 @@ export async function readVerdicts(
   { from, max }: { readonly from: number; readonly max: number | null },
 ) {
   const { index, idempotencyKey: key, keySource, verdict, jobId, jobState } = batchItems;
-  const faults = sql<ItemVerdict['faults']>`coalesce(${batchItems.errors}::json, '[]')`;
+  const issues = sql<ItemVerdict['issues']>`coalesce(${batchItems.errors}::json, '[]')`;
   return orm(database, 'read-verdicts')
-    .select({ index, key, keySource, verdict, jobId, jobState, faults, line: hex(batchItems.line) })
+    .select({ index, key, keySource, verdict, jobId, jobState, issues, line: hex(batchItems.line) })
     .from(batchItems)
     .where(and(eq(batchItems.batchId, batchId), gte(index, from)))
     .orderBy(index)
-    .limit(sql.placeholder('most'))
+    .limit(sql.placeholder('max'))
     .execute({ max });
 }

@@ -9,7 +9,7 @@ import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
 import type { JobState } from '../../../engine/job.ts';
-import type { Fault } from '../../../system/errors.ts';
+import type { Issue } from '../../../system/errors.ts';
 import type { BatchRow } from './insert-batch-rows.ts';
 
 interface ReplacedJob {
@@ -52,13 +52,13 @@ export async function lockReplaced(
     replaces: true,
     stored,
     items: items.map((item, at) => {
-      const { job, faults } = item;
-      if (job === null || faults.length > 0) return item;
+      const { job, issues } = item;
+      if (job === null || issues.length > 0) return item;
       const key = job.replaces;
       const other = key === null ? undefined : replacedBy.get(key);
       const message =
         key === null ? null : whyNot(key, stored.get(key), earlier.has(key), other !== undefined && other !== job.key);
-      if (message !== null) return { ...item, faults: [cannotReplace(first + at, message)] };
+      if (message !== null) return { ...item, issues: [cannotReplace(first + at, message)] };
       earlier.add(job.key);
       if (key !== null) replacedBy.set(key, job.key);
       return item;
@@ -77,7 +77,7 @@ function whyNot(key: string, job: ReplacedJob | undefined, isEarlier: boolean, i
   return state === null ? `the job ${jobId} has been deleted after its retention` : null;
 }
 
-function cannotReplace(index: number, message: string): Fault {
+function cannotReplace(index: number, message: string): Issue {
   return { pointer: `/items/${index}/replaces`, code: 'cannot_replace', message };
 }
 
@@ -92,11 +92,11 @@ export async function replaceJobs(
 ): Promise<ReadonlySet<string>> {
   const jobOf = new Map<string | null, string>();
   const pairs: Array<readonly [earlier: string, by: string]> = [];
-  items.forEach(({ key, job, faults }, at) => {
+  items.forEach(({ key, job, issues }, at) => {
     const { verdict, jobId } = verdicts[at]!;
     if (jobId === null || (verdict !== 'accepted' && verdict !== 'duplicate')) return;
     const replaces = job?.replaces ?? null;
-    if (replaces !== null && faults.length === 0)
+    if (replaces !== null && issues.length === 0)
       pairs.push([stored.get(replaces)?.jobId ?? jobOf.get(replaces)!, jobId]);
     jobOf.set(key, jobId);
   });

@@ -24,8 +24,8 @@ export async function takeKeys(
   tenant: string,
   items: readonly SubmittedItem[],
 ): Promise<TakenKeys> {
-  const keyed = items.map(({ job, faults }) =>
-    job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: faults.length === 0 },
+  const keyed = items.map(({ job, issues }) =>
+    job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: issues.length === 0 },
   );
   const jobIds: Array<string | null> = items.map(() => null);
   const firstOf = firstOfEachKey(keyed);

@@ -3,7 +3,7 @@
  * ordered queue.
  */
 
-import { type Fault, quoted } from '../../system/errors.ts';
+import { type Issue, quoted } from '../../system/errors.ts';
 import { didYouMean } from '../../system/near-name.ts';
 import { checkItemHeaders } from '../outbound/outbound-request.ts';
 import { windowCapacity } from '../windows/rate-window.ts';
@@ -38,9 +38,9 @@ export interface Suggestions {
 export function createItemCheck(
   rules: ItemRules,
   suggestions: Suggestions,
-): (terms: JobTerms, priced?: Costs | null) => Fault[] {
+): (terms: JobTerms, priced?: Costs | null) => Issue[] {
   const { queue, upstream, queueExists, upstreamExists, fifo, idempotencyHeader } = rules;
-  const always: Fault[] = [];
+  const always: Issue[] = [];
   if (!upstreamExists) {
     const message = `there is no upstream ${upstream}${didYouMean(upstream, suggestions.upstreams)}`;
     always.push({ pointer: '/upstream', code: 'unknown_upstream', message });
@@ -51,32 +51,32 @@ export function createItemCheck(
   }
   const limits = rules.limits.map((limit) => ({ name: limit.name, largest: windowCapacity(limit) ?? Infinity }));
   return ({ cost, costs, priority, headers, partitionKey }, priced = costs) => {
-    const faults = [...always];
-    if (rules.lacksAccount) faults.push(unknownAccount(upstream, partitionKey ?? null));
+    const issues = [...always];
+    if (rules.lacksAccount) issues.push(unknownAccount(upstream, partitionKey ?? null));
     for (const { name, largest } of limits) {
       const needed = priced?.[name] ?? cost;
       if (needed <= largest) continue;
       const pointer = costs?.[name] !== undefined ? `/costs/${name}` : priced?.[name] !== undefined ? '/body' : '/cost';
       const kind = pointer === '/body' ? 'an estimated cost' : 'a cost';
       const message = `${kind} of ${needed} can never fit into the rate limit ${name}, which admits ${largest} at most`;
-      faults.push({ pointer, code: 'cost_exceeds_limit', message });
+      issues.push({ pointer, code: 'cost_exceeds_limit', message });
     }
     for (const name of rules.processLimits) {
       if (costs === null || !Object.hasOwn(costs, name)) continue;
       const message = `the rate limit ${name} has the scope "process", which does not support costs; set cost instead`;
-      faults.push({ pointer: `/costs/${name}`, code: 'invalid', message });
+      issues.push({ pointer: `/costs/${name}`, code: 'invalid', message });
     }
     if (fifo && priority !== 0) {
       const message = `the queue ${queue} is fifo, so its items have no priority`;
-      faults.push({ pointer: '/priority', code: 'priority_in_fifo_queue', message });
+      issues.push({ pointer: '/priority', code: 'priority_in_fifo_queue', message });
     }
-    if (upstreamExists && headers !== null) faults.push(...checkItemHeaders(headers, idempotencyHeader));
-    return faults;
+    if (upstreamExists && headers !== null) issues.push(...checkItemHeaders(headers, idempotencyHeader));
+    return issues;
   };
 }
 
 /** The words are the same for a missing account and for that of another tenant. */
-function unknownAccount(upstream: string, partitionKey: string | null): Fault {
+function unknownAccount(upstream: string, partitionKey: string | null): Issue {
   const message =
     partitionKey === null
       ? `the upstream ${upstream} requires an account; name it in partition_key`

@@ -7,20 +7,20 @@ import type { Upstream } from './definitions.ts';
 
 export type Tls = NonNullable<Upstream['tls']>;
 
-export interface PemFault {
+export interface PemIssue {
   readonly field: keyof Tls;
   readonly message: string;
 }
 
 /** @param texts with their secrets filled in. A missing one is not checked */
-export function pemFaults(texts: Tls): PemFault[] {
-  const faults: PemFault[] = [];
+export function pemIssues(texts: Tls): PemIssue[] {
+  const issues: PemIssue[] = [];
   const read = <T>(field: keyof Tls, parse: (text: string) => T, message: string): T | undefined => {
     const text = texts[field];
     try {
       return text === undefined ? undefined : parse(text);
     } catch {
-      faults.push({ field, message });
+      issues.push({ field, message });
       return undefined;
     }
   };
@@ -30,7 +30,7 @@ export function pemFaults(texts: Tls): PemFault[] {
   const cert = read('cert', certificate, `must be a certificate ${asPem} CERTIFICATE-----`);
   const key = read<KeyObject>('key', createPrivateKey, 'must be a private key in PEM form, without a passphrase');
   if (cert !== undefined && key !== undefined && !cert.checkPrivateKey(key)) {
-    faults.push({ field: 'key', message: 'does not belong to the certificate in cert' });
+    issues.push({ field: 'key', message: 'does not belong to the certificate in cert' });
   }
-  return faults;
+  return issues;
 }

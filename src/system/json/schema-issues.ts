@@ -1,17 +1,17 @@
 /**
- * Converts schema violations to faults: one per mistake, up to 100, each with a JSON pointer (RFC 6901) and a stable
+ * Converts schema violations to issues: one per mistake, up to 100, each with a JSON pointer (RFC 6901) and a stable
  * code (`required`, `unknown_field`, `invalid`). Used for bodies, parameters and definitions alike, so that one mistake
  * has one name everywhere.
  */
 import { z } from 'zod';
-import { type Fault, quoted } from '../errors.ts';
+import { type Issue, quoted } from '../errors.ts';
 import { didYouMean } from '../near-name.ts';
 
-type Issue = z.core.$ZodIssue;
-type Checked<T> = { readonly value: T; readonly faults?: never } | { readonly value?: never; readonly faults: Fault[] };
+type ZodIssue = z.core.$ZodIssue;
+type Checked<T> = { readonly value: T; readonly issues?: never } | { readonly value?: never; readonly issues: Issue[] };
 
-/** Most faults that one value gets. */
-const maxFaults = 100;
+/** Most issues that one value gets. */
+const maxIssues = 100;
 /** Most unknown fields of one object that get a suggestion. More unknown fields are unlikely to be typos. */
 const maxSuggestions = 3;
 
@@ -22,9 +22,9 @@ const maxSuggestions = 3;
 export function checkShape<S extends z.ZodType>(schema: S, input: unknown, prefix = ''): Checked<z.output<S>> {
   const result = schema.safeParse(input);
   if (result.success) return { value: result.data };
-  const { issues } = result.error;
-  const faults = issues.slice(0, maxFaults).flatMap((issue) => faultsOf(issue, schema, input, prefix));
-  return { faults: faults.slice(0, maxFaults) };
+  const zodIssues = result.error.issues;
+  const issues = zodIssues.slice(0, maxIssues).flatMap((zodIssue) => issuesOf(zodIssue, schema, input, prefix));
+  return { issues: issues.slice(0, maxIssues) };
 }
 
 /** RFC 6901 section 3: `~` and `/` in a member's name are escaped. */
@@ -32,23 +32,23 @@ export function jsonPointer(path: readonly PropertyKey[], prefix = ''): string {
   return prefix + path.map((part) => `/${String(part).replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
 }
 
-/** The number of faults in the summary. `errors` lists the rest. */
+/** The number of issues in the summary. `errors` lists the rest. */
 const maxInWords = 5;
 
 /**
- * For people, in a line: `limit must be an integer; per is required`. Each fault names its field (an element of a list by
+ * For people, in a line: `limit must be an integer; per is required`. Each issue names its field (an element of a list by
  * the list's name too: `keys/0`), unless its message does.
  */
-export function faultsInWords(faults: readonly Fault[]): string {
-  const listed = faults.slice(0, maxInWords).map(inWords);
-  const more = faults.length - listed.length;
+export function issuesInWords(issues: readonly Issue[]): string {
+  const listed = issues.slice(0, maxInWords).map(inWords);
+  const more = issues.length - listed.length;
   return `${listed.join('; ')}${more > 0 ? `; and ${more} more` : ''}`;
 }
 
 /** Matches messages that start with a verb and need the field name as their subject. */
 const predicate = /^(is|are|must|has|have|may|cannot|belongs|does) /;
 
-function inWords({ pointer = '', code, message }: Fault): string {
+function inWords({ pointer = '', code, message }: Issue): string {
   const parts = pointer.split('/').slice(1);
   const from = parts.findLastIndex((part) => !/^\d+$/.test(part));
   const field = parts
@@ -60,30 +60,34 @@ function inWords({ pointer = '', code, message }: Fault): string {
   return predicate.test(message) ? `${shown} ${message}` : `${shown}: ${message}`;
 }
 
-function faultsOf(issue: Issue, schema: z.ZodType, input: unknown, prefix: string): Fault[] {
-  const pointer = jsonPointer(issue.path, prefix);
-  if (issue.code === 'unrecognized_keys') {
-    const fields = fieldsAt(schema, issue.path);
-    return issue.keys.slice(0, maxFaults).map((key, at) => ({
+function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix: string): Issue[] {
+  const pointer = jsonPointer(zodIssue.path, prefix);
+  if (zodIssue.code === 'unrecognized_keys') {
+    const fields = fieldsAt(schema, zodIssue.path);
+    return zodIssue.keys.slice(0, maxIssues).map((key, at) => ({
       pointer: jsonPointer([key], pointer),
       code: 'unknown_field',
       message: `there is no field ${quoted(key)}${at < maxSuggestions ? didYouMean(key, fields) : ''}`,
     }));
   }
-  if (issue.code === 'invalid_key') {
-    return [{ pointer, code: 'invalid', message: `the name ${issue.issues.map((inner) => inner.message).join('; ')}` }];
+  if (zodIssue.code === 'invalid_key') {
+    return [
+      { pointer, code: 'invalid', message: `the name ${zodIssue.issues.map((inner) => inner.message).join('; ')}` },
+    ];
   }
-  const absent = issue.path.length > 0 && valueAt(input, issue.path) === undefined;
-  const fault = absent ? { code: 'required', message: 'is required' } : { code: 'invalid', message: messageOf(issue) };
-  return [pointer === '' ? fault : { pointer, ...fault }];
+  const absent = zodIssue.path.length > 0 && valueAt(input, zodIssue.path) === undefined;
+  const issue = absent
+    ? { code: 'required', message: 'is required' }
+    : { code: 'invalid', message: messageOf(zodIssue) };
+  return [pointer === '' ? issue : { pointer, ...issue }];
 }
 
-function messageOf(issue: Issue): string {
-  if (issue.code === 'invalid_type') {
-    const name = { int: 'integer', record: 'object' }[issue.expected as string] ?? issue.expected;
+function messageOf(zodIssue: ZodIssue): string {
+  if (zodIssue.code === 'invalid_type') {
+    const name = { int: 'integer', record: 'object' }[zodIssue.expected as string] ?? zodIssue.expected;
     return `must be ${/^[aeiou]/.test(name) ? 'an' : 'a'} ${name}`;
   }
-  return issue.message.charAt(0).toLowerCase() + issue.message.slice(1);
+  return zodIssue.message.charAt(0).toLowerCase() + zodIssue.message.slice(1);
 }
 
 function valueAt(input: unknown, path: readonly PropertyKey[]): unknown {

@@ -5,12 +5,12 @@
 import type { LineVerdict } from '../client/index.ts';
 import type { ProgressView } from './progress-view.ts';
 
-type Fault = NonNullable<LineVerdict['errors']>[number];
+type Issue = NonNullable<LineVerdict['errors']>[number];
 
 /** The number of different errors to print. Further lines are only counted. */
 const maxKinds = 100;
 /** The number of errors to print for one line. */
-const maxFaults = 5;
+const maxIssues = 5;
 /** The maximum length of one error, in characters, because a message can quote the input. */
 const maxCharacters = 300;
 
@@ -26,7 +26,7 @@ const wrongFields: ReadonlySet<string> = new Set(['required', 'unknown_field']);
 const editedRow =
   'was edited and is not sent, because its earlier call has succeeded or is in flight. To send it anyway, run a table with only such rows, with --again';
 
-export class FaultLines {
+export class IssueLines {
   readonly #view: ProgressView;
   readonly #unit: string;
   /** By verdict and errors: the first line, and the number of further lines. */
@@ -44,8 +44,8 @@ export class FaultLines {
     // A line without a valid key or with wrong fields is rejected under every key of the submission.
     const isBroken = idempotency_key === null || errors.some(({ code }) => wrongFields.has(code));
     if (replayed && verdict === 'rejected' && !isBroken) this.#replayedRejected += 1;
-    const reported = errors.slice(0, maxFaults).map(faultWords);
-    if (errors.length > maxFaults) reported.push(`… and ${errors.length - maxFaults} more faults`);
+    const reported = errors.slice(0, maxIssues).map(issueWords);
+    if (errors.length > maxIssues) reported.push(`… and ${errors.length - maxIssues} more faults`);
     const isEdit = this.#unit === 'row' && errors[0]?.code === 'cannot_replace';
     const why = isEdit ? editedRow : `${verdict}: ${reported.join('; ')}`;
     const kind = this.#kinds.get(why);
@@ -89,7 +89,7 @@ function moreOf(count: number, unit: string): string {
 }
 
 /** The field and the message, without the index of the item, because the line number is printed. */
-function faultWords({ pointer = '', code, message }: Fault): string {
+function issueWords({ pointer = '', code, message }: Issue): string {
   const field = pointer.replace(/^\/items\/\d+\/?/, '');
   const option = missing.has(code) ? optionsOf[field] : undefined;
   const words = `${code}: ${field === '' ? '' : `${field}: `}${message}${option === undefined ? '' : ` (or ${option})`}`;

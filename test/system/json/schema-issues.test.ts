@@ -1,6 +1,6 @@
 import t from 'tap';
 import { z } from 'zod';
-import { checkShape, faultsInWords } from '../../../src/system/json/schema-faults.ts';
+import { checkShape, issuesInWords } from '../../../src/system/json/schema-issues.ts';
 
 t.test('a line of faults names the fields', async (t) => {
   const lines: [pointer: string | undefined, code: string, message: string, line: string][] = [
@@ -17,18 +17,18 @@ t.test('a line of faults names the fields', async (t) => {
     [`/${'x'.repeat(90)}`, 'invalid', 'is wrong', `${'x'.repeat(80)}… is wrong`],
   ];
   for (const [pointer, code, message, line] of lines) {
-    t.equal(faultsInWords([pointer === undefined ? { code, message } : { pointer, code, message }]), line);
+    t.equal(issuesInWords([pointer === undefined ? { code, message } : { pointer, code, message }]), line);
   }
   const many = Array.from({ length: 7 }, (_, i) => ({ pointer: `/f${i}`, code: 'required', message: 'is required' }));
   t.equal(
-    faultsInWords(many),
+    issuesInWords(many),
     'f0 is required; f1 is required; f2 is required; f3 is required; f4 is required; and 2 more',
   );
 });
 
 t.test('of a thousand unknown fields a hundred are told, and three get a suggestion', async (t) => {
   const sent = Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`queue${i}`, 1]));
-  const { faults = [] } = checkShape(z.strictObject({ queue: z.string().optional() }), sent);
-  t.equal(faults.length, 100);
-  t.equal(faults.filter(({ message }) => message.includes('did you mean')).length, 3);
+  const { issues = [] } = checkShape(z.strictObject({ queue: z.string().optional() }), sent);
+  t.equal(issues.length, 100);
+  t.equal(issues.filter(({ message }) => message.includes('did you mean')).length, 3);
 });

@@ -26,7 +26,7 @@ services:
     environment:
       DATABASE_URL: postgresql://sluice:${POSTGRES_PASSWORD:?choose a password of letters and digits}@postgres:5432/sluice
       SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:?choose a key; clients send it as Authorization Bearer}
-      # Needed to store credentials (docs/encryption.md). Without a value here, it is passed on only if it is set.
+      # Needed to store credentials (docs/reference/encryption.md). Without a value here, it is passed on only if it is set.
       SLUICE_ENCRYPTION_KEYS:
       # Names of variables that headers of upstreams may use. Add these variables to this list, too.
       SLUICE_SECRETS: ${SLUICE_SECRETS:-}

@@ -39,7 +39,7 @@ tests:
           - exp_labels: { severity: page, queue: default }
             exp_annotations:
               summary: Jobs in the queue default could start, but have waited for 10m 0s.
-              runbook: docs/operations.md#sluiceworkdoesnotstart
+              runbook: docs/reference/operations.md#sluiceworkdoesnotstart
 
   - name: jobs run, and no call ends
     interval: 1m

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. `page` needs a person now, `ticket` during working hours. docs/operations.md says what to do about each.
+# Alerts for Prometheus. `page` needs a person now, `ticket` during working hours. docs/reference/operations.md says what to do about each.
 groups:
   - name: sluice
     rules:
@@ -8,7 +8,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Jobs in the queue {{ $labels.queue }} could start, but have waited for {{ $value | humanizeDuration }}.
-          runbook: docs/operations.md#sluiceworkdoesnotstart
+          runbook: docs/reference/operations.md#sluiceworkdoesnotstart
 
       - alert: SluiceNoCallEnds
         expr: max(sluice_jobs{state="running"}) > 0 and sum(increase(sluice_attempts_total[15m])) == 0
@@ -16,7 +16,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Jobs are running, but no call has ended for 15 minutes.
-          runbook: docs/operations.md#sluicenocallends
+          runbook: docs/reference/operations.md#sluicenocallends
 
       - alert: SluiceNoData
         expr: absent(up{job="sluice"} == 1) or time() - max(sluice_snapshot_timestamp_seconds) > 120
@@ -24,7 +24,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Sluice does not answer, or its figures are old.
-          runbook: docs/operations.md#sluicenodata
+          runbook: docs/reference/operations.md#sluicenodata
 
       - alert: SluiceOutcomesNotWritten
         expr: sum(sluice_unwritten_outcomes) > 0
@@ -32,7 +32,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: The outcomes of {{ $value }} calls are only in the memory of the workers.
-          runbook: docs/operations.md#sluiceoutcomesnotwritten
+          runbook: docs/reference/operations.md#sluiceoutcomesnotwritten
 
       - alert: SluiceQuotaDisagrees
         expr: >-
@@ -42,7 +42,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.upstream }} throttles {{ $value | humanizePercentage }} of the calls. Its quota is smaller than the rate limit."
-          runbook: docs/operations.md#sluicequotadisagrees
+          runbook: docs/reference/operations.md#sluicequotadisagrees
 
       - alert: SluiceDecisionNeeded
         expr: max(sluice_jobs{state="held"}) > 0
@@ -50,7 +50,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} held jobs wait for the decision of a person."
-          runbook: docs/operations.md#sluicedecisionneeded
+          runbook: docs/reference/operations.md#sluicedecisionneeded
 
       - alert: SluiceManyFailures
         expr: >-
@@ -60,7 +60,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the jobs that ended in the last hour have failed."
-          runbook: docs/operations.md#sluicemanyfailures
+          runbook: docs/reference/operations.md#sluicemanyfailures
 
       - alert: SluiceForgottenPause
         expr: max by (kind, name) (sluice_paused) > 0
@@ -68,4 +68,4 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The {{ $labels.kind }} {{ $labels.name }} has been paused for 4 hours.
-          runbook: docs/operations.md#sluiceforgottenpause
+          runbook: docs/reference/operations.md#sluiceforgottenpause

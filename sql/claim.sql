@@ -5,7 +5,7 @@
 -- It offers the free slots to the groups that are due (slots.sql). Each offer starts a contest (contest.sql), which decides
 -- whose turn it is. A claim does not read closed or empty lanes, so its cost depends only on the jobs that it takes. The SET
 -- clauses allow only look-ups by index. If statistics say that the tables are empty, another plan would read every dead
--- row. docs/architecture.md has the lock order.
+-- row. docs/internals/architecture.md has the lock order.
 
 -- p_request: ClaimRequest (src/engine/claim-jobs.ts).
 create function fn.claim(p_request jsonb) returns setof fn.claimed language plpgsql

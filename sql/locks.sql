@@ -1,4 +1,4 @@
--- Advisory locks, in the order in which transactions take them. docs/architecture.md has that order with the row locks.
+-- Advisory locks, in the order in which transactions take them. docs/internals/architecture.md has that order with the row locks.
 --
 -- Claims only try to take them, shared, so a claim never waits. A transaction that changes the basis of claims takes the same
 -- lock alone: it waits for the current claims, and later claims see the change.

@@ -86,7 +86,7 @@ begin
      where fn.returns_margins(named.name, coalesce((select l.partition_key from sluice.lanes l where l.id = named.lane_id), ''), p_now));
 end $$;
 
--- The sliding window in which these calls count only as long as their times demand. docs/design.md has the proof.
+-- The sliding window in which these calls count only as long as their times demand. docs/internals/design.md has the proof.
 create function fn.release_margins(w sluice.rate_windows, p_charges fn.ended_charge[]) returns sluice.rate_windows language plpgsql stable as $$
 declare
   moved record;

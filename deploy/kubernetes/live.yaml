@@ -1,4 +1,4 @@
-# Pods with both roles, for live calls (docs/live-calls.md) at http://sluice-live:3000/gateway/NAME. They also work on batches.
+# Pods with both roles, for live calls (docs/guides/live-calls.md) at http://sluice-live:3000/gateway/NAME. They also work on batches.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

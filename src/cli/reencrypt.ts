@@ -1,4 +1,4 @@
-/** `sluice reencrypt`: the step of a key rotation after which the old keys can go (docs/encryption.md). */
+/** `sluice reencrypt`: the step of a key rotation after which the old keys can go (docs/reference/encryption.md). */
 
 import { Command } from 'commander';
 import { type Config, loadConfig } from '../config.ts';

@@ -2622,7 +2622,7 @@ export interface RateLimit {
    */
   per: number;
   /**
-   * How starts are counted. docs/limits.md compares the algorithms
+   * How starts are counted. docs/reference/limits.md compares the algorithms
    * @default "sliding_window"
    */
   algorithm:
@@ -2722,7 +2722,7 @@ export interface RateLimitDefinitionInput {
    */
   per?: number;
   /**
-   * How starts are counted. docs/limits.md compares the algorithms
+   * How starts are counted. docs/reference/limits.md compares the algorithms
    * @default "sliding_window"
    */
   algorithm?:
@@ -2813,7 +2813,7 @@ export interface RateWindow {
   state: "open" | "exhausted" | "cooling" | "probing" | "paused";
   /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
   condition: Condition;
-  /** How starts are counted. docs/limits.md compares the algorithms */
+  /** How starts are counted. docs/reference/limits.md compares the algorithms */
   algorithm:
     | "sliding_window"
     | "fixed_window"

@@ -1,7 +1,7 @@
 /**
  * Bodies of responses as they are stored. A short text is stored as the excerpt in the row of its attempt. Everything
  * else goes compressed into the table `answers`, and the attempt has an excerpt only if the text must be converted. For the reasons, see:
- * docs/design.md.
+ * docs/internals/design.md.
  */
 import { isUtf8 } from 'node:buffer';
 import { promisify } from 'node:util';

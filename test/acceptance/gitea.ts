@@ -1,5 +1,5 @@
 /**
- * Gitea judges `reconcile`, with the definitions that docs/jobs.md shows. A service creates 200 issues, and Gitea gets SIGKILL twice.
+ * Gitea judges `reconcile`, with the definitions that docs/reference/jobs.md shows. A service creates 200 issues, and Gitea gets SIGKILL twice.
  * Gitea's own list must have each issue exactly once, or its job must be held. The first run has Gitea's default search index,
  * which lags. In the second, Gitea searches its database, so no job may stay held. Needs `gitea` and `git` on the PATH.
  */
@@ -18,7 +18,7 @@ interface Definition {
 }
 
 export async function gitea(scene: Scene): Promise<void> {
-  const example = section(readDocument('docs/jobs.md'), '#### Example: search for the key');
+  const example = section(readDocument('docs/reference/jobs.md'), '#### Example: search for the key');
   const [definition, absent] = fences(example).map(({ text }) => JSON.parse(text));
   await run(scene, 'bleve', definition);
   await run(scene, 'db', { ...definition, reconcile: { ...definition.reconcile, ...absent } });

@@ -44,8 +44,8 @@ t.test('no preset takes live calls, unless --gateway asks for them', async (t) =
   );
 });
 
-t.test('the table of docs/apis.md has the quota and the secrets of every preset', async (t) => {
-  const rows = readDocument('docs/apis.md').match(/^\| `.*$/gm);
+t.test('the table of docs/reference/apis.md has the quota and the secrets of every preset', async (t) => {
+  const rows = readDocument('docs/reference/apis.md').match(/^\| `.*$/gm);
   const code = (text: string) => `\`${text}\``;
   t.same(
     rows,

@@ -39,9 +39,9 @@ function strangers(expression: string): string[] {
   return found;
 }
 
-t.test('docs/operations.md explains every metric, with its labels', async (t) => {
+t.test('docs/reference/operations.md explains every metric, with its labels', async (t) => {
   const explained = [
-    ...section(readDocument('docs/operations.md'), '## Metrics').matchAll(/`(sluice_\w+)(?:\{([\w,]+)\})?`/g),
+    ...section(readDocument('docs/reference/operations.md'), '## Metrics').matchAll(/`(sluice_\w+)(?:\{([\w,]+)\})?`/g),
   ];
   const described = Object.entries({ ...counters, ...histograms, ...gauges });
   t.same(
@@ -59,10 +59,10 @@ t.test('alerts and panels ask for metrics that exist', async (t) => {
     annotations: { runbook: string };
   }>;
   t.equal(rules.length, 8);
-  const headings = readDocument('docs/operations.md').toLowerCase();
+  const headings = readDocument('docs/reference/operations.md').toLowerCase();
   for (const { alert, expr, annotations } of rules) {
     t.same(strangers(expr), [], alert);
-    t.equal(annotations.runbook, `docs/operations.md#${alert.toLowerCase()}`);
+    t.equal(annotations.runbook, `docs/reference/operations.md#${alert.toLowerCase()}`);
     t.match(headings, `### ${alert.toLowerCase()}\n`, `${alert} is explained`);
   }
   const { panels } = JSON.parse(read('deploy/grafana/dashboard.json'));

@@ -15,13 +15,13 @@ function filesRunBy(script: string): string[] {
 }
 
 const ci = readDocument('.ci/run');
-const cited = readDocument('docs/faults.md').match(/test\/[\w/-]+\.test\.ts/g) ?? [];
+const cited = readDocument('docs/internals/faults.md').match(/test\/[\w/-]+\.test\.ts/g) ?? [];
 const notRunBy = (script: string, files: readonly string[]) => {
   const run = filesRunBy(script);
   return files.filter((path) => !run.includes(path));
 };
 
-t.test('CI runs every test that docs/faults.md cites', async (t) => {
+t.test('CI runs every test that docs/internals/faults.md cites', async (t) => {
   t.same(notRunBy(ci, cited), []);
   t.not(notRunBy(ci.replace('npm run test:long', ''), cited).length, 0, 'a CI without the long tests would not');
 });

@@ -1,4 +1,4 @@
-/** The log lines that docs/logs.md explains are lines that the service writes, and it explains all of them. */
+/** The log lines that docs/reference/logs.md explains are lines that the service writes, and it explains all of them. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -6,7 +6,7 @@ import t from 'tap';
 import { readDocument } from '../support/documents.ts';
 
 const source = fileURLToPath(new URL('../../src/', import.meta.url));
-const page = readDocument('docs/logs.md');
+const page = readDocument('docs/reference/logs.md');
 /** Between marks of code; `…` stands for a part that varies. */
 const explained = [...page.matchAll(/^\| (.*?) \| \w+(?:, \w+)? \|/gm)].flatMap(([, cell = '']) =>
   [...cell.matchAll(/`([^`]+)`/g)].map(([, line = '']) => line.split('…')[0] as string),

@@ -1,8 +1,8 @@
-/** Each row of the table of promises in docs/faults.md names a test that exists. */
+/** Each row of the table of promises in docs/internals/faults.md names a test that exists. */
 import t from 'tap';
 import { readDocument, section, tableRows } from '../support/documents.ts';
 
-const rows = tableRows(section(readDocument('docs/faults.md'), '## Promises and their tests'));
+const rows = tableRows(section(readDocument('docs/internals/faults.md'), '## Promises and their tests'));
 
 /** The references of a cell: a file, and after it the titles of its tests in double quotes. */
 function referencesOf(cell: string): Array<{ path: string; titles: string[] }> {

@@ -14,8 +14,8 @@ import {
 import { transitions } from '../../src/engine/state-machine.ts';
 import { fences, readDocument, section, tableRows } from '../support/documents.ts';
 
-const configuration = readDocument('docs/configuration.md');
-const states = section(readDocument('docs/jobs.md'), '## States');
+const configuration = readDocument('docs/reference/configuration.md');
+const states = section(readDocument('docs/reference/jobs.md'), '## States');
 
 const legal = new Set(transitions.map(({ from, to }) => `${from ?? 'new'} ${to}`));
 
@@ -127,7 +127,9 @@ t.test('every route that the documents name exists', (t) => {
       Object.keys(methods).map((method) => shape(`${method.toUpperCase()} ${path}`)),
     ),
   );
-  const pages = readdirSync(new URL('../../docs', import.meta.url)).filter((name) => name.endsWith('.md'));
+  const pages = readdirSync(new URL('../../docs', import.meta.url), { recursive: true, encoding: 'utf8' }).filter(
+    (name) => name.endsWith('.md'),
+  );
   const named = ['README.md', ...pages.map((name) => `docs/${name}`)].flatMap((path) =>
     [...readDocument(path).matchAll(/`((?:GET|PUT|POST|DELETE) \/[^`\s?]*)(?:\?[^`]*)?`/g)].map(
       ([, route = '']) => route,

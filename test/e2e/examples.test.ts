@@ -1,4 +1,4 @@
-/** The examples of the README, docs/cli.md, docs/client.md and docs/live-calls.md work in this order on one service. */
+/** The examples of the README, docs/reference/cli.md, docs/reference/client.md and docs/guides/live-calls.md work in this order on one service. */
 import t from 'tap';
 import { createTestDatabase } from '../support/database.ts';
 import { fences, readDocument, section } from '../support/documents.ts';
@@ -10,9 +10,9 @@ t.test('the examples', async (t) => {
   const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env: longLease }));
   for (const [path, heading] of [
     ['README.md', '## Example: from a file of calls to their responses'],
-    ['docs/cli.md', '## Submit a file'],
-    ['docs/client.md', '## Example'],
-    ['docs/live-calls.md', '## Try it'],
+    ['docs/reference/cli.md', '## Submit a file'],
+    ['docs/reference/client.md', '## Example'],
+    ['docs/guides/live-calls.md', '## Try it'],
   ] as const) {
     t.ok((await reader.run(fences(section(readDocument(path), heading)))) > 0, path);
   }

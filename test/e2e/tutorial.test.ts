@@ -1,4 +1,4 @@
-/** Every command of docs/tutorial.md works, and every answer is as shown. */
+/** Every command of docs/guides/batches.md works, and every answer is as shown. */
 import t from 'tap';
 import { createTestDatabase } from '../support/database.ts';
 import { fences, readDocument } from '../support/documents.ts';
@@ -9,7 +9,7 @@ import { WalkThrough } from '../support/walk-through.ts';
 t.test('the tutorial', async (t) => {
   const { connectionString } = await createTestDatabase(t);
   const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env: longLease }));
-  t.ok((await reader.run(fences(readDocument('docs/tutorial.md')))) >= 10, 'answers were compared');
+  t.ok((await reader.run(fences(readDocument('docs/guides/batches.md')))) >= 10, 'answers were compared');
 });
 
 t.test('the comparison finds a wrong field, a missing field, an exchanged id and a shorter list', (t) => {

@@ -23,7 +23,7 @@ export function metricsRoute(app: FastifyInstance, deps: MetricsDependencies): v
         operationId: 'getMetrics',
         summary: 'Read the metrics',
         description:
-          "In Prometheus' text format. docs/operations.md describes each metric. The figures of the whole service come from a snapshot, so they cost nothing to read. This also answers while PostgreSQL is unavailable.",
+          "In Prometheus' text format. docs/reference/operations.md describes each metric. The figures of the whole service come from a snapshot, so they cost nothing to read. This also answers while PostgreSQL is unavailable.",
         tags: ['health'],
         produces: ['text/plain'],
         response: { 200: z.string().describe('The metrics of this process and of the service') },

@@ -47,7 +47,9 @@ t.test('sluice check warns with the line, and accepts the file', async (t) => {
 });
 
 t.test('every example of an upstream in the manual states the header', async (t) => {
-  const pages = readdirSync(new URL('../../../docs', import.meta.url)).filter((name) => name.endsWith('.md'));
+  const pages = readdirSync(new URL('../../../docs', import.meta.url), { recursive: true, encoding: 'utf8' }).filter(
+    (name) => name.endsWith('.md'),
+  );
   const examples = ['README.md', ...pages.map((name) => `docs/${name}`)]
     .flatMap((page) => fences(readDocument(page)).map(({ text }) => text))
     // The account of a shop and the SDK of a live call have an address, but no header.

@@ -31,7 +31,7 @@ begin
     f := k.flows[nth];
     m := k.members[f.member];
     is_live := fn.is_live(f.tenant);
-    -- Tickets get their turn without a slot too, so that room is left for those of other workers.
+    -- Tickets get their turn without a slot too, so that room is left for the tickets of other workers.
     starts := case when is_live then greatest(1, c.live_slots) else least(p_starts, fn.slots_open_to(c, m.lane_group)) end;
     jobs := starts + case when is_live or m.tracks_in_flight or m.is_paced or starts + fn.count_of(c.used, f.group_id) = 0 then 0
                           else fn.count_of(c.prefetch, f.group_id) end;

@@ -29,7 +29,7 @@ create function fn.ticket_batch() returns uuid language sql immutable as $$
   select '00000000-0000-0000-0000-000000000000'::uuid
 $$;
 
--- Adds, renews and withdraws tickets of one process. Returns those of p_renewed that are no longer ready.
+-- Adds, renews and withdraws tickets of one process. Returns the tickets in p_renewed that are no longer ready.
 -- p_added: NewTicket (src/engine/live/ticket-store.ts).
 create function fn.post_tickets(p_added jsonb, p_renewed uuid[], p_withdrawn uuid[], p_valid_ms int) returns uuid[] language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
@@ -123,7 +123,7 @@ language sql stable as $$
    where g.queue = j.queue and g.upstream = j.upstream and x.until > p_now
 $$;
 
--- Deletes those of the oldest p_max tickets that were created before p_before, with their attempts. Returns how many.
+-- Deletes up to p_max tickets that were created before p_before, the oldest first, with their attempts. Returns how many.
 create function fn.delete_tickets(p_before timestamptz, p_max int) returns int language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
 declare

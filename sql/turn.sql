@@ -8,7 +8,7 @@
 -- groups of each tenant. lanes.sql orders the lanes of a flow. The tickets of a tenant in a group are a flow of their own
 -- (tickets.sql), which takes turns on the second level.
 
--- The name of a flow among those of its tenant.
+-- The name of a flow among the flows of its tenant.
 create function fn.flow_name(p_group int, p_lane_tenant text) returns text language sql immutable as $$
   select p_group::text || case when fn.is_live(p_lane_tenant) then ' live' else '' end
 $$;

@@ -154,7 +154,7 @@ export function openDatabase({
 }
 
 /**
- * The same database, limited to `most` connections at once. Other callers then find a free connection. With a pool of 1,
+ * The same database, limited to `max` connections at once. Other callers then find a free connection. With a pool of 1,
  * they wait for one of these statements at most.
  */
 export function shareOf(database: Database, max: number): Database {

@@ -39,7 +39,7 @@ export async function markBatchCancelled(database: Database, tenant: string, bat
 }
 
 /**
- * Cancels the waiting ones of the next `most` jobs that the batch created. Returns the id to pass as `after` for the next
+ * Cancels the waiting ones of the next `max` jobs that the batch created. Returns the id to pass as `after` for the next
  * step, or null at the end.
  * @param after null: start with the first job
  */

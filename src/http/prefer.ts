@@ -1,7 +1,7 @@
 /** Parses the Prefer header (RFC 7240). Ignores unknown preferences, as section 2 requires. */
 
 /**
- * Seconds of `wait` (section 4.3), at most `most`; undefined: there is none, or it is not a number. The first `wait`
+ * Seconds of `wait` (section 4.3), at most `max`; undefined: there is none, or it is not a number. The first `wait`
  * wins.
  * @param header as Node joins them: several header fields in one, with commas
  */

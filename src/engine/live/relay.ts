@@ -1,5 +1,5 @@
 /**
- * One response on its way to the caller of a live call: redacts it, keeps what rules and costs need of it, and passes it on as
+ * One response on its way to the caller of a live call: redacts it, keeps what rules and costs need, and passes it on as
  * soon as it is clear that the call is not repeated. The sender feeds it with decoded bytes.
  *
  * Invariant: once `isPassed` is true, the call is never repeated. A response that ends before stays here until `pass` is called.
@@ -25,7 +25,7 @@ import { bodyMayCauseRepeat, causesRepeat } from './withhold.ts';
 const maxUndecidedMs = 1_000;
 /** An object or a list, or white space or a byte order mark before one. */
 const startOfJson = /^[{[\s\xef]/;
-const noBody = { body: Buffer.alloc(0), uncut: Buffer.alloc(0), excerpt: '', truncated: false, sha256: '' };
+const emptyBody = { body: Buffer.alloc(0), uncut: Buffer.alloc(0), excerpt: '', truncated: false, sha256: '' };
 
 export interface RelayContext {
   readonly job: ClaimedJob;
@@ -93,12 +93,12 @@ export class Relay implements BodyReader {
     this.#take(this.#redactor.end(ended));
     this.events?.end();
     this.#context.queue.end(ended);
-    const kept = this.#json?.finish(ended) ?? noBody;
+    const kept = this.#json?.finish(ended) ?? emptyBody;
     this.#json = null;
     return { ...kept, complete: ended };
   }
 
-  /** Gives the response to the caller, unless that has begun. Resolves when the caller has all of it, or has left. */
+  /** Gives the response to the caller, unless that has begun. Resolves when the caller has the whole body, or has left. */
   pass(): Promise<void> {
     this.#passing ??= this.#respond();
     return this.#passing;
@@ -119,7 +119,7 @@ export class Relay implements BodyReader {
   /** By the status, the headers and the events that have come. */
   #meaningSoFar(): Meaning {
     const { upstream, clock } = this.#context;
-    const answer = { ...this.#head, ...noBody, complete: false, events: this.events?.findings };
+    const answer = { ...this.#head, ...emptyBody, complete: false, events: this.events?.findings };
     return readAnswer(answer, upstream, clock.wallMs()).meaning;
   }
 

@@ -2,7 +2,7 @@
 import type { SettleRow } from '../settle-row.ts';
 import type { Reaction } from '../targets/controller.ts';
 
-/** Without anything of the response but its status, so that no part of it reaches the database or the log. */
+/** Without anything of the response but its status, so that no body reaches the database or the log. */
 export function rowOfTicket(row: SettleRow, hasCallerLeft: boolean): SettleRow {
   return {
     ...row,

@@ -16,7 +16,7 @@ export interface TicketChanges {
   readonly withdrawn: readonly string[];
 }
 
-/** Returns those of the renewed tickets that no longer wait in the database. */
+/** Returns the renewed tickets that no longer wait in the database. */
 export async function postTickets(
   database: Database,
   { added, renewed, withdrawn }: TicketChanges,

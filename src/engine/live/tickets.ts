@@ -164,7 +164,7 @@ export class Tickets implements LiveCalls {
     else this.#end(ticket, { kind: 'ended' });
   }
 
-  /** These outcomes are written. Those of tickets that never started are among them. */
+  /** These outcomes are written. Tickets that never started are among them. */
   settled(rows: readonly SettleRow[], stops: Reaction['stops']): void {
     const { clock } = this.#options;
     for (const row of this.#tickets.size === 0 ? [] : rows) {

@@ -5,12 +5,12 @@ import { answerText } from './answer-text.ts';
 /** In bytes. */
 export const excerptBytes = 64 * 1024;
 
-/** @param bytes the body, or at least its first `most` + 1 bytes */
+/** @param bytes the body, or at least its first `max` + 1 bytes */
 export function excerptOf(bytes: Buffer, contentType: string, max = excerptBytes): string {
   return withoutNul(answerText(upToCharacter(bytes, max), contentType));
 }
 
-/** The first `most` bytes, or up to 3 less where a UTF-8 sequence (at most 4 bytes) would be cut in two. */
+/** The first `max` bytes, or up to 3 less where a UTF-8 sequence (at most 4 bytes) would be cut in two. */
 export function upToCharacter(bytes: Buffer, max: number): Buffer {
   if (bytes.length <= max) return bytes;
   for (let at = max; at > max - 4 && at >= 0; at -= 1) {

@@ -12,7 +12,7 @@ export interface UnfinishedJob {
   readonly index: number;
 }
 
-/** The last unfinished job among the `most` items below the index `below`, because the last jobs usually end last. */
+/** The last unfinished job among the `max` items below the index `below`, because the last jobs usually end last. */
 export async function findUnfinished(
   database: Database,
   batchId: string,

@@ -1,4 +1,4 @@
-/** Translates between the URLs of the gateway and those of an upstream. The path of a call cannot leave `base_url`. */
+/** Translates between the URLs of the gateway and the URLs of an upstream. The path of a call cannot leave `base_url`. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { ProblemError } from '../../system/errors.ts';
 import { pathProblem, splitQuery } from '../../system/request/request-rules.ts';

@@ -35,7 +35,7 @@ export interface StartGroup {
   readonly coolsUntilUs: number | null;
 }
 
-/** The latest part of the span that has at most `most` attempts, of any upstream. Returns its beginning. */
+/** The latest part of the span that has at most `max` attempts, of any upstream. Returns its beginning. */
 export async function affordableFrom(database: Database, { fromUs, toUs }: Span, max: number): Promise<number> {
   for (let spanUs = toUs - fromUs; ; spanUs = Math.floor(spanUs / 3)) {
     const [row] = await database.query<{ fits: boolean }>(

@@ -2,7 +2,7 @@
  * Deletes ended batches with their jobs and attempts, and later their keys.
  *
  * A batch is deleted as a whole, when all its jobs ended long enough ago. A round goes from the oldest batch to the newest,
- * in groups of about `most` items. Large batches are divided into pieces of this size. Each step is a short transaction for
+ * in groups of about `max` items. Large batches are divided into pieces of this size. Each step is a short transaction for
  * one piece, and never waits for a lock. Indexes used: batches_age, batches_keys_left, receipts_ended, and primary keys.
  * The functions are in sql/retention.sql.
  */
@@ -86,7 +86,7 @@ export async function isFirstWorker(database: Database, workerId: string): Promi
   return earlier.length === 0;
 }
 
-/** Batches that were created before an instant and are complete, the oldest first, in groups of about `most` items. */
+/** Batches that were created before an instant and are complete, the oldest first, in groups of about `max` items. */
 async function* oldBatches(
   database: Database,
   before: string,

@@ -14,7 +14,7 @@ const maxRead = 1_000;
 
 export interface VerdictQueueOptions {
   readonly clock: Clock;
-  /** Reads stored verdicts from this index on, at most `most`. */
+  /** Reads stored verdicts from this index on, at most `max`. */
   readonly read: (from: number, max: number) => Promise<readonly ItemVerdict[]>;
 }
 

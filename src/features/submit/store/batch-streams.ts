@@ -124,7 +124,7 @@ export async function closeStream(database: Database, batchId: string): Promise<
   await orm(database).delete(streams).where(eq(streams.batchId, batchId));
 }
 
-/** Ends at most `most` streams that were silent for this time. Returns how many. */
+/** Ends at most `max` streams that were silent for this time. Returns how many. */
 export async function closeSilentStreams(
   database: Database,
   { silentSeconds, max }: { silentSeconds: number; max: number },

@@ -40,7 +40,7 @@ export async function readReplay(database: Database, tenant: string, requestKey:
 }
 
 /**
- * At most `most` verdicts of a batch as they were first returned, in order, from the index `from` on. null: all.
+ * At most `max` verdicts of a batch as they were first returned, in order, from the index `from` on. null: all.
  * `line` is the SHA-256 of the item's line in a stream; null: the item came in a JSON batch.
  */
 export async function readVerdicts(

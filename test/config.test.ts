@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { ConfigError, type Environment, loadConfig, loadSecrets } from '../src/config.ts';
+import { strictly } from './support/patterns.ts';
 
 /** The faults of an environment; none: it is accepted. */
 function issuesOf(env: Environment): readonly string[] {
@@ -160,7 +161,7 @@ t.test('all faults are told at once, each with its variable and what is allowed'
 
 t.test('a variable that is set but empty is a fault and never a zero, a default or an open door', async (t) => {
   // colinhacks/zod#5501: coercing "" gives 0.
-  t.match(issuesOf({ PORT: '' }), [/^PORT: must be an integer from 0 to 65535; it is set, but empty$/]);
+  t.match(issuesOf({ PORT: '' }), strictly([/^PORT: must be an integer from 0 to 65535; it is set, but empty$/]));
   for (const name of [
     'DATABASE_URL',
     'SLUICE_DATA_DIR',
@@ -181,14 +182,14 @@ t.test('a variable that is set but empty is a fault and never a zero, a default 
     'SLUICE_CELL',
     'LOG_LEVEL',
   ]) {
-    t.match(issuesOf({ [name]: '' }), [new RegExp(`^${name}: .*it is set, but empty$`)], name);
+    t.match(issuesOf({ [name]: '' }), strictly([new RegExp(`^${name}: .*it is set, but empty$`)]), name);
   }
   t.same(issuesOf({ SLUICE_SECRETS: '' }), [], 'but no secrets is a list too');
 });
 
 t.test('numbers are digits and nothing else', async (t) => {
   for (const value of [' 80', '80 ', '0x50', '8e1', '+80', '80.0', '٣', 'NaN', 'Infinity', '99999999999']) {
-    t.match(issuesOf({ PORT: value }), [/^PORT: must be an integer/], JSON.stringify(value));
+    t.match(issuesOf({ PORT: value }), strictly([/^PORT: must be an integer/]), JSON.stringify(value));
   }
   t.equal(loadConfig({ PORT: '0080' }).port, 80);
 });
@@ -196,17 +197,21 @@ t.test('numbers are digits and nothing else', async (t) => {
 t.test('without a key only this machine may reach it', async (t) => {
   for (const HOST of ['127.0.0.1', '127.8.9.1', '::1', 'localhost', 'LOCALHOST']) t.same(issuesOf({ HOST }), [], HOST);
   for (const HOST of ['0.0.0.0', '::', '10.0.0.1', 'example.test', '127.0.0.1.example.test', '127.evil.test']) {
-    t.match(issuesOf({ HOST }), [/^SLUICE_ADMIN_KEY: must be set if HOST is not a loopback address.* HOST is/], HOST);
+    t.match(
+      issuesOf({ HOST }),
+      strictly([/^SLUICE_ADMIN_KEY: must be set if HOST is not a loopback address.* HOST is/]),
+      HOST,
+    );
     t.same(issuesOf({ HOST, SLUICE_ADMIN_KEY: 'key' }), [], `${HOST} with a key`);
   }
-  t.match(issuesOf({ SLUICE_ADMIN_KEY: 'two words' }), [/^SLUICE_ADMIN_KEY: must be/]);
+  t.match(issuesOf({ SLUICE_ADMIN_KEY: 'two words' }), strictly([/^SLUICE_ADMIN_KEY: must be/]));
   t.notMatch(issuesOf({ SLUICE_ADMIN_KEY: 'two words' }).join(), 'two words', 'a key is never repeated');
 });
 
 t.test('a key that can be guessed is taken, with a warning that does not repeat it', async (t) => {
   const config = loadConfig({ SLUICE_ADMIN_KEY: 'x'.repeat(15) });
   t.equal(config.adminKey, 'x'.repeat(15));
-  t.match(config.warnings, [/^SLUICE_ADMIN_KEY: has fewer than 16 characters/]);
+  t.match(config.warnings, strictly([/^SLUICE_ADMIN_KEY: has fewer than 16 characters/]));
   t.notMatch(config.warnings[0], /xx/);
   t.same(loadConfig({ SLUICE_ADMIN_KEY: 'x'.repeat(16) }).warnings, []);
 });
@@ -274,7 +279,7 @@ t.test('values in files', async (t) => {
     const both = { SLUICE_SECRETS: 'API_KEY', API_KEY: 'x', API_KEY_FILE: join(folder, 'key') };
     const config = loadConfig({ ...both, DATABASE_URL: 'postgresql://other/jobs', DATABASE_URL_FILE: '/none' });
     t.same([config.readSecret('API_KEY'), config.databaseUrl], ['x', 'postgresql://other/jobs']);
-    t.match(config.warnings, [/^DATABASE_URL_FILE: is ignored/, /^API_KEY_FILE: is ignored/]);
+    t.match(config.warnings, strictly([/^DATABASE_URL_FILE: is ignored/, /^API_KEY_FILE: is ignored/]));
     t.equal(loadSecrets(both).readSecret('API_KEY'), 'x');
     t.equal(loadConfig({ ...both, API_KEY: '' }).readSecret('API_KEY'), 'a-key-without-spaces');
   });
@@ -288,9 +293,12 @@ t.test('values in files', async (t) => {
 });
 
 t.test('what the first release ignored does not prevent the start', async (t) => {
-  t.match(loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: '' }), { tracing: false, warnings: { length: 0 } });
-  t.match(loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4317' }), { tracing: false, warnings: [/no traces/] });
-  t.match(loadConfig({ SLUICE_CELLS: '1' }).warnings, [/did you mean SLUICE_CELL\?/]);
+  t.match(loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: '' }), strictly({ tracing: false, warnings: { length: 0 } }));
+  t.match(
+    loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4317' }),
+    strictly({ tracing: false, warnings: [/no traces/] }),
+  );
+  t.match(loadConfig({ SLUICE_CELLS: '1' }).warnings, strictly([/did you mean SLUICE_CELL\?/]));
   t.same(issuesOf({ DATABASE_URL: 'postgresql://db/jobs?schema=public&sslmode=no-verify&statement_timeout=9' }), []);
 });
 
@@ -311,7 +319,8 @@ t.test('fault points are taken in tests only', async (t) => {
     [...(loadConfig({ ...plan, NODE_ENV: 'test' }).faultPlan ?? [])],
     [['settle.before', [{ kind: 'fail', sqlState: '40001' }]]],
   );
-  t.match(issuesOf({ SLUICE_FAULT_POINTS: 'settle.befor=kill', NODE_ENV: 'test' }), [
-    /^SLUICE_FAULT_POINTS: has no point "settle.befor"; there are .*settle\.before/,
-  ]);
+  t.match(
+    issuesOf({ SLUICE_FAULT_POINTS: 'settle.befor=kill', NODE_ENV: 'test' }),
+    strictly([/^SLUICE_FAULT_POINTS: has no point "settle.befor"; there are .*settle\.before/]),
+  );
 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
 import { recordingServer } from '../support/vault-api.ts';
@@ -73,7 +74,7 @@ t.test('the first run leads by keyboard past a wrong token to the answer of a te
   await type('Address', api.url);
   await type('Token', 'wrong-token');
   await page.keyboard.press('Enter');
-  t.match(await errorAt('Address'), 'tick “Allow private addresses”');
+  t.match(await errorAt('Address'), containing('tick “Allow private addresses”'));
   await check(t, 'first-step');
   await type('Allow private addresses', ' ');
   await press('Continue');
@@ -85,9 +86,13 @@ t.test('the first run leads by keyboard past a wrong token to the answer of a te
   await page.keyboard.press('Enter');
   await sees('The API answered 401');
   await sees(`Wrong token ${markup}`);
-  t.match((await ask('GET', '/v1/jobs')).items, [{ state: 'cancelled' }], 'the refused call cannot go out later');
+  t.match(
+    (await ask('GET', '/v1/jobs')).items,
+    strictly([{ state: 'cancelled' }]),
+    'the refused call cannot go out later',
+  );
   t.same((await ask('GET', '/admin/rate-limits')).items, []);
-  t.match(await ask('GET', '/admin/upstreams/api'), { pace: 'auto', rate_headers: 'auto' });
+  t.match(await ask('GET', '/admin/upstreams/api'), strictly({ pace: 'auto', rate_headers: 'auto' }));
   await press('Correct the address or the token');
   t.equal(await field('Token').inputValue(), '', 'the page has forgotten the token');
   await type('Token', 'right-token');
@@ -95,20 +100,23 @@ t.test('the first run leads by keyboard past a wrong token to the answer of a te
   await type('I do not know the quota', ' ');
   await type('Calls', '1.000');
   await page.keyboard.press('Enter');
-  t.match(await errorAt('Calls'), 'whole number');
+  t.match(await errorAt('Calls'), containing('whole number'));
   await check(t, 'second-step');
   await type('Calls', '100');
   await page.keyboard.press('Enter');
   await type('Path', '/me');
   await page.keyboard.press('Enter');
   await sees('The API answered 200');
-  t.match(await page.locator('pre').textContent(), markup);
+  t.match(await page.locator('pre').textContent(), containing(markup));
   await check(t, 'third-step');
 
   t.same(authorizations(), ['Bearer wrong-token', 'Bearer right-token']);
   t.equal(await page.locator('.result').getByText('Run a table').getAttribute('href'), '#/run?upstream=api');
-  t.match(await ask('GET', '/admin/upstreams/api'), { idempotency_header: null, credentials: { type: 'header' } });
-  t.match((await ask('GET', '/admin/rate-limits')).items, [{ limit: 100, per: 60, upstreams: ['api'] }]);
+  t.match(
+    await ask('GET', '/admin/upstreams/api'),
+    strictly({ idempotency_header: null, credentials: { type: 'header' } }),
+  );
+  t.match((await ask('GET', '/admin/rate-limits')).items, strictly([{ limit: 100, per: 60, upstreams: ['api'] }]));
 });
 
 t.test('a preset gets its token as credentials, and never replaces a definition', async (t) => {
@@ -116,7 +124,7 @@ t.test('a preset gets its token as credentials, and never replaces a definition'
   await field('API').selectOption('shopify');
   await field('Token').fill('shop-token');
   await page.keyboard.press('Enter');
-  t.match(await errorAt('Address'), 'is an example');
+  t.match(await errorAt('Address'), containing('is an example'));
   await field('API').selectOption('anthropic');
   t.equal(await field('Token').inputValue(), '', 'the token of one API does not go to another');
   await field('Address').fill(api.url);
@@ -124,7 +132,7 @@ t.test('a preset gets its token as credentials, and never replaces a definition'
   await field('Token').fill('a$&b');
   await field('Name').fill('api');
   await page.keyboard.press('Enter');
-  t.match(await errorAt('Name'), 'exists already');
+  t.match(await errorAt('Name'), containing('exists already'));
   await check(t, 'preset');
   await field('Repeat a call whose answer was lost').uncheck();
   await field('Name').fill('model');
@@ -140,10 +148,13 @@ t.test('a preset gets its token as credentials, and never replaces a definition'
     await page.keyboard.press('Enter');
     await sees(`The API answered ${status}`);
   }
-  t.match((await ask('GET', '/v1/jobs')).items, [{ path: '/busy', state: 'cancelled' }]);
-  t.match(await ask('GET', '/admin/upstreams/model'), { on_unknown: null });
-  t.match(api.log.requests.at(-1)!.headers, { 'x-api-key': 'a$&b', 'anthropic-version': /\d/ });
-  t.match(await ask('GET', '/admin/rate-limits/model-requests'), { limit: 50, burst: 49, upstreams: ['model'] });
+  t.match((await ask('GET', '/v1/jobs')).items, strictly([{ path: '/busy', state: 'cancelled' }]));
+  t.match(await ask('GET', '/admin/upstreams/model'), strictly({ on_unknown: null }));
+  t.match(api.log.requests.at(-1)!.headers, strictly({ 'x-api-key': 'a$&b', 'anthropic-version': /\d/ }));
+  t.match(
+    await ask('GET', '/admin/rate-limits/model-requests'),
+    strictly({ limit: 50, burst: 49, upstreams: ['model'] }),
+  );
 });
 
 t.test('an edit keeps the credentials, the other fields and what others have changed meanwhile', async (t) => {
@@ -160,7 +171,7 @@ t.test('an edit keeps the credentials, the other fields and what others have cha
   await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 0'));
   await page.getByText('More settings').click();
   await field('Address').press('Enter');
-  t.match(await errorAt('Other fields, as JSON'), 'retry.max_attempts');
+  t.match(await errorAt('Other fields, as JSON'), containing('retry.max_attempts'));
   await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 7'));
 
   await ask('PUT', path, { ...(await ask('GET', path)), retry: { cap_ms: 4000 }, headers: { 'x-team': 'a' } });
@@ -178,8 +189,8 @@ t.test('an edit keeps the credentials, the other fields and what others have cha
 t.test('a test call to a paused upstream is cancelled, and says why', async (t) => {
   await field('Path').press('Enter');
   await sees('The call was not sent');
-  t.match((await ask('GET', '/v1/jobs')).items, [{ state: 'cancelled' }]);
-  t.match(await ask('GET', '/admin/upstreams/api'), { paused: true });
+  t.match((await ask('GET', '/v1/jobs')).items, strictly([{ state: 'cancelled' }]));
+  t.match(await ask('GET', '/admin/upstreams/api'), strictly({ paused: true }));
 });
 
 t.test('an account is created, found by its key, and deleted once no job needs it', async (t) => {
@@ -192,12 +203,12 @@ t.test('an account is created, found by its key, and deleted once no job needs i
   await field('Token address').fill(`${api.url}/token`);
   await field('Client id').fill('app');
   await page.keyboard.press('Enter');
-  t.match(await errorAt('Refresh token'), 'required');
+  t.match(await errorAt('Refresh token'), containing('required'));
   await check(t, 'new-account');
   await field('Refresh token').fill('first-refresh-token');
   await page.keyboard.press('Enter');
   await sees(`Created ${key}.`);
-  t.match(await ask('GET', path), { credentials: { type: 'oauth2_refresh_token' } });
+  t.match(await ask('GET', path), strictly({ credentials: { type: 'oauth2_refresh_token' } }));
 
   await press('api');
   await page.getByRole('row', { name: `${key} no trouble` }).waitFor();
@@ -208,7 +219,7 @@ t.test('an account is created, found by its key, and deleted once no job needs i
   await field('User name').fill('user');
   await page.keyboard.press('Enter');
   await sees(`Saved ${key}.`);
-  t.match(await ask('GET', path), { credentials: { type: 'basic' } });
+  t.match(await ask('GET', path), strictly({ credentials: { type: 'basic' } }));
   t.equal(await field('User name').count(), 0, 'the form has forgotten them');
   await field('Credentials').selectOption('remove');
   await field('Tenant').press('Enter');
@@ -225,7 +236,7 @@ t.test('an account is created, found by its key, and deleted once no job needs i
   await ask('POST', `/v1/batches/${batch_id}/cancel`);
   await remove();
   await sees(`Deleted ${key}.`);
-  t.match(await ask('GET', path), { code: 'not_found' });
+  t.match(await ask('GET', path), strictly({ code: 'not_found' }));
 });
 
 t.test('an account gets each kind of credentials, and one new value needs none of the others', async (t) => {
@@ -282,12 +293,12 @@ t.test('a new upstream has no idempotency header, and a limit can change its alg
     await field('Name').fill(name);
     await page.keyboard.press('Enter');
     await page.locator('.error').getByText(error).waitFor();
-    t.match(await errorAt('Name'), error);
+    t.match(await errorAt('Name'), containing(error));
   }
   await field('Name').fill('crm');
   await page.keyboard.press('Enter');
   await sees('Created crm.');
-  t.match(await ask('GET', '/admin/upstreams/crm'), { idempotency_header: null });
+  t.match(await ask('GET', '/admin/upstreams/crm'), strictly({ idempotency_header: null }));
 
   await page.goto(`${url}/#/new/limit`);
   await field('Calls').fill('500');
@@ -295,20 +306,20 @@ t.test('a new upstream has no idempotency header, and a limit can change its alg
   await field('Per').selectOption('day');
   await field('Name').fill('daily');
   await page.keyboard.press('Enter');
-  t.match(await errorAt('api'), 'upstream');
+  t.match(await errorAt('api'), containing('upstream'));
   await check(t, 'new-limit');
   await field('crm').check();
   await field('Name').press('Enter');
   await sees('Created daily.');
   const path = '/admin/rate-limits/daily';
-  t.match(await ask('GET', path), { limit: 500, calendar: 'day', upstreams: ['crm'] });
+  t.match(await ask('GET', path), strictly({ limit: 500, calendar: 'day', upstreams: ['crm'] }));
 
   await page.goto(`${url}/#/limits/daily?edit`);
   await field('Counted').selectOption('sliding_window');
   await field('Per seconds').fill('30');
   await page.keyboard.press('Enter');
   await sees('Saved daily.');
-  t.match(await ask('GET', path), { limit: 500, per: 30, algorithm: 'sliding_window', calendar: undefined });
+  t.match(await ask('GET', path), strictly({ limit: 500, per: 30, algorithm: 'sliding_window', calendar: undefined }));
 });
 
 t.test('no script has failed, and the policy has blocked nothing', async (t) => {

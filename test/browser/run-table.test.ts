@@ -11,6 +11,7 @@ import { SluiceClient } from '../../src/client/index.ts';
 import { read, textRow, workbook } from '../files/table/samples.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { containing } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 import { startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
@@ -184,7 +185,10 @@ t.test('a person without a terminal runs a table', async (t) => {
     await sees('2 of 2 jobs');
     const saved = await download(page);
     t.equal(saved.name, 'book-answers.xlsx');
-    t.match(JSON.stringify(await read(saved.bytes)), '"10","New","5","succeeded","200","","12345678901234567890"');
+    t.match(
+      JSON.stringify(await read(saved.bytes)),
+      containing('"10","New","5","succeeded","200","","12345678901234567890"'),
+    );
     t.equal(calls().length, 4);
   });
 

@@ -4,6 +4,7 @@ import type { Condition } from '../../src/client/api-types.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
 import { encryptionEnv } from '../support/oauth-accounts.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
 import { openBrowser, timeZone } from './browser.ts';
@@ -105,7 +106,7 @@ t.test('every page shows the same state and cause', async (t) => {
   for (const { name, read } of batches) {
     const { cause: ofBatch, until } = await read();
     const cause = withoutAdvice(ofBatch!);
-    t.match(cause, staged[name][2]);
+    t.match(cause, strictly(staged[name][2]));
     causes.set(
       name,
       cause.replace(/until .*? UTC/, () => `until ${localTime(until!)}`),
@@ -213,7 +214,7 @@ t.test('every page shows the same state and cause', async (t) => {
     ] as const) {
       await open(address);
       await place.getByRole('button', { name: 'Resume…' }).click();
-      t.match(await page.getByRole('dialog').textContent(), causes.get('mail'));
+      t.match(await page.getByRole('dialog').textContent(), containing(causes.get('mail')!));
       await page.getByRole('button', { name: 'Keep as it is' }).click();
     }
   });

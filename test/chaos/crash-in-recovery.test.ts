@@ -9,6 +9,7 @@ import { eventually } from '../support/eventually.ts';
 import { assertOneEffectEach, waitForLog } from '../support/fleet.ts';
 import { brokenInvariants } from '../support/invariants.ts';
 import { useOwnPostgres } from '../support/own-postgres.ts';
+import { strictly } from '../support/patterns.ts';
 import { crash, startReplicas, startService } from '../support/service.ts';
 import { useUpstreamProcess } from '../support/upstream.ts';
 
@@ -46,7 +47,7 @@ t.test(
       (leaseSeconds + 10) * 1000,
     );
     t.comment(`all ended ${Math.round(systemClock.monotonicMs() - readyMs)} ms after the new worker was ready`);
-    t.match(batch, { counts: { accepted: 100 }, jobs: { succeeded: 100 } });
+    t.match(batch, strictly({ counts: { accepted: 100 }, jobs: { succeeded: 100 } }));
     const log = await upstream.log();
     assertOneEffectEach(
       t,

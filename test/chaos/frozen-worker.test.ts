@@ -7,6 +7,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { numberedItems } from '../support/client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../support/fleet.ts';
+import { strictly } from '../support/patterns.ts';
 import { longLease, startService } from '../support/service.ts';
 
 /** It must not run out before the standstill, also on a busy machine. */
@@ -45,13 +46,13 @@ t.test('a worker stands still for longer than its lease: another one finishes, a
   const afterwards = await jobsOf();
   for (const [n, job] of afterwards.entries()) {
     t.same({ ...job, attempts: [] }, { ...results[n], attempts: [] }, 'the result has not changed');
-    t.match(job, { state: 'succeeded', evidence: 'response', response: { status: 200 } });
+    t.match(job, strictly({ state: 'succeeded', evidence: 'response', response: { status: 200 } }));
     t.match(
       job.attempts.map(({ number, outcome, worker_id }) => ({ number, outcome, worker_id })),
-      [
+      strictly([
         { number: 1, outcome: 'unknown', worker_id: first.workerId },
         { number: 2, outcome: 'success', worker_id: second.workerId },
-      ],
+      ]),
       'both attempts are on record',
     );
     t.ok(job.attempts[1]!.epoch > job.attempts[0]!.epoch, 'under another epoch');
@@ -62,7 +63,7 @@ t.test('a worker stands still for longer than its lease: another one finishes, a
     log,
     items.map((item) => item.idempotency_key),
   );
-  t.match(log.summary(), { requests: 2 * count, effects: count, replayed: count }, 'each key went out twice');
+  t.match(log.summary(), strictly({ requests: 2 * count, effects: count, replayed: count }), 'each key went out twice');
 
   // It is a worker like any other again.
   await second.stop();

@@ -14,6 +14,7 @@ import { type BatchAnswer, type BatchStatus, numberedItems, type VerdictItem } f
 import { eventually } from '../support/eventually.ts';
 import { assertOneEffectEach } from '../support/fleet.ts';
 import { defaults, type Intake, useIntake } from '../support/intake.ts';
+import { strictly } from '../support/patterns.ts';
 import { type Service, startService } from '../support/service.ts';
 import { type Rule, useUpstreamProcess } from '../support/upstream.ts';
 
@@ -203,7 +204,7 @@ async function playToTheDeath(t: Test, point: FaultPoint, stage: Stage): Promise
   );
   if (again !== undefined) {
     const { counts } = await submit(stage, point);
-    t.match(counts, { total: itemCount, [again]: itemCount }, `submitted again: ${again}`);
+    t.match(counts, strictly({ total: itemCount, [again]: itemCount }), `submitted again: ${again}`);
   }
   return takeStock(stage.intake);
 }
@@ -259,7 +260,7 @@ async function judge(t: Test, point: FaultPoint, { intake, standby }: Stage, { h
       60_000,
     );
     ({ status } = batch);
-    t.match(batch, { counts: { total: itemCount }, jobs: { succeeded: itemCount }, progress: 1 });
+    t.match(batch, strictly({ counts: { total: itemCount }, jobs: { succeeded: itemCount }, progress: 1 }));
     const { body } = await intake.get<{ items: VerdictItem[] }>(`/v1/batches/${id}/items`);
     t.same(
       body.items.map((item) => [item.index, item.idempotency_key, item.job_state, item.response_status]),
@@ -284,8 +285,8 @@ async function judge(t: Test, point: FaultPoint, { intake, standby }: Stage, { h
     );
     const [lost, last] = [attempts.find((attempt) => attempt.worker_id === workerId), attempts.at(-1)];
     if (neverCalled) t.equal(lost, undefined, 'what was never called goes back without a trace');
-    else t.match(lost, { outcome: 'unknown' }, 'what the dead one did is told apart');
-    t.match(last, { outcome: 'success', worker_id: standby.workerId }, 'the other one has done it');
+    else t.match(lost, strictly({ outcome: 'unknown' }), 'what the dead one did is told apart');
+    t.match(last, strictly({ outcome: 'success', worker_id: standby.workerId }), 'the other one has done it');
     if (!neverCalled) lastBackMs = Math.max(lastBackMs, lost?.after_ms ?? Number.POSITIVE_INFINITY);
   }
   t.ok(lastBackMs <= leaseSeconds * 1000 + fewSecondsMs, `eligible again ${Math.round(lastBackMs)} ms after the death`);

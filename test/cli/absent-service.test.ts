@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { targetOf } from '../../src/cli/run/target.ts';
 import { systemClock } from '../../src/system/clock.ts';
+import { containing } from '../support/patterns.ts';
 
 t.test('with a URL, run says that it waits, and gives up after 5 minutes', async (t) => {
   const server = createServer((request) => request.socket.destroy());
@@ -18,6 +19,6 @@ t.test('with a URL, run says that it waits, and gives up after 5 minutes', async
   const target = targetOf({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, upstream: 'api' });
   await t.rejects(target.connect(view, new AbortController().signal), { name: 'SluiceConnectionError' });
   clock.restore();
-  t.match(said[0], 'waiting for up to 5 minutes');
+  t.match(said[0], containing('waiting for up to 5 minutes'));
   t.ok(minutes > 5);
 });

@@ -9,6 +9,7 @@ import t, { type Test } from 'tap';
 import { openDefinitionsFile } from '../../src/cli/definitions-file.ts';
 import { checkConfigFile } from '../../src/engine/definitions/check-definitions.ts';
 import { listPresets } from '../../src/features/definitions/presets.ts';
+import { strictly } from '../support/patterns.ts';
 
 const open = (t: Test, name: string, content: string | Buffer) =>
   openDefinitionsFile(join(t.testdir({ [name]: content }), name));
@@ -50,10 +51,13 @@ for (const [name, text] of Object.entries({ 'a.json': json, 'a.yaml': yaml, 'jso
     t.test(`${name}, ${saving}: gives the same definitions, and errors with their lines`, async (t) => {
       const { definitions, issueLines } = await open(t, name, save(text));
       t.strictSame(structuredClone(definitions), expected);
-      t.match(issueLines(checkConfigFile(definitions, { secrets: new Set() })), [
-        /: \/rate_limits\/api\/limit invalid_limit: .* \(line 4\)$/,
-        /: \/rate_limits\/api\/upstreams\/1 unknown_upstream: .* \(line 5\)$/,
-      ]);
+      t.match(
+        issueLines(checkConfigFile(definitions, { secrets: new Set() })),
+        strictly([
+          /: \/rate_limits\/api\/limit invalid_limit: .* \(line 4\)$/,
+          /: \/rate_limits\/api\/upstreams\/1 unknown_upstream: .* \(line 5\)$/,
+        ]),
+      );
     });
   }
 }
@@ -78,15 +82,18 @@ for (const [name, text, message] of [
       () => '',
       (each: Error) => each.message.split(`${name}: `)[1],
     );
-    t.match(error, message);
+    t.match(error, strictly(message));
     t.notMatch(error, /a-secret/);
   });
 }
 
 t.test('a missing field has the line of its definition, and a repeated name gets a warning', async (t) => {
   const { definitions, issueLines, warnings } = await open(t, 'a.json', '{ "upstreams": {\n"a": {},\n"a":\n{} } }');
-  t.match(issueLines(checkConfigFile(definitions, { secrets: new Set() })), [/\/a\/base_url required: .*\(line 3\)$/]);
-  t.match(warnings, [/"a" is ignored, .*\(line 2\)$/]);
+  t.match(
+    issueLines(checkConfigFile(definitions, { secrets: new Set() })),
+    strictly([/\/a\/base_url required: .*\(line 3\)$/]),
+  );
+  t.match(warnings, strictly([/"a" is ignored, .*\(line 2\)$/]));
 });
 
 t.test('the schema is current, accepts every preset, and refuses a misspelt field', async (t) => {

@@ -7,6 +7,7 @@ import { SluiceClient } from '../../src/client/index.ts';
 import { builtFile } from '../support/built.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { startNode, startProgram } from '../support/program.ts';
 import { useUpstream } from '../support/upstream.ts';
 
@@ -23,7 +24,7 @@ t.test('serve finds sluice.yaml and names the dashboard, and resume continues a 
   const service = startNode(t, [asTerminal, builtFile('main.js'), 'serve'], { cwd, env });
   const addressOf = () => /"address":"([^"]+)".*"msg":"ready"/.exec(service.said())?.[1];
   const url = await eventually('the ready line', addressOf);
-  t.match(service.said(), 'sluice.yml: is ignored, because sluice.yaml exists too');
+  t.match(service.said(), containing('sluice.yml: is ignored, because sluice.yaml exists too'));
 
   const client = new SluiceClient({ baseUrl: url });
   const items = ['a', 'b', 'c'].map((key) => ({ idempotency_key: key, upstream: 'api', path: '/' }));
@@ -34,15 +35,15 @@ t.test('serve finds sluice.yaml and names the dashboard, and resume continues a 
   });
   upstream.unscript();
   const resume = () => startProgram(t, ['resume', batch_id, '--url', url]).ended;
-  t.match(await resume(), { code: 0, stdout: `batch ${batch_id} resumed\n` });
-  t.match(await client.getBatch(batch_id, { wait: 30 }), { status: 'completed', jobs: { succeeded: 3 } });
-  t.match(await resume(), { code: 0, stdout: 'was not stopped; it is completed' });
+  t.match(await resume(), strictly({ code: 0, stdout: containing(`batch ${batch_id} resumed\n`) }));
+  t.match(await client.getBatch(batch_id, { wait: 30 }), strictly({ status: 'completed', jobs: { succeeded: 3 } }));
+  t.match(await resume(), strictly({ code: 0, stdout: containing('was not stopped; it is completed') }));
 
   service.child.kill('SIGTERM');
-  t.match((await service.ended).stderr, `The dashboard is at ${url}/ `);
+  t.match((await service.ended).stderr, containing(`The dashboard is at ${url}/ `));
 });
 
 t.test('the ready line names an address that a browser can open, and no dashboard of a worker', async (t) => {
-  t.match(readyLine('http://0.0.0.0:80', true), 'at http://127.0.0.1:80/');
+  t.match(readyLine('http://0.0.0.0:80', true), containing('at http://127.0.0.1:80/'));
   t.notMatch(readyLine('http://127.0.0.1:80', false), 'dashboard');
 });

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { IssueLines } from '../../src/cli/issue-lines.ts';
 import type { LineVerdict } from '../../src/client/index.ts';
+import { strictly } from '../support/patterns.ts';
 
 type Issue = NonNullable<LineVerdict['errors']>[number];
 
@@ -38,14 +39,17 @@ t.test('several kinds: each is told once, and counted', async (t) => {
   tell(5, [missing(5, 'idempotency_key', 'missing_idempotency_key')]);
   tell(6, [{ code: 'malformed_json', message: 'no JSON' }]);
   issues.end('there');
-  t.match(said, [
-    /^line 1 rejected: required: upstream: .* \(or --upstream\)$/,
-    /^line 2 rejected: malformed_json: no JSON$/,
-    /^line 5 rejected: .* \(or --derive-keys\)$/,
-    /^… and 2 more lines like line 1$/,
-    /^… and 1 more line like line 2$/,
-    /^all of them: there$/,
-  ]);
+  t.match(
+    said,
+    strictly([
+      /^line 1 rejected: required: upstream: .* \(or --upstream\)$/,
+      /^line 2 rejected: malformed_json: no JSON$/,
+      /^line 5 rejected: .* \(or --derive-keys\)$/,
+      /^… and 2 more lines like line 1$/,
+      /^… and 1 more line like line 2$/,
+      /^all of them: there$/,
+    ]),
+  );
   const one = setup();
   one.tell(1, [missing(1, 'path')]);
   one.issues.end('there');

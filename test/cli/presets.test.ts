@@ -7,6 +7,7 @@ import { credentialsSchema } from '../../src/engine/credentials/schema.ts';
 import { checkConfigFile } from '../../src/engine/definitions/check-definitions.ts';
 import { forAccounts, listPresets, presetNames } from '../../src/features/definitions/presets.ts';
 import { readDocument } from '../support/documents.ts';
+import { strictly } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 
 t.test('every preset is a valid configuration file with real addresses', async (t) => {
@@ -67,11 +68,11 @@ t.test('a printed preset passes sluice check, and its notes go to stderr', async
   t.teardown(() => rmSync(cwd, { recursive: true }));
   writeFileSync(join(cwd, 'sluice.json'), stdout);
   const env = { SLUICE_SECRETS: 'STRIPE_KEY', STRIPE_KEY: 'key-of-the-test' };
-  t.match(await startProgram(t, ['check', 'sluice.json'], { cwd, env }).ended, { code: 0 });
+  t.match(await startProgram(t, ['check', 'sluice.json'], { cwd, env }).ended, strictly({ code: 0 }));
 });
 
 t.test('an unknown name gets a suggestion, and a path is no name', async (t) => {
   const typo = await startProgram(t, ['presets', 'stirpe']).ended;
-  t.match(typo, { code: 1, stdout: /^$/, stderr: /no preset "stirpe" \(did you mean "stripe"\?\)/ });
-  t.match(await startProgram(t, ['presets', '../package']).ended, { code: 1, stderr: /no preset/ });
+  t.match(typo, strictly({ code: 1, stdout: /^$/, stderr: /no preset "stirpe" \(did you mean "stripe"\?\)/ }));
+  t.match(await startProgram(t, ['presets', '../package']).ended, strictly({ code: 1, stderr: /no preset/ }));
 });

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { createProgram } from '../../src/cli/program.ts';
+import { containing } from '../support/patterns.ts';
 
 const unused = () => Promise.reject(new Error('not called'));
 
@@ -18,7 +19,7 @@ t.test('every command explains itself', async (t) => {
   for (const command of commands) {
     let help = '';
     command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
-    t.match(help, `Usage: sluice ${command.name()}`);
+    t.match(help, containing(`Usage: sluice ${command.name()}`));
     if (['submit', 'watch'].includes(command.name())) t.match(help, /Exit codes:/);
   }
 });

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import t from 'tap';
 import { suspectAdvice, throttleAdvice } from '../../src/cli/rule-advice.ts';
 import type { FailureGroup, SuspectGroup } from '../../src/client/index.ts';
+import { containing } from '../support/patterns.ts';
 
 const local = { batchId: 'B', isLocal: true };
 const rule = { body: { '/error': `it's "$HOME" \\ \`x\`!` }, then: 'throttle', retry_after: 5 } as const;
@@ -29,7 +30,10 @@ t.test('rows with a POST or PATCH are said to become held', async (t) => {
 
 t.test('a failure group shows its proposed rule, if it has one', async (t) => {
   const failures = { upstream: 'api', jobs: 92, status: 403, rule: { status: 403, then: 'throttle' } } as FailureGroup;
-  t.match(throttleAdvice(failures, local)[1], `--rule '{"status":403,"then":"throttle"}'`);
-  t.match(throttleAdvice(failures, { ...local, isLocal: false })[1], 'rules of api: {"status":403,"then":"throttle"}');
+  t.match(throttleAdvice(failures, local)[1], containing(`--rule '{"status":403,"then":"throttle"}'`));
+  t.match(
+    throttleAdvice(failures, { ...local, isLocal: false })[1],
+    containing('rules of api: {"status":403,"then":"throttle"}'),
+  );
   t.same(throttleAdvice({ ...failures, rule: null }, local), []);
 });

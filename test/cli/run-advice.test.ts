@@ -8,6 +8,7 @@ import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../src/engine/settle-jobs.ts';
 import { heldUnknown, newWorker, settleRow } from '../support/claims.ts';
 import { defaults, useIntake } from '../support/intake.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 
 const traceback = `Traceback (most recent call last):\n  File "a.py", line 1, in <module>\n    row['id']\nKeyError: 'id'\n`;
@@ -79,9 +80,9 @@ t.test('a retry first says that held calls may have taken effect, unless they we
     retry(lost, '--state', 'failed'),
     retry(unsent),
   ]);
-  t.match(dry, { code: 0, stdout: /^1 job to retry\n$/, stderr });
+  t.match(dry, strictly({ code: 0, stdout: /^1 job to retry\n$/, stderr }));
   t.same([failedOnly.stderr, neverSent.stderr], ['', '']);
-  t.match(await retry(lost), { code: 0, stdout: /^1 job retried\n/, stderr });
+  t.match(await retry(lost), strictly({ code: 0, stdout: /^1 job retried\n/, stderr }));
 });
 
 t.test('the progress and the summary of a batch show its rejected and conflicting items', async (t) => {
@@ -99,14 +100,14 @@ t.test('the progress and the summary of a batch show its rejected and conflictin
   const sluice = (command: string) => startProgram(t, [command, batchId, '--url', client.baseUrl]).ended;
   const [watched, failures] = await Promise.all([sluice('watch'), sluice('failures')]);
   const note = /^Items that were not accepted, and have no job: 2 rejected, 1 in conflict/m;
-  t.match(watched, { code: 0, stdout: /^batch \S+ completed: no jobs\n$/, stderr: note });
-  t.match(failures, { code: 0, stdout: note });
+  t.match(watched, strictly({ code: 0, stdout: /^batch \S+ completed: no jobs\n$/, stderr: note }));
+  t.match(failures, strictly({ code: 0, stdout: note }));
 });
 
 t.test('broken lines are no calls, and a new key does not help them', async (t) => {
   const { run } = await setup(t, traceback);
   const dry = await run({ dryRun: true });
-  t.match(dry, { exitCode: 0, text: /\n0 calls; 4 lines would be rejected\. Nothing was sent\.$/ });
+  t.match(dry, strictly({ exitCode: 0, text: /\n0 calls; 4 lines would be rejected\. Nothing was sent\.$/ }));
   await run();
   const second = await run();
   t.equal(second.exitCode, 1);
@@ -132,5 +133,5 @@ t.test('a dry run counts the items that the service would reject', async (t) => 
 t.test('a line with a derived key can be checked again', async (t) => {
   const { run } = await setup(t, '{"body":1,"upstream":"nope"}\n');
   await run({ deriveKeys: true });
-  t.match((await run({ deriveKeys: true })).text, '--key NEW');
+  t.match((await run({ deriveKeys: true })).text, containing('--key NEW'));
 });

@@ -11,6 +11,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { newWorker, settleRow } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 import { defaults, useIntake } from '../support/intake.ts';
+import { strictly } from '../support/patterns.ts';
 
 async function setup(t: Test) {
   const intake = await useIntake(t);
@@ -48,7 +49,7 @@ t.test('run continues its batch, and each line has one job and one answer', asyn
     workerId,
     jobs.map((job) => settleRow(job)),
   );
-  t.match(await running, { exitCode: 0 });
+  t.match(await running, strictly({ exitCode: 0 }));
   const answers = (await readFile(out, 'utf8')).trim().split('\n');
   t.same(answers.map((line) => JSON.parse(line).idempotency_key).sort(), ['a', 'b', 'c']);
   t.equal(await intake.count('batches'), 1);

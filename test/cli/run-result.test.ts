@@ -14,6 +14,7 @@ import { plan } from '../files/calls/plan.ts';
 import { all } from '../files/table/samples.ts';
 import { useIntake } from '../support/intake.ts';
 import { listen } from '../support/listen.ts';
+import { containing } from '../support/patterns.ts';
 import { startWorker } from '../support/worker.ts';
 
 const intake = await useIntake(t);
@@ -65,7 +66,7 @@ t.test('a corrected result sends only the corrected rows, and is updated in plac
 
   const forgotten = await run('result', 'result', { add: [] });
   t.same([forgotten.sent, forgotten.output], [[], output]);
-  t.match(forgotten.said, '"new_id" came from an earlier --add');
+  t.match(forgotten.said, containing('"new_id" came from an earlier --add'));
   await save('result', output.replace('new_id', '$&,Note').replace('-1', '$&,call back'));
   t.same((await run('result', 'result')).sent, [
     'PATCH /c/11 {"say":"hello","Note":"call back"}',

@@ -15,6 +15,7 @@ import { sha256 } from '../../src/system/sha256.ts';
 import { eventually } from '../support/eventually.ts';
 import { useIntake } from '../support/intake.ts';
 import { listen } from '../support/listen.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { Gate, startWorker } from '../support/worker.ts';
 
 const intake = await useIntake(t);
@@ -88,21 +89,24 @@ t.test('a table with semicolons comes back with its answers, and --retry sends o
     first.output,
     `\ufeffNr;Name;state;status;message;new_id;at\r\n${good}008;bad;failed;422;'=no;;/at/c/008\r\n${good}`,
   );
-  t.match(first, { exitCode: 1, last: 'This run sent 2 calls; 0 answers came from earlier runs.' });
-  t.match(await run(table), { exitCode: 1, output: first.output, last: /sent nothing.*3 answers came/ });
+  t.match(first, strictly({ exitCode: 1, last: 'This run sent 2 calls; 0 answers came from earlier runs.' }));
+  t.match(await run(table), strictly({ exitCode: 1, output: first.output, last: /sent nothing.*3 answers came/ }));
   api.isMended = true;
-  t.match(await run(table, { retry: true }), { exitCode: 0, last: /sent 1 call; 2 answers came/ });
+  t.match(await run(table, { retry: true }), strictly({ exitCode: 0, last: /sent 1 call; 2 answers came/ }));
   t.same(api.calls.sort(), ['PATCH /c/007 {"Name":"Café; Co"}', ...Array(2).fill('PATCH /c/008 {"Name":"bad"}')]);
 });
 
 t.test('a held row is listed, and only --retry-held sends it', async (t) => {
   const { api, run, said } = await setup(t);
   const table = 'id,say\n1,a\n2,lost\n';
-  t.match(await run(table), { exitCode: 5, result: 'Held: row 3.', output: /2,lost,held,,.*may have taken effect/ });
+  t.match(
+    await run(table),
+    strictly({ exitCode: 5, result: containing('Held: row 3.'), output: /2,lost,held,,.*may have taken effect/ }),
+  );
   api.isMended = true;
-  t.match(await run(table, { retry: true }), { exitCode: 5, last: 'sent nothing' });
+  t.match(await run(table, { retry: true }), strictly({ exitCode: 5, last: containing('sent nothing') }));
   said.length = 0;
-  t.match(await run(table, { retryHeld: true }), { exitCode: 0, last: 'sent 1 call;' });
+  t.match(await run(table, { retryHeld: true }), strictly({ exitCode: 0, last: containing('sent 1 call;') }));
   t.match(said.join('\n'), /^1 held call may have taken effect.*PUT \/v1\/receipts/ms);
 });
 
@@ -112,7 +116,7 @@ t.test('suspect successes are shown with their rows and a rule, also by a run th
   for (const last of ['sent 4 calls', 'sent nothing']) {
     said.length = 0;
     const output = /^1,OVER_QUERY_LIMIT,succeeded,200,suspect: \/status looks like an error.*\n2,fine,succeeded,200,$/m;
-    t.match(await run(table), { exitCode: 0, last, output });
+    t.match(await run(table), strictly({ exitCode: 0, last: containing(last), output }));
     const notes = said.join('\n');
     t.match(
       notes,
@@ -128,7 +132,7 @@ t.test('after a 302, run does not advise --retry, whether the row is held or has
     await intake.putUpstream(api.name, { ...api.definition, on_unknown });
     const { result, output } = await run('id,say\n1,moved\n');
     const text = [...said, result].join('\n');
-    t.match(output, on_unknown === 'hold' ? ',held,' : ',failed,');
+    t.match(output, containing(on_unknown === 'hold' ? ',held,' : ',failed,'));
     t.notMatch(text, / --retry(?!-held)/);
     t.match(text, /may have taken effect|after they have applied a call/);
   }
@@ -152,10 +156,13 @@ t.test('a rejected line and a conflict each have one entry, also after a second 
   await batch.run(file);
   const { exitCode, lines } = await batch.run(file);
   t.equal(exitCode, 1);
-  t.match(lines(), [
-    { custom_id: 'a', error: null },
-    { custom_id: 'b', response: null, error: { message: /method/ } },
-  ]);
+  t.match(
+    lines(),
+    strictly([
+      { custom_id: 'a', error: null },
+      { custom_id: 'b', response: null, error: { message: /method/ } },
+    ]),
+  );
   t.equal(lines().length, 2);
   const items = await setup(t);
   const own = [1, 2].map((body) => ({ idempotency_key: 'twice', body }));
@@ -173,9 +180,9 @@ t.test('a run that sends nothing names --again, and later runs show the answers 
   const tier = (name: string) => jsonLines({ body: { tier: name } });
   await run(tier('gold'));
   await run(tier('silver'));
-  t.match(await run(tier('gold')), { exitCode: 0, last: /sent nothing.*1 answer came.*--again/ });
+  t.match(await run(tier('gold')), strictly({ exitCode: 0, last: /sent nothing.*1 answer came.*--again/ }));
   for (const number of [3, 4, 5]) {
-    t.match(await run(tier('gold'), { again: true }), { exitCode: 0, last: /sent 1 call; 0 answers/ });
+    t.match(await run(tier('gold'), { again: true }), strictly({ exitCode: 0, last: /sent 1 call; 0 answers/ }));
     const { lines } = await run(tier('gold'));
     t.same(
       lines().map(({ body }) => body.number),
@@ -196,12 +203,12 @@ t.test('an interrupted --again writes honest states, and the same command contin
   const running = run(table, { again: true }, interrupt.signal);
   await eventually('both calls have arrived', async () => api.calls.length === 4 && /running/.test(shown.join()));
   interrupt.abort();
-  t.match(await running, { exitCode: 130, output: '2,slow,running,,' });
+  t.match(await running, strictly({ exitCode: 130, output: containing('2,slow,running,,') }));
   api.gate.open();
   t.equal((await run(table, { again: true })).exitCode, 0);
   t.equal(api.calls.length, 4);
   t.same(await readdir(folder), ['in', 'out']);
-  t.match(await run(`${table}3,b\n`), { last: /sent 1 call; 2 answers/ });
+  t.match(await run(`${table}3,b\n`), strictly({ last: /sent 1 call; 2 answers/ }));
 });
 
 t.test('a table that is saved during its run gets no answers of other rows', async (t) => {
@@ -220,17 +227,32 @@ t.test('with --key-column, an edit replaces a call that has not succeeded', asyn
   const { api, run, said } = await setup(t, { keyColumn: 'id', path: '/c/{id}' });
   const edit = (say: string, more = {}) => run(`id,say\n1,${say}\n`, more);
   await edit('bad');
-  t.match(await edit('bad too'), { output: ',failed,422', last: 'sent 1 call' });
-  t.match(await edit('bad'), { output: ',failed,422', last: 'sent 1 call' }, 'an edit that is undone');
-  t.match(await edit('bad'), { output: ',failed,422', last: 'sent nothing' });
+  t.match(await edit('bad too'), strictly({ output: containing(',failed,422'), last: containing('sent 1 call') }));
+  t.match(
+    await edit('bad'),
+    strictly({ output: containing(',failed,422'), last: containing('sent 1 call') }),
+    'an edit that is undone',
+  );
+  t.match(await edit('bad'), strictly({ output: containing(',failed,422'), last: containing('sent nothing') }));
   await edit('lost');
-  t.match(await edit('fine'), { exitCode: 5, output: ',held,', last: 'sent nothing' }, 'after a held call');
-  t.match(await edit('fine', { retryHeld: true }), { exitCode: 0, last: 'sent 1 call' });
-  t.match(await edit('later'), { exitCode: 1, output: /,rejected,,.*not sent.*has succeeded/, last: 'sent nothing' });
+  t.match(
+    await edit('fine'),
+    strictly({ exitCode: 5, output: containing(',held,'), last: containing('sent nothing') }),
+    'after a held call',
+  );
+  t.match(await edit('fine', { retryHeld: true }), strictly({ exitCode: 0, last: containing('sent 1 call') }));
+  t.match(
+    await edit('later'),
+    strictly({ exitCode: 1, output: /,rejected,,.*not sent.*has succeeded/, last: containing('sent nothing') }),
+  );
   t.match(said.at(-2), /^row 2 .*has succeeded/);
-  t.match(await edit('fine'), { exitCode: 0, last: 'sent nothing' });
-  t.match(await edit('later', { path: '/notes/{id}' }), { exitCode: 0, last: 'sent 1 call' }, 'another operation');
-  t.match(await edit('later', { again: true }), { exitCode: 0, last: 'sent 1 call' });
+  t.match(await edit('fine'), strictly({ exitCode: 0, last: containing('sent nothing') }));
+  t.match(
+    await edit('later', { path: '/notes/{id}' }),
+    strictly({ exitCode: 0, last: containing('sent 1 call') }),
+    'another operation',
+  );
+  t.match(await edit('later', { again: true }), strictly({ exitCode: 0, last: containing('sent 1 call') }));
   t.equal(api.calls.length, 7);
 });
 
@@ -242,9 +264,9 @@ t.test('a second upstream gets separate answers for every kind of file', async (
   ]) {
     const [{ run }, second] = [await setup(t), await useApi(t)];
     await run(file);
-    t.match(await run(file, { upstream: second.name }), { exitCode: 0, last: 'sent 1 call' });
+    t.match(await run(file, { upstream: second.name }), strictly({ exitCode: 0, last: containing('sent 1 call') }));
     for (const more of [{}, { upstream: second.name }])
-      t.match(await run(file, more), { exitCode: 0, last: 'nothing' });
+      t.match(await run(file, more), strictly({ exitCode: 0, last: containing('nothing') }));
     t.equal(second.calls.length, 1);
   }
 });
@@ -258,11 +280,11 @@ t.test('an item is a conflict at a second name of the same API, and is sent with
   await intake.putUpstream('other-alias', other.definition);
   await intake.putUpstream('other-tenant', { ...api.definition, headers: { 'x-tenant': 'b' } });
   await run(file);
-  t.match(await run(file, { upstream: 'alias' }), { exitCode: 1, last: 'sent nothing' });
-  t.match(await run(file, { upstream: other.name }), { exitCode: 0, last: 'sent 1 call' });
-  t.match(await run(file, { upstream: 'other-alias' }), { exitCode: 1, last: 'sent nothing' });
+  t.match(await run(file, { upstream: 'alias' }), strictly({ exitCode: 1, last: containing('sent nothing') }));
+  t.match(await run(file, { upstream: other.name }), strictly({ exitCode: 0, last: containing('sent 1 call') }));
+  t.match(await run(file, { upstream: 'other-alias' }), strictly({ exitCode: 1, last: containing('sent nothing') }));
   t.same([api.calls.length, other.calls.length], [1, 1]);
-  t.match(await run(file, { upstream: 'other-tenant' }), { exitCode: 0, last: 'sent 1 call' });
+  t.match(await run(file, { upstream: 'other-tenant' }), strictly({ exitCode: 0, last: containing('sent 1 call') }));
 });
 
 t.test('a call that an earlier release stored for a second name of the same API still counts', async (t) => {
@@ -270,7 +292,10 @@ t.test('a call that an earlier release stored for a second name of the same API 
   await intake.putUpstream('stored-alias', api.definition);
   await run(payment(1, 'stored'));
   await run(payment(1, keyFor('stored-alias', 'stored')), { upstream: 'stored-alias' });
-  t.match(await run(payment(1, 'stored'), { upstream: 'stored-alias' }), { exitCode: 0, last: 'sent nothing' });
+  t.match(
+    await run(payment(1, 'stored'), { upstream: 'stored-alias' }),
+    strictly({ exitCode: 0, last: containing('sent nothing') }),
+  );
   t.equal(api.calls.length, 2);
 });
 
@@ -278,11 +303,11 @@ t.test('a line without an answer leaves a success in the output, and a new answe
   const { run, said } = await setup(t);
   const { output } = await run(payment(1, 'kept'));
   for (const file of [payment(2, 'kept'), jsonLines({ idempotency_key: 'kept', method: 'FETCH' })]) {
-    t.match(await run(file), { exitCode: 1, output });
+    t.match(await run(file), strictly({ exitCode: 1, output }));
   }
   t.notMatch(said.join(), 'new answers replaced');
-  t.match((await run(payment(2, 'kept'), { again: true })).lines(), [{ body: { got: 2 } }]);
-  t.match(said.join(), 'new answers replaced: 1.');
+  t.match((await run(payment(2, 'kept'), { again: true })).lines(), strictly([{ body: { got: 2 } }]));
+  t.match(said.join(), containing('new answers replaced: 1.'));
   const batch = await setup(t);
   const first = await batch.run(jsonLines(batchLine('a', 'x')));
   t.equal((await batch.run(jsonLines(batchLine('a', 'lost')))).output, first.output);
@@ -297,7 +322,7 @@ t.test('an output is rewritten in place if no file can be created beside it', as
   api.isMended = true;
   const { exitCode, lines } = await run(payment('bad', 'in-place'), { out, retry: true });
   t.same([exitCode, lines().map(({ state }) => state)], [0, ['succeeded']]);
-  t.match(await run('id,say\n1,a\n', { out }), { exitCode: 0, output: /^id,say,state/ });
+  t.match(await run('id,say\n1,a\n', { out }), strictly({ exitCode: 0, output: /^id,say,state/ }));
 });
 
 t.test('items from an open pipe are sent and answered, and a second run sends nothing', async (t) => {
@@ -317,10 +342,10 @@ t.test('items from an open pipe are sent and answered, and a second run sends no
       await producer.close();
     });
     const { exitCode, result } = await running;
-    t.match({ exitCode, last: result.at(-1) }, { exitCode: 1, last });
+    t.match({ exitCode, last: result.at(-1) }, strictly({ exitCode: 1, last: containing(last) }));
     t.equal((await answers()).length, 4);
   }
-  t.match(await answers(), [/"number":2/]);
+  t.match((await answers())[0], /"number":2/);
   t.equal(api.calls.length, 4);
 });
 
@@ -337,7 +362,7 @@ t.test('a run from an open pipe goes on after its connection broke', async (t) =
   intake.app.app.server.closeAllConnections();
   await producer.write(payment(1, 'after-break'));
   await producer.close();
-  t.match(await running, { exitCode: 0 });
+  t.match(await running, strictly({ exitCode: 0 }));
   t.same(api.calls, ['POST /c 0', 'POST /c 1']);
 });
 
@@ -353,7 +378,7 @@ for (const [kind, file, options] of filesForAccounts) {
     const outputs: string[] = [];
     for (const account of accounts) {
       const { exitCode, last, output } = await run(file, account);
-      t.match({ exitCode, last }, { exitCode: 0, last: 'sent 1 call;' });
+      t.match({ exitCode, last }, strictly({ exitCode: 0, last: containing('sent 1 call;') }));
       outputs.push(output);
     }
     for (const [at, account] of accounts.entries()) t.equal((await run(file, account)).output, outputs[at]);
@@ -369,7 +394,7 @@ t.test('a batch line that an earlier release sent for one partition key is sent 
   const file = jsonLines(batchLine('a', 'for A'));
   for (const account of [{ partitionKey: 'A' }, {}]) t.equal((await run(file, account)).exitCode, 0);
   t.equal(api.calls.length, 1);
-  t.match(await run(file, { partitionKey: 'B' }), { exitCode: 0, last: 'sent 1 call;' });
+  t.match(await run(file, { partitionKey: 'B' }), strictly({ exitCode: 0, last: containing('sent 1 call;') }));
 });
 
 t.test('batch lines that an earlier release sent under keys without an upstream are not sent again', async (t) => {
@@ -379,7 +404,7 @@ t.test('batch lines that an earlier release sent under keys without an upstream 
   const file = jsonLines(batchLine('a', 'before'), batchLine('b', 'after'));
   for (const _round of [1, 2]) t.equal((await run(file, { format: 'openai' })).exitCode, 0);
   t.equal(api.calls.length, 2);
-  t.match(await run(file, { upstream: second.name }), { exitCode: 0, last: 'sent 2 calls' });
+  t.match(await run(file, { upstream: second.name }), strictly({ exitCode: 0, last: containing('sent 2 calls') }));
 });
 
 t.test('options that do not fit are refused before anything is sent', async (t) => {
@@ -422,7 +447,10 @@ t.test('a result table as the next input does not repeat its POSTs, but can go t
   const { output } = await run('id,say\n1,a\n2,bad\n');
   await run(output.replace('bad', 'b'));
   t.same(api.calls.slice(2), ['POST /c {"id":"2","say":"b"}']);
-  t.match(await run(output.replace(/2,bad.*\n/, ''), { path: '/other' }), { exitCode: 0, last: 'sent 1 call;' });
+  t.match(
+    await run(output.replace(/2,bad.*\n/, ''), { path: '/other' }),
+    strictly({ exitCode: 0, last: containing('sent 1 call;') }),
+  );
 });
 
 t.test('a --key-column that is added or forgotten repeats POSTs only with --again', async (t) => {
@@ -433,8 +461,8 @@ t.test('a --key-column that is added or forgotten repeats POSTs only with --agai
   await run(two, { keyColumn: 'id' });
   await t.rejects(run(two), /row 2 was sent before, with --key-column "id"/);
   t.equal(api.calls.length, 2);
-  t.match(await run(two, { again: true }), { exitCode: 0, last: 'sent 1 call;' });
-  t.match(await run(two), { exitCode: 0, last: 'sent nothing' });
+  t.match(await run(two, { again: true }), strictly({ exitCode: 0, last: containing('sent 1 call;') }));
+  t.match(await run(two), strictly({ exitCode: 0, last: containing('sent nothing') }));
 });
 
 t.test('an --add that no answer has, and an --out with the name of another format, are pointed out', async (t) => {
@@ -475,10 +503,16 @@ t.test('a corrected header goes out with the rows that are retried, and sends no
   await run(table, { header: ['X-Wrong: {id}'] });
   api.isMended = true;
   const header = ['X-Tenant: t-{id}'];
-  t.match(await run(table, { header }), { last: 'sent nothing' });
-  t.match(said.join('\n'), 'another --header count as conflicts: 3');
-  t.match(await run(table, { header, retry: true }), { output: '2,bad,succeeded', last: 'sent 1 call;' });
-  t.match(await run(table, { header, retryHeld: true }), { output: '3,lost,succeeded', last: 'sent 1 call;' });
+  t.match(await run(table, { header }), strictly({ last: containing('sent nothing') }));
+  t.match(said.join('\n'), containing('another --header count as conflicts: 3'));
+  t.match(
+    await run(table, { header, retry: true }),
+    strictly({ output: containing('2,bad,succeeded'), last: containing('sent 1 call;') }),
+  );
+  t.match(
+    await run(table, { header, retryHeld: true }),
+    strictly({ output: containing('3,lost,succeeded'), last: containing('sent 1 call;') }),
+  );
   t.same(api.tenants, ['t-2', 't-3']);
   t.equal(api.calls.length, 5);
 });
@@ -496,6 +530,6 @@ t.test('rows that still wait are sent once, with the header of the newest run', 
     await running;
   }
   await intake.putUpstream(api.name, { ...api.definition, paused: false });
-  t.match(await run(table, { header: ['X-Tenant: new'] }), { exitCode: 0 });
+  t.match(await run(table, { header: ['X-Tenant: new'] }), strictly({ exitCode: 0 }));
   t.same(api.tenants, ['new', 'new']);
 });

@@ -11,6 +11,7 @@ import { type SettleRow, settleJobs } from '../../src/engine/settle-jobs.ts';
 import { heldUnknown, newWorker, settleRow } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 import { defaults, useIntake } from '../support/intake.ts';
+import { containing } from '../support/patterns.ts';
 
 async function setup(t: Test, count: number) {
   const intake = await useIntake(t);
@@ -100,7 +101,7 @@ t.test('a replayed rejection points to --key', async (t) => {
   t.equal((await run({ upstream: 'unknown' })).exitCode, 1);
   t.notMatch(said.join(), '--key NEW');
   await run({ upstream: 'unknown' });
-  t.match(said.join(), '--key NEW');
+  t.match(said.join(), containing('--key NEW'));
 });
 
 t.test('an output with other content is refused and stays as it is', async (t) => {
@@ -117,7 +118,7 @@ t.test('a new answer replaces only the failure with its own id, also a failure w
   const success = lineOf('own', 'succeeded');
   for (const form of [plainForm, openaiForm]) {
     const [own, other] = ['own', 'other'].map((job) => form.write(lineOf(job, 'failed')));
-    t.match(own, '"body":{"a":1,"cursor":2}');
+    t.match(own, containing('"body":{"a":1,"cursor":2}'));
     for (const end of ['', '\n', `\n${own!.slice(0, 20)}`, `\n${form.write(success)}\n`]) {
       await writeFile(out, `${own}\n${other}${end}`);
       const file = await AnswerFile.open(out, form, 1);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { builtFile } from '../support/built.ts';
 import { createTestDatabase } from '../support/database.ts';
+import { containing } from '../support/patterns.ts';
 import { type Ended, startNode } from '../support/program.ts';
 import { longLease, startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
@@ -14,7 +15,7 @@ const asTerminal = '--import=data:text/javascript,process.stdout.isTTY=true';
 
 function assertText(t: Test, { stdout, stderr }: Ended, name: string): void {
   const output = stdout + stderr;
-  t.match(output, forged, `${name}: shows the text`);
+  t.match(output, containing(forged), `${name}: shows the text`);
   t.notMatch(output.replaceAll('\n', ''), /[\p{Cc}\u202e\u2028]/u, `${name}: no control character`);
   t.notMatch(output, new RegExp(`^(sluice: )?${forged}`, 'm'), `${name}: no forged line`);
 }
@@ -54,12 +55,12 @@ t.test('answers are text on a terminal and exact in a pipe', async (t) => {
   ];
   assertText(t, await sluice(t, ['failures', batchId, '--url', url]), 'failures');
   assertText(t, await sluice(t, table, [asTerminal]), 'a table');
-  t.match((await sluice(t, table)).stdout, hostile, 'a table in a pipe');
+  t.match((await sluice(t, table)).stdout, containing(hostile), 'a table in a pipe');
   t.match((await sluice(t, [...table, '--excel'])).stdout, /^\ufeffmessage\r\n/, 'a table for Excel in a pipe');
   assertText(t, await sluice(t, [...table, '--excel'], [asTerminal]), 'a table for Excel');
   const [shown, piped] = [await sluice(t, lines, [asTerminal]), await sluice(t, lines)];
   assertText(t, shown, 'lines');
-  t.match(piped.stdout, '\u009b2J\u202e', 'lines in a pipe');
+  t.match(piped.stdout, containing('\u009b2J\u202e'), 'lines in a pipe');
   const parsed = ({ stdout }: Ended) =>
     stdout
       .trimEnd()

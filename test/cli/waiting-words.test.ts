@@ -12,6 +12,7 @@ import { settleJobs } from '../../src/engine/settle-jobs.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { newWorker, settleRow, throttledFor } from '../support/claims.ts';
 import { defaults, useIntake } from '../support/intake.ts';
+import { strictly } from '../support/patterns.ts';
 
 t.test('when a daily quota is spent, run says so on stderr and in the waiting rows', async (t) => {
   const { app, database } = await useIntake(t);
@@ -41,7 +42,7 @@ t.test('when a daily quota is spent, run says so on stderr and in the waiting ro
   await running;
   const words = /api is cooling until .*429.*Daily quota exceeded/;
   t.equal(said.filter((line) => words.test(line)).length, 1);
-  t.match((await readFile(out, 'utf8')).split('\n')[2], words);
+  t.match((await readFile(out, 'utf8')).split('\n')[2], strictly(words));
 });
 
 function setup() {

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { type ClientOptions, SluiceClient, SluiceConnectionError, SluiceError } from '../../src/client/index.ts';
 import { type Intake, useIntake } from '../support/intake.ts';
+import { strictly } from '../support/patterns.ts';
 
 const item = { upstream: 'api', path: '/charges' } as const;
 
@@ -99,7 +100,7 @@ t.test('a refusal is an error with all that was said', async (t) => {
   const { client } = await useClient(t);
   const error = await client.submitBatch('{"items": 1}').catch((error: unknown) => error);
   t.type(error, SluiceError);
-  t.match(error, { status: 400, code: 'invalid_request', problem: { errors: [{ pointer: '/items' }] } });
+  t.match(error, strictly({ status: 400, code: 'invalid_request', problem: { errors: [{ pointer: '/items' }] } }));
   t.match((error as Error).message, /^POST \/v1\/batches was answered 400: /);
 });
 
@@ -227,7 +228,7 @@ t.test('the path of a proxy stays before the paths of the API', async (t) => {
 t.test('a dry run stores nothing; keys are made, listed and taken back', async (t) => {
   const { client, intake } = await useClient(t);
   const dry = await client.dryRun({ items: [{ ...item, idempotency_key: 'a' }] });
-  t.match(dry, { dry_run: true, batch_id: null, counts: { accepted: 1 } });
+  t.match(dry, strictly({ dry_run: true, batch_id: null, counts: { accepted: 1 } }));
   t.equal(await intake.count('batches'), 0);
   const { id, key } = await client.admin.apiKeys.create({ name: 'shop', scopes: ['submit'] });
   const shop = new SluiceClient({ baseUrl: client.baseUrl, apiKey: key });
@@ -236,7 +237,7 @@ t.test('a dry run stores nothing; keys are made, listed and taken back', async (
   const ids: string[] = [];
   for await (const each of client.admin.apiKeys.list()) ids.push(each.id);
   t.same(ids, [id]);
-  t.match(await client.admin.apiKeys.get(id), { id, name: 'shop', scopes: ['submit'] });
+  t.match(await client.admin.apiKeys.get(id), strictly({ id, name: 'shop', scopes: ['submit'] }));
   await client.admin.apiKeys.delete(id);
   await t.rejects(shop.getBatch('x'), { name: 'SluiceError', status: 401, code: 'unauthorized' });
 });

@@ -5,6 +5,7 @@ import { connect, createServer } from 'node:net';
 import t, { type Test } from 'tap';
 import { type LineVerdict, SluiceClient } from '../../src/client/index.ts';
 import { useIntake } from '../support/intake.ts';
+import { strictly } from '../support/patterns.ts';
 
 const defaults = { upstream: 'api', path: '/charges' } as const;
 const lineOf = (n: number) => ({ idempotency_key: `k-${n}`, body: { n } });
@@ -76,14 +77,14 @@ t.test('verdicts come while lines still go out', async (t) => {
     [2, 'conflict', 'idempotency_key_reused'],
     [3, 'rejected', 'malformed_json'],
   ]);
-  t.match(submission.summary, { batch_id: submission.batchId, counts: { total: 4, accepted: 2 } });
+  t.match(submission.summary, strictly({ batch_id: submission.batchId, counts: { total: 4, accepted: 2 } }));
 });
 
 t.test('defaults stand for what lines leave out; one that there is not is refused by the service', async (t) => {
   const { client, intake } = await useClient(t);
   const submission = client.submitLines([lineOf(0)], { defaults });
   t.equal(await intake.count('batches'), 0, 'nothing is sent before it is read');
-  t.match(await submission.end(), { counts: { total: 1, accepted: 1 } });
+  t.match(await submission.end(), strictly({ counts: { total: 1, accepted: 1 } }));
   const wrong = client.submitLines([lineOf(1)], { defaults: { upstreem: 'api' } as never });
   await t.rejects(wrong.end(), { name: 'SluiceError', message: /upstreem/ });
 });
@@ -102,7 +103,7 @@ t.test('a connection that breaks twice: one batch, each verdict once, nothing do
     Array.from({ length: count }, (_, n) => n),
   );
   t.ok(verdicts.every(({ verdict }) => verdict === 'accepted'));
-  t.match(submission.summary, { status: 'processing', counts: { total: count, accepted: count } });
+  t.match(submission.summary, strictly({ status: 'processing', counts: { total: count, accepted: count } }));
   t.same([await intake.count('batches'), await intake.count('idempotency_keys')], [1, count]);
 });
 

@@ -5,6 +5,7 @@ import { findRoute } from '../../src/db/route.ts';
 import { inTransaction } from '../../src/db/transaction.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { createTestDatabase } from '../support/database.ts';
+import { strictly } from '../support/patterns.ts';
 import { startTlsProxy } from '../support/tls-proxy.ts';
 
 const logger = createLogger('silent');
@@ -42,7 +43,7 @@ t.test('sslmode means what it means in libpq', async (t) => {
     ['localhost', 'sslmode=verify-full&sslrootcert=system', /certificate/],
   ] as const) {
     const before = encrypted();
-    t.match(await outcomeOf(through(host, parameters)), outcome, `${host} ${parameters}`);
+    t.match(await outcomeOf(through(host, parameters)), strictly(outcome), `${host} ${parameters}`);
     if (outcome.test('ok')) t.equal(encrypted(), before + 1, 'encrypted');
   }
   t.match(await outcomeOf(`${connectionString}?sslmode=require`), /does not support SSL/, 'a server without TLS');

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { completeDatabaseUrl, readDatabaseUrl } from '../../src/db/database-url.ts';
+import { strictly } from '../support/patterns.ts';
 
 t.test('URLs that libpq accepts', async (t) => {
   const usual = { name: 'db', port: 5432 };
@@ -36,7 +37,7 @@ t.test('URLs that libpq accepts', async (t) => {
       },
     ],
   ];
-  for (const [url, target] of cases) t.match(readDatabaseUrl(url), target, url);
+  for (const [url, target] of cases) t.match(readDatabaseUrl(url), strictly(target), url);
 });
 
 t.test('URLs that libpq refuses, or that Sluice would not follow', async (t) => {
@@ -56,7 +57,7 @@ t.test('variables stand in for what the URL leaves out, and for nothing else', a
   const environment = { PGHOST: 'other', PGUSER: 'me', PGPASSWORD: 'a&b', PGSSLMODE: 'disable', PGAPPNAME: '' };
   const { hosts, parameters } = readDatabaseUrl(completeDatabaseUrl('postgresql://db/jobs', environment));
   t.same(hosts, [{ name: 'db', port: 5432 }]);
-  t.match(parameters, { user: 'me', password: 'a&b', sslmode: 'disable', application_name: undefined });
+  t.match(parameters, strictly({ user: 'me', password: 'a&b', sslmode: 'disable', application_name: undefined }));
   t.equal(completeDatabaseUrl('postgresql://db/jobs', {}), 'postgresql://db/jobs');
   t.throws(() => completeDatabaseUrl('postgresql://db', { PGSSLMODE: 'yes' }), { message: /sslmode/ });
 });

@@ -6,6 +6,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 import { startTcpProxy } from '../support/tcp-proxy.ts';
 
 const logger = createLogger('silent');
@@ -58,7 +59,7 @@ t.test('a query that is wrong is no unavailable database, and the client is kept
   const { database, pidOf } = await setup(t);
   const before = await pidOf();
   const error = await database.query('SELECT no_such_column').catch((error: unknown) => error);
-  t.match(error, { code: '42703' });
+  t.match(error, strictly({ code: '42703' }));
   t.equal(asUnavailable(error), undefined);
   t.equal(await pidOf(), before);
 });
@@ -92,7 +93,7 @@ t.test('a client that met a read-only server is not used again', async (t) => {
   const write = `UPDATE sluice.definition_version SET version = version`;
   const error = await database.query(write).catch((error: unknown) => error);
   t.type(error, DatabaseUnavailableError);
-  t.match(error, { cause: { code: '25006' } });
+  t.match(error, strictly({ cause: { code: '25006' } }));
   t.not(await pidOf(), before, 'as after a fail-over: another connection');
   t.same(await database.query(write), []);
 });

@@ -14,6 +14,7 @@ import { createLogger, type Logger } from '../../src/system/logger.ts';
 import { builtFile } from '../support/built.ts';
 import { createEmptyDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 
 const logger = createLogger('silent');
@@ -90,9 +91,10 @@ t.test('five that start at once on an empty database all end well, and each migr
     const [before] = await rows<{ version: string }>('SELECT version FROM sluice.definition_version');
     await rows('DELETE FROM sluice.queues');
     await Promise.all([migrate(connectionString, logger), migrate(connectionString, logger)]);
-    t.match(await rows('SELECT name, definition, revision FROM sluice.queues'), [
-      { name: 'default', definition: { paused: false, ordering: 'none' }, revision: -1 },
-    ]);
+    t.match(
+      await rows('SELECT name, definition, revision FROM sluice.queues'),
+      strictly([{ name: 'default', definition: { paused: false, ordering: 'none' }, revision: -1 }]),
+    );
     t.same(await rows('SELECT version FROM sluice.definition_version'), [
       { version: String(Number(before!.version) + 1) },
     ]);
@@ -193,7 +195,7 @@ t.test('behind a backup, a migration names the backup and requests no lock until
   });
   t.same(requests, [], 'replicas would queue behind a request');
   const { processID: pid } = client as unknown as { processID: number };
-  t.match(lines, [{ waits_for: [{ pid, application: 'pg_dump', table: 'sluice.jobs' }] }]);
+  t.match(lines, strictly([{ waits_for: [{ pid, application: 'pg_dump', table: 'sluice.jobs' }] }]));
   await rows('COMMIT');
   await migrated;
   t.same(await rows('SELECT count(*)::int AS n FROM sluice_migrations.__drizzle_migrations'), [{ n: 2 }]);
@@ -295,9 +297,10 @@ t.test('the functions of another version stay as they are', async (t) => {
   await migrate(connectionString, logger);
   await rows(`ALTER SCHEMA ${fn} RENAME TO sluice_fn_older`);
   await migrate(connectionString, logger);
-  t.match(await rows(`SELECT ${fn}.clock_us() > 0 AS mine, sluice_fn_older.clock_us() > 0 AS older`), [
-    { mine: true, older: true },
-  ]);
+  t.match(
+    await rows(`SELECT ${fn}.clock_us() > 0 AS mine, sluice_fn_older.clock_us() > 0 AS older`),
+    strictly([{ mine: true, older: true }]),
+  );
 });
 
 t.test(

@@ -8,6 +8,7 @@ import { pauses, queues } from '../../src/db/schema.ts';
 import { inTransaction } from '../../src/db/transaction.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { createTestDatabase } from '../support/database.ts';
+import { strictly } from '../support/patterns.ts';
 
 t.test("a refused statement throws the driver's error, without the parameters", async (t) => {
   const { database } = await createTestDatabase(t, { max: 1 });
@@ -19,7 +20,7 @@ t.test("a refused statement throws the driver's error, without the parameters", 
   ]) {
     const error = await write().catch((thrown: unknown) => thrown);
     t.type(error, pg.DatabaseError);
-    t.match(error, { code: '23505' });
+    t.match(error, strictly({ code: '23505' }));
     t.notMatch(inspect(error), 'a secret');
   }
 });

@@ -7,6 +7,7 @@ import { inTransaction } from '../../src/db/transaction.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { useClaims } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 import { useUpstream } from '../support/upstream.ts';
 import { startWorker } from '../support/worker.ts';
 
@@ -33,7 +34,7 @@ t.test('when a newer version takes over the database, a worker claims nothing mo
   await store.addJobs({ count: 1 });
   worker.wake();
   await eventually('it knows', () => worker.issues().length > 0);
-  t.match(worker.issues(), [{ code: 'claims_stopped', message: /newer version/ }]);
+  t.match(worker.issues(), strictly([{ code: 'claims_stopped', message: /newer version/ }]));
   t.equal(upstream.log.requests.length, calls);
   await t.rejects(migrate(store.connectionString, createLogger('silent')), {
     name: 'OutdatedError',

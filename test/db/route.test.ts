@@ -5,6 +5,7 @@ import { reserveForRun } from '../../src/db/database-of-runs.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
 import { listen } from '../support/listen.ts';
+import { containing } from '../support/patterns.ts';
 import { startService } from '../support/service.ts';
 
 const passedOn = new Set(['user', 'database', 'application_name', 'options']);
@@ -59,7 +60,7 @@ t.test('behind the proxy, a service works with German dates, and listens', async
   await client.putUpstream('api', 'http://127.0.0.1:1');
   const runAt = '2999-02-01T03:04:05.000Z';
   const { items } = await client.submit('api', [{ idempotency_key: 'later', path: '/', run_at: runAt }]);
-  t.match(JSON.stringify(await client.job(items[0]!.job_id!)), runAt);
+  t.match(JSON.stringify(await client.job(items[0]!.job_id!)), containing(runAt));
   await eventually('a session that listens', async () => {
     const sessions = await database.query(
       `select from pg_stat_activity where datname = current_database() and application_name = 'sluice listen'`,

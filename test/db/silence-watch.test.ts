@@ -8,6 +8,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 import { startTcpProxy } from '../support/tcp-proxy.ts';
 
 const logger = createLogger('silent');
@@ -66,7 +67,7 @@ t.test('connections that do not answer', async (t) => {
       t.equal(proxy.forget('sluice migrate'), 1);
       await locker.end();
       await migrated;
-      t.match(failure, fellSilent);
+      t.match(failure, strictly(fellSilent));
     },
   );
 

@@ -11,6 +11,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../src/config.ts';
 import { counters, gauges, histograms } from '../../src/system/metrics.ts';
 import { readDocument, section } from '../support/documents.ts';
+import { containing, strictly } from '../support/patterns.ts';
 
 t.setTimeout(300_000);
 
@@ -63,7 +64,7 @@ t.test('alerts and panels ask for metrics that exist', async (t) => {
   for (const { alert, expr, annotations } of rules) {
     t.same(strangers(expr), [], alert);
     t.equal(annotations.runbook, `docs/reference/operations.md#${alert.toLowerCase()}`);
-    t.match(headings, `### ${alert.toLowerCase()}\n`, `${alert} is explained`);
+    t.match(headings, containing(`### ${alert.toLowerCase()}\n`), `${alert} is explained`);
   }
   const { panels } = JSON.parse(read('deploy/grafana/dashboard.json'));
   const targets = panels.flatMap((panel: { targets?: Array<{ expr: string }> }) => panel.targets ?? []);
@@ -73,8 +74,8 @@ t.test('alerts and panels ask for metrics that exist', async (t) => {
 
 t.test('each alert fires in its incident', async (t) => {
   const run = (...args: string[]) => execFileSync('promtool', args, { cwd: `${root}deploy`, encoding: 'utf8' });
-  t.match(run('test', 'rules', 'alerts.test.yml'), 'SUCCESS');
-  t.match(run('check', 'config', '--syntax-only', 'prometheus.yml'), 'SUCCESS');
+  t.match(run('test', 'rules', 'alerts.test.yml'), containing('SUCCESS'));
+  t.match(run('check', 'config', '--syntax-only', 'prometheus.yml'), containing('SUCCESS'));
 });
 
 t.test('HAProxy accepts the configuration for cells', async (t) => {
@@ -116,7 +117,7 @@ t.test('docker-compose.yml names files that exist and variables that the service
     ),
   );
   const config = loadConfig({ ...environment, HOST: '0.0.0.0' });
-  t.match(config, { databaseUrl: 'postgresql://sluice:abc123@postgres:5432/sluice', warnings: [] });
+  t.match(config, strictly({ databaseUrl: 'postgresql://sluice:abc123@postgres:5432/sluice', warnings: [] }));
 });
 
 t.test('the Dockerfile copies what the build context has, and runs as a numeric user', async (t) => {
@@ -190,11 +191,11 @@ t.test('the Kubernetes resources fit each other, the image and the service', asy
       ofKind('PodDisruptionBudget').filter((budget) => budget.metadata.name === metadata.name)[0].spec.selector,
       spec.selector,
     );
-    t.match(labelled.labels, monitor.spec.selector.matchLabels);
+    t.match(labelled.labels, strictly(monitor.spec.selector.matchLabels));
     t.equal(labelled.labels[monitor.spec.jobLabel], yaml('deploy/prometheus.yml').scrape_configs[0].job_name);
     t.equal(container.image, kustomization.images[0].name);
-    t.match(image, `USER ${pod.securityContext.runAsUser}:${pod.securityContext.runAsGroup}\n`);
-    t.match(image, ` PORT=${container.ports[0].containerPort}\n`);
+    t.match(image, containing(`USER ${pod.securityContext.runAsUser}:${pod.securityContext.runAsGroup}\n`));
+    t.match(image, containing(` PORT=${container.ports[0].containerPort}\n`));
     const { startupProbe, livenessProbe, readinessProbe } = container;
     t.same(
       [startupProbe, livenessProbe, readinessProbe].map((probe) => probe.httpGet),
@@ -216,7 +217,7 @@ t.test('the Kubernetes resources fit each other, the image and the service', asy
       ...container.env.map(({ name, value }: { name: string; value: string }) => [name, value]),
     ]);
     const config = loadConfig({ ...environment, HOST: '0.0.0.0' });
-    t.match(config, { databaseUrl: /@postgres-rw/, adminKey: /^k+$/, warnings: [] });
+    t.match(config, strictly({ databaseUrl: /@postgres-rw/, adminKey: /^k+$/, warnings: [] }));
     t.equal([...config.roles].join(), roles[metadata.name]);
     t.ok(config.leaseSeconds > 30, 'longer than a failover');
 
@@ -234,7 +235,7 @@ t.test('the Kubernetes resources fit each other, the image and the service', asy
     ofKind('Service').map(({ spec }) => [spec.selector, spec.ports[0].targetPort]),
     [api, live].map(({ metadata, spec }) => [metadata.labels, spec.template.spec.containers[0].ports[0].name]),
   );
-  t.match(autoscaler.spec.scaleTargetRef, { kind: worker.kind, name: worker.metadata.name });
+  t.match(autoscaler.spec.scaleTargetRef, strictly({ kind: worker.kind, name: worker.metadata.name }));
   t.notOk('replicas' in worker.spec, 'an update does not undo the autoscaler');
 });
 

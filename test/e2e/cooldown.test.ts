@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { numberedItems } from '../support/client.ts';
 import { addUpstream, assertOneEffectEach, startFleet } from '../support/fleet.ts';
+import { strictly } from '../support/patterns.ts';
 import type { ArrivedRequest } from '../support/upstream.ts';
 
 const retryAfterMs = 2000;
@@ -73,7 +74,7 @@ t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
       );
     const [a, b] = [await submit('a'), await submit('b')];
     await client.waitForBatch(b.batch_id, 20_000);
-    t.match(await client.batch(a.batch_id), { jobs: { ready: 5 } }, 'partition a waits');
+    t.match(await client.batch(a.batch_id), strictly({ jobs: { ready: 5 } }), 'partition a waits');
     t.equal(await upstream.count(), 1 + 5);
   });
 
@@ -105,6 +106,10 @@ t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
     const elsewhere = await client.submit('beside', [{ idempotency_key: 'elsewhere' }]);
     await client.waitForBatch(elsewhere.batch_id, 10_000);
     const status = await client.batch(next.batch_id);
-    t.match(status, { jobs: { ready: 1 } }, 'a job that came later waits too, while another upstream is served');
+    t.match(
+      status,
+      strictly({ jobs: { ready: 1 } }),
+      'a job that came later waits too, while another upstream is served',
+    );
   });
 });

@@ -6,6 +6,7 @@ import t, { type Test } from 'tap';
 import type { Exit } from '../../src/cli/demo/replica.ts';
 import { builtFile } from '../support/built.ts';
 import { createEmptyDatabase, serverOfThisRun } from '../support/database.ts';
+import { containing } from '../support/patterns.ts';
 import { inherited } from '../support/program.ts';
 
 /** `sluice demo` as a process group of its own, with a folder for temporary files of its own, to see what it leaves behind. */
@@ -51,7 +52,7 @@ t.test(
     const demo = await startDemo(t, ['--items', '60', '--limit', '30', '--replicas', '2']);
     t.same(await demo.exited, { code: 0, signal: null });
     const output = demo.output();
-    for (const verdict of ['accepted', 'duplicate', 'conflict', 'rejected']) t.match(output, verdict);
+    for (const verdict of ['accepted', 'duplicate', 'conflict', 'rejected']) t.match(output, containing(verdict));
     t.match(output, /60 of 60 items accepted/);
     t.match(output, /60\/60/, 'progress to the end');
     t.match(output, /ok {3}most starts in any 1000 ms +\d+ +of 30 allowed/);

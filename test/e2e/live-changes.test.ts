@@ -5,6 +5,7 @@
 import t from 'tap';
 import { numberedItems } from '../support/client.ts';
 import { addUpstream, startFleet, waitForLog } from '../support/fleet.ts';
+import { strictly } from '../support/patterns.ts';
 import { crash, startService } from '../support/service.ts';
 import type { UpstreamProcess } from '../support/upstream.ts';
 
@@ -41,7 +42,7 @@ t.test('limit 0 holds, a raise is used at once, a lowering stops at once; all of
   await putLimit(5, services[1]!.client);
   t.ok(await stays(upstream, 40), 'lowered under what is used: nothing starts');
   const window = await client.call<{ remaining: number; state: string }>('GET', '/admin/rate-windows/changed');
-  t.match(window, { remaining: 0, state: 'exhausted' });
+  t.match(window, strictly({ remaining: 0, state: 'exhausted' }));
 
   await putLimit(100);
   await waitForLog(upstream, ({ requests }) => requests.length >= 100);

@@ -5,6 +5,7 @@
 import t from 'tap';
 import type { Job } from '../support/client.ts';
 import { createTestDatabase } from '../support/database.ts';
+import { strictly } from '../support/patterns.ts';
 import { longLease, startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
 
@@ -129,7 +130,7 @@ t.test('secrets of upstreams, items and keys stay where they belong', async (t) 
   const [first] = upstream.log.requests;
   t.match(
     first?.headers,
-    { authorization: `Bearer ${upstreamSecrets[0]}`, cookie: itemSecrets[2] },
+    strictly({ authorization: `Bearer ${upstreamSecrets[0]}`, cookie: itemSecrets[2] }),
     'the control: they were sent',
   );
 

@@ -8,6 +8,7 @@ import { createTestApp } from '../support/app.ts';
 import { jobIds } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
 import { useIntake } from '../support/intake.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 import { stopLaneOf } from '../support/stops.ts';
 import { useUpstream } from '../support/upstream.ts';
@@ -46,7 +47,7 @@ t.test('a file is submitted and followed; the same command again is the same bat
   const again = await run('submit', path, '--upstream', 'api', '--json').ended;
   t.equal(again.code, 0);
   const result = JSON.parse(again.stdout) as { batch_id: string; replayed: number };
-  t.match(result, { replayed: 50, counts: { total: 50, accepted: 50 }, status: 'completed', exit_code: 0 });
+  t.match(result, strictly({ replayed: 50, counts: { total: 50, accepted: 50 }, status: 'completed', exit_code: 0 }));
   t.equal(await intake.count('batches'), 1);
   const watched = await run('watch', result.batch_id).ended;
   t.same([watched.code, watched.stdout], [0, `batch ${result.batch_id} completed: 50 succeeded\n`]);
@@ -59,10 +60,16 @@ t.test('a table is submitted with its templates, and a dry run before it stores 
   const args = ['submit', table, '--upstream', 'api', '--method', 'PUT', '--path', '/c/{id}', '--body', `@${body}`];
   args.push('--header', 'X-Token: t-{id}');
   const dry = await run(...args, '--dry-run').ended;
-  t.match(dry, { code: 0, stdout: 'row 2: PUT /c/007 (upstream api)\n  x-token: ***\n  {"amount":1234.50}\n' });
+  t.match(
+    dry,
+    strictly({
+      code: 0,
+      stdout: containing('row 2: PUT /c/007 (upstream api)\n  x-token: ***\n  {"amount":1234.50}\n'),
+    }),
+  );
   t.match(dry.stdout, /2 calls; .* Nothing was sent/);
   t.equal(await intake.count('batches'), 0);
-  t.match(await run(...args).ended, { code: 0, stdout: '2 rows: accepted 2,' });
+  t.match(await run(...args).ended, strictly({ code: 0, stdout: containing('2 rows: accepted 2,') }));
   const { items } = (await intake.app.app.inject('/v1/jobs')).json<{ items: Array<{ path: string }> }>();
   t.same(items.map(({ path }) => path).sort(), ['/c/007', '/c/a%2Fb']);
 });
@@ -95,13 +102,16 @@ t.test('failures are shown in the words of the upstream, explained, and retried;
     run('explain', 'k-1').ended,
     run('retry', batchId, '--status', '422', '--dry-run').ended,
   ]);
-  t.match(failures, { code: 1, stdout: /^1 × api answered 422: VAT id/ });
-  t.match(explained, {
-    code: 0,
-    stdout: /^k-1: failed, rejected_by_upstream\n.*\ncall 1 at \S+: rejected, 422 VAT id/,
-  });
-  t.match(counted, { code: 0, stdout: '1 job to retry\n' });
-  t.match(await run('retry', batchId).ended, { code: 0, stdout: /^1 job retried\n/ });
+  t.match(failures, strictly({ code: 1, stdout: /^1 × api answered 422: VAT id/ }));
+  t.match(
+    explained,
+    strictly({
+      code: 0,
+      stdout: /^k-1: failed, rejected_by_upstream\n.*\ncall 1 at \S+: rejected, 422 VAT id/,
+    }),
+  );
+  t.match(counted, strictly({ code: 0, stdout: '1 job to retry\n' }));
+  t.match(await run('retry', batchId).ended, strictly({ code: 0, stdout: /^1 job retried\n/ }));
   await eventually('the second call', async () => (await intake.count('attempts')) === 3);
 });
 
@@ -124,7 +134,7 @@ t.test('a stopped lane is told with what to do, and has its own exit code, once 
 
   const unread = run('answers', /\/v1\/batches\/(\S+)\/resume/.exec(stdout)![1]!, '--follow');
   unread.child.stdout!.destroy();
-  t.match(await unread.ended, { code: 141, stderr: '' }, 'a reader that closes the pipe ends the command');
+  t.match(await unread.ended, strictly({ code: 141, stderr: '' }), 'a reader that closes the pipe ends the command');
 });
 
 t.test('an interrupted submission says how to go on, and goes on', async (t) => {
@@ -144,7 +154,7 @@ t.test('an interrupted submission says how to go on, and goes on', async (t) => 
   t.match(stderr, /batch \S+ is incomplete\. To continue with -, pipe the same lines again with --key 'night-1'/);
   const path = await file('a.ndjson', start + lineOf(2));
   const rest = await run('submit', path, '--upstream', 'api', '--key', 'night-1', '--json').ended;
-  t.match(JSON.parse(rest.stdout), { replayed: 3, counts: { accepted: 3 }, status: 'processing' });
+  t.match(JSON.parse(rest.stdout), strictly({ replayed: 3, counts: { accepted: 3 }, status: 'processing' }));
   t.equal(await intake.count('batches'), 1);
   const other = await file('b.ndjson', lineOf(7));
   const refused = await run('submit', other, '--upstream', 'api', '--key', 'night-1').ended;
@@ -160,17 +170,20 @@ t.test(
     const path = await file('a.ndjson', lineOf(0) + later(1) + later(2) + later(3));
     const submit = (...more: string[]) => run('submit', path, '--upstream', 'api', ...more).ended;
     const first = await submit();
-    t.match(first, { code: 1, stdout: /accepted 1, duplicate 0, conflict 0, rejected 3\n/ });
+    t.match(first, strictly({ code: 1, stdout: /accepted 1, duplicate 0, conflict 0, rejected 3\n/ }));
     t.match(first.stderr, /^line 2 \(k-1\) rejected: unknown_upstream: upstream: .*\n… and 2 more lines alike\n/);
     t.notMatch(first.stderr, /first submission/);
     await intake.putUpstream('later');
     const again = await submit();
-    t.match(again, { code: 1, stdout: /rejected 3\n/ });
+    t.match(again, strictly({ code: 1, stdout: /rejected 3\n/ }));
     t.match(
       again.stderr,
       /^3 of the rejected lines keep their verdicts from the first submission.* pass --key NEW .*duplicate/m,
     );
-    t.match(await submit('--key', 'second'), { code: 0, stdout: /accepted 3, duplicate 1, conflict 0, rejected 0\n/ });
+    t.match(
+      await submit('--key', 'second'),
+      strictly({ code: 0, stdout: /accepted 3, duplicate 1, conflict 0, rejected 0\n/ }),
+    );
   },
 );
 
@@ -194,16 +207,22 @@ t.test(
       submit({ SLUICE_API_KEY: key }, '--wait', '--key', 'one'),
       submit({ SLUICE_API_KEY: key }, '--wait', '--key', 'two', '--json'),
     ]);
-    t.match(none, { code: 4, stdout: '', stderr: /401.*\nsluice: set SLUICE_API_KEY to a key/ });
-    t.match(follows, { code: 4, stdout: /^2 lines: accepted \d, duplicate \d, conflict 0, rejected 0\nbatch / });
+    t.match(none, strictly({ code: 4, stdout: '', stderr: /401.*\nsluice: set SLUICE_API_KEY to a key/ }));
+    t.match(
+      follows,
+      strictly({ code: 4, stdout: /^2 lines: accepted \d, duplicate \d, conflict 0, rejected 0\nbatch / }),
+    );
     t.match(follows.stderr, /every line is stored in batch \S+; only following it \(--wait\) was refused: .* may read/);
     t.notMatch(follows.stderr, /To continue/);
-    t.match(JSON.parse(asJson.stdout), {
-      counts: { total: 2 },
-      status: 'processing',
-      error: { code: 'forbidden' },
-      exit_code: 4,
-    });
+    t.match(
+      JSON.parse(asJson.stdout),
+      strictly({
+        counts: { total: 2 },
+        status: 'processing',
+        error: { code: 'forbidden' },
+        exit_code: 4,
+      }),
+    );
   },
 );
 
@@ -221,9 +240,12 @@ t.test('usage, an unreachable service and an unknown batch have codes of their o
   ]);
   t.equal(wrongOption?.code, 2);
   t.same([noFile?.code, /cannot read \/nowhere/.test(noFile?.stderr ?? '')], [2, true]);
-  t.match(noLines, { code: 2, stdout: '', stderr: /^sluice: .*empty\.ndjson was not sent: it has no lines: .*\n$/ });
-  t.match(isFolder, { code: 2, stdout: '', stderr: /^sluice: cannot read .*: it is a directory\n$/ });
-  t.match(badRow, { code: 2, stdout: '', stderr: /^sluice: .*was not sent: row 3, column "id": / });
+  t.match(
+    noLines,
+    strictly({ code: 2, stdout: '', stderr: /^sluice: .*empty\.ndjson was not sent: it has no lines: .*\n$/ }),
+  );
+  t.match(isFolder, strictly({ code: 2, stdout: '', stderr: /^sluice: cannot read .*: it is a directory\n$/ }));
+  t.match(badRow, strictly({ code: 2, stdout: '', stderr: /^sluice: .*was not sent: row 3, column "id": / }));
   t.equal(await intake.count('batches'), 0, 'nothing of it was sent');
   t.same([unknown?.code, /404/.test(unknown?.stderr ?? '')], [4, true]);
   t.same([away?.code, /no answer from/.test(away?.stderr ?? '')], [3, true]);
@@ -262,7 +284,7 @@ t.test('run writes each answer as it arrives; killed and started again, it sends
   t.equal(found.find(({ index }) => index === 4)?.body.key, 'k-3');
   t.equal(upstream.log.requests.length, 4, 'each call was made once');
   const other = await run('run', path, '--upstream', 'api', '--out', path).ended;
-  t.match(other, { code: 2, stderr: /is not a file of answers/ });
+  t.match(other, strictly({ code: 2, stderr: /is not a file of answers/ }));
 });
 
 t.test("run reads and writes the lines of OpenAI's batches; answers prints a table", async (t) => {
@@ -279,8 +301,8 @@ t.test("run reads and writes the lines of OpenAI's batches; answers prints a tab
   const first = found
     .map((line) => JSON.parse(line) as Record<string, unknown>)
     .find(({ custom_id }) => custom_id === 'a');
-  t.match(first, { response: { status_code: 200, body: { key: /^a#/ } }, error: null });
+  t.match(first, strictly({ response: { status_code: 200, body: { key: /^a#/ } }, error: null }));
   const [batch] = await intake.database.query<{ id: string }>('select id from sluice.batches');
   const table = await run('answers', batch!.id, '--csv', '--fields', 'state,status,/effect').ended;
-  t.match(table, { code: 0, stdout: /^state,status,\/effect\nsucceeded,200,\d\nsucceeded,200,\d\n$/ });
+  t.match(table, strictly({ code: 0, stdout: /^state,status,\/effect\nsucceeded,200,\d\nsucceeded,200,\d\n$/ }));
 });

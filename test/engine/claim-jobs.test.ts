@@ -7,6 +7,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { newWorker, settleRow, useClaims } from '../support/claims.ts';
 import { definitionDependencies } from '../support/definitions.ts';
 import { flushStatistics } from '../support/flush-statistics.ts';
+import { strictly } from '../support/patterns.ts';
 
 const second = 1_000_000;
 
@@ -389,7 +390,7 @@ t.test('a claim waits for nobody who has changed a window: it goes away busy, an
     // As a settle does that gives back a permit; it may go on to a lane that the claim holds.
     await other.query('update sluice.rate_windows set used = used');
     const claim = await Promise.race([store.claim(1), systemClock.sleep(5_000)]);
-    t.match(claim, { busy: true, jobs: [] });
+    t.match(claim, strictly({ busy: true, jobs: [] }));
     await other.query('select 1 from sluice.lanes for no key update');
   });
   t.equal((await store.claim(5)).jobs.length, 2);

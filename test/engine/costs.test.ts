@@ -6,6 +6,7 @@ import { costsOf } from '../../src/engine/items/estimate-cost.ts';
 import { algorithmNames } from '../../src/engine/windows/rate-window.ts';
 import { type Claims, neverLeft, useClaims } from '../support/claims.ts';
 import { createTestDatabase } from '../support/database.ts';
+import { strictly } from '../support/patterns.ts';
 
 const second = 1_000_000;
 
@@ -90,13 +91,13 @@ t.test('an answer that tells the cost corrects the count where the start was cou
     t.equal(jobs.length, 2, algorithm);
     t.same(jobs[0]!.settleFrom, { tokens: ['/usage/total'] });
     await store.settle(jobs.slice(0, 1), { costs: { tokens: 100 } });
-    t.match(await used(store), { tokens: 500 }, 'the unused part is given back');
+    t.match(await used(store), strictly({ tokens: 500 }), 'the unused part is given back');
     const [third] = await store.claimAll(32);
-    t.match(await used(store), { calls: 3, tokens: 900 }, 'and used at once');
+    t.match(await used(store), strictly({ calls: 3, tokens: 900 }), 'and used at once');
     await store.settle([third!], { costs: { tokens: 2_000_000_000 } });
-    t.match(await used(store), { tokens: 2_000_000_500 }, 'more is charged in full');
+    t.match(await used(store), strictly({ tokens: 2_000_000_500 }), 'more is charged in full');
     await store.settle(jobs.slice(1));
-    t.match(await used(store), { tokens: 2_000_000_500 }, 'without an answer about it the estimate stays');
+    t.match(await used(store), strictly({ tokens: 2_000_000_500 }), 'without an answer about it the estimate stays');
   }
 });
 

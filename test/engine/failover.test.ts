@@ -4,6 +4,7 @@ import { fn } from '../../src/db/functions.ts';
 import { noticeRestore } from '../../src/engine/definitions/restored.ts';
 import { createTestApp } from '../support/app.ts';
 import { type Claims, useClaims } from '../support/claims.ts';
+import { strictly } from '../support/patterns.ts';
 
 const second = 1_000_000;
 
@@ -42,7 +43,10 @@ t.test('commits may be lost: limited lanes wait for one period, others go on', a
   await store.promote(false);
   t.same(await claimed(store), nine('free'));
   const { app } = await createTestApp(t, store.database);
-  t.match((await app.inject('/admin/rate-windows/ten')).json(), { state: 'cooling', cooldown: { reason: 'failover' } });
+  t.match(
+    (await app.inject('/admin/rate-windows/ten')).json(),
+    strictly({ state: 'cooling', cooldown: { reason: 'failover' } }),
+  );
 
   await store.setClock(startUs + 60 * second);
   t.same(await claimed(store), []);

@@ -6,6 +6,7 @@ import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { findCallbacks } from '../../src/features/submit/store/callback-rows.ts';
 import { newWorker, useClaims, waitsForALock } from '../support/claims.ts';
 import { useIntake } from '../support/intake.ts';
+import { strictly } from '../support/patterns.ts';
 
 t.test('a job that becomes due does not wait for a large backlog of due jobs', async (t) => {
   const store = await useClaims(t);
@@ -40,9 +41,9 @@ t.test('a claim does not wait for a batch that is replacing jobs', async (t) => 
   const replacing = intake.submit([{ idempotency_key: 'a' }, { idempotency_key: 'b', replaces: 'a' }]);
   await waitsForALock(intake);
   const { jobs } = await claimJobs(database, request).finally(() => locker.end());
-  t.match(jobs, [{ idempotencyKey: 'later' }]);
+  t.match(jobs, strictly([{ idempotencyKey: 'later' }]));
   await replacing;
-  t.match((await claimJobs(database, request)).jobs, [{ idempotencyKey: 'b' }]);
+  t.match((await claimJobs(database, request)).jobs, strictly([{ idempotencyKey: 'b' }]));
 });
 
 t.test('a claim does not wait for an intake that opens the lane of a due job', async (t) => {
@@ -65,5 +66,9 @@ t.test('a claim does not wait for an intake that opens the lane of a due job', a
     jobs.map(({ tenant }) => tenant),
     ['other'],
   );
-  t.match((await store.claim(10)).jobs, [{ tenant: 'slow' }], 'the due job runs, although the intake was rolled back');
+  t.match(
+    (await store.claim(10)).jobs,
+    strictly([{ tenant: 'slow' }]),
+    'the due job runs, although the intake was rolled back',
+  );
 });

@@ -2,6 +2,7 @@
 import t from 'tap';
 import type { SettleRow } from '../../src/engine/settle-jobs.ts';
 import { type Claims, heldUnknown, useClaims } from '../support/claims.ts';
+import { strictly } from '../support/patterns.ts';
 
 const second = 1_000_000;
 const outage = { failures: 3, within_s: 30, max_s: 86_400 };
@@ -55,7 +56,7 @@ t.test('failures of several jobs in a row close the upstream, and spend no attem
   t.same(await cooldowns(store), [], 'two are not enough');
   t.same(await spent(store), { used: 2, charged: 2 });
   await store.settle(jobs.slice(2, 3), exhausted);
-  t.match(await cooldowns(store), [{ partition_key: '', ramp: 1 }]);
+  t.match(await cooldowns(store), strictly([{ partition_key: '', ramp: 1 }]));
   await store.settle(jobs.slice(3, 4), exhausted);
   t.same(await spent(store), { used: 0, charged: 0 });
   t.same(await store.database.query('select state from sluice.done_jobs'), [], 'not even those that had none left');
@@ -151,9 +152,13 @@ t.test('under a limit by partition, a partition that fails alone is closed alone
   await store.settle(of('a').slice(0, 2), failed);
   await store.settle(of('b').slice(0, 1));
   await store.settle(of('a').slice(2, 3), failed);
-  t.match(await cooldowns(store), [{ partition_key: 'a' }]);
+  t.match(await cooldowns(store), strictly([{ partition_key: 'a' }]));
   await store.settle([of('b')[1]!, of('c')[0]!, of('d')[0]!], failed);
-  t.match((await cooldowns(store)).map(({ partition_key }) => partition_key).sort(), ['', 'a'], 'all of them');
+  t.strictSame(
+    (await cooldowns(store)).map(({ partition_key }) => partition_key).sort(),
+    ['', 'a', 'c', 'd'],
+    'the host too',
+  );
 });
 
 t.test('jobs that can never succeed do not keep those behind them waiting, and end', async (t) => {
@@ -184,7 +189,7 @@ t.test('after a failed probe, the last job is the next probe, because bad jobs c
   await store.wait(100);
   await store.settle((await store.claim(10)).jobs, failed);
   await store.wait(100);
-  t.match((await store.claim(10)).jobs, [{ idempotencyKey: 'k500' }]);
+  t.match((await store.claim(10)).jobs, strictly([{ idempotencyKey: 'k500' }]));
 });
 
 t.test('after a failed probe, a job that was never called is the next probe', async (t) => {

@@ -2,6 +2,7 @@
 import t from 'tap';
 import type { SettleRow } from '../../src/engine/settle-jobs.ts';
 import { type Claims, useClaims } from '../support/claims.ts';
+import { strictly } from '../support/patterns.ts';
 
 const unknown: Partial<SettleRow> = {
   next: { kind: 'ready' },
@@ -67,7 +68,7 @@ function reconciliations({ database }: Claims): Promise<unknown[]> {
 t.test('applied ends the job; the question is on record, and is no attempt', async (t) => {
   const store = await askingStore(t);
   const [job] = (await store.claim(1)).jobs;
-  t.match(job, { outcomeUnknown: true, reconcileFailures: 0, epoch: 2, calls: 1, attemptsUsed: 1 });
+  t.match(job, strictly({ outcomeUnknown: true, reconcileFailures: 0, epoch: 2, calls: 1, attemptsUsed: 1 }));
   await store.settle([job!], applied);
   const rows = await store.database.query(
     `select state, reason, evidence, status, calls, attempts_used, throttles, outcome_unknown, first_sent_at is not null as sent
@@ -85,11 +86,15 @@ t.test('absent puts the job back at once, as one that nothing has come of yet', 
   const store = await askingStore(t);
   await store.settle((await store.claim(1)).jobs, absent);
   const [job] = (await store.claim(1)).jobs;
-  t.match(job, { outcomeUnknown: false, firstSentAgeMs: null, reconcileFailures: 0, calls: 1, attemptsUsed: 1 });
+  t.match(
+    job,
+    strictly({ outcomeUnknown: false, firstSentAgeMs: null, reconcileFailures: 0, calls: 1, attemptsUsed: 1 }),
+  );
   await store.settle([job!]);
-  t.match(await store.database.query('select evidence, calls from sluice.done_jobs'), [
-    { evidence: 'response', calls: 2 },
-  ]);
+  t.match(
+    await store.database.query('select evidence, calls from sluice.done_jobs'),
+    strictly([{ evidence: 'response', calls: 2 }]),
+  );
 });
 
 t.test(
@@ -102,7 +107,7 @@ t.test(
     t.equal((await store.claim(1)).jobs.length, 0, 'it waits');
     await store.setClock(now + 60_000_000);
     const [second] = (await store.claim(1)).jobs;
-    t.match(second, { outcomeUnknown: true, reconcileFailures: 1 });
+    t.match(second, strictly({ outcomeUnknown: true, reconcileFailures: 1 }));
     t.ok(
       second!.firstSentAgeMs !== null && second!.firstSentAgeMs >= 60_000,
       'the age of the first call is known still',
@@ -112,17 +117,24 @@ t.test(
     t.equal(third!.reconcileFailures, 2);
     await store.settle([third!], { next: { kind: 'ready' }, outcome: null, charge: 'none', mayHaveHadEffect: false });
     const [fourth] = (await store.claim(1)).jobs;
-    t.match(fourth, { outcomeUnknown: true, reconcileFailures: 2 }, 'what was handed back untouched counts as nothing');
+    t.match(
+      fourth,
+      strictly({ outcomeUnknown: true, reconcileFailures: 2 }),
+      'what was handed back untouched counts as nothing',
+    );
     await store.settle([fourth!], { ...unclear, next: { kind: 'held', reason: 'outcome_unknown' } });
     t.match(
       await store.database.query('select state, reason, outcome_unknown, reconcile_failures from sluice.parked_jobs'),
-      [{ state: 'held', reason: 'outcome_unknown', outcome_unknown: true, reconcile_failures: 0 }],
+      strictly([{ state: 'held', reason: 'outcome_unknown', outcome_unknown: true, reconcile_failures: 0 }]),
     );
-    t.match(await reconciliations(store), [
-      { epoch: 2, verdict: 'unclear', status: 500, error: 'it answered 500' },
-      { epoch: 3, verdict: 'unclear' },
-      { epoch: 5, verdict: 'unclear' },
-    ]);
+    t.match(
+      await reconciliations(store),
+      strictly([
+        { epoch: 2, verdict: 'unclear', status: 500, error: 'it answered 500' },
+        { epoch: 3, verdict: 'unclear' },
+        { epoch: 5, verdict: 'unclear' },
+      ]),
+    );
   },
 );
 
@@ -135,9 +147,10 @@ t.test(
     await store.setClock(now);
     const [job] = (await store.claim(1)).jobs;
     await store.settle([job!], throttled);
-    t.match(await store.database.query('select name, status, header, job_id, ramp from sluice.targets'), [
-      { name: 'api', status: 429, header: '2', job_id: job!.jobId, ramp: 1 },
-    ]);
+    t.match(
+      await store.database.query('select name, status, header, job_id, ramp from sluice.targets'),
+      strictly([{ name: 'api', status: 429, header: '2', job_id: job!.jobId, ramp: 1 }]),
+    );
     t.equal((await store.claim(10)).jobs.length, 0);
     await store.setClock(now + 2_100_000);
     const [probe, ...more] = (await store.claim(10)).jobs;
@@ -146,7 +159,7 @@ t.test(
     await store.settle([probe!], applied);
     const next = (await store.claim(10)).jobs;
     t.equal(next.length, 2, 'an answer to a question is an answer: twice as many calls');
-    t.match(next[0], { jobId: job!.jobId, throttles: 0, reconcileFailures: 1 });
+    t.match(next[0], strictly({ jobId: job!.jobId, throttles: 0, reconcileFailures: 1 }));
   },
 );
 
@@ -179,7 +192,7 @@ t.test('absent from where the upstream has moved to proves nothing: the job is h
     await store.database.query(
       'select state, reason, outcome_unknown, first_sent_at is not null as sent from sluice.parked_jobs',
     ),
-    [{ state: 'held', reason: 'upstream_changed', outcome_unknown: true, sent: true }],
+    strictly([{ state: 'held', reason: 'upstream_changed', outcome_unknown: true, sent: true }]),
   );
 });
 
@@ -188,6 +201,6 @@ t.test('a worker that lost its lease while it asked writes nothing', async (t) =
   const { jobs } = await store.claim(1);
   await store.settle(jobs, { ...unclear, next: { kind: 'ready' } });
   t.same(await store.settle(jobs, applied), new Set());
-  t.match(await reconciliations(store), [{ verdict: 'unclear' }]);
-  t.match((await store.claim(1)).jobs, [{ outcomeUnknown: true }]);
+  t.match(await reconciliations(store), strictly([{ verdict: 'unclear' }]));
+  t.match((await store.claim(1)).jobs, strictly([{ outcomeUnknown: true }]));
 });

@@ -7,6 +7,7 @@ import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { findOrphanedJobs } from '../../src/engine/leases.ts';
 import { closeWindow } from '../../src/engine/windows/steer-rate-windows.ts';
 import { type Claims, neverLeft, newWorker, throttledFor, useClaims } from '../support/claims.ts';
+import { strictly } from '../support/patterns.ts';
 
 const second = 1_000_000;
 
@@ -181,7 +182,7 @@ t.test('a 429 closes the upstream, even if it is the last one that its job may g
   await store.addJobs({ count: 2 });
   const next = { kind: 'done', state: 'failed', reason: 'throttled_too_long', evidence: null } as const;
   await store.settle((await store.claim(1)).jobs, { ...throttledFor(60_000), next });
-  t.match(await cooldowns(store), [{ name: 'api', ramp: 1 }]);
+  t.match(await cooldowns(store), strictly([{ name: 'api', ramp: 1 }]));
   t.equal((await store.claim(1)).jobs.length, 0);
 });
 
@@ -206,7 +207,7 @@ t.test('a probe that ends without an answer frees its place; a 429 closes again'
   const next = (await store.claim(10)).jobs;
   t.equal(next.length, 1, 'one again, not none and not two');
   await store.settle(next, throttledFor(5000));
-  t.match(await cooldowns(store), [{ left_s: 5, ramp: 1 }]);
+  t.match(await cooldowns(store), strictly([{ left_s: 5, ramp: 1 }]));
   t.equal((await store.claim(10)).jobs.length, 0);
 });
 
@@ -223,7 +224,7 @@ t.test('a cooldown only extends: 60 s and an older answer of 1 s stay 60 s, in b
     const { jobs } = await store.claim(2);
     await store.settle([jobs[0]!], throttledFor(delays[0]!));
     await store.settle([jobs[1]!], throttledFor(delays[1]!));
-    t.match(await cooldowns(store), [{ left_s: 60, header: '60' }]);
+    t.match(await cooldowns(store), strictly([{ left_s: 60, header: '60' }]));
   }
 });
 
@@ -246,7 +247,7 @@ t.test(
     }
     await store.setClock(now);
     await store.settle((await store.claim(1)).jobs);
-    t.match(await cooldowns(store), [{ in_row: 0 }]);
+    t.match(await cooldowns(store), strictly([{ in_row: 0 }]));
     await store.settle((await store.claim(1)).jobs, throttledFor(null));
     const [cooldown] = await cooldowns(store);
     t.ok(cooldown!.left_s <= 0.375, 'back to the first step');
@@ -260,7 +261,7 @@ t.test('calls that were under way when it closed do not lengthen the streak', as
   await store.setClock(await store.clockUs());
   const { jobs } = await store.claim(20);
   await store.settle(jobs, throttledFor(null));
-  t.match(await cooldowns(store), [{ in_row: 1 }]);
+  t.match(await cooldowns(store), strictly([{ in_row: 1 }]));
 });
 
 t.test(
@@ -282,7 +283,7 @@ t.test(
     await store.settle(jobs.filter((job) => job !== ofA));
     const rest = await store.claimAll(10);
     t.ok(rest.length > 0 && rest.every((job) => job.partitionKey === 'b'), 'b goes on');
-    t.match(await cooldowns(store), [{ kind: 'upstream', name: 'api', partition_key: 'a' }]);
+    t.match(await cooldowns(store), strictly([{ kind: 'upstream', name: 'api', partition_key: 'a' }]));
 
     await store.putLimit('both', { limit: 100, per: 1, shares_cooldown: true, upstreams: ['api', 'twin'] });
     await store.addJobs({ count: 3, upstream: 'twin' });

@@ -4,6 +4,7 @@ import { type Database, openDatabase } from '../../src/db/database.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { type Claims, throttledFor, useClaims } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 
 /** A session that holds what it is told to, until it is told otherwise. */
 function holder(t: Test, { connectionString }: Claims): Database {
@@ -50,7 +51,7 @@ t.test('a probe succeeds while a call from before the cooldown is throttled', as
   });
   t.equal(probe.length, 1);
   await store.claim(2);
-  t.match(await store.database.query('select closed_by from sluice.lane_groups'), [{ closed_by: 'probing' }]);
+  t.match(await store.database.query('select closed_by from sluice.lane_groups'), strictly([{ closed_by: 'probing' }]));
 
   const session = holder(t, store);
   await session.query('begin');

@@ -5,6 +5,7 @@ import { inTransaction } from '../../src/db/transaction.ts';
 import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { type Claims, duringClaim, stoppedLane, useClaims } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 
 const second = 1_000_000;
 
@@ -150,8 +151,9 @@ t.test('a job that is throttled again while others succeed waits alone, and clos
   t.equal(again[0]?.jobId, bad[0]!.jobId, 'it has kept its place');
   await store.settle(again.slice(1));
   await settleThrottled(store, again.slice(0, 1));
-  t.match(await store.database.query('select state, reason, throttles from sluice.parked_jobs'), [
-    { state: 'scheduled', reason: 'throttled', throttles: 2 },
-  ]);
+  t.match(
+    await store.database.query('select state, reason, throttles from sluice.parked_jobs'),
+    strictly([{ state: 'scheduled', reason: 'throttled', throttles: 2 }]),
+  );
   t.ok((await store.claim(10)).jobs.length > 1, 'the others go on');
 });

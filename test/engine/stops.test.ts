@@ -9,6 +9,7 @@ import { createTestApp } from '../support/app.ts';
 import { heldUnknown, newWorker, settleRow, stoppedLane } from '../support/claims.ts';
 import { type Answer, defaults, type Intake, type Item, useIntake } from '../support/intake.ts';
 import { patientSnapshots } from '../support/patient-snapshots.ts';
+import { strictly } from '../support/patterns.ts';
 import { type Stop, stopLaneOf } from '../support/stops.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
@@ -67,7 +68,7 @@ t.test('held_by is the stopped lane in which jobs of the batch wait; a resume op
   t.equal((await read(`/v1/batches/${first.id}`)).held_by, null);
   await stop(first.jobs[0]!);
   const held = await read(`/v1/batches/${first.id}`);
-  t.match(held, { status: 'processing', jobs: { ready: 3, held: 0 }, eta: null });
+  t.match(held, strictly({ status: 'processing', jobs: { ready: 3, held: 0 }, eta: null }));
   t.match(held.held_by.at, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
   t.same(held.held_by, {
     reason: 'stopped',
@@ -81,17 +82,23 @@ t.test('held_by is the stopped lane in which jobs of the batch wait; a resume op
   t.equal((await read(`/v1/batches/${second.id}`)).held_by, null, 'none of its jobs is in that lane');
   t.same(await claim(9), ['b1', 'b2'], 'the other lane goes on');
   await settle();
-  t.match(await send('POST', `/v1/batches/${second.id}/resume`), { status: 200, body: { status: 'completed' } });
+  t.match(
+    await send('POST', `/v1/batches/${second.id}/resume`),
+    strictly({ status: 200, body: { status: 'completed' } }),
+  );
   t.same(await claim(9), [], 'that batch has nothing there');
-  t.match(await send('POST', `/v1/batches/${first.id}/resume`), { status: 200, body: { held_by: null } });
+  t.match(await send('POST', `/v1/batches/${first.id}/resume`), strictly({ status: 200, body: { held_by: null } }));
   t.same(await claim(9), ['a2'], 'first a job that was never refused');
   await settle();
   t.same(await claim(9), ['a1']);
   await settle();
-  t.match(await read(`/v1/batches/${first.id}`), { status: 'completed', held_by: null });
-  t.match(await send('POST', `/v1/batches/${first.id}/resume`), { status: 200, body: { status: 'completed' } });
+  t.match(await read(`/v1/batches/${first.id}`), strictly({ status: 'completed', held_by: null }));
+  t.match(
+    await send('POST', `/v1/batches/${first.id}/resume`),
+    strictly({ status: 200, body: { status: 'completed' } }),
+  );
   for (const other of [randomUUID(), 'x']) {
-    t.match(await send('POST', `/v1/batches/${other}/resume`), { status: 404, body: { code: 'not_found' } });
+    t.match(await send('POST', `/v1/batches/${other}/resume`), strictly({ status: 404, body: { code: 'not_found' } }));
   }
 });
 
@@ -100,8 +107,8 @@ t.test('a batch whose duplicates wait in a stopped lane is held by it, and can r
   const { jobs } = await batch(item('a1', ofA));
   await stop(jobs[0]!);
   const again = await batch(item('a1', ofA));
-  t.match(await read(`/v1/batches/${again.id}`), { held_by: { partition_key: 'a' } });
-  t.match(await send('POST', `/v1/batches/${again.id}/resume`), { body: { held_by: null } });
+  t.match(await read(`/v1/batches/${again.id}`), strictly({ held_by: { partition_key: 'a' } }));
+  t.match(await send('POST', `/v1/batches/${again.id}/resume`), strictly({ body: { held_by: null } }));
   t.same(await claim(1), ['a1']);
 });
 
@@ -113,7 +120,7 @@ t.test('a scheduled job waits in its lane too; one that is held or has ended doe
   await stop(jobs[0]!);
   t.equal((await read(`/v1/batches/${id}`)).held_by, null);
   const later = await batch(item('y', { run_at: '2099-01-01T00:00:00Z' }));
-  t.match(await read(`/v1/batches/${later.id}`), { held_by: { job_id: jobs[0] }, jobs: { scheduled: 1 } });
+  t.match(await read(`/v1/batches/${later.id}`), strictly({ held_by: { job_id: jobs[0] }, jobs: { scheduled: 1 } }));
 });
 
 t.test('attempts, responses and stops have the message of the upstream', async (t) => {
@@ -122,13 +129,19 @@ t.test('attempts, responses and stops have the message of the upstream', async (
   await claim(1);
   const failed = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' } as const;
   await settle({ next: failed, outcome: 'rejected', status: 401, excerpt: '{"error":{"message":"expired key"}}' });
-  t.match(await read(`/v1/jobs/${jobs[0]}`), {
-    response: { status: 401, message: 'expired key' },
-    attempts: [{ status: 401, message: 'expired key' }],
-  });
+  t.match(
+    await read(`/v1/jobs/${jobs[0]}`),
+    strictly({
+      response: { status: 401, message: 'expired key' },
+      attempts: [{ status: 401, message: 'expired key' }],
+    }),
+  );
   await stop(jobs[0]!, { message: 'expired key' });
-  t.match(await read(`/v1/batches/${id}`), { held_by: { status: 401, message: 'expired key' } });
-  t.match(await read(`/v1/jobs/${jobs[1]}/explain`), { waiting_on: [{ kind: 'stopped', detail: /expired key/ }] });
+  t.match(await read(`/v1/batches/${id}`), strictly({ held_by: { status: 401, message: 'expired key' } }));
+  t.match(
+    await read(`/v1/jobs/${jobs[1]}/explain`),
+    strictly({ waiting_on: [{ kind: 'stopped', detail: /expired key/ }] }),
+  );
 });
 
 t.test('explain names the lane and the answer; while one other job tries, the batch is not held yet', async (t) => {
@@ -136,13 +149,16 @@ t.test('explain names the lane and the answer; while one other job tries, the ba
   const { id, jobs } = await batch(item('a1', ofA), item('a2', ofA), item('b1', ofB));
   await stop(jobs[0]!, { state: 'asking' });
   t.equal((await read(`/v1/batches/${id}`)).held_by, null);
-  t.match(await read(`/v1/jobs/${jobs[1]}/explain`), {
-    state: 'ready',
-    runnable: false,
-    waiting_on: [{ kind: 'stopped', name: 'api', partition_key: 'a', until: null, detail: /one other job/ }],
-  });
-  t.match(await read(`/v1/jobs/${jobs[1]}`), { state: 'ready', next_eligible_at: null });
-  t.match(await read(`/v1/jobs/${jobs[2]}/explain`), { runnable: true, waiting_on: [] });
+  t.match(
+    await read(`/v1/jobs/${jobs[1]}/explain`),
+    strictly({
+      state: 'ready',
+      runnable: false,
+      waiting_on: [{ kind: 'stopped', name: 'api', partition_key: 'a', until: null, detail: /one other job/ }],
+    }),
+  );
+  t.match(await read(`/v1/jobs/${jobs[1]}`), strictly({ state: 'ready', next_eligible_at: null }));
+  t.match(await read(`/v1/jobs/${jobs[2]}/explain`), strictly({ runnable: true, waiting_on: [] }));
 });
 
 t.test('a new definition of the upstream ends its stops, also while it is paused, and no others', async (t) => {
@@ -169,8 +185,14 @@ t.test('jobs that the previous version has held behind a fuse are retried by a r
     `insert into sluice.blown_fuses (batch_id, state, job_id, status, at) select $1, 'held', $1, 401, clock_timestamp()`,
     [id],
   );
-  t.match(await read(`/v1/batches/${id}`), { jobs: { held: 450 }, held_by: { upstream: 'api', status: 401 } });
-  t.match(await send('POST', `/v1/batches/${id}/resume`), { body: { jobs: { ready: 450, held: 0 }, held_by: null } });
+  t.match(
+    await read(`/v1/batches/${id}`),
+    strictly({ jobs: { held: 450 }, held_by: { upstream: 'api', status: 401 } }),
+  );
+  t.match(
+    await send('POST', `/v1/batches/${id}/resume`),
+    strictly({ body: { jobs: { ready: 450, held: 0 }, held_by: null } }),
+  );
   t.equal((await claim(5)).length, 5);
 });
 
@@ -179,10 +201,10 @@ t.test('a lane counts as stopped while no other job can try', async (t) => {
   const { id, jobs } = await batch(item('a1', ofA));
   await claim(1);
   await settle(stoppedLane);
-  t.match((await read(`/v1/batches/${id}`)).held_by, { job_id: jobs[0], status: 401 });
-  t.match(await read(`/v1/jobs/${jobs[0]}/explain`), { waiting_on: [{ kind: 'stopped', detail: /resume/ }] });
+  t.match((await read(`/v1/batches/${id}`)).held_by, strictly({ job_id: jobs[0], status: 401 }));
+  t.match(await read(`/v1/jobs/${jobs[0]}/explain`), strictly({ waiting_on: [{ kind: 'stopped', detail: /resume/ }] }));
   const { app } = await createTestApp(t, database, { snapshots: patientSnapshots(database) });
-  t.match((await app.inject('/admin/overview')).json(), { problems: [{ kind: 'stopped' }] });
+  t.match((await app.inject('/admin/overview')).json(), strictly({ problems: [{ kind: 'stopped' }] }));
   await batch(item('a2', ofA));
   t.same(await claim(2), ['a2']);
   t.equal((await read(`/v1/batches/${id}`)).held_by, null);
@@ -199,7 +221,10 @@ t.test('explain shows no stop for a later job with other headers', async (t) => 
   }
   const same = await batch(item('b1'));
   const other = await batch(item('c1', { headers: { authorization: 'Bearer new' } }));
-  t.match(await read(`/v1/jobs/${same.jobs[0]}/explain`), { runnable: false, waiting_on: [{ kind: 'stopped' }] });
+  t.match(
+    await read(`/v1/jobs/${same.jobs[0]}/explain`),
+    strictly({ runnable: false, waiting_on: [{ kind: 'stopped' }] }),
+  );
   const { runnable, waiting_on } = await read(`/v1/jobs/${other.jobs[0]}/explain`);
   t.same({ runnable, waiting_on }, { runnable: true, waiting_on: [] });
   t.same(await claim(9), ['c1']);

@@ -5,6 +5,7 @@ import { inTransaction } from '../../src/db/transaction.ts';
 import { claimJobs } from '../../src/engine/claim-jobs.ts';
 import { type Claims, duringClaim, throttledFor, useClaims, waitsForALock } from '../support/claims.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 
 const second = 1_000_000;
 
@@ -69,7 +70,7 @@ t.test('a claim that reads only empty lanes asks for another one', async (t) => 
      select group_id, tenant, 'p' || n, -1 from sluice.lanes, generate_series(1, 1100) n`,
   );
   const claim = await claimJobs(store.database, { workerId: store.workerId, slots: 1 });
-  t.match(claim, { jobs: { length: 0 }, more: true });
+  t.match(claim, strictly({ jobs: { length: 0 }, more: true }));
   t.equal((await store.claim(1)).jobs.length, 1);
 });
 
@@ -144,7 +145,7 @@ t.test(
     t.equal((await store.claimAll(8)).length, 3);
     await store.claimAll(8);
     await store.addJobs({ count: 1, upstream: 'other' });
-    t.match(await store.claimAll(8), { length: 1, 0: { upstream: 'other' } });
+    t.match(await store.claimAll(8), strictly({ length: 1, 0: { upstream: 'other' } }));
   },
 );
 
@@ -171,7 +172,7 @@ t.test('a throttled job stays the first of its fifo lane, also before the mark o
   await store.settle(await store.claimAll(4), throttledFor(1_000));
   await store.database.query(`update sluice.lanes set from_rank = 0, from_seq = 1, from_until = 'infinity'`);
   await store.setClock((await store.clockUs()) + 2 * second);
-  t.match(await store.claimAll(4), { length: 1, 0: { idempotencyKey: 'k1' } });
+  t.match(await store.claimAll(4), strictly({ length: 1, 0: { idempotencyKey: 'k1' } }));
 });
 
 t.test('tenants without a partition key share one max_in_flight of a limit by partition', async (t) => {

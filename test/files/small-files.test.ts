@@ -2,6 +2,7 @@
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { planCalls } from '../../src/files/calls/plan-calls.ts';
+import { strictly } from '../support/patterns.ts';
 import { plan, refusal } from './calls/plan.ts';
 import { bytesOf, read, textRow, workbook, zip } from './table/samples.ts';
 
@@ -16,7 +17,7 @@ t.test('a file that expands to too much is refused with the name of the limit', 
     [`${header(2_000)}\n${'x\n'.repeat(2_000)}`, /limit of 2,000,000 cells/],
     [gzipSync(`${'n'.repeat(100_000)}\n${'x\n'.repeat(1_000)}`), /limit of 67,108,864 characters/],
   ];
-  for (const [file, message] of cases) t.match(await refusal(file, { method: 'PUT', path: '/c' }), message);
+  for (const [file, message] of cases) t.match(await refusal(file, { method: 'PUT', path: '/c' }), strictly(message));
 });
 
 t.test('a workbook beyond a limit is refused with the name of the limit', async (t) => {

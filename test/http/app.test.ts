@@ -8,6 +8,7 @@ import { problems } from '../../src/http/problem-details.ts';
 import { refuseUnknownParameters, requestValidator } from '../../src/http/request-validation.ts';
 import { createTestApp, unreachableDatabase } from '../support/app.ts';
 import { eventually } from '../support/eventually.ts';
+import { containing, strictly } from '../support/patterns.ts';
 
 const setup = async (t: Test, overrides = {}) => createTestApp(t, unreachableDatabase(t), overrides);
 
@@ -21,7 +22,10 @@ function isProblem(
   t.equal(response.statusCode, status);
   t.equal(response.headers['content-type'], 'application/problem+json');
   const problem = JSON.parse(response.body);
-  t.match(problem, { type: `urn:sluice:problem:${code}`, status, code, title: String, detail: String, errors: Array });
+  t.match(
+    problem,
+    strictly({ type: `urn:sluice:problem:${code}`, status, code, title: String, detail: String, errors: Array }),
+  );
   t.match(problem.request_id, /^[0-9a-f-]{36}$/);
   t.notMatch(response.body, /at .*\.(ts|js):\d+/, 'no stack');
 }
@@ -109,7 +113,7 @@ t.test('PostgreSQL away is a 503 with Retry-After', async (t) => {
   isProblem(t, response, 503, 'database_unavailable');
   t.match(response.headers['retry-after'], /^[1-9]\d*$/);
   t.notMatch(response.body, /ECONNREFUSED|127\.0\.0\.1/, 'no inner error');
-  t.match(logLines().at(-1), { msg: 'request', status: 503, code: 'database_unavailable' });
+  t.match(logLines().at(-1), strictly({ msg: 'request', status: 503, code: 'database_unavailable' }));
 });
 
 t.test('what nobody foresaw is a 500 without its reason, and the log has the reason under the same id', async (t) => {
@@ -121,7 +125,10 @@ t.test('what nobody foresaw is a 500 without its reason, and the log has the rea
   isProblem(t, response, 500, 'internal_error');
   t.notMatch(response.body, 'inner reason');
   const line = logLines().find((each) => each.msg === 'a request failed');
-  t.match(line, { request_id: response.json().request_id, err: { message: 'the inner reason', stack: /readiness/ } });
+  t.match(
+    line,
+    strictly({ request_id: response.json().request_id, err: { message: 'the inner reason', stack: /readiness/ } }),
+  );
 });
 
 t.test('a thrown value that is no error is a 500 too', async (t) => {
@@ -175,7 +182,7 @@ t.test('the body of a request: at the limit, above it, and far above it', async 
     const refused = await put(body(limit + 1));
     t.equal(refused.status, 413);
     t.equal(refused.headers.get('content-type'), 'application/problem+json');
-    t.match(await refused.json(), { code: 'payload_too_large', detail: /1048576 bytes \(1 MiB\)/ });
+    t.match(await refused.json(), strictly({ code: 'payload_too_large', detail: /1048576 bytes \(1 MiB\)/ }));
   }
 });
 
@@ -228,8 +235,8 @@ t.test('what is not HTTP is answered as problem+json and closed', async (t) => {
   ]) {
     const answer = await ask(text);
     t.match(answer, /^HTTP\/1\.1 400 Bad Request\r\n/);
-    t.match(answer, 'Content-Type: application/problem+json');
-    t.match(JSON.parse(answer.split('\r\n\r\n')[1]!), { code: 'invalid_request', status: 400 });
+    t.match(answer, containing('Content-Type: application/problem+json'));
+    t.match(JSON.parse(answer.split('\r\n\r\n')[1]!), strictly({ code: 'invalid_request', status: 400 }));
   }
 });
 
@@ -274,8 +281,8 @@ t.test('while it closes, a request on an open connection is refused as problem+j
   const [first, second = ''] = text.split(/(?=HTTP\/1\.1 )/);
   t.match(first, /^HTTP\/1\.1 200 .*"items":\[\]/s, 'what was being served is served');
   t.match(second, /^HTTP\/1\.1 503 /);
-  t.match(second.toLowerCase(), 'connection: close');
-  t.match(second, '"code":"shutting_down"');
+  t.match(second.toLowerCase(), containing('connection: close'));
+  t.match(second, containing('"code":"shutting_down"'));
 });
 
 t.test('answers keep to their schema', async (t) => {
@@ -323,10 +330,13 @@ t.test('a body that no route reads is refused, unless it is empty', async (t) =>
       app.inject({ method, url, ...(payload && { payload, headers: { 'content-type': 'application/json' } }) });
     const refused = await send('{"x":1}');
     isProblem(t, refused, 400, 'invalid_request');
-    t.match(refused.json(), {
-      detail: 'the body: there is no field "x"',
-      errors: [{ pointer: '/x', code: 'unknown_field' }],
-    });
+    t.match(
+      refused.json(),
+      strictly({
+        detail: 'the body: there is no field "x"',
+        errors: [{ pointer: '/x', code: 'unknown_field' }],
+      }),
+    );
     for (const body of ['[]', '[1]', '"x"', '1', 'true']) isProblem(t, await send(body), 400, 'invalid_request');
     if (route.endsWith('redrive')) continue;
     // They get as far as the database, which is not there.

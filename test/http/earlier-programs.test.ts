@@ -6,6 +6,7 @@ import { createLogger } from '../../src/system/logger.ts';
 import { numberedItems, waitFor } from '../support/client.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { definitionDependencies } from '../support/definitions.ts';
+import { strictly } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 import { longLease, startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
@@ -42,31 +43,31 @@ t.test('a fuse decides which statuses stop a lane', async (t) => {
 
   await t.test('in a PUT', async (t) => {
     await client.putUpstream('put', url, { fuse });
-    t.match(await outcomeOf('put', 403), waiting);
+    t.match(await outcomeOf('put', 403), strictly(waiting));
   });
 
   await t.test('in the config file', async (t) => {
     const upstreams = { file: { base_url: url, allow_private_addresses: true, fuse } };
     await applyConfigFile(definitionDependencies(database), { upstreams });
-    t.match(await outcomeOf('file', 403), waiting);
+    t.match(await outcomeOf('file', 403), strictly(waiting));
   });
 
   await t.test('a 401 that it leaves out fails the job', async (t) => {
     await client.putUpstream('none', url, { fuse: { statuses: [] } });
-    t.match(await outcomeOf('none', 401), { status: 'completed', jobs: { failed: 5 } });
+    t.match(await outcomeOf('none', 401), strictly({ status: 'completed', jobs: { failed: 5 } }));
   });
 
   await t.test('successes and rules come first', async (t) => {
     const rules = [{ status: 403, then: 'fail' }];
     await client.putUpstream('first', url, { fuse: { statuses: [200, 403] }, rules, success_statuses: [200, 401] });
-    t.match(await outcomeOf('first', 200), { jobs: { succeeded: 5 } });
-    t.match(await outcomeOf('first', 401), { jobs: { succeeded: 5 } });
-    t.match(await outcomeOf('first', 403), { jobs: { failed: 5 } });
+    t.match(await outcomeOf('first', 200), strictly({ jobs: { succeeded: 5 } }));
+    t.match(await outcomeOf('first', 401), strictly({ jobs: { succeeded: 5 } }));
+    t.match(await outcomeOf('first', 403), strictly({ jobs: { failed: 5 } }));
   });
 
   await t.test('a 429 stays a throttle', async (t) => {
     await client.putUpstream('slow', url, { fuse: { statuses: [429] }, retry: { max_throttles: 0 }, cooldown_s: 0.1 });
-    t.match(await outcomeOf('slow', 429), { jobs: { failed: 5 }, held_by: null });
+    t.match(await outcomeOf('slow', 429), strictly({ jobs: { failed: 5 }, held_by: null }));
   });
 
   await t.test('GET returns it, and a PUT of the result changes only what the program changed', async (t) => {
@@ -78,7 +79,7 @@ t.test('a fuse decides which statuses stop a lane', async (t) => {
     t.strictSame([shown.fuse, shown.rules], [fuse, []]);
     await client.call('PUT', path, { body: { ...shown, fuse: {} } });
     t.strictSame((await read()).fuse, { statuses: [401] });
-    t.match(await outcomeOf('again', 403), { jobs: { failed: 5 } });
+    t.match(await outcomeOf('again', 403), strictly({ jobs: { failed: 5 } }));
   });
 });
 
@@ -87,9 +88,9 @@ t.test('a limit without `per` keeps the stored period or gets one second, with a
   const limit = { limit: 5, queues: ['default'] };
   const put = (name: string, body: object) => client.call<Definition>('PUT', `/admin/rate-limits/${name}`, { body });
   await put('stored', { ...limit, per: 60 });
-  t.match(await put('stored', { ...limit, limit: 0 }), { limit: 0, per: 60 });
-  t.match(await put('stored', limit), { limit: 5, per: 60 });
-  t.match(await put('new', limit), { limit: 5, per: 1 });
+  t.match(await put('stored', { ...limit, limit: 0 }), strictly({ limit: 0, per: 60 }));
+  t.match(await put('stored', limit), strictly({ limit: 5, per: 60 }));
+  t.match(await put('new', limit), strictly({ limit: 5, per: 1 }));
   await service.waitForLine(({ rate_limit }) => rate_limit === 'new');
   const warned = service.lines.filter(({ level, rate_limit }) => level === 40 && rate_limit !== undefined);
   t.strictSame(
@@ -104,13 +105,13 @@ t.test('a limit without `per` keeps the stored period or gets one second, with a
   const logger = createLogger('warn', { write: (line) => void lines.push(line) });
   const file = { revision: 1, rate_limits: { stored: { ...limit, limit: 7 }, filed: limit } };
   await applyConfigFile({ ...definitionDependencies(database), logger }, file);
-  t.match(await client.call('GET', '/admin/rate-limits/stored'), { limit: 7, per: 60 });
-  t.match(await client.call('GET', '/admin/rate-limits/filed'), { per: 1 });
+  t.match(await client.call('GET', '/admin/rate-limits/stored'), strictly({ limit: 7, per: 60 }));
+  t.match(await client.call('GET', '/admin/rate-limits/filed'), strictly({ per: 1 }));
   t.equal(lines.length, 2);
 
   const cwd = t.testdir({ 'sluice.json': JSON.stringify(file) });
   const checked = await startProgram(t, ['check', 'sluice.json'], { cwd }).ended;
-  t.match(checked, { code: 0, stderr: /\/rate_limits\/filed\/per warning/ });
+  t.match(checked, strictly({ code: 0, stderr: /\/rate_limits\/filed\/per warning/ }));
 });
 
 t.test('an event counts the jobs as held once all that remain wait in stopped lanes', async (t) => {
@@ -133,12 +134,15 @@ t.test('an event counts the jobs as held once all that remain wait in stopped la
     // The condition on which the first `sluice submit --wait` ends.
     const { held, scheduled, ready, running } = event.data.jobs;
     if (held > 0 && scheduled + ready + running === 0) {
-      t.match(event, { type: 'stopped', data: { jobs: { held: 5, succeeded: 1 }, held_by: { status: 401 } } });
+      t.match(
+        event,
+        strictly({ type: 'stopped', data: { jobs: { held: 5, succeeded: 1 }, held_by: { status: 401 } } }),
+      );
       break;
     }
     last = event.data;
   }
-  t.match(last, { jobs: { ready: 5, held: 0, succeeded: 1 } }, '`progress` has the states of the jobs');
+  t.match(last, strictly({ jobs: { ready: 5, held: 0, succeeded: 1 } }), '`progress` has the states of the jobs');
 });
 
 t.test('a later batch with another token does not show the stop that it passes', async (t) => {
@@ -150,8 +154,8 @@ t.test('a later batch with another token does not show the stop that it passes',
   await client.waitForBatch(refused.batch_id, 20_000, ({ held_by, jobs }) => held_by !== null && jobs.running === 0);
   await client.call('POST', '/admin/upstreams/api/pause');
   const later = await client.submit('api', items('new', '/200'));
-  t.match(await client.batch(later.batch_id), { jobs: { ready: 3 }, held_by: null });
-  t.match(await client.batch(refused.batch_id), { held_by: { status: 401 } });
+  t.match(await client.batch(later.batch_id), strictly({ jobs: { ready: 3 }, held_by: null }));
+  t.match(await client.batch(refused.batch_id), strictly({ held_by: { status: 401 } }));
 });
 
 t.test('the reference is also at /docs/ and /docs/json, without a key', async (t) => {

@@ -5,6 +5,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { createTestApp } from '../support/app.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 
 async function setup(t: Test, loadLimits: LoadLimits) {
   const { database } = await createTestDatabase(t);
@@ -33,9 +34,12 @@ t.test(
       const answer = await app.inject(batch);
       return answer.statusCode === 503 && answer;
     });
-    t.match(refused, { statusCode: 503, headers: { 'retry-after': '2', 'content-type': 'application/problem+json' } });
-    t.match(refused.json(), { code: 'overloaded', status: 503, detail: /too busy/ });
-    t.match(logLines().at(-1), { msg: 'request', status: 503, code: 'overloaded' });
+    t.match(
+      refused,
+      strictly({ statusCode: 503, headers: { 'retry-after': '2', 'content-type': 'application/problem+json' } }),
+    );
+    t.match(refused.json(), strictly({ code: 'overloaded', status: 503, detail: /too busy/ }));
+    t.match(logLines().at(-1), strictly({ msg: 'request', status: 503, code: 'overloaded' }));
     t.equal((await app.inject('/v1/jobs')).statusCode, 503);
     t.equal((await app.inject({ method: 'HEAD', url: '/v1/jobs' })).statusCode, 503);
     for (const url of ['/livez', '/readyz', '/openapi.json', '/admin/queues', '/admin/stats', '/admin/workers']) {
@@ -64,7 +68,7 @@ t.test('a heap that is nearly full refuses what is expensive', async (t) => {
     const answer = await app.inject(batch);
     return answer.statusCode === 503 && answer;
   });
-  t.match(refused.json(), { code: 'overloaded', detail: /memory/ });
+  t.match(refused.json(), strictly({ code: 'overloaded', detail: /memory/ }));
   t.equal((await app.inject('/livez')).statusCode, 200);
   t.equal((await app.inject('/readyz')).statusCode, 200);
 });

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { createTestApp, unreachableDatabase } from '../support/app.ts';
 import { createTestDatabase } from '../support/database.ts';
+import { strictly } from '../support/patterns.ts';
 
 t.test('one line per request, from an allow-list', async (t) => {
   const { database } = await createTestDatabase(t);
@@ -10,13 +11,13 @@ t.test('one line per request, from an allow-list', async (t) => {
   const lines = logLines().filter((line) => line.msg === 'request');
   t.equal(lines.length, 1);
   const { level, time, pid, hostname, ...line } = lines[0]!;
-  t.match(line, { request_id: /^[0-9a-f-]{36}$/, duration_ms: Number });
+  t.match(line, strictly({ request_id: /^[0-9a-f-]{36}$/, duration_ms: Number }));
   t.same(Object.keys(line).sort(), ['duration_ms', 'method', 'msg', 'request_id', 'route', 'status', 'tenant']);
-  t.match(line, { method: 'GET', route: '/admin/queues/:name', status: 200, tenant: 'default' });
+  t.match(line, strictly({ method: 'GET', route: '/admin/queues/:name', status: 200, tenant: 'default' }));
   await app.inject({ url: '/admin/queues/none' });
-  t.match(logLines().at(-1), { status: 404, code: 'not_found' });
+  t.match(logLines().at(-1), strictly({ status: 404, code: 'not_found' }));
   await app.inject({ url: '/livez' });
-  t.match(logLines().at(-1), { route: '/livez', level: 20 }, 'health checks do not fill the log');
+  t.match(logLines().at(-1), strictly({ route: '/livez', level: 20 }), 'health checks do not fill the log');
 });
 
 // pinojs/pino#2478 and kin: redaction by a list of names always misses one; nothing that a client wrote is logged at all.

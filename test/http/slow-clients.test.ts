@@ -5,6 +5,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { createTestApp } from '../support/app.ts';
 import { eventually } from '../support/eventually.ts';
 import { useIntake } from '../support/intake.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { StreamClient } from '../support/stream-client.ts';
 
 const checkMs = 12_345;
@@ -52,7 +53,7 @@ t.test('a JSON body that stops coming gets a 408, and the connection ends', asyn
   await look();
   await closed;
   t.match(answer, /^HTTP\/1\.1 408 Request Timeout\r\n/);
-  t.match(answer, '"code":"request_timeout"');
+  t.match(answer, containing('"code":"request_timeout"'));
 });
 
 t.test('headers and whole requests have a time limit', async (t) => {
@@ -65,10 +66,10 @@ t.test('a stream may be silent between two lines, and not within one', async (t)
   const client = new StreamClient(url);
   const lines = client.lines();
   await client.write('{"idempotency_key":"a"}\n');
-  t.match((await lines.next()).value, { verdict: 'accepted' });
+  t.match((await lines.next()).value, strictly({ verdict: 'accepted' }));
   for (let looks = 0; looks < 5; looks += 1) await look();
   await client.write('{"idempotency_key":"b"}\n{"idempot');
-  t.match((await lines.next()).value, { verdict: 'accepted' }, 'it was not cut off');
+  t.match((await lines.next()).value, strictly({ verdict: 'accepted' }), 'it was not cut off');
   await look();
   await look();
   await look();

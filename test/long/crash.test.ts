@@ -1,6 +1,7 @@
 import t from 'tap';
 import { numberedItems } from '../support/client.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../support/fleet.ts';
+import { strictly } from '../support/patterns.ts';
 import { crash, type Service, startService } from '../support/service.ts';
 
 t.test(
@@ -25,7 +26,7 @@ t.test(
 
     const next = await startService(t, { databaseUrl: database.connectionString });
     const done = await next.client.waitForBatch(batch.batch_id, 40_000);
-    t.match(done, { counts: { total: 100, accepted: 100 }, jobs: { succeeded: 100 }, progress: 1 });
+    t.match(done, strictly({ counts: { total: 100, accepted: 100 }, jobs: { succeeded: 100 }, progress: 1 }));
 
     const log = await upstream.log();
     assertOneEffectEach(
@@ -57,7 +58,7 @@ t.test('kill -9 right after the answer of POST: what was accepted is there', asy
 
   const next = await startService(t, { databaseUrl: database.connectionString });
   const again = await next.client.submit('api', items);
-  t.match(again.counts, { accepted: 0, duplicate: 50 });
+  t.match(again.counts, strictly({ accepted: 0, duplicate: 50 }));
   await next.client.waitForBatch(batch.batch_id, 30_000);
   assertOneEffectEach(
     t,

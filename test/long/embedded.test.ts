@@ -12,6 +12,7 @@ import { type EmbeddedPostgres, startEmbedded } from '../../src/db/embedded/embe
 import { linkLibraries } from '../../src/db/embedded/embedded-binaries.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { eventually } from '../support/eventually.ts';
+import { containing, strictly } from '../support/patterns.ts';
 
 const isRoot = process.getuid?.() === 0;
 const logger = createLogger('silent');
@@ -197,7 +198,7 @@ t.test('a second process on the same folder', async (t) => {
   t.test('is refused with the address of the first, which notices nothing', async (t) => {
     const second = await startOwner(t, dataDir);
     t.match(second.error, /another Sluice process runs on .* at http:\/\/127\.0\.0\.1:3999/);
-    t.match(second.error, dataDir);
+    t.match(second.error, containing(dataDir));
     await once(second.child, 'exit');
     t.equal(second.child.exitCode, 1);
     t.same(await query(owner.connectionString, 'SELECT 1 AS n'), [{ n: 1 }]);

@@ -13,6 +13,7 @@ import { createTestApp } from '../support/app.ts';
 import { numberedItems } from '../support/client.ts';
 import { eventually } from '../support/eventually.ts';
 import { defaults, type Intake, useIntake } from '../support/intake.ts';
+import { strictly } from '../support/patterns.ts';
 import { crash, type Service, startService } from '../support/service.ts';
 
 const oldCount = 20;
@@ -103,13 +104,16 @@ t.test('stopped with the tables free, with a key of the request', async (t) => {
       const again = await intake.post({ defaults, items }, { 'idempotency-key': requestKey });
       t.equal(again.status, 202);
       t.equal(again.body.replayed, committed(point));
-      t.match(again.body.counts, { total: 50, accepted: newCount, duplicate: oldCount, conflict: 0, rejected: 0 });
+      t.match(
+        again.body.counts,
+        strictly({ total: 50, accepted: newCount, duplicate: oldCount, conflict: 0, rejected: 0 }),
+      );
       t.same(
         again.body.items.map(({ verdict }) => verdict),
         items.map((_, index) => (index < oldCount ? 'duplicate' : 'accepted')),
         'what was there is a duplicate, what never was is accepted',
       );
-      t.match(await rowsOf(intake, prefix), { keys: 50, jobs: 50, ready: 50 }, 'one job for each key');
+      t.match(await rowsOf(intake, prefix), strictly({ keys: 50, jobs: 50, ready: 50 }), 'one job for each key');
     });
   }
 });
@@ -133,8 +137,8 @@ t.test('stopped while another session locks a table', async (t) => {
       const again = await second;
       t.equal(again.status, 202, 'it waited');
       const accepted = committed(point) ? 0 : newCount;
-      t.match(again.body.counts, { total: 50, accepted, duplicate: 50 - accepted });
-      t.match(await rowsOf(intake, point), { keys: 50, jobs: 50, ready: 50 });
+      t.match(again.body.counts, strictly({ total: 50, accepted, duplicate: 50 - accepted }));
+      t.match(await rowsOf(intake, point), strictly({ keys: 50, jobs: 50, ready: 50 }));
     });
   }
 
@@ -154,10 +158,10 @@ t.test('stopped while another session locks a table', async (t) => {
     t.equal(again.status, 202);
     t.match(
       again.body.counts,
-      { total: 50, accepted: newCount, duplicate: oldCount },
+      strictly({ total: 50, accepted: newCount, duplicate: oldCount }),
       'what it wrote was never committed',
     );
-    t.match(await rowsOf(intake, 'waiting'), { keys: 50, jobs: 50, ready: 50, batches: 2 });
+    t.match(await rowsOf(intake, 'waiting'), strictly({ keys: 50, jobs: 50, ready: 50, batches: 2 }));
   });
 });
 
@@ -176,12 +180,12 @@ for (const table of ['ready_jobs', 'running_jobs']) {
     const release = await lockTable(t, intake, table);
     const answer = await app.inject({ method: 'POST', url: '/v1/batches', payload: { defaults, items } });
     t.equal(answer.statusCode, 503);
-    t.match(answer.headers, { 'content-type': 'application/problem+json', 'retry-after': /^[1-9]\d*$/ });
-    t.match(answer.json(), { code: 'database_unavailable' });
+    t.match(answer.headers, strictly({ 'content-type': 'application/problem+json', 'retry-after': /^[1-9]\d*$/ }));
+    t.match(answer.json(), strictly({ code: 'database_unavailable' }));
     await release();
     t.same(await rowsOf(intake, table), before);
     const again = await app.inject({ method: 'POST', url: '/v1/batches', payload: { defaults, items } });
-    t.match(again.json(), { counts: { accepted: newCount, duplicate: oldCount } });
+    t.match(again.json(), strictly({ counts: { accepted: newCount, duplicate: oldCount } }));
   });
 }
 

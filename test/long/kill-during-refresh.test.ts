@@ -9,6 +9,7 @@ import { type FaultPoint, faultPlaces } from '../../src/system/fault-points.ts';
 import { eventually } from '../support/eventually.ts';
 import { useIntake } from '../support/intake.ts';
 import { OAuthProvider } from '../support/oauth-provider.ts';
+import { strictly } from '../support/patterns.ts';
 import { startService } from '../support/service.ts';
 
 /** The refresh tokens that the provider sees, and whether the grant survives. */
@@ -64,12 +65,12 @@ t.test('a kill at each step of a refresh costs the grant only between the reques
       });
       t.equal(provider.refreshTokensSeen.filter((token) => token?.includes(point)).length, seen);
       if (!survives) {
-        t.match(batch, { held_by: { reason: 'stopped', message: /needs new consent/ } });
+        t.match(batch, strictly({ held_by: { reason: 'stopped', message: /needs new consent/ } }));
         await put(point, provider.credentials(`new.${point}`));
         await eventually('the end of the batch', async () => (await read(id)).status === 'completed');
       }
       t.equal(provider.revoked.has(point), !survives);
-      t.match(await read(id), { jobs: { succeeded: 1 } });
+      t.match(await read(id), strictly({ jobs: { succeeded: 1 } }));
     });
   }
 });

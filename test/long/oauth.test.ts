@@ -3,6 +3,7 @@ import t from 'tap';
 import { createTestDatabase } from '../support/database.ts';
 import { connectAccount, encryptionEnv, problemsWithStop, submitFor, waitForStop } from '../support/oauth-accounts.ts';
 import { repeatedRefreshTokens, startOAuthServer } from '../support/oauth-server.ts';
+import { strictly } from '../support/patterns.ts';
 import { startReplicas } from '../support/service.ts';
 
 t.test('batches outlast their tokens, and a revoked account waits alone for new consent', async (t) => {
@@ -22,12 +23,15 @@ t.test('batches outlast their tokens, and a revoked account waits alone for new 
 
   await server.revoke('b');
   const batchId = await submitFor(client, 'revoked', accounts, 3);
-  t.match(await waitForStop(client, batchId, 6), {
-    jobs: { succeeded: 6, failed: 0 },
-    held_by: { partition_key: 'b' },
-  });
+  t.match(
+    await waitForStop(client, batchId, 6),
+    strictly({
+      jobs: { succeeded: 6, failed: 0 },
+      held_by: { partition_key: 'b' },
+    }),
+  );
   const advice = /new consent.*PATCH \/admin\/upstreams\/api\/accounts\/b/;
-  t.match(await problemsWithStop(client), [{ kind: 'stopped', partition_key: 'b', advice }]);
+  t.match(await problemsWithStop(client), strictly([{ kind: 'stopped', partition_key: 'b', advice }]));
 
   await connectAccount(client, server, 'b');
   t.equal((await client.waitForBatch(batchId, 60_000)).jobs.succeeded, 9);

@@ -5,6 +5,7 @@
 import t from 'tap';
 import { reportLines } from '../chaos/harness/report.ts';
 import { runChaos } from '../chaos/harness/run.ts';
+import { strictly } from '../support/patterns.ts';
 
 t.test(
   'replicas killed, stopped, drained, and a database that comes and goes: one effect and one true answer',
@@ -21,7 +22,7 @@ t.test(
     });
     for (const line of reportLines(report).join('\n').split('\n')) t.comment(line);
     t.same(report.faults, []);
-    t.match(report.figures, { accepted: 400, succeeded: 400, effects: 400, doubles: 0, lost: 0 });
+    t.match(report.figures, strictly({ accepted: 400, succeeded: 400, effects: 400, doubles: 0, lost: 0 }));
     const happened = [...report.faultsByKind.values()].reduce((sum, each) => sum + each, 0);
     t.ok(happened >= 10 && report.faultsByKind.size >= 9, `${happened} faults of ${report.faultsByKind.size} kinds`);
     t.ok(report.figures.starts > report.terms.limit / 2, 'the limit was reached for');

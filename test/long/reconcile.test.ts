@@ -2,6 +2,7 @@
 import t from 'tap';
 import { numberedItems } from '../support/client.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../support/fleet.ts';
+import { strictly } from '../support/patterns.ts';
 import { crash, type Service, startService } from '../support/service.ts';
 
 const lookupPath = '/lookup?key=';
@@ -38,27 +39,33 @@ t.test('kill -9 with calls in flight: what had its effect is not called again, w
   assertOneEffectEach(t, log, ['done', 'lost']);
 
   const [done, lost] = await Promise.all(batch.items.map((item) => next.client.job(item.job_id as string)));
-  t.match(done, {
-    state: 'succeeded',
-    evidence: 'reconciled',
-    response: null,
-    attempts_used: 1,
-    attempts: [{ number: 1, outcome: 'unknown' }],
-    reconciliations: [{ at: /^\d{4}-.*Z$/, status: 200, verdict: 'applied' }],
-  });
-  t.match(lost, {
-    state: 'succeeded',
-    evidence: 'response',
-    response: { status: 200 },
-    attempts_used: 2,
-    attempts: [
-      { number: 1, outcome: 'unknown' },
-      { number: 2, outcome: 'success' },
-    ],
-    reconciliations: [{ status: 404, verdict: 'absent' }],
-  });
+  t.match(
+    done,
+    strictly({
+      state: 'succeeded',
+      evidence: 'reconciled',
+      response: null,
+      attempts_used: 1,
+      attempts: [{ number: 1, outcome: 'unknown' }],
+      reconciliations: [{ at: /^\d{4}-.*Z$/, status: 200, verdict: 'applied' }],
+    }),
+  );
+  t.match(
+    lost,
+    strictly({
+      state: 'succeeded',
+      evidence: 'response',
+      response: { status: 200 },
+      attempts_used: 2,
+      attempts: [
+        { number: 1, outcome: 'unknown' },
+        { number: 2, outcome: 'success' },
+      ],
+      reconciliations: [{ status: 404, verdict: 'absent' }],
+    }),
+  );
   const receipt = await next.client.call<{ evidence: string; attempts: number }>('GET', '/v1/receipts?key=done');
-  t.match(receipt, { state: 'succeeded', evidence: 'reconciled', attempts: 1, status: null });
+  t.match(receipt, strictly({ state: 'succeeded', evidence: 'reconciled', attempts: 1, status: null }));
 });
 
 t.test(
@@ -94,21 +101,24 @@ t.test('the receiver ends a running job: what its call answers later is kept, an
   const receipt = await client.call<{ state: string }>('PUT', '/v1/receipts?key=k', {
     body: { status: 201, note: 'seen' },
   });
-  t.match(receipt, { state: 'succeeded', evidence: 'receipt', attempts: 1, status: 201, note: 'seen' });
+  t.match(receipt, strictly({ state: 'succeeded', evidence: 'receipt', attempts: 1, status: 201, note: 'seen' }));
   t.match(
     await client.batch(batch.batch_id),
-    { status: 'completed', jobs: { succeeded: 1 } },
+    strictly({ status: 'completed', jobs: { succeeded: 1 } }),
     'the batch need not wait',
   );
   await upstream.release('slow');
   const id = batch.items[0]?.job_id as string;
   const job = await client.waitForJob(id, 10_000, ({ attempts }) => attempts[0]?.late != null);
-  t.match(job, {
-    state: 'succeeded',
-    evidence: 'receipt',
-    response: { status: 201 },
-    attempts_used: 0,
-    attempts: [{ number: 1, outcome: 'unknown', charged: 'none', late: { outcome: 'success', status: 200 } }],
-  });
+  t.match(
+    job,
+    strictly({
+      state: 'succeeded',
+      evidence: 'receipt',
+      response: { status: 201 },
+      attempts_used: 0,
+      attempts: [{ number: 1, outcome: 'unknown', charged: 'none', late: { outcome: 'success', status: 200 } }],
+    }),
+  );
   t.equal((await upstream.log()).effects('k'), 1);
 });

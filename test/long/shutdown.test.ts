@@ -5,6 +5,7 @@ import { createTestApp } from '../support/app.ts';
 import { type BatchStatus, numberedItems } from '../support/client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../support/fleet.ts';
+import { strictly } from '../support/patterns.ts';
 import { type LogLine, type Service, startService } from '../support/service.ts';
 
 const saysShutdown = ({ msg }: LogLine) => /shutdown|shutting down/i.test(msg ?? '');
@@ -34,7 +35,11 @@ t.test('SIGTERM with calls in flight: they end and are written, nothing new is s
 
   const { app } = await createTestApp(t, database.database);
   const { jobs } = (await app.inject(`/v1/batches/${batch.batch_id}`)).json<BatchStatus>();
-  t.match(jobs, { succeeded: slots, ready: keys.length - slots }, 'the answers are on record, the rest is untouched');
+  t.match(
+    jobs,
+    strictly({ succeeded: slots, ready: keys.length - slots }),
+    'the answers are on record, the rest is untouched',
+  );
   t.notOk(jobs.running, 'nothing is left running');
 
   const worker = await startService(t, { databaseUrl: database.connectionString });
@@ -64,10 +69,10 @@ t.test('SIGTERM with calls that outlast the grace: another replica takes them at
     const { attempts } = await other.client.job(jobId as string);
     t.match(
       attempts.map(({ outcome, charged, worker_id }) => ({ outcome, charged, worker_id })),
-      [
+      strictly([
         { outcome: 'unknown', charged: 'attempt', worker_id: service.workerId },
         { outcome: 'success', charged: 'attempt', worker_id: other.workerId },
-      ],
+      ]),
       `${key}: the request had left, so it is charged, and its outcome stays unknown`,
     );
   }
@@ -101,7 +106,7 @@ t.test('SIGTERM in the middle of a POST: it is committed and answered, and only 
     return { post, late };
   });
   const batch = await post;
-  t.match(batch.counts, { accepted: 3 });
+  t.match(batch.counts, strictly({ accepted: 3 }));
   t.ok(
     late === 'refused' || (late.status === 503 && late.connection === 'close'),
     `a request that came after the signal: ${JSON.stringify(late)}`,

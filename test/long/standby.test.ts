@@ -9,6 +9,7 @@ import { eventually } from '../support/eventually.ts';
 import { assertOneEffectEach } from '../support/fleet.ts';
 import { openStage, survive } from '../support/outage.ts';
 import { useOwnPostgres, useStandby } from '../support/own-postgres.ts';
+import { strictly } from '../support/patterns.ts';
 import { startTcpProxy } from '../support/tcp-proxy.ts';
 
 t.test('the primary is killed under load, the standby promoted: nothing that was acknowledged is lost', async (t) => {
@@ -85,7 +86,7 @@ for (const synchronous of [true, false]) {
       return;
     }
     const { counts } = await client.submit('api', items);
-    t.match(counts, { accepted: 5 }, 'asked again it is accepted, where it is now');
+    t.match(counts, strictly({ accepted: 5 }), 'asked again it is accepted, where it is now');
     t.equal(await upstream.count(), 0);
     assertOneEffectEach(t, await upstream.log(), []);
   });

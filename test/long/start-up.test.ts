@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { containing, strictly } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 import { startService } from '../support/service.ts';
 import { startTcpProxy } from '../support/tcp-proxy.ts';
@@ -90,7 +91,7 @@ t.test('the config file', async (t) => {
     const first = run(t, folder, ['serve'], env);
     const { address } = await first.ready();
     const upstream = `${address}/admin/upstreams/api`;
-    t.match(await (await fetch(upstream)).json(), { timeout_ms: 1000 });
+    t.match(await (await fetch(upstream)).json(), strictly({ timeout_ms: 1000 }));
     await fetch(upstream, {
       method: 'PUT',
       headers: { 'content-type': 'application/json' },
@@ -101,7 +102,7 @@ t.test('the config file', async (t) => {
 
     const second = run(t, folder, ['serve'], env);
     const restarted = await second.ready();
-    t.match(await (await fetch(`${restarted.address}/admin/upstreams/api`)).json(), { timeout_ms: 2000 });
+    t.match(await (await fetch(`${restarted.address}/admin/upstreams/api`)).json(), strictly({ timeout_ms: 2000 }));
   });
 });
 
@@ -175,7 +176,7 @@ t.test('a process runs the parts that its roles name', async (t) => {
   t.equal((await api.client.send('GET', '/admin/upstreams')).status, 200);
   t.match(
     api.lines.find((line) => line.msg === 'ready'),
-    { worker_id: null },
+    strictly({ worker_id: null }),
     'no worker',
   );
 });
@@ -209,7 +210,7 @@ t.test('with nothing set it brings its own PostgreSQL', async (t) => {
     for (const command of ['serve', 'migrate']) {
       const { code, stderr } = await run(t, folder, [command], env).ended;
       t.equal(code, 1);
-      t.match(lines(stderr), [`at ${address}: use that one`]);
+      t.match(lines(stderr), strictly([containing(`at ${address}: use that one`)]));
     }
   });
 
@@ -220,7 +221,7 @@ t.test('with nothing set it brings its own PostgreSQL', async (t) => {
     await first.ended;
     const second = run(t, folder, ['serve'], env);
     const again = await second.ready();
-    t.match(await (await fetch(`${again.address}/admin/queues/mine`)).json(), { ordering: 'fifo' });
+    t.match(await (await fetch(`${again.address}/admin/queues/mine`)).json(), strictly({ ordering: 'fifo' }));
     second.child.kill('SIGINT');
     const { code, stdout } = await second.ended;
     t.equal(code, 0);

@@ -1,6 +1,7 @@
 /** Each preset sends what its API requires, and the test APIs refuse a request that lacks it. */
 import t from 'tap';
 import { listPresets } from '../../src/features/definitions/presets.ts';
+import { strictly } from '../support/patterns.ts';
 import { usePresetStage } from '../support/preset-stage.ts';
 import { demands, useStrictApi } from '../support/strict-api.ts';
 
@@ -14,7 +15,7 @@ t.test('one worker, and an API for each upstream', async (t) => {
     t.test(`${upstream} is accepted, and refused without a header that the API requires`, async (t) => {
       const api = await useStrictApi(t, upstream);
       await define(upstream, api.url);
-      t.match(await send({ upstream, body }), { state: 'succeeded' });
+      t.match(await send({ upstream, body }), strictly({ state: 'succeeded' }));
       t.same(api.refused, []);
 
       const { credentials, headers: others, types = ['application/json'] } = demands[upstream]!;
@@ -25,7 +26,7 @@ t.test('one worker, and an API for each upstream', async (t) => {
       for (const name of required.filter((name) => name in headers)) {
         const { [name]: _, ...rest } = headers;
         await define(upstream, api.url, { headers: rest });
-        t.match(await send({ upstream, body }), { state: 'failed' }, `without ${name}`);
+        t.match(await send({ upstream, body }), strictly({ state: 'failed' }), `without ${name}`);
       }
       t.equal(api.accepted.length, 1);
     });
@@ -34,8 +35,8 @@ t.test('one worker, and an API for each upstream', async (t) => {
   t.test('Xero takes a key of 128 characters, and a longer one fails without an effect', async (t) => {
     const api = await useStrictApi(t, 'xero');
     await define('xero', api.url);
-    t.match(await send({ upstream: 'xero', body, idempotency_key: 'k'.repeat(128) }), { state: 'succeeded' });
-    t.match(await send({ upstream: 'xero', body, idempotency_key: 'k'.repeat(129) }), { state: 'failed' });
+    t.match(await send({ upstream: 'xero', body, idempotency_key: 'k'.repeat(128) }), strictly({ state: 'succeeded' }));
+    t.match(await send({ upstream: 'xero', body, idempotency_key: 'k'.repeat(129) }), strictly({ state: 'failed' }));
     t.same(api.refused, ['the key is too long']);
   });
 });

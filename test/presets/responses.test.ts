@@ -2,6 +2,7 @@
 import t from 'tap';
 import { costsOf } from '../../src/engine/items/estimate-cost.ts';
 import { definitionsOf } from '../support/api-presets.ts';
+import { strictly } from '../support/patterns.ts';
 import { answerOf, presetCases } from '../support/preset-cases.ts';
 import { type SentJob, usePresetStage } from '../support/preset-stage.ts';
 import { useStrictApi } from '../support/strict-api.ts';
@@ -38,13 +39,16 @@ t.test('one worker, and an API for each response', async (t) => {
   t.test('stripe: a 409 after a lost response spends no attempt, so the charge is recorded', async (t) => {
     const api = await useStrictApi(t, 'stripe', [{ status: 'lost' }, { status: 409 }]);
     await define('stripe', api.url, { retry: { base_ms: 1, max_attempts: 2 } });
-    t.match(await send({ upstream: 'stripe', body }), { state: 'succeeded', attempts: [{}, { status: 409 }, {}] });
+    t.match(
+      await send({ upstream: 'stripe', body }),
+      strictly({ state: 'succeeded', attempts: [{}, { status: 409 }, {}] }),
+    );
   });
 
   t.test('xero: a repeat that would come after six minutes is held', async (t) => {
     const api = await useStrictApi(t, 'xero', [{ status: 504, headers: { 'retry-after': '361' } }]);
     await define('xero', api.url);
-    t.match(await send({ upstream: 'xero', body }, answered), { state: 'held' });
+    t.match(await send({ upstream: 'xero', body }, answered), strictly({ state: 'held' }));
   });
 });
 
@@ -69,6 +73,9 @@ t.test('Anthropic: max_tokens does not count, and a picture of 70 KB is accepted
   await intake.putUpstream('anthropic', { paused: true });
   for (const [name, limit] of Object.entries(rate_limits)) await intake.putLimit(name, limit);
   const body = { max_tokens: 128_000, picture: Buffer.alloc(70_000).toString('base64') };
-  t.match(await intake.submit([{ idempotency_key: 'a', upstream: 'anthropic', body }]), [{ verdict: 'accepted' }]);
+  t.match(
+    await intake.submit([{ idempotency_key: 'a', upstream: 'anthropic', body }]),
+    strictly([{ verdict: 'accepted' }]),
+  );
   t.same(Object.keys(estimates('anthropic', body)!), ['anthropic-input']);
 });

@@ -6,6 +6,7 @@ import { fullestInterval } from '../../src/simulator/fullest-interval.ts';
 import { createAuthority } from '../support/certificates.ts';
 import { createTestDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
+import { strictly } from '../support/patterns.ts';
 import { startProgram } from '../support/program.ts';
 import { longLease, type Service, startService } from '../support/service.ts';
 import { type RealServer, startNginx, startRealServer } from './real-server.ts';
@@ -142,7 +143,7 @@ t.test('tinyproxy, named in HTTPS_PROXY', async (t) => {
   t.same(new Set(log.map(({ how }) => how)), new Set(['127.0.0.2 HTTP/1.1 CN=sluice gzip']));
   t.match(
     service.lines.find(({ msg }) => msg === 'calls go through a proxy'),
-    { https_proxy: `http://127.0.0.1:${port}` },
+    strictly({ https_proxy: `http://127.0.0.1:${port}` }),
   );
   t.notMatch(JSON.stringify(service.lines), /opensesame/);
 });
@@ -155,6 +156,9 @@ t.test('a password that tinyproxy refuses needs action', async (t) => {
     const { problems } = (await (await fetch(`${service.url}/admin/overview`)).json()) as { problems: object[] };
     return problems[0];
   });
-  t.match(problem, { kind: 'cannot_connect', needs_action: true, title: /the proxy asks for valid credentials/ });
+  t.match(
+    problem,
+    strictly({ kind: 'cannot_connect', needs_action: true, title: /the proxy asks for valid credentials/ }),
+  );
   t.same(await logOf(nginx), []);
 });

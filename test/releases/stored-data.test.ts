@@ -3,6 +3,7 @@ import t from 'tap';
 import { type BatchAnswer, type Job, numberedItems, TestClient } from '../support/client.ts';
 import { createEmptyDatabase } from '../support/database.ts';
 import { assertInvariants } from '../support/invariants.ts';
+import { strictly } from '../support/patterns.ts';
 import { longLease, startService } from '../support/service.ts';
 import { useUpstream } from '../support/upstream.ts';
 import { accountKeys, fileBytes, format3Env, tokenRule } from './format-3.ts';
@@ -45,10 +46,10 @@ for (const release of releases) {
     if (isFormat3) {
       await t.test('it has a cooldown, an outage, reported quotas, a pace and a file', async (t) => {
         const shown = (name: string) => client.admin.upstreams.get(name);
-        t.match(await shown('busy'), { cooldowns: [{ status: 429 }] });
-        t.match(await shown('down'), { cooldowns: [{ reason: 'outage' }] });
-        t.match(await shown('used-up'), { cooldowns: [{ reason: 'quota_used' }] });
-        t.match(await shown('paced'), { paces: [{ status: 429 }] });
+        t.match(await shown('busy'), strictly({ cooldowns: [{ status: 429 }] }));
+        t.match(await shown('down'), strictly({ cooldowns: [{ reason: 'outage' }] }));
+        t.match(await shown('used-up'), strictly({ cooldowns: [{ reason: 'quota_used' }] }));
+        t.match(await shown('paced'), strictly({ paces: [{ status: 429 }] }));
         const headers = { authorization: `Bearer ${adminKey}` };
         const file = await fetch(`${url}/v1/batches/${submissions[0]!.batchId}/file`, { headers });
         t.strictSame(Buffer.from(await file.arrayBuffer()), fileBytes);
@@ -66,7 +67,7 @@ for (const release of releases) {
       for (const { body, requestKey, apiKey, batchId, items } of submissions) {
         const post = (headers = {}) =>
           new TestClient(url, apiKey).call<BatchAnswer>('POST', '/v1/batches', { body, headers });
-        t.match(await post({ 'idempotency-key': requestKey }), { batch_id: batchId, replayed: true });
+        t.match(await post({ 'idempotency-key': requestKey }), strictly({ batch_id: batchId, replayed: true }));
         t.strictSame(
           (await post()).items.map(({ verdict, job_id = null }) => ({ verdict, job_id })),
           items.map((item) => (item.verdict === 'accepted' ? { ...item, verdict: 'duplicate' } : item)),
@@ -96,7 +97,11 @@ for (const release of releases) {
       );
       for (const { job_id } of waiting) await succeeded(job_id);
       t.strictSame(sent(), waiting.map((job) => job.idempotency_key).sort());
-      t.match(await client.job(idOf('unknown')), { state: 'held' }, 'an unknown outcome still needs a person');
+      t.match(
+        await client.job(idOf('unknown')),
+        strictly({ state: 'held' }),
+        'an unknown outcome still needs a person',
+      );
     });
 
     if (isFormat3) {
@@ -123,8 +128,8 @@ for (const release of releases) {
       });
 
       await t.test('an edit of the config file applies, unless the API has changed the definition', async (t) => {
-        t.match(await client.call('GET', '/admin/rate-limits/as-filed'), { limit: 7 });
-        t.match(await client.call('GET', '/admin/rate-limits/changed'), { limit: 99 });
+        t.match(await client.call('GET', '/admin/rate-limits/as-filed'), strictly({ limit: 7 }));
+        t.match(await client.call('GET', '/admin/rate-limits/changed'), strictly({ limit: 99 }));
       });
     }
 
@@ -132,7 +137,7 @@ for (const release of releases) {
       const items = numberedItems('forbidden', 5).map((item) => ({ ...item, path: '/403' }));
       const { batch_id } = await client.submit('strict', items);
       const batch = await client.waitForBatch(batch_id, 20_000, ({ held_by, progress }) => !!held_by || progress === 1);
-      t.match(batch, { held_by: { status: 403 }, jobs: { failed: 0 } });
+      t.match(batch, strictly({ held_by: { status: 403 }, jobs: { failed: 0 } }));
     });
     await assertInvariants(databaseUrl, []);
   });

@@ -1,5 +1,6 @@
 import { request } from 'node:http';
 import t from 'tap';
+import { strictly } from '../support/patterns.ts';
 import { useUpstream, useUpstreamProcess } from '../support/upstream.ts';
 
 interface Got {
@@ -36,19 +37,22 @@ t.test('a repeated key gets the result of its first effect, without a second eff
   t.same([first.status, again.status], [200, 200]);
   t.equal(again.body, first.body);
   t.equal(upstream.effects('k1'), 1);
-  t.match(upstream.log.requests, [
-    {
-      number: 1,
-      path: '/pay',
-      key: 'k1',
-      jobId: 'j1',
-      attempt: 1,
-      body: '{"amount":5}',
-      outcome: 'effect',
-      status: 200,
-    },
-    { number: 2, attempt: 2, outcome: 'replayed', status: 200 },
-  ]);
+  t.match(
+    upstream.log.requests,
+    strictly([
+      {
+        number: 1,
+        path: '/pay',
+        key: 'k1',
+        jobId: 'j1',
+        attempt: 1,
+        body: '{"amount":5}',
+        outcome: 'effect',
+        status: 200,
+      },
+      { number: 2, attempt: 2, outcome: 'replayed', status: 200 },
+    ]),
+  );
   t.same(upstream.doubles(), []);
 });
 
@@ -87,7 +91,7 @@ t.test('a status that is no success can be an effect, and is replayed as it was'
     rules: [{ times: 1, answer: { status: 500, effect: true, body: 'stored error' } }],
   });
   await call(upstream.url, 'k1');
-  t.match(await call(upstream.url, 'k1'), { status: 500, body: 'stored error' });
+  t.match(await call(upstream.url, 'k1'), strictly({ status: 500, body: 'stored error' }));
   t.equal(upstream.effects('k1'), 1);
 });
 
@@ -106,7 +110,7 @@ t.test('an effect whose answer was cut off stays stored; a reset before it leave
   );
   t.equal((await call(upstream.url, 'after')).status, 200);
   t.equal((await call(upstream.url, 'before')).status, 200);
-  t.match(upstream.summary(), { effects: 3, replayed: 1, reset: 1, doubles: 0 });
+  t.match(upstream.summary(), strictly({ effects: 3, replayed: 1, reset: 1, doubles: 0 }));
 });
 
 t.test('header lines go out as they are written, also a name that comes twice', async (t) => {
@@ -144,7 +148,7 @@ t.test("the Date header and a raw answer are the script's", async (t) => {
     rawHeaders.filter((_, i) => /^date$/i.test(rawHeaders[i - 1] ?? '')),
     [date],
   );
-  t.match(await call(`${upstream.url}/raw`, 'k2'), { status: 200, body: 'ok' });
+  t.match(await call(`${upstream.url}/raw`, 'k2'), strictly({ status: 200, body: 'ok' }));
 });
 
 t.test('a gate holds the answer, not the effect, until it is released', async (t) => {
@@ -164,7 +168,7 @@ t.test('a body can drip, never end, or never come', async (t) => {
       { path: '/stalled', answer: { ending: 'stalled' } },
     ],
   });
-  t.match(await call(`${upstream.url}/drip`, 'k1'), { status: 200, body: 'abc' });
+  t.match(await call(`${upstream.url}/drip`, 'k1'), strictly({ status: 200, body: 'abc' }));
   for (const [path, least] of [
     ['/endless', 1_000_000],
     ['/stalled', 0],
@@ -195,7 +199,7 @@ t.test('the quota refuses what is over it, with the time until there is room, an
   t.same(statuses, [200, 200, 429, 429]);
   const [first, , refused] = upstream.log.requests;
   t.equal(refused!.retryAfterSeconds, 60 - Math.floor((refused!.arrivedMs - first!.arrivedMs) / 1000));
-  t.match(upstream.summary(), { effects: 2, overQuota: 2 });
+  t.match(upstream.summary(), strictly({ effects: 2, overQuota: 2 }));
   upstream.setQuota(null);
   t.equal((await call(upstream.url, 'k2')).status, 200, 'a refusal had stored nothing');
 });

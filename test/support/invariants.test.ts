@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { throttledFor, useClaims } from './claims.ts';
 import { createTestDatabase } from './database.ts';
 import { brokenInvariants, findBroken, type Invariant, invariants } from './invariants.ts';
+import { strictly } from './patterns.ts';
 
 /** Jobs in every state, under a limit and a cooldown. */
 async function setup(t: Test) {
@@ -147,9 +148,10 @@ t.test('a batch that lost its item, and a session that forgot its transaction', 
   await client.connect();
   t.teardown(() => client.end());
   await client.query('begin');
-  t.match(await brokenInvariants(connectionString, [], 0), [
-    { rule: 'idle_in_transaction', detail: 'forgetful: begin' },
-  ]);
+  t.match(
+    await brokenInvariants(connectionString, [], 0),
+    strictly([{ rule: 'idle_in_transaction', detail: 'forgetful: begin' }]),
+  );
   await client.query('rollback');
   await database.query(`delete from sluice.stored_items where job_id = ${anyReady}`);
   const broken = await brokenInvariants(connectionString);

@@ -10,6 +10,7 @@ import { eventually } from './eventually.ts';
 import { assertOneEffectEach, waitForLog } from './fleet.ts';
 import { assertInvariants } from './invariants.ts';
 import { Load } from './load.ts';
+import { strictly } from './patterns.ts';
 import { type Service, startReplicas } from './service.ts';
 import { type UpstreamProcess, useUpstreamProcess } from './upstream.ts';
 
@@ -112,7 +113,8 @@ export async function survive(t: Test, { services, upstream, keys }: Stage, outa
   keys.push(...load.keys, ...held.map((item) => item.idempotency_key));
   for (const id of [heldBatch.batch_id, ...load.batchIds]) {
     const batch = await clients[0]!.waitForBatch(id, 30_000);
-    if (batch.jobs.succeeded !== batch.counts.total) t.match(batch, { jobs: { succeeded: batch.counts.total } });
+    if (batch.jobs.succeeded !== batch.counts.total)
+      t.match(batch, strictly({ jobs: { succeeded: batch.counts.total } }));
   }
   assertOneEffectEach(t, await upstream.log(), keys);
   for (const { job_id } of heldBatch.items) {

@@ -8,6 +8,7 @@ import {
   parseFaultPlan,
 } from '../../src/system/fault-points.ts';
 import { createLogger } from '../../src/system/logger.ts';
+import { strictly } from '../support/patterns.ts';
 
 function planOf(text: string): FaultPlan {
   const plan = parseFaultPlan(text);
@@ -41,7 +42,7 @@ t.test('a point does what it was told the first times, in order, and then nothin
   t.same(codes, ['40001', null, '57P01', '57P01', null, null]);
   t.equal(await codeAt(points.pass('settle.after')), null, 'other points do nothing');
   t.equal(lines.length, 3, 'each is in the log');
-  t.match(JSON.parse(lines[0]!), { fault_point: 'settle.before', action: { sqlState: '40001' } });
+  t.match(JSON.parse(lines[0]!), strictly({ fault_point: 'settle.before', action: { sqlState: '40001' } }));
 });
 
 t.test('a pause holds what passes, and nobody else', async (t) => {
@@ -70,7 +71,7 @@ t.test('the notation', async (t) => {
       ['intake.before_commit', [{ kind: 'stop' }]],
     ],
   );
-  const refused = (t: Test, text: string, why: RegExp) => t.match(parseFaultPlan(text), why, text);
+  const refused = (t: Test, text: string, why: RegExp) => t.match(parseFaultPlan(text), strictly(why), text);
   refused(t, '', /^has no point ""/);
   refused(t, 'toString=kill', /^has no point "toString"/);
   refused(t, 'settle.before', /^must say what happens at settle\.before/);

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { createLogger } from '../../src/system/logger.ts';
+import { strictly } from '../support/patterns.ts';
 
 /** What a line says of an error. */
 function logged(error: unknown) {
@@ -22,15 +23,18 @@ t.test('of an error only what is on the list is told, of its causes too', async 
     headers: { 'PRIVATE-TOKEN': 'S3CRET' },
   });
   const { line, fields } = logged(error);
-  t.match(fields.err, { type: 'TypeError', message: 'the error', cause: { message: 'the cause', code: 'ECONNRESET' } });
+  t.match(
+    fields.err,
+    strictly({ type: 'TypeError', message: 'the error', cause: { message: 'the cause', code: 'ECONNRESET' } }),
+  );
   t.notMatch(line, 'S3CRET');
 });
 
 t.test('an aggregate tells its errors, a ring of causes ends, and what is no error is not told', async (t) => {
-  t.match(logged(new AggregateError([new Error('one'), new Error('two')], 'both')).fields.err.errors, [
-    { message: 'one' },
-    { message: 'two' },
-  ]);
+  t.match(
+    logged(new AggregateError([new Error('one'), new Error('two')], 'both')).fields.err.errors,
+    strictly([{ message: 'one' }, { message: 'two' }]),
+  );
   const ring = new Error('ring');
   ring.cause = ring;
   t.ok(logged(ring).line.length < 20_000);

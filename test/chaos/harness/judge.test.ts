@@ -1,6 +1,7 @@
 /** The judge of a run of chaos finds what it is there to find: each fault is put into books that are otherwise right. */
 import t from 'tap';
 import { type ArrivedRequest, RequestLog } from '../../../src/simulator/request-log.ts';
+import { strictly } from '../../support/patterns.ts';
 import type { Books, RecordedCall } from './books.ts';
 import { judge, type Terms } from './judge.ts';
 
@@ -76,8 +77,8 @@ const [first, second, third] = places.map((n) => arrival(n)) as [ArrivedRequest,
 t.test('books that are right pass', async (t) => {
   const { faults, figures } = judge(good, terms);
   t.same(faults, []);
-  t.match(figures, { accepted: 3, ended: 3, succeeded: 3, effects: 3, doubles: 0, lost: 0, batchesEnded: 1 });
-  t.match(figures, { starts: 1, arrivals: 1, arrivalsOfAll: 1, late: 0, frozen: 0 });
+  t.match(figures, strictly({ accepted: 3, ended: 3, succeeded: 3, effects: 3, doubles: 0, lost: 0, batchesEnded: 1 }));
+  t.match(figures, strictly({ starts: 1, arrivals: 1, arrivalsOfAll: 1, late: 0, frozen: 0 }));
 });
 
 t.test('a key that was called again and known there is no double', async (t) => {
@@ -159,7 +160,7 @@ const wrong: Record<string, { readonly books: Partial<Books>; readonly says: Reg
 
 for (const [what, { books, says }] of Object.entries(wrong)) {
   t.test(`${what} is found`, async (t) => {
-    t.match(judge({ ...good, ...books }, terms).faults.join('\n'), says);
+    t.match(judge({ ...good, ...books }, terms).faults.join('\n'), strictly(says));
   });
 }
 
@@ -170,18 +171,18 @@ t.test('what came late counts for itself: by a busy machine, or out of a worker 
   const log = logOf(at(0, 1950), at(1, 2300), at(2, 2310));
   const busy = judge({ ...good, calls, log }, terms);
   t.same(busy.faults, []);
-  t.match(busy.figures, { arrivals: 0, arrivalsOfAll: 3, late: 3, frozen: 0, latestMs: 1950 });
+  t.match(busy.figures, strictly({ arrivals: 0, arrivalsOfAll: 3, late: 3, frozen: 0, latestMs: 1950 }));
 
   const standstill = { workerId: 'worker', fromMs: startMs + 930, untilMs: startMs + 2290 };
   const frozen = judge({ ...good, calls, log, standstills: [standstill] }, terms);
-  t.match(frozen.figures, { arrivals: 0, late: 1, frozen: 2 });
-  t.match(frozen.faults, ['1 standstills that let out more than one frozen call: 2 calls']);
+  t.match(frozen.figures, strictly({ arrivals: 0, late: 1, frozen: 2 }));
+  t.match(frozen.faults, strictly(['1 standstills that let out more than one frozen call: 2 calls']));
   const others = judge({ ...good, calls, log, standstills: [{ ...standstill, workerId: 'another' }] }, terms);
-  t.match(others.figures, { late: 3, frozen: 0 });
+  t.match(others.figures, strictly({ late: 3, frozen: 0 }));
 
   const atLimit = (afterMs: number) => logOf(first, second, arrival(2, {}, afterMs));
-  t.match(judge({ ...good, log: atLimit(140) }, terms).figures, { late: 0 });
-  t.match(judge({ ...good, log: atLimit(141) }, terms).figures, { late: 1 });
+  t.match(judge({ ...good, log: atLimit(140) }, terms).figures, strictly({ late: 0 }));
+  t.match(judge({ ...good, log: atLimit(141) }, terms).figures, strictly({ late: 1 }));
   const timed = places.map((n) => call(n, { sentAt: startMs + n * 1000 + 5 }));
   t.equal(judge({ ...good, calls: timed, log: atLimit(105) }, terms).figures.late, 0);
   t.equal(judge({ ...good, calls: timed, log: atLimit(106) }, terms).figures.late, 1);

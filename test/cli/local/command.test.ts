@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { builtFile } from '../../support/built.ts';
 import { eventually } from '../../support/eventually.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { tableRun } from '../../support/table-run.ts';
 
 const secrets = { file: 'secret-of-the-file-4711', shell: 'secret-of-the-shell-0815' };
@@ -22,12 +23,15 @@ t.test('a killed run continues only with its own command, and leaves no secret a
   const ids = () => run.calls.map(({ id }) => id);
 
   run.writeRows(1, 6);
-  t.match(await start('--dry-run').ended, { code: 0, stderr: '6 rows: 0 unchanged, 0 changed, 6 new; 6 calls' });
+  t.match(
+    await start('--dry-run').ended,
+    strictly({ code: 0, stderr: containing('6 rows: 0 unchanged, 0 changed, 6 new; 6 calls') }),
+  );
   t.notOk(existsSync(join(run.folder, '.sluice')), 'a dry run creates no database');
   const killed = start();
   await eventually('the call without an answer', () => ids().includes(3), 120_000);
   const second = await start().ended;
-  t.match(second, { code: 2, stderr: /another `sluice run` is working/ });
+  t.match(second, strictly({ code: 2, stderr: /another `sluice run` is working/ }));
   killed.child.kill('SIGKILL');
   const outputs = [second, await killed.ended];
 
@@ -38,7 +42,14 @@ t.test('a killed run continues only with its own command, and leaves no secret a
 
   run.writeRows(1, 6);
   const dry = await start('--dry-run').ended;
-  t.match(dry, { code: 0, stderr: '6 rows: 6 unchanged, 0 changed, 0 new; 2 calls', stdout: /^row 5: PATCH/ });
+  t.match(
+    dry,
+    strictly({
+      code: 0,
+      stderr: containing('6 rows: 6 unchanged, 0 changed, 0 new; 2 calls'),
+      stdout: /^row 5: PATCH/,
+    }),
+  );
   outputs.push(await start().ended);
   t.equal(outputs.at(-1)!.code, 5);
   t.same(ids().toSorted(), [1, 2, 3, 4, 5, 6, 7]);

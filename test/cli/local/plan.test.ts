@@ -6,6 +6,7 @@ import { type LocalRequest, planLocal } from '../../../src/cli/local/plan.ts';
 import { variableReader } from '../../../src/cli/local/variables.ts';
 import { checkDefinitions } from '../../../src/engine/definitions/check-definitions.ts';
 import { listPresets } from '../../../src/features/definitions/presets.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const origin = 'http://127.0.0.1:1';
 const plan = (request: Partial<LocalRequest>, environment = {}) =>
@@ -76,7 +77,7 @@ t.test('the definition has no value of a header, except harmless ones', async (t
   const { definition, secrets, maskedHeaders } = plan({ headers }, { B: `\${C}` });
   t.same([...secrets.values()], ['base64==', 'sid', 'first', 'other', 'second', 'one two ', `\${C}`]);
   t.notMatch(JSON.stringify(definition.headers), /base64|first|second|one two/);
-  t.match(maskedHeaders, { authorization: /^Basic \*+$/, 'content-type': 'text/plain' });
+  t.match(maskedHeaders, strictly({ authorization: /^Basic \*+$/, 'content-type': 'text/plain' }));
 });
 
 t.test('a header that cannot be sent is refused without its value', async (t) => {

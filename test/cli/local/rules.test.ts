@@ -9,6 +9,7 @@ import { readAnswer } from '../../../src/engine/outcome/meaning.ts';
 import { withEvents } from '../../../src/engine/with-events.ts';
 import { builtFile } from '../../support/built.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { startIn, tableRun } from '../../support/table-run.ts';
 
 const plan = (request: Partial<LocalRequest>) =>
@@ -36,8 +37,8 @@ t.test('after errors inside a 200, one more command ends with all rows right, an
   t.equal((await start(keys[0])).code, 0);
   const { code, stdout, stderr } = await start(keys[1], '--rule', throttle, '--expect', '/results', '--retry');
   t.equal(code, 0);
-  t.match(stderr, 'judged again: 5 calls now failed.');
-  t.match(stdout, 'This run sent 5 calls; 7 answers came from earlier runs.');
+  t.match(stderr, containing('judged again: 5 calls now failed.'));
+  t.match(stdout, containing('This run sent 5 calls; 7 answers came from earlier runs.'));
   t.same(
     run.result(),
     places.map((place, at) => `${at},${place},succeeded,200,,at ${place}`),
@@ -70,18 +71,24 @@ t.test('a mistyped --expect holds POSTs and stops the run, and its correction se
     return { ...ended, held: lines.filter((line) => JSON.parse(line).state === 'held').length };
   }
   await start(2, '/id');
-  t.match(await start(14, '/di'), {
-    code: 5,
-    held: 12,
-    stderr: /2 calls now held/,
-    stdout: /first 10 calls are all held.*\/di is empty/,
-  });
-  t.match(await start(14, '/id'), {
-    code: 0,
-    held: 0,
-    stderr: /12 calls now succeeded/,
-    stdout: /sent 2 calls; 12 answers/,
-  });
+  t.match(
+    await start(14, '/di'),
+    strictly({
+      code: 5,
+      held: 12,
+      stderr: /2 calls now held/,
+      stdout: /first 10 calls are all held.*\/di is empty/,
+    }),
+  );
+  t.match(
+    await start(14, '/id'),
+    strictly({
+      code: 0,
+      held: 0,
+      stderr: /12 calls now succeeded/,
+      stdout: /sent 2 calls; 12 answers/,
+    }),
+  );
   t.equal(run.calls.length, 14);
 });
 

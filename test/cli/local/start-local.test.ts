@@ -19,6 +19,7 @@ import { createLogger } from '../../../src/system/logger.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
+import { strictly } from '../../support/patterns.ts';
 
 type Respond = (request: IncomingMessage, response: ServerResponse) => void;
 const never = new AbortController().signal;
@@ -86,7 +87,7 @@ t.test('the first call goes alone, and then as many as the concurrency allows', 
   const halted = local.halt();
   for (const response of open) response.end();
   await halted;
-  t.match((await local.client.getBatch(batchId)).jobs, { succeeded: 41, running: 0 });
+  t.match((await local.client.getBatch(batchId)).jobs, strictly({ succeeded: 41, running: 0 }));
 });
 
 t.test('after ten failed calls no more leave, unless the run keeps going', async (t) => {

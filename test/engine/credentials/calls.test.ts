@@ -5,6 +5,7 @@ import { Vault } from '../../../src/engine/credentials/vault.ts';
 import { createLogger } from '../../../src/system/logger.ts';
 import { Metrics } from '../../../src/system/metrics.ts';
 import { eventually } from '../../support/eventually.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../support/vault-api.ts';
 
 const header = (value: string, name = 'Authorization') => ({ credentials: { type: 'header', name, value } });
@@ -45,7 +46,7 @@ t.test('a reconcile call goes to the account, with its credentials', async (t) =
   await api.putAccount('a', { base_url: other.url, ...header('Bearer account') });
   await api.work();
   await api.reach('succeeded', await api.add(['a']));
-  t.match(other.calls, [{ url: '/a' }, { url: /^\/asked/, headers: { authorization: 'Bearer account' } }]);
+  t.match(other.calls, strictly([{ url: '/a' }, { url: /^\/asked/, headers: { authorization: 'Bearer account' } }]));
 });
 
 t.test('a job without an account of its own tenant is held, and is sent once it has one', async (t) => {
@@ -59,13 +60,13 @@ t.test('a job without an account of its own tenant is held, and is sent once it 
   await api.putApi({ accounts: 'required' });
   await api.work();
   await api.reach('held', ids);
-  t.match(await Promise.all(ids.map(api.job)), Array(4).fill({ reason: 'unknown_account' }));
+  t.match(await Promise.all(ids.map(api.job)), strictly(Array(4).fill({ reason: 'unknown_account' })));
   t.same(server.calls, []);
 
   await api.putAccount('none', header('Bearer late'));
   await api.send('POST', `/v1/jobs/${ids[2]}/retry`);
   await api.reach('succeeded', [ids[2]!]);
-  t.match(server.calls, [{ headers: { authorization: 'Bearer late' } }]);
+  t.match(server.calls, strictly([{ headers: { authorization: 'Bearer late' } }]));
 });
 
 t.test('a process without the key sends nothing, spends no attempt and says why', async (t) => {
@@ -76,7 +77,7 @@ t.test('a process without the key sends nothing, spends no attempt and says why'
   const ids = await api.add([null]);
   await eventually('the job waits', async () => (await api.job(ids[0]!)).reason === 'missing_secret');
   await without.drain(1_000);
-  t.match(JSON.stringify(await api.job(ids[0]!)), 'SLUICE_ENCRYPTION_KEYS of this process lacks their key');
+  t.match(JSON.stringify(await api.job(ids[0]!)), containing('SLUICE_ENCRYPTION_KEYS of this process lacks their key'));
   t.same(server.calls, []);
   await api.work();
   await api.reach('succeeded', ids);

@@ -8,6 +8,7 @@ import { withKeyFile } from '../../../src/engine/credentials/keys.ts';
 import { reencrypt } from '../../../src/engine/credentials/reencrypt.ts';
 import { keyIdOf, Vault } from '../../../src/engine/credentials/vault.ts';
 import { systemClock } from '../../../src/system/clock.ts';
+import { containing } from '../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../support/vault-api.ts';
 
 const place = { upstream: 'api', partitionKey: 'a' };
@@ -20,7 +21,7 @@ t.test('a value opens with its key at its place, and nowhere else', async (t) =>
   t.notSame(vault.seal('pässword', place), sealed, 'each value has its own nonce');
   t.equal(vault.open(sealed, { upstream: 'ap', partitionKey: 'ia' }), undefined);
   t.equal(new Vault([youngKey]).open(sealed, place), undefined);
-  t.match(new Vault([youngKey]).whyClosed(sealed), `lacks their key (id ${keyIdOf(sealed)})`);
+  t.match(new Vault([youngKey]).whyClosed(sealed), containing(`lacks their key (id ${keyIdOf(sealed)})`));
   const changed = [...sealed.keys()].flatMap((at) => [
     sealed.subarray(0, at),
     Buffer.from(sealed.map((byte, n) => (n === at ? byte ^ 1 : byte))),

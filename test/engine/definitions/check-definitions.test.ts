@@ -5,6 +5,7 @@ import {
   checkDefinitions,
 } from '../../../src/engine/definitions/check-definitions.ts';
 import type { Issue } from '../../../src/system/errors.ts';
+import { containing } from '../../support/patterns.ts';
 
 /** How a header refers to an environment variable. */
 const ref = (name: string) => `\${${name}}`;
@@ -84,7 +85,7 @@ t.test('all faults come in one go, each with its pointer, code and words', async
   ]);
   const messages = issues.map((issue) => issue.message).join('\n');
   for (const near of ['upstreams', 'timeout_ms', 'STRIPE_KEY', 'mail', 'default']) {
-    t.match(messages, `(did you mean "${near}"?)`, near);
+    t.match(messages, containing(`(did you mean "${near}"?)`), near);
   }
 });
 

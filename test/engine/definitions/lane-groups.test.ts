@@ -8,6 +8,7 @@ import { createTestDatabase } from '../../support/database.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
 import { eventually } from '../../support/eventually.ts';
 import { createLane } from '../../support/job-rows.ts';
+import { strictly } from '../../support/patterns.ts';
 
 async function setup(t: Test) {
   const { database } = await createTestDatabase(t);
@@ -166,8 +167,11 @@ t.test(
       open.map((row) => row.id),
       [closed.id],
     );
-    t.match(await groupOf(database, payFast), { open: true, closed_by: null });
-    t.match(await groupOf(database, { queue: 'fast', upstream: 'mail' }), { open: false, closed_by: 'window' });
+    t.match(await groupOf(database, payFast), strictly({ open: true, closed_by: null }));
+    t.match(
+      await groupOf(database, { queue: 'fast', upstream: 'mail' }),
+      strictly({ open: false, closed_by: 'window' }),
+    );
     t.not(other.id, closed.id);
   },
 );
@@ -177,7 +181,10 @@ t.test('a pause survives changes of other things', async (t) => {
   await ensure(database, [payFast]);
   await setPaused(deps, 'queues', 'fast', true);
   await putDefinition(deps, 'rate_limits', 'pay', { limit: 1, per: 1, upstreams: ['pay'] });
-  t.match(await groupOf(database, payFast), { shut: true, closed_by: 'queue_paused', shared_limits: ['pay'] });
+  t.match(
+    await groupOf(database, payFast),
+    strictly({ shut: true, closed_by: 'queue_paused', shared_limits: ['pay'] }),
+  );
 });
 
 t.test('a change waits for the claims at its upstream, and for no others', async (t) => {
@@ -191,7 +198,11 @@ t.test('a change waits for the claims at its upstream, and for no others', async
     await setPaused(deps, 'upstreams', 'mail', true);
     order.push('mail is paused');
     await waitsForALock({ database });
-    t.match(await groupOf(database, payFast), { closed_by: 'upstream_paused' }, 'new claims go by it already');
+    t.match(
+      await groupOf(database, payFast),
+      strictly({ closed_by: 'upstream_paused' }),
+      'new claims go by it already',
+    );
     order.push('the claim ends');
     void pause;
   });
@@ -209,7 +220,7 @@ t.test('groups that are made while limits come and go say what the limits say', 
     ...queues.map((queue) => makeLaneGroups(database, [{ queue, upstream: 'pay' }])),
   ]);
   for (const queue of queues) {
-    t.match(await groupOf(database, { queue, upstream: 'pay' }), { shared_limits: limits.toSorted() }, queue);
+    t.match(await groupOf(database, { queue, upstream: 'pay' }), strictly({ shared_limits: limits.toSorted() }), queue);
   }
 });
 

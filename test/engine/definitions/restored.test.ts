@@ -3,6 +3,7 @@ import t from 'tap';
 import { noticeRestore } from '../../../src/engine/definitions/restored.ts';
 import { createTestApp } from '../../support/app.ts';
 import { jobIds, useClaims } from '../../support/claims.ts';
+import { strictly } from '../../support/patterns.ts';
 
 t.test('a restored dump pauses all calls, in all processes, until POST /admin/resume', async (t) => {
   const store = await useClaims(t);
@@ -17,24 +18,30 @@ t.test('a restored dump pauses all calls, in all processes, until POST /admin/re
   // Loads the table as a dump does.
   await database.query(`with old as (delete from sluice.origin returning *) select * into dumped from old`);
   await database.query('insert into sluice.origin select * from dumped');
-  t.match(await store.claim(1), { jobs: [], leaseLost: false }, 'also a worker that was running');
+  t.match(await store.claim(1), strictly({ jobs: [], leaseLost: false }), 'also a worker that was running');
   t.equal(await noticeRestore(database, false), true);
-  t.match((await app.inject('/admin/overview')).json(), {
-    status: 'action',
-    problems: [{ kind: 'paused', fix: { path: '/admin/resume' } }],
-  });
+  t.match(
+    (await app.inject('/admin/overview')).json(),
+    strictly({
+      status: 'action',
+      problems: [{ kind: 'paused', fix: { path: '/admin/resume' } }],
+    }),
+  );
   await store.addJobs({ count: 1 });
   t.same((await store.claim(9)).jobs, []);
 
-  t.match(await app.inject({ method: 'POST', url: '/admin/resume' }), { statusCode: 200 });
+  t.match(await app.inject({ method: 'POST', url: '/admin/resume' }), strictly({ statusCode: 200 }));
   t.equal((await store.claim(1)).jobs.length, 1);
   t.equal(await noticeRestore(database, false), false, 'nor at the next start');
 
   t.equal(await noticeRestore(database, true), true, 'by hand');
-  t.match((await app.inject(`/v1/jobs/${(await jobIds(store)).at(-1)}/explain`)).json(), {
-    runnable: false,
-    waiting_on: [{ kind: 'upstream_paused', detail: /restored/ }],
-  });
+  t.match(
+    (await app.inject(`/v1/jobs/${(await jobIds(store)).at(-1)}/explain`)).json(),
+    strictly({
+      runnable: false,
+      waiting_on: [{ kind: 'upstream_paused', detail: /restored/ }],
+    }),
+  );
   t.same((await store.claim(1)).jobs, []);
   await app.inject({ method: 'POST', url: '/admin/resume' });
   t.equal((await store.claim(9)).jobs.length, 4);

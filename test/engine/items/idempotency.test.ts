@@ -12,6 +12,7 @@ import {
   keyVerdicts,
   needsRetry,
 } from '../../../src/engine/items/idempotency.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const request = {
   upstream: 'stripe',
@@ -112,7 +113,7 @@ const words = (items: Array<KeyedItem | null>, known = new Map<string, KnownKey>
 t.test('a batch with repeats gets a verdict each, in order; again, all are known', async (t) => {
   const items = [item('K1', 'p'), item('K2', 'q'), item('K1', 'p'), item('K1', 'r'), item('K3', 's')];
   t.strictSame(words(items), ['accepted', 'accepted', 'duplicate', 'conflict', 'accepted']);
-  t.match(keyVerdicts(items, new Map())[2], { first: 0 });
+  t.match(keyVerdicts(items, new Map())[2], strictly({ first: 0 }));
   const known = new Map(
     [['K1', 'p'] as const, ['K2', 'q'] as const, ['K3', 's'] as const].map(([key, fp]) => [
       key,

@@ -5,6 +5,7 @@ import { systemClock } from '../../../src/system/clock.ts';
 import { createLogger } from '../../../src/system/logger.ts';
 import { Metrics } from '../../../src/system/metrics.ts';
 import { settleRow, useClaims } from '../../support/claims.ts';
+import { strictly } from '../../support/patterns.ts';
 
 function setup() {
   const time = { ms: 0 };
@@ -21,9 +22,12 @@ t.test('a lowered pace becomes a line', async (t) => {
   const { lines, journal } = setup();
   const pace = { upstream: 'api', partition_key: 'acme', per_second: 18, status: 429 };
   journal.paceLowered(pace);
-  t.match(lines, [
-    { ...pace, msg: 'calls to the upstream are slowed to 18 per second, because the API refused faster calls' },
-  ]);
+  t.match(
+    lines,
+    strictly([
+      { ...pace, msg: 'calls to the upstream are slowed to 18 per second, because the API refused faster calls' },
+    ]),
+  );
 });
 
 t.test('of many adjustments, only the first and large changes are logged', async (t) => {

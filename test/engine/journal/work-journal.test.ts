@@ -6,6 +6,7 @@ import { Metrics } from '../../../src/system/metrics.ts';
 import { newWorker } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -61,13 +62,16 @@ t.test('failures, throttles and refusals are in the log and in the metrics', asy
   await worker.drain(10_000);
 
   const about = { job_id: /^[\da-f-]{36}$/, batch_id: /^[\da-f-]{36}$/, correlation_id: 'import-7' };
-  t.match(told('calls to the upstream succeed again', 'busy'), about);
+  t.match(told('calls to the upstream succeed again', 'busy'), strictly(about));
   const failed = { ...about, reason: 'rejected_by_upstream', status: 422 };
-  t.match(told('a job failed', 'api'), { ...failed, message: 'No such card' });
-  t.match(told('calls to the upstream fail', 'down'), { ...about, status: 500 });
-  t.match(told('the upstream throttles calls: it cools down', 'busy'), { ...about, status: 429, retry_after: '1' });
+  t.match(told('a job failed', 'api'), strictly({ ...failed, message: 'No such card' }));
+  t.match(told('calls to the upstream fail', 'down'), strictly({ ...about, status: 500 }));
+  t.match(
+    told('the upstream throttles calls: it cools down', 'busy'),
+    strictly({ ...about, status: 429, retry_after: '1' }),
+  );
   const stop = 'the upstream refuses all calls: their lane stops';
-  t.match(told(stop, 'locked'), { ...about, status: 401, message: 'Invalid API key' });
+  t.match(told(stop, 'locked'), strictly({ ...about, status: 401, message: 'Invalid API key' }));
   t.equal(lines.filter(({ msg }) => msg === stop).length, 1, 'once, not for each call');
 
   // If the first snapshot is slow, the metrics come without it.

@@ -2,6 +2,7 @@ import type { LookupAddress } from 'node:dns';
 import net from 'node:net';
 import t from 'tap';
 import { allowedAddresses } from '../../../src/engine/outbound/address-guard.ts';
+import { strictly } from '../../support/patterns.ts';
 import { answer, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, setupSender } from './setup-sender.ts';
 
@@ -38,7 +39,7 @@ t.test('a private address in the URL is refused without a socket, however it is 
     '[::]',
   ]) {
     const result = await send({ url: upstream.url('/', host), allowPrivateAddresses: false });
-    t.match(result, { kind: 'not_sent', code: 'address_refused', error: /not a public address/ }, host);
+    t.match(result, strictly({ kind: 'not_sent', code: 'address_refused', error: /not a public address/ }), host);
   }
   t.equal(upstream.connections.length, 0);
 });
@@ -68,7 +69,7 @@ t.test('localhost by name is refused with the resolver of the system', async (t)
   const upstream = await rawUpstream(t);
   const { send } = setupSender(t);
   const result = await send({ url: upstream.url('/', 'localhost'), allowPrivateAddresses: false });
-  t.match(result, { kind: 'not_sent', code: 'address_refused' });
+  t.match(result, strictly({ kind: 'not_sent', code: 'address_refused' }));
   t.equal(upstream.connections.length, 0);
 });
 
@@ -83,7 +84,7 @@ t.test(
     });
     t.same(checked, [{ address: '93.184.216.34', family: 4 }], 'whoever looked first saw a public host');
     const result = await send({ url: upstream.url('/', 'rebind.test'), allowPrivateAddresses: false });
-    t.match(result, { kind: 'not_sent', code: 'address_refused' });
+    t.match(result, strictly({ kind: 'not_sent', code: 'address_refused' }));
     t.equal(rebinding.asked(), 2, 'the sender looked once');
     t.equal(upstream.connections.length, 0);
   },
@@ -100,16 +101,22 @@ t.test('leave to reach private addresses is not shared through an open connectio
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
   const { send } = setupSender(t);
   answered(await send({ url: upstream.url('/allowed') }));
-  t.match(await send({ url: upstream.url('/refused'), allowPrivateAddresses: false }), {
-    kind: 'not_sent',
-    code: 'address_refused',
-  });
+  t.match(
+    await send({ url: upstream.url('/refused'), allowPrivateAddresses: false }),
+    strictly({
+      kind: 'not_sent',
+      code: 'address_refused',
+    }),
+  );
   t.notMatch(upstream.received(), 'refused');
 });
 
 t.test('a name without an address is not sent to', async (t) => {
   const empty = setupSender(t, { lookup: resolver([]).lookup });
-  t.match(await empty.send({ url: new URL('http://x.test/') }), { kind: 'not_sent', error: /has no address/ });
+  t.match(
+    await empty.send({ url: new URL('http://x.test/') }),
+    strictly({ kind: 'not_sent', error: /has no address/ }),
+  );
 });
 
 t.test('what the resolver cannot find is not sent', async (t) => {
@@ -117,5 +124,5 @@ t.test('what the resolver cannot find is not sent', async (t) => {
     lookup: (hostname, _options, callback) =>
       callback(Object.assign(new Error(`getaddrinfo ENOTFOUND ${hostname}`), { code: 'ENOTFOUND' }), []),
   });
-  t.match(await send({ url: new URL('http://nowhere.test/') }), { kind: 'not_sent', code: 'ENOTFOUND' });
+  t.match(await send({ url: new URL('http://nowhere.test/') }), strictly({ kind: 'not_sent', code: 'ENOTFOUND' }));
 });

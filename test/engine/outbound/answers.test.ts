@@ -6,6 +6,7 @@ import vm from 'node:vm';
 import t from 'tap';
 import { costsInAnswer } from '../../../src/engine/outcome/costs-in-answer.ts';
 import { findRuling } from '../../../src/engine/outcome/rules.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { answer, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, setupSender } from './setup-sender.ts';
 
@@ -42,7 +43,7 @@ t.test('without a body, POST says so and GET says nothing', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
   const { send } = setupSender(t);
   await send({ url: upstream.url('/post'), body: null });
-  t.match(upstream.received(), 'content-length: 0');
+  t.match(upstream.received(), containing('content-length: 0'));
   await send({ url: upstream.url('/get'), method: 'GET', body: null });
   t.notMatch(upstream.received().split('GET ')[1], 'content-length');
 });
@@ -52,10 +53,13 @@ t.test('a header given twice arrives as both (aaronpowell/httpstatus#153)', asyn
     socket.write(answer(429, '', ['Retry-After: 1', 'X-One: 1', 'retry-after: 30']));
   });
   const { send } = setupSender(t);
-  t.match(answered(await send({ url: upstream.url() })).answer, {
-    status: 429,
-    headers: { 'retry-after': ['1', '30'], 'x-one': '1' },
-  });
+  t.match(
+    answered(await send({ url: upstream.url() })).answer,
+    strictly({
+      status: 429,
+      headers: { 'retry-after': ['1', '30'], 'x-one': '1' },
+    }),
+  );
 });
 
 t.test('an error status keeps its body and its connection (nodejs/undici#4222)', async (t) => {
@@ -63,11 +67,14 @@ t.test('an error status keeps its body and its connection (nodejs/undici#4222)',
     socket.write(index === 0 ? answer(500, '{"err":"x"}') : answer(200));
   });
   const { send } = setupSender(t, { connectionsPerOrigin: 1 });
-  t.match(answered(await send({ url: upstream.url() })).answer, {
-    status: 500,
-    excerpt: '{"err":"x"}',
-    truncated: false,
-  });
+  t.match(
+    answered(await send({ url: upstream.url() })).answer,
+    strictly({
+      status: 500,
+      excerpt: '{"err":"x"}',
+      truncated: false,
+    }),
+  );
   t.equal(answered(await send({ url: upstream.url() })).answer.status, 200);
   t.equal(upstream.connections.length, 1);
 });
@@ -120,7 +127,7 @@ t.test('an endless body is cut, and the digest is over what was read', async (t)
   });
   const { send } = setupSender(t);
   const result = answered(await send({ url: upstream.url() }));
-  t.match(result.answer, { status: 200, truncated: true });
+  t.match(result.answer, strictly({ status: 200, truncated: true }));
   t.equal(result.answer.excerpt.length, excerptBytes);
   t.equal(result.answer.sha256, sha256(Buffer.alloc(maxRead, 'e')));
   t.notOk('bodyError' in result, 'what is cut by rule is no fault');
@@ -182,7 +189,10 @@ t.test('a Content-Length that promises more than comes is an answer with a broke
   const upstream = await rawUpstream(t, ({ socket }) => socket.end('HTTP/1.1 200 X\r\ncontent-length: 10\r\n\r\nabc'));
   const { send } = setupSender(t);
   const result = answered(await send({ url: upstream.url() }));
-  t.match(result, { answer: { status: 200, excerpt: 'abc', truncated: true }, bodyError: /other side closed/ });
+  t.match(
+    result,
+    strictly({ answer: { status: 200, excerpt: 'abc', truncated: true }, bodyError: /other side closed/ }),
+  );
   t.equal(result.bodyTimedOut, undefined);
 });
 
@@ -193,7 +203,7 @@ t.test('what comes beyond a Content-Length does not reach the next call', async 
   });
   const { send } = setupSender(t, { connectionsPerOrigin: 1 });
   t.equal(answered(await send({ url: upstream.url('/first') })).answer.excerpt, 'ab');
-  t.match(answered(await send({ url: upstream.url('/second') })).answer, { status: 200, excerpt: 'second' });
+  t.match(answered(await send({ url: upstream.url('/second') })).answer, strictly({ status: 200, excerpt: 'second' }));
 });
 
 t.test(
@@ -208,7 +218,7 @@ t.test(
     const { send } = setupSender(t);
     for (const status of statuses) {
       const { answer } = answered(await send({ url: upstream.url(), headers: { authorization: 'x', cookie: 'y' } }));
-      t.match(answer, { status, headers: { location } });
+      t.match(answer, strictly({ status, headers: { location } }));
     }
     t.equal(elsewhere.connections.length, 0);
   },
@@ -221,35 +231,41 @@ t.test('interim answers are passed over', async (t) => {
   });
   const { send } = setupSender(t);
   const { answer: final } = answered(await send({ url: upstream.url() }));
-  t.match(final, { status: 201, excerpt: 'done' });
+  t.match(final, strictly({ status: 201, excerpt: 'done' }));
   t.notOk('retry-after' in final.headers);
 });
 
 t.test('an interim answer is none, if nothing follows it', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.end('HTTP/1.1 103 X\r\n\r\n'));
   const { send } = setupSender(t);
-  t.match(await send({ url: upstream.url() }), { kind: 'no_answer', reason: 'reset' });
+  t.match(await send({ url: upstream.url() }), strictly({ kind: 'no_answer', reason: 'reset' }));
 });
 
 t.test('what is no HTTP is no answer', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.write('SSH-2.0-OpenSSH_9.7\r\n'));
   const { send } = setupSender(t);
-  t.match(await send({ url: upstream.url() }), {
-    kind: 'no_answer',
-    reason: 'reset',
-    error: /does not match the HTTP/,
-  });
+  t.match(
+    await send({ url: upstream.url() }),
+    strictly({
+      kind: 'no_answer',
+      reason: 'reset',
+      error: /does not match the HTTP/,
+    }),
+  );
   await upstream.connections[0]?.closed;
 });
 
 t.test('a head too large to read is no answer', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200, '', [`x-a: ${'a'.repeat(100_000)}`])));
   const { send } = setupSender(t);
-  t.match(await send({ url: upstream.url() }), {
-    kind: 'no_answer',
-    reason: 'reset',
-    error: /UND_ERR_HEADERS_OVERFLOW/,
-  });
+  t.match(
+    await send({ url: upstream.url() }),
+    strictly({
+      kind: 'no_answer',
+      reason: 'reset',
+      error: /UND_ERR_HEADERS_OVERFLOW/,
+    }),
+  );
 });
 
 t.test('nobody listening is not sent', async (t) => {
@@ -259,11 +275,14 @@ t.test('nobody listening is not sent', async (t) => {
   listener.close();
   await once(listener, 'close');
   const { send } = setupSender(t);
-  t.match(await send({ url: new URL(`http://127.0.0.1:${port}/`) }), {
-    kind: 'not_sent',
-    code: 'ECONNREFUSED',
-    error: /ECONNREFUSED/,
-  });
+  t.match(
+    await send({ url: new URL(`http://127.0.0.1:${port}/`) }),
+    strictly({
+      kind: 'not_sent',
+      code: 'ECONNREFUSED',
+      error: /ECONNREFUSED/,
+    }),
+  );
 });
 
 t.test('no TLS where TLS is wanted is not sent', async (t) => {
@@ -274,7 +293,7 @@ t.test('no TLS where TLS is wanted is not sent', async (t) => {
   const call = send({ url });
   while (upstream.connections[0] === undefined) await new Promise(setImmediate);
   upstream.connections[0].socket.write('HTTP/1.1 400 no TLS here\r\n\r\n');
-  t.match(await call, { kind: 'not_sent', error: /SSL|TLS|wrong version/i });
+  t.match(await call, strictly({ kind: 'not_sent', error: /SSL|TLS|wrong version/i }));
 });
 
 t.test(
@@ -291,7 +310,7 @@ t.test(
       { expect: '100-continue' },
     ]) {
       const result = await send({ url: upstream.url('/bad'), headers });
-      t.match(result, { kind: 'not_sent', code: 'invalid_header' });
+      t.match(result, strictly({ kind: 'not_sent', code: 'invalid_header' }));
       t.notMatch(JSON.stringify(result), 'injected');
     }
     t.equal(upstream.connections.length, 0);

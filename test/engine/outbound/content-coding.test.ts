@@ -6,6 +6,7 @@ import { droppedBytes } from '../../../src/engine/outbound/answer-body.ts';
 import { endOfTurn } from '../../../src/system/clock.ts';
 import { sha256 } from '../../../src/system/sha256.ts';
 import { eventually } from '../../support/eventually.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { answer, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, type Call, setupSender } from './setup-sender.ts';
 
@@ -66,7 +67,7 @@ t.test('a corrupt or cut body has broken off', async (t) => {
     [Array(1000).fill('gzip').join(), gzipSync(text)],
   ];
   for (const [coding, body] of cases) {
-    t.match(await call(t, coding, body), { answer: { complete: false }, bodyError: /cannot be decoded/ });
+    t.match(await call(t, coding, body), strictly({ answer: { complete: false }, bodyError: /cannot be decoded/ }));
   }
 });
 
@@ -74,10 +75,13 @@ t.test('a connection that breaks within a compressed body is the error', async (
   const response = answer(200, gzipSync(text), ['content-encoding: gzip']).subarray(0, 5_000);
   const upstream = await rawUpstream(t, ({ socket }) => socket.end(response));
   const result = await setupSender(t).send({ url: upstream.url() });
-  t.match(result, {
-    answer: { complete: false, excerpt: text.toString('latin1', 0, 99) },
-    bodyError: /other side closed/,
-  });
+  t.match(
+    result,
+    strictly({
+      answer: { complete: false, excerpt: containing(text.toString('latin1', 0, 99)) },
+      bodyError: /other side closed/,
+    }),
+  );
 });
 
 /** Some kilobytes that decode to 4 GiB. */
@@ -91,7 +95,10 @@ t.test('a bomb stops at the limit', async (t) => {
 
 t.test('a bomb that decodes to nothing stops too', async (t) => {
   const empty = gzipSync(Buffer.concat(Array(20_000).fill(gzipSync(''))));
-  t.match(await call(t, 'gzip, gzip', Buffer.concat(Array(100).fill(empty))), { bodyError: /cannot be decoded/ });
+  t.match(
+    await call(t, 'gzip, gzip', Buffer.concat(Array(100).fill(empty))),
+    strictly({ bodyError: /cannot be decoded/ }),
+  );
 });
 
 t.test('decoding waits for memory, and goes on when there is room', async (t) => {

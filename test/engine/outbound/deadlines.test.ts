@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { maxSilentMs } from '../../../src/engine/outbound/spare-connections.ts';
 import { type Clock, systemClock } from '../../../src/system/clock.ts';
+import { strictly } from '../../support/patterns.ts';
 import { answer, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, setupSender } from './setup-sender.ts';
 
@@ -34,7 +35,7 @@ t.test('no answer at all: unanswered at the deadline, never before it, and the s
   const upstream = await rawUpstream(t);
   const { send } = setupSender(t, { clock: steadyClock() });
   const [result, tookMs] = await timed(() => send({ url: upstream.url(), timeoutMs }));
-  t.match(result, { kind: 'no_answer', reason: 'timeout', error: 'not finished within 150 ms' });
+  t.match(result, strictly({ kind: 'no_answer', reason: 'timeout', error: 'not finished within 150 ms' }));
   t.ok(tookMs >= timeoutMs, `${tookMs} ms`);
   await upstream.connections[0]?.closed;
 });
@@ -46,7 +47,7 @@ t.test('a head that drips byte by byte does not put the deadline off (nodejs/und
     void closed.then(() => clearInterval(drip));
   });
   const { send } = setupSender(t, { clock: steadyClock() });
-  t.match(await send({ url: upstream.url(), timeoutMs }), { kind: 'no_answer', reason: 'timeout' });
+  t.match(await send({ url: upstream.url(), timeoutMs }), strictly({ kind: 'no_answer', reason: 'timeout' }));
   await upstream.connections[0]?.closed;
 });
 
@@ -58,11 +59,14 @@ t.test('a body that drips byte by byte does not put the deadline off (nodejs/und
   });
   const { send } = setupSender(t, { clock: steadyClock() });
   const [result, tookMs] = await timed(() => send({ url: upstream.url(), timeoutMs }));
-  t.match(answered(result), {
-    answer: { status: 200, excerpt: /^b+$/, truncated: true },
-    bodyTimedOut: true,
-    bodyError: 'body not finished within 150 ms',
-  });
+  t.match(
+    answered(result),
+    strictly({
+      answer: { status: 200, excerpt: /^b+$/, truncated: true },
+      bodyTimedOut: true,
+      bodyError: 'body not finished within 150 ms',
+    }),
+  );
   t.ok(tookMs >= timeoutMs, `${tookMs} ms`);
   await upstream.connections[0]?.closed;
 });
@@ -73,7 +77,7 @@ t.test('a head at once and a body never: the deadline still holds (workos/workos
   });
   const { send } = setupSender(t, { clock: steadyClock() });
   const result = answered(await send({ url: upstream.url(), timeoutMs }));
-  t.match(result, { answer: { status: 200, excerpt: '', truncated: true }, bodyTimedOut: true });
+  t.match(result, strictly({ answer: { status: 200, excerpt: '', truncated: true }, bodyTimedOut: true }));
   await upstream.connections[0]?.closed;
 });
 
@@ -83,7 +87,7 @@ t.test('the status of a late body is told: 429 with Retry-After is not lost', as
   });
   const { send } = setupSender(t, { clock: steadyClock() });
   const { answer } = answered(await send({ url: upstream.url(), timeoutMs }));
-  t.match(answer, { status: 429, headers: { 'retry-after': '7' } });
+  t.match(answer, strictly({ status: 429, headers: { 'retry-after': '7' } }));
 });
 
 t.test('a slow answer within the deadline is an answer', async (t) => {
@@ -104,8 +108,8 @@ t.test('each call has its own deadline', async (t) => {
     timed(() => send({ url: upstream.url('/soon'), timeoutMs })),
     send({ url: upstream.url('/answered'), timeoutMs: 20_000 }),
   ]);
-  t.match(soon[0], { kind: 'no_answer', reason: 'timeout' });
-  t.match(late[0], { kind: 'no_answer', reason: 'timeout' });
+  t.match(soon[0], strictly({ kind: 'no_answer', reason: 'timeout' }));
+  t.match(late[0], strictly({ kind: 'no_answer', reason: 'timeout' }));
   t.ok(soon[1] >= timeoutMs, `${soon[1]} ms`);
   t.ok(late[1] >= 2 * timeoutMs, `${late[1]} ms`);
   t.equal(control.kind, 'answered');
@@ -114,7 +118,7 @@ t.test('each call has its own deadline', async (t) => {
 t.test('a connection that does not open within connect_timeout_ms is not sent', async (t) => {
   const { send } = setupSender(t, { lookup: () => {} });
   const [result, tookMs] = await timed(() => send({ url: new URL('http://never.test/'), connectTimeoutMs: timeoutMs }));
-  t.match(result, { kind: 'not_sent', code: 'connect_timeout', error: 'no connection within 150 ms' });
+  t.match(result, strictly({ kind: 'not_sent', code: 'connect_timeout', error: 'no connection within 150 ms' }));
   t.ok(tookMs >= timeoutMs, `${tookMs} ms`);
 });
 
@@ -122,7 +126,10 @@ t.test('a signal gives up a call that was sent', async (t) => {
   const controller = new AbortController();
   const upstream = await rawUpstream(t, () => controller.abort());
   const { send } = setupSender(t);
-  t.match(await send({ url: upstream.url(), signal: controller.signal }), { kind: 'no_answer', reason: 'aborted' });
+  t.match(
+    await send({ url: upstream.url(), signal: controller.signal }),
+    strictly({ kind: 'no_answer', reason: 'aborted' }),
+  );
   await upstream.connections[0]?.closed;
 });
 
@@ -139,10 +146,13 @@ t.test('a signal gives up a call whose body is still coming, and its status stay
   await send({ url: upstream.url('/control') });
   controller.abort();
   const result = answered(await call);
-  t.match(result, {
-    answer: { status: 201, excerpt: 'ab', truncated: true },
-    bodyError: 'body given up by this process',
-  });
+  t.match(
+    result,
+    strictly({
+      answer: { status: 201, excerpt: 'ab', truncated: true },
+      bodyError: 'body given up by this process',
+    }),
+  );
   t.equal(result.bodyTimedOut, undefined);
   await upstream.connections[0]?.closed;
 });
@@ -162,9 +172,9 @@ t.test('close gives up what is in flight and what waits, and lets nothing more o
   const waiting = send({ url: upstream.url() });
   await request;
   await sender.close();
-  t.match(await inFlight, { kind: 'no_answer', reason: 'aborted' });
-  t.match(await waiting, { kind: 'not_sent', code: 'cancelled' });
-  t.match(await send({ url: upstream.url() }), { kind: 'not_sent', code: 'cancelled' });
+  t.match(await inFlight, strictly({ kind: 'no_answer', reason: 'aborted' }));
+  t.match(await waiting, strictly({ kind: 'not_sent', code: 'cancelled' }));
+  t.match(await send({ url: upstream.url() }), strictly({ kind: 'not_sent', code: 'cancelled' }));
   await upstream.connections[0]?.closed;
   t.equal(requests, 1);
   t.equal(upstream.connections.length, 1);
@@ -186,6 +196,6 @@ t.test('the idle timeout starts again with each piece of the response, and ends 
   };
   const { send } = setupSender(t, { clock });
   const result = answered(await send({ url: upstream.url(), idleTimeoutMs: 1_000, keepBytes: 100_000, mayGrow }));
-  t.match(result, { bodyTimedOut: true, bodyError: 'body had no new byte for 1000 ms' });
+  t.match(result, strictly({ bodyTimedOut: true, bodyError: 'body had no new byte for 1000 ms' }));
   t.equal(result.answer.body.subarray(start.length).toString(), 'bbb');
 });

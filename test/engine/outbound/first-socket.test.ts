@@ -4,6 +4,7 @@ import t from 'tap';
 import { firstSocket } from '../../../src/engine/outbound/first-socket.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { eventually } from '../../support/eventually.ts';
+import { strictly } from '../../support/patterns.ts';
 import { answer, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, setupSender } from './setup-sender.ts';
 
@@ -41,5 +42,8 @@ t.test('a call reaches the address that listens, and names each address if none 
     return send({ url: upstream.url('/', 'both.test'), connectTimeoutMs: 5_000 });
   };
   answered(await sendTo('127.0.0.2', '127.0.0.1'));
-  t.match(await sendTo('127.0.0.2', '127.0.0.3'), { kind: 'not_sent', error: /127\.0\.0\.2.*127\.0\.0\.3|within/ });
+  t.match(
+    await sendTo('127.0.0.2', '127.0.0.3'),
+    strictly({ kind: 'not_sent', error: /127\.0\.0\.2.*127\.0\.0\.3|within/ }),
+  );
 });

@@ -5,6 +5,7 @@ import t, { type Test } from 'tap';
 import { createAuthority } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
+import { strictly } from '../../support/patterns.ts';
 import { answered, type Call, setupSender } from './setup-sender.ts';
 
 const authority = createAuthority();
@@ -87,7 +88,7 @@ t.test('a call that waits for the only stream is asked for its permit after the 
   const waiting = call('/ok/late', { mayStillSend: () => !first.signal.aborted });
   await eventually('the first request', () => paths.includes('/silent'));
   first.abort();
-  t.match(await running, { kind: 'no_answer', reason: 'aborted' });
+  t.match(await running, strictly({ kind: 'no_answer', reason: 'aborted' }));
   t.same(await waiting, { kind: 'permit_expired' });
   t.same(paths, ['/ok', '/silent']);
 });
@@ -102,7 +103,7 @@ t.test('a stream that ends without a response is not written again, and the next
     ['/broken', { kind: 'no_answer' }],
   ] as const) {
     const { call, paths } = await setup(t);
-    t.match(await call(path, { timeoutMs: 5_000 }), expected, path);
+    t.match(await call(path, { timeoutMs: 5_000 }), strictly(expected), path);
     answered(await call('/ok'));
     t.same(paths, [path, '/ok']);
   }

@@ -3,6 +3,7 @@ import type net from 'node:net';
 import t, { type Test } from 'tap';
 import { decideSettlement } from '../../../src/engine/outcome/settle.ts';
 import { claimedJob, upstream as upstreamDefinition } from '../../support/claimed-job.ts';
+import { strictly } from '../../support/patterns.ts';
 import { answer, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, setupSender } from './setup-sender.ts';
 
@@ -16,7 +17,7 @@ t.test(
     const { send } = setupSender(t, { connectionsPerOrigin: 1 });
     answered(await send({ url: upstream.url('/first') }));
     const result = await send({ url: upstream.url('/second'), startedAtMs: 0 });
-    t.match(result, { kind: 'no_answer', reason: 'reset', error: /ECONNRESET|closed/, sentAfterMs: Number });
+    t.match(result, strictly({ kind: 'no_answer', reason: 'reset', error: /ECONNRESET|closed/, sentAfterMs: Number }));
     answered(await send({ url: upstream.url('/third') }));
     t.equal(upstream.received().split('/second ').length, 2, 'it went out once');
     t.equal(upstream.connections.length, 2);
@@ -30,7 +31,7 @@ t.test('a close or a reset without an answer on a fresh connection is unanswered
   });
   const { send } = setupSender(t, { connectionsPerOrigin: 1 });
   for (const path of ['/close', '/reset']) {
-    t.match(await send({ url: upstream.url(path) }), { kind: 'no_answer', reason: 'reset' });
+    t.match(await send({ url: upstream.url(path) }), strictly({ kind: 'no_answer', reason: 'reset' }));
   }
   t.equal(upstream.received().match(/POST/g)?.length, 2);
 });

@@ -3,6 +3,7 @@ import net from 'node:net';
 import t from 'tap';
 import type { Lookup } from '../../../src/engine/outbound/address-guard.ts';
 import { systemClock } from '../../../src/system/clock.ts';
+import { strictly } from '../../support/patterns.ts';
 import { answer, type RawConnection, rawUpstream } from '../../support/raw-upstream.ts';
 import { answered, setupSender } from './setup-sender.ts';
 
@@ -131,7 +132,7 @@ t.test('a call that was cancelled before it was made opens no connection', async
   const upstream = await rawUpstream(t);
   const { send } = setupSender(t);
   const result = await send({ url: upstream.url(), signal: AbortSignal.abort() });
-  t.match(result, { kind: 'not_sent', code: 'cancelled' });
+  t.match(result, strictly({ kind: 'not_sent', code: 'cancelled' }));
   t.equal(upstream.connections.length, 0);
 });
 
@@ -149,7 +150,7 @@ t.test('a call that is cancelled, or late, while its connection opens is not sen
     });
     await opening.asked;
     if (how === 'cancelled') controller.abort();
-    t.match(await call, { kind: 'not_sent', code: how });
+    t.match(await call, strictly({ kind: 'not_sent', code: how }));
     opening.release();
     const next = await send({ url: upstream.url('/control', 'slow.test') });
     t.equal(next.kind, 'answered');

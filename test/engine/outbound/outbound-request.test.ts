@@ -14,6 +14,7 @@ import {
 } from '../../../src/engine/outbound/outbound-request.ts';
 import { userAgent } from '../../../src/engine/outbound/user-agent.ts';
 import { claimedJob, upstream } from '../../support/claimed-job.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const trace = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
 
@@ -37,7 +38,7 @@ t.test('outboundKey', async (t) => {
 
   t.test('any other key goes out as a digest', async (t) => {
     for (const key of ['a b', 'é', '😀', 'a\u007f', 'sluice-', 'sluice-x', 'a'.repeat(256)])
-      t.match(given(key), hashed, key);
+      t.match(given(key), strictly(hashed), key);
   });
 
   t.test('a derived key goes out as it is, and a given one that looks like it does not', async (t) => {
@@ -48,7 +49,7 @@ t.test('outboundKey', async (t) => {
 
   t.test('two tenants never share a key, not even a derived one', async (t) => {
     const derived = `sluice-${'0'.repeat(64)}`;
-    t.match(given('1', 'a'), hashed);
+    t.match(given('1', 'a'), strictly(hashed));
     t.not(given('1', 'a'), given('1', 'b'));
     t.not(outboundKey({ tenant: 'a', key: derived, keySource: 'derived' }), derived);
   });
@@ -60,7 +61,7 @@ t.test('outboundKey', async (t) => {
         outboundKey({ tenant: 'default', key, keySource: 'given', freshKeys });
       t.equal(fresh(0), 'ord-1');
       const keys = [fresh(1), fresh(2), fresh(11), fresh(1, 'ord-11'), fresh(0, 'é'), fresh(1, 'é')];
-      for (const key of keys) t.match(key, hashed);
+      for (const key of keys) t.match(key, strictly(hashed));
       t.equal(new Set(keys).size, keys.length);
       t.equal(fresh(1), fresh(1));
     },
@@ -97,14 +98,17 @@ t.test('outboundKey', async (t) => {
 t.test('buildOutboundRequest', async (t) => {
   t.test('carries the key, the job, the attempt, the version and the trace', async (t) => {
     const { headers } = build({ calls: 2, payloadVersion: '7' });
-    t.match(headers, {
-      'idempotency-key': 'ord-1',
-      'sluice-job-id': claimedJob().jobId,
-      'sluice-attempt': '3',
-      'sluice-payload-version': '7',
-      'content-type': 'application/json',
-      traceparent: trace,
-    });
+    t.match(
+      headers,
+      strictly({
+        'idempotency-key': 'ord-1',
+        'sluice-job-id': claimedJob().jobId,
+        'sluice-attempt': '3',
+        'sluice-payload-version': '7',
+        'content-type': 'application/json',
+        traceparent: trace,
+      }),
+    );
     t.notOk('sluice-payload-version' in build().headers);
   });
 
@@ -114,7 +118,7 @@ t.test('buildOutboundRequest', async (t) => {
   });
 
   t.test('uses the idempotency header of the upstream, or none', async (t) => {
-    t.match(build({}, { idempotency_header: 'X-Request-Id' }).headers, { 'x-request-id': 'ord-1' });
+    t.match(build({}, { idempotency_header: 'X-Request-Id' }).headers, strictly({ 'x-request-id': 'ord-1' }));
     t.notOk(Object.values(build({}, { idempotency_header: null }).headers).includes('ord-1'));
   });
 
@@ -132,7 +136,7 @@ t.test('buildOutboundRequest', async (t) => {
       { headers: { accept: 'text/plain', authorization: 'mine', traceparent: 'its own' } },
       { headers: { Authorization: 'Bearer operator' } },
     );
-    t.match(headers, { accept: 'text/plain', authorization: 'Bearer operator', traceparent: 'its own' });
+    t.match(headers, strictly({ accept: 'text/plain', authorization: 'Bearer operator', traceparent: 'its own' }));
   });
 
   t.test('lets nobody displace the key or the Sluice headers, whatever is stored', async (t) => {
@@ -163,17 +167,23 @@ t.test('buildOutboundRequest', async (t) => {
       () => undefined,
       trace,
     );
-    t.match(built, { kind: 'not_sent', code: 'missing_secret', error: /ONE/ });
+    t.match(built, strictly({ kind: 'not_sent', code: 'missing_secret', error: /ONE/ }));
   });
 
   t.test('takes timeouts and address policy from the upstream', async (t) => {
-    t.match(build(), { method: 'POST', timeoutMs: 15_000, connectTimeoutMs: 5000, allowPrivateAddresses: false });
-    t.match(build({ method: 'GET' }, { timeout_ms: 7, connect_timeout_ms: 3, allow_private_addresses: true }), {
-      method: 'GET',
-      timeoutMs: 7,
-      connectTimeoutMs: 3,
-      allowPrivateAddresses: true,
-    });
+    t.match(
+      build(),
+      strictly({ method: 'POST', timeoutMs: 15_000, connectTimeoutMs: 5000, allowPrivateAddresses: false }),
+    );
+    t.match(
+      build({ method: 'GET' }, { timeout_ms: 7, connect_timeout_ms: 3, allow_private_addresses: true }),
+      strictly({
+        method: 'GET',
+        timeoutMs: 7,
+        connectTimeoutMs: 3,
+        allowPrivateAddresses: true,
+      }),
+    );
   });
 
   t.test('appends the path to base_url', async (t) => {
@@ -269,13 +279,16 @@ t.test('buildReconcileRequest', async (t) => {
 
   t.test('is not sent where the key would lead to another path, or a secret is missing', async (t) => {
     for (const idempotencyKey of ['.', '..']) {
-      t.match(question({ idempotencyKey }, '/charges/{key}'), { kind: 'not_sent', code: 'invalid_path' });
+      t.match(question({ idempotencyKey }, '/charges/{key}'), strictly({ kind: 'not_sent', code: 'invalid_path' }));
       t.equal(sent({ idempotencyKey }).url.href, `https://api.example.test/charges?key=${idempotencyKey}`);
     }
     for (const idempotencyKey of ['...', 'a..b', '.a']) {
       t.equal(sent({ idempotencyKey }, '/charges/{key}').url.pathname, `/charges/${idempotencyKey}`);
     }
-    t.match(question({}, undefined, { headers: { a: '${API_KEY}' } }), { kind: 'not_sent', code: 'missing_secret' });
+    t.match(
+      question({}, undefined, { headers: { a: '${API_KEY}' } }),
+      strictly({ kind: 'not_sent', code: 'missing_secret' }),
+    );
   });
 
   t.test('property: no key leaves the path of reconcile', async () => {
@@ -350,14 +363,21 @@ t.test('checkPath', async (t) => {
       '/..;/x',
     ];
     for (const path of [...paths, ...odd]) {
-      t.match(checkPath(path), { pointer: '/path', code: 'invalid_path' }, encodeURIComponent(JSON.stringify(path)));
+      t.match(
+        checkPath(path),
+        strictly({ pointer: '/path', code: 'invalid_path' }),
+        encodeURIComponent(JSON.stringify(path)),
+      );
     }
   });
 
   t.test('says what it got, within reason', async (t) => {
-    t.match(checkPath('x'), {
-      message: 'path must start with / (it is appended to the base_url of its upstream), got "x"',
-    });
+    t.match(
+      checkPath('x'),
+      strictly({
+        message: 'path must start with / (it is appended to the base_url of its upstream), got "x"',
+      }),
+    );
     t.ok((checkPath('x'.repeat(10_000))?.message.length ?? 0) < 300);
   });
 
@@ -440,7 +460,11 @@ t.test('checkItemHeaders', async (t) => {
   t.test('refuses values that no header holds, and does not repeat them', async (t) => {
     for (const value of ['a\nb', 'a\rb', 'a\u0000', 'é', '😀', '\u007f', '\u0085', '\ud800']) {
       const [issue] = checkItemHeaders({ 'x-a': value }, null);
-      t.match(issue, { pointer: '/headers/x-a', code: 'invalid_header' }, encodeURIComponent(JSON.stringify(value)));
+      t.match(
+        issue,
+        strictly({ pointer: '/headers/x-a', code: 'invalid_header' }),
+        encodeURIComponent(JSON.stringify(value)),
+      );
       t.notOk(issue?.message.includes(value));
     }
   });

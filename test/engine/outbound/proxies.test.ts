@@ -1,5 +1,6 @@
 import t from 'tap';
 import { proxyFor, readProxies } from '../../../src/engine/outbound/proxies.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const through = (env: Record<string, string>, url: string) => proxyFor(readProxies(env, []), new URL(url))?.origin;
 
@@ -37,7 +38,7 @@ t.test('a proxy that cannot be used is a fault that does not repeat the password
   for (const https_proxy of ['socks5://me:hidden@a:1', 'http://me:hidden%@a', 'http://me:12/hidden@a', 'http://']) {
     const issues: string[] = [];
     t.equal(readProxies({ https_proxy }, issues).https, undefined);
-    t.match(issues, [/^https_proxy: must be an http or https URL/]);
+    t.match(issues, strictly([/^https_proxy: must be an http or https URL/]));
     t.notMatch(issues[0], /hidden/);
   }
 });

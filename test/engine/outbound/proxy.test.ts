@@ -10,6 +10,7 @@ import { createAuthority } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
 import { type HttpProxyOptions, startHttpProxy } from '../../support/http-proxy.ts';
 import { listen } from '../../support/listen.ts';
+import { strictly } from '../../support/patterns.ts';
 import { answered, type Call, setupSender } from './setup-sender.ts';
 
 const authority = createAuthority();
@@ -86,7 +87,10 @@ t.test('a private address, or a name that leads to one, is refused before the pr
   const lookup: Lookup = (_name, _options, callback) => callback(null, [{ address: '127.0.0.1', family: 4 }]);
   const { call, asked } = await setup(t, 'https', { lookup });
   for (const host of ['127.0.0.1', 'api.test'])
-    t.match(await call('/', { allowPrivateAddresses: false }, host), { kind: 'not_sent', code: 'address_refused' });
+    t.match(
+      await call('/', { allowPrivateAddresses: false }, host),
+      strictly({ kind: 'not_sent', code: 'address_refused' }),
+    );
   t.same(asked, []);
 });
 
@@ -109,7 +113,7 @@ t.test('what the proxy refuses is not sent, and needs action unless it may pass'
     const options = { credentials: 'me:right', user: 'me:wrong@', onTunnel: () => status };
     const { call, received, asked } = await setup(t, 'https', options);
     const result = await call('/');
-    t.match(result, { kind: 'not_sent', error: /^the proxy http:\/\/127\.0\.0\.1:\d+ / });
+    t.match(result, strictly({ kind: 'not_sent', error: /^the proxy http:\/\/127\.0\.0\.1:\d+ / }));
     t.equal(lastingFailure(JSON.stringify(result))?.cause, cause);
     t.notMatch(JSON.stringify(result), /wrong/);
     t.same([asked.length, received], [1, []]);
@@ -123,7 +127,7 @@ t.test('a proxy that opens no tunnel to an http upstream gets the requests thems
   t.same(await call('/late', { mayStillSend: () => false }), { kind: 'permit_expired' });
   t.same(asked, [`CONNECT api.test:${port}`, `POST http://api.test:${port}/1`]);
   t.same(received, ['/1']);
-  t.match(await (await setup(t, 'http', options)).call('/'), { kind: 'not_sent', code: 'proxy_credentials' });
+  t.match(await (await setup(t, 'http', options)).call('/'), strictly({ kind: 'not_sent', code: 'proxy_credentials' }));
 });
 
 for (const password of ['p@ss/word+of the~proxy', 'pw']) {

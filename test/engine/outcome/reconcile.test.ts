@@ -12,6 +12,7 @@ import {
 } from '../../../src/engine/outcome/settle.ts';
 import { isLegalTransition } from '../../../src/engine/state-machine.ts';
 import { claimedJob, upstream } from '../../support/claimed-job.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const context = { random01: 0.5, nowWallMs: Date.parse('2026-01-01T00:00:00Z') };
 const reconcile = { path: '/charges?key={key}' };
@@ -104,14 +105,17 @@ t.test('which statuses say what is the definition’s', async (t) => {
 
 t.test('401 stops the lane, and the outcome is as unknown as before', async (t) => {
   const settlement = ask(answered(401), { reconcileFailures: 2, attemptsUsed: 1 });
-  t.match(settlement, {
-    next: { kind: 'stopped' },
-    reconciliation: 'unclear',
-    outcome: null,
-    charge: 'none',
-    outcomeUnknown: true,
-    mayHaveHadEffect: false,
-  });
+  t.match(
+    settlement,
+    strictly({
+      next: { kind: 'stopped' },
+      reconciliation: 'unclear',
+      outcome: null,
+      charge: 'none',
+      outcomeUnknown: true,
+      mayHaveHadEffect: false,
+    }),
+  );
   t.type(settlement.error, 'string');
   const telling = upstream({ reconcile: { ...reconcile, absent_when: [401] } });
   t.equal(ask(answered(401), {}, telling).reconciliation, 'absent', 'an answer that tells something is heard');

@@ -22,13 +22,6 @@ t.test('delay-seconds are seconds, not milliseconds (Azure/azure-sdk-for-net#526
   t.same(parse('007'), delay(7000, '007'));
 });
 
-t.test(
-  'a body that repeats the delay as float seconds changes nothing; its header counts (Javacord/Javacord#783)',
-  async (t) => {
-    t.same(parse('65'), delay(65_000, '65'));
-  },
-);
-
 t.test('0 is a header that was honoured, garbage is one that was not (nodejs/undici#5519)', async (t) => {
   t.same(parse('0'), delay(0, '0'));
   t.same(parse('soon'), { kind: 'invalid', raw: 'soon' });

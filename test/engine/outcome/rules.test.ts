@@ -4,6 +4,7 @@ import { decideReconciliation } from '../../../src/engine/outcome/reconcile.ts';
 import { findRuling, rulesSchema } from '../../../src/engine/outcome/rules.ts';
 import { decideSettlement } from '../../../src/engine/outcome/settle.ts';
 import { claimedJob, upstream } from '../../support/claimed-job.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const context = { random01: 0.5, nowWallMs: 0 };
 
@@ -71,17 +72,23 @@ t.test('the first rule that matches decides, before the usual meaning of the sta
     { status: 200, body: { '/ok': false }, then: 'fail' },
     { status: 200, body: { '/ok': false }, then: 'stop' },
   ];
-  t.match(settle(rules, answer(409)), { rule: 0, next: { kind: 'done', state: 'succeeded' }, outcome: 'success' });
-  t.match(settle(rules, answer(200, { ok: false })), { rule: 1, next: { state: 'failed' }, outcome: 'rejected' });
-  t.match(settle(rules, answer(200, { ok: true })), { rule: null, next: { state: 'succeeded' } });
-  t.match(settle(rules, answer(404)), { rule: null, next: { state: 'failed' } });
+  t.match(
+    settle(rules, answer(409)),
+    strictly({ rule: 0, next: { kind: 'done', state: 'succeeded' }, outcome: 'success' }),
+  );
+  t.match(
+    settle(rules, answer(200, { ok: false })),
+    strictly({ rule: 1, next: { state: 'failed' }, outcome: 'rejected' }),
+  );
+  t.match(settle(rules, answer(200, { ok: true })), strictly({ rule: null, next: { state: 'succeeded' } }));
+  t.match(settle(rules, answer(404)), strictly({ rule: null, next: { state: 'failed' } }));
 });
 
 t.test('each meaning has the same effect as the status that usually has it', async (t) => {
   const same = (then: string, usual: number) => {
     const { rule, ...settlement } = settle([{ then }], answer(299, '{}'));
     const { rule: none, serverError: _, ...expected } = settle([], answer(usual, '{}'));
-    t.match([rule, none], [0, null]);
+    t.match([rule, none], strictly([0, null]));
     t.same(settlement, expected, then);
   };
   same('success', 200);
@@ -108,7 +115,7 @@ t.test('retry_after: seconds or a pointer; a longer Retry-After header goes befo
 t.test('a body that broke off is no success, whatever a rule says of its status', async (t) => {
   const broken = { kind: 'answered', answer: answer(200), sentAfterMs: 1, bodyTimedOut: true } as const;
   const settlement = decideSettlement(claimedJob(), upstream({ rules: [{ then: 'success' }] }), broken, context);
-  t.match(settlement, { outcome: 'timeout', outcomeUnknown: true });
+  t.match(settlement, strictly({ outcome: 'timeout', outcomeUnknown: true }));
 });
 
 t.test('a throttle in a 200 does not tell that a call was applied', async (t) => {
@@ -127,13 +134,16 @@ t.test('a throttle in a 200 does not tell that a call was applied', async (t) =>
       { kind: 'answered', answer: answer(200, body), sentAfterMs: 1 },
       context,
     );
-  t.match(ask({}), { reconciliation: 'applied' });
-  t.match(ask({ throttled: true }), {
-    reconciliation: 'throttled',
-    next: { kind: 'ready' },
-  });
-  t.match(ask({ stopped: true }), { reconciliation: 'unclear', next: { kind: 'stopped' } });
-  t.match(ask({ failed: true }), { reconciliation: 'unclear', next: { kind: 'scheduled' } });
+  t.match(ask({}), strictly({ reconciliation: 'applied' }));
+  t.match(
+    ask({ throttled: true }),
+    strictly({
+      reconciliation: 'throttled',
+      next: { kind: 'ready' },
+    }),
+  );
+  t.match(ask({ stopped: true }), strictly({ reconciliation: 'unclear', next: { kind: 'stopped' } }));
+  t.match(ask({ failed: true }), strictly({ reconciliation: 'unclear', next: { kind: 'scheduled' } }));
 });
 
 t.test('each fault in a rule has its pointer', async (t) => {

@@ -13,6 +13,7 @@ import {
 } from '../../../src/engine/outcome/settle.ts';
 import { isLegalTransition } from '../../../src/engine/state-machine.ts';
 import { claimedJob, upstream } from '../../support/claimed-job.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const context = { random01: 0.5, nowWallMs: Date.parse('2026-01-01T00:00:00Z') };
 
@@ -77,6 +78,12 @@ t.test('Retry-After on a success is ignored', async (t) => {
   t.same(settlement.next, succeeded);
   t.equal(settlement.throttle, null);
   t.equal(settlement.retryAfterMs, null);
+});
+
+t.test('the header counts, not a delay in the body (Javacord/Javacord#783)', async (t) => {
+  const { answer, ...result } = answered(429, { 'retry-after': '65', 'content-type': 'application/json' });
+  const body = Buffer.from('{"retry_after":64.57}');
+  t.equal(settle({ ...result, answer: { ...answer, body, excerpt: String(body) } }).retryAfterMs, 65_000);
 });
 
 t.test('other 4xx and all 3xx fail at once', async (t) => {
@@ -454,7 +461,7 @@ t.test(
 t.test('a success whose body broke off is unknown where all of it shall be stored, else a success', async (t) => {
   const brokenOff = answered(200, {}, { bodyError: 'other side closed' });
   const full = settle(brokenOff);
-  t.match(full, { outcome: 'unknown', outcomeUnknown: true, error: 'other side closed' });
+  t.match(full, strictly({ outcome: 'unknown', outcomeUnknown: true, error: 'other side closed' }));
   t.same(full.next, firstBackoff);
   for (const keep of ['excerpt', 'none']) {
     const settlement = settle(brokenOff, {}, upstream({ answers: { keep } }));
@@ -585,13 +592,16 @@ t.test(
     const its = upstream({ retry: { cap_ms: 7_000 } });
     const context = { random01: 0.5, nowWallMs: 0 };
     const first = decideSettlement(claimedJob({ attemptsUsed: 4 }), its, missing, context);
-    t.match(first, {
-      next: { kind: 'scheduled', delayMs: 7_000, reason: 'missing_secret' },
-      outcome: 'not_sent',
-      charge: 'none',
-      mayHaveHadEffect: false,
-    });
-    t.match(decideSettlement(claimedJob({ calls: 18 }), its, missing, context).next, { kind: 'scheduled' });
+    t.match(
+      first,
+      strictly({
+        next: { kind: 'scheduled', delayMs: 7_000, reason: 'missing_secret' },
+        outcome: 'not_sent',
+        charge: 'none',
+        mayHaveHadEffect: false,
+      }),
+    );
+    t.match(decideSettlement(claimedJob({ calls: 18 }), its, missing, context).next, strictly({ kind: 'scheduled' }));
     t.same(decideSettlement(claimedJob({ calls: 19 }), its, missing, context).next, {
       kind: 'held',
       reason: 'missing_secret',
@@ -604,7 +614,10 @@ t.test(
   async (t) => {
     const hold = { on_unknown: 'hold' };
     for (const status of [500, 502, 504]) {
-      t.match(settle(answered(status), {}, upstream(hold)), { next: held, outcome: 'unknown', outcomeUnknown: true });
+      t.match(
+        settle(answered(status), {}, upstream(hold)),
+        strictly({ next: held, outcome: 'unknown', outcomeUnknown: true }),
+      );
       t.same(settle(answered(status), {}, upstream({ ...hold, retry_statuses: [503] })).next, held);
       t.same(settle(answered(status), {}, upstream({ ...hold, retry_statuses: [status] })).next, firstBackoff);
       t.same(settle(answered(status), {}, upstream({ ...hold, rules: [{ then: 'retry' }] })).next, firstBackoff);
@@ -619,7 +632,7 @@ t.test('a 409 after an unknown outcome spends nothing for ten minutes, and then 
   for (const definition of [{}, { retry_statuses: [409] }, { rules: [{ status: 409, then: 'retry' }] }]) {
     const after = (firstSentAgeMs: number, more = {}) =>
       settle(answered(409), { ...unknown, firstSentAgeMs }, upstream({ ...definition, ...more }));
-    t.match(after(590_000), { next: { kind: 'scheduled' }, charge: 'none', outcomeUnknown: true });
+    t.match(after(590_000), strictly({ next: { kind: 'scheduled' }, charge: 'none', outcomeUnknown: true }));
     t.same(after(620_000).next, held);
     t.same(after(59_999, { key_ttl_s: 60 }).next, held);
   }

@@ -9,6 +9,7 @@ import { Vault } from '../../../src/engine/credentials/vault.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { eventually } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
+import { strictly } from '../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../support/vault-api.ts';
 
 const newPair = (modulusLength = 2048) => generateKeyPairSync('rsa', { modulusLength });
@@ -76,7 +77,7 @@ t.test('an assertion is accepted with each form of the key', async (t) => {
     [{ grant_type, scope: 'read write' }, { grant_type }, { grant_type, client_id: 'id', client_secret: 'secret' }],
   );
   const claims = JSON.parse(Buffer.from(requests[0]!.assertion!.split('.')[1]!, 'base64url').toString());
-  t.match(claims, { aud: token_url, scope: 'read write', exp: claims.iat + 180 });
+  t.match(claims, strictly({ aud: token_url, scope: 'read write', exp: claims.iat + 180 }));
 });
 
 t.test('the judge refuses another key, audience or subject, and no error repeats the assertion', async (t) => {

@@ -6,6 +6,7 @@ import { serverOfThisRun } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { encryptionEnv, submitFor } from '../../support/oauth-accounts.ts';
 import { OAuthProvider } from '../../support/oauth-provider.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { longLease, startService } from '../../support/service.ts';
 
 async function run(connectionString: string, text: string): Promise<void> {
@@ -34,7 +35,10 @@ t.test('an error with a character that LATIN1 lacks is stored, and the next toke
   await client.putUpstream('api', provider.url, { credentials: provider.credentials('a') });
   const batchId = await submitFor(client, 'job', ['a'], 1);
   const read = () => client.call<{ credentials: { error: string | null } }>('GET', '/admin/upstreams/api');
-  t.match(await eventually('the error', async () => (await read()).credentials.error ?? false), '503 (busy ?)');
+  t.match(
+    await eventually('the error', async () => (await read()).credentials.error ?? false),
+    containing('503 (busy ?)'),
+  );
   await client.call('POST', '/admin/upstreams/api/resume');
-  t.match(await client.waitForBatch(batchId, 30_000), { jobs: { succeeded: 1 } });
+  t.match(await client.waitForBatch(batchId, 30_000), strictly({ jobs: { succeeded: 1 } }));
 });

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { eventually } from '../../support/eventually.ts';
 import { OAuthProvider, type Reply } from '../../support/oauth-provider.ts';
+import { strictly } from '../../support/patterns.ts';
 import { useVault } from '../../support/vault-api.ts';
 
 const api = await useVault(t, 'http://127.0.0.1');
@@ -43,7 +44,7 @@ t.test('a second refusal stops the account', async (t) => {
   provider.revoked.add('revoked');
   await api.add(['revoked']);
   await eventually('the stop', async () => (await api.count('stops')) === 1);
-  t.match(await state(), { refused_at: String, error: /^The account needs new consent/ });
+  t.match(await state(), strictly({ refused_at: String, error: /^The account needs new consent/ }));
   t.equal(provider.tokenRequests.length, 2);
 });
 
@@ -56,10 +57,10 @@ t.test('a token is used until it ends although each early refresh is refused, an
     await api.reach('succeeded', await api.add(['early']));
     await changeToken('retry_at = null');
   }
-  t.match(await state(), { refused_at: null, error: /invalid_grant/ });
+  t.match(await state(), strictly({ refused_at: null, error: /invalid_grant/ }));
   t.same([...new Set(provider.calls.map(({ token }) => token))], ['access-early-1']);
   provider.script.length = 0;
   await changeToken('usable_until = now()');
   await api.reach('succeeded', await api.add(['early']));
-  t.match(provider.calls.at(-1), { token: 'access-early-2' });
+  t.match(provider.calls.at(-1), strictly({ token: 'access-early-2' }));
 });

@@ -13,6 +13,7 @@ import { eventually } from '../../support/eventually.ts';
 import { faultPointsOf } from '../../support/fault-points.ts';
 import { useIntake } from '../../support/intake.ts';
 import { OAuthProvider, type Reply } from '../../support/oauth-provider.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { Gate, startWorker } from '../../support/worker.ts';
 
 const vault = new Vault([randomBytes(32)]);
@@ -102,12 +103,12 @@ t.test('one fetch serves the fleet, survives failed writes, and leaves idle acco
   const { provider, put, run, changeToken, upstream } = await setUp(t);
   await put('a', provider.credentials('a'));
   await put('idle', provider.credentials('idle'));
-  t.match(await run('a', 40), { jobs: { succeeded: 40 } });
+  t.match(await run('a', 40), strictly({ jobs: { succeeded: 40 } }));
   await changeToken('usable_until = now(), refresh_at = now()');
   await run('a', 5);
   t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-1']);
   t.same([...new Set(provider.calls.slice(40).map(({ token }) => token))], ['access-a-2']);
-  t.match(await metrics.text({}), `sluice_token_fetches_total{upstream="${upstream}",outcome="success"} 2`);
+  t.match(await metrics.text({}), containing(`sluice_token_fetches_total{upstream="${upstream}",outcome="success"} 2`));
 });
 
 t.test('calls go on while the next token is fetched', async (t) => {
@@ -116,7 +117,7 @@ t.test('calls go on while the next token is fetched', async (t) => {
   await run('a', 1);
   await changeToken('refresh_at = now()');
   const held = hold('a');
-  t.match(await run('a', 20), { jobs: { succeeded: 20 } });
+  t.match(await run('a', 20), strictly({ jobs: { succeeded: 20 } }));
   await held.reached;
   held.open();
   await eventually('the next token', async () => (await run('a', 1)) && provider.calls.at(-1)?.token === 'access-a-2');
@@ -147,7 +148,7 @@ t.test('each revoked token costs one refresh and no attempt, however many calls 
   provider.expiresIn = undefined;
   await put('a', provider.credentials('a'));
   for (const fetches of [1, 2, 3]) {
-    t.match(await run('a', 30), { jobs: { succeeded: 30 } });
+    t.match(await run('a', 30), strictly({ jobs: { succeeded: 30 } }));
     t.equal(provider.tokenRequests.length, fetches);
     provider.accessTokens.clear();
   }
@@ -164,7 +165,7 @@ t.test('a call whose token expires after the claim does not leave', async (t) =>
     await setTimeout(1_000);
   };
   await run('a', 1);
-  t.match(provider.calls, { length: 1, 0: { status: 200 } });
+  t.match(provider.calls, strictly({ length: 1, 0: { status: 200 } }));
 });
 
 t.test('an endpoint that always takes longer than its tokens last does not hold the jobs for ever', async (t) => {
@@ -173,7 +174,7 @@ t.test('an endpoint that always takes longer than its tokens last does not hold 
   provider.script.push(...Array<Reply>(20).fill({ status: 200, body: { access_token: 'slow', expires_in: 1 } }));
   provider.beforeReply = () => setTimeout(500);
   await put('a', provider.credentials('a'));
-  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
+  t.match(await run('a', 1), strictly({ jobs: { succeeded: 1 } }));
 });
 
 t.test('a 401 for credentials that a PUT has replaced since fails no job', async (t) => {
@@ -184,8 +185,8 @@ t.test('a 401 for credentials that a PUT has replaced since fails no job', async
     beforeCall = undefined;
     await put('a', { type: 'header', value: 'Bearer new' });
   };
-  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
-  t.match(provider.calls, [{ status: 401 }, { status: 200 }]);
+  t.match(await run('a', 1), strictly({ jobs: { succeeded: 1 } }));
+  t.match(provider.calls, strictly([{ status: 401 }, { status: 200 }]));
 });
 
 t.test('a refused job does not fail if another succeeds before a PUT has resumed the lane', async (t) => {
@@ -199,7 +200,7 @@ t.test('a refused job does not fail if another succeeds before a PUT has resumed
     storeCredentials(client, vault, { upstream, partitionKey: 'a' }, credentials),
   );
   await run('a', 1);
-  t.match(await until(id, 'completed'), { jobs: { succeeded: 1 } });
+  t.match(await until(id, 'completed'), strictly({ jobs: { succeeded: 1 } }));
 });
 
 t.test('a second 401 stops the lane after one refresh, and a resume continues it', async (t) => {
@@ -207,12 +208,12 @@ t.test('a second 401 stops the lane after one refresh, and a resume continues it
   provider.refuses = () => true;
   await put('a', provider.credentials('a'));
   const id = await submit('a', 30);
-  t.match(await until(id, 'held'), { held_by: { reason: 'stopped', status: 401 }, jobs: { ready: 30 } });
+  t.match(await until(id, 'held'), strictly({ held_by: { reason: 'stopped', status: 401 }, jobs: { ready: 30 } }));
   t.equal(provider.tokenRequests.length, 2);
   provider.refuses = () => false;
   await resumeUpstreamNow(database, upstream, null);
   wake();
-  t.match(await until(id, 'completed'), { jobs: { succeeded: 30 } });
+  t.match(await until(id, 'completed'), strictly({ jobs: { succeeded: 30 } }));
 });
 
 t.test('a job that gets a 401 with every token fails alone, after one refresh', async (t) => {
@@ -226,7 +227,10 @@ t.test('a job that gets a 401 with every token fails alone, after one refresh', 
     beforeCall = undefined;
   });
   await put('a', provider.credentials('a'));
-  t.match(await run('a', ['/forbidden', ...Array<string>(200).fill('/ok')]), { jobs: { succeeded: 200, failed: 1 } });
+  t.match(
+    await run('a', ['/forbidden', ...Array<string>(200).fill('/ok')]),
+    strictly({ jobs: { succeeded: 200, failed: 1 } }),
+  );
   t.equal(provider.tokenRequests.length, 2);
 });
 
@@ -240,14 +244,15 @@ t.test('invalid_grant stops the lanes of one account, also later ones, until a P
   const batches = [await until(first, 'held')];
   const later = await submit('a', 1, 'later');
   batches.push(await until(later, 'held'));
-  for (const batch of batches) t.match(batch.held_by, { reason: 'stopped', status: 400, message: /needs new consent/ });
+  for (const batch of batches)
+    t.match(batch.held_by, strictly({ reason: 'stopped', status: 400, message: /needs new consent/ }));
   t.notMatch(JSON.stringify(batches), 'refresh-a-0');
-  t.match(await run('b', 5), { jobs: { succeeded: 5 } });
+  t.match(await run('b', 5), strictly({ jobs: { succeeded: 5 } }));
   t.equal(await sweepStalls(database, newSweepCursor(), 100), 0);
   t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-0', 'refresh-b-0']);
   await put('a', provider.credentials('new'));
-  t.match(await until(first, 'completed'), { jobs: { succeeded: 5 } });
-  t.match(await until(later, 'completed'), { jobs: { succeeded: 1 } });
+  t.match(await until(first, 'completed'), strictly({ jobs: { succeeded: 5 } }));
+  t.match(await until(later, 'completed'), strictly({ jobs: { succeeded: 1 } }));
 });
 
 t.test('a refused client is tried again after a resume', async (t) => {
@@ -255,10 +260,10 @@ t.test('a refused client is tried again after a resume', async (t) => {
   provider.script.push(...twice({ status: 401, body: { error: 'invalid_client' } }));
   await put('a', provider.credentials('a'));
   const id = await submit('a', 2);
-  t.match(await until(id, 'held'), { held_by: { status: 401, message: /invalid_client/ } });
+  t.match(await until(id, 'held'), strictly({ held_by: { status: 401, message: /invalid_client/ } }));
   await intake.app.app.inject({ method: 'POST', url: `/v1/batches/${id}/resume` });
   wake();
-  t.match(await until(id, 'completed'), { jobs: { succeeded: 2 } });
+  t.match(await until(id, 'completed'), strictly({ jobs: { succeeded: 2 } }));
 });
 
 t.test('a PUT of the same credentials ends a refusal that has stopped no lane', async (t) => {
@@ -275,7 +280,7 @@ t.test('a PUT of the same credentials ends a refusal that has stopped no lane', 
   const refused = 'select from sluice.tokens where upstream = $1 and refused_at is not null';
   await eventually('the refusal', async () => (await database.query(refused, [upstream])).length > 0);
   await put('a', provider.credentials('a'));
-  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
+  t.match(await run('a', 1), strictly({ jobs: { succeeded: 1 } }));
 });
 
 t.test('a 503 and a 429 of the token endpoint only delay, the 429 until its Retry-After', async (t) => {
@@ -306,7 +311,7 @@ t.test('a slow fetch delays no other account, and a PUT during it wins', async (
   await put('a', provider.credentials('new'));
   held.open();
   await until(id, 'completed');
-  t.match(provider.calls.at(-1), { path: '/of-a', token: 'access-new-1' });
+  t.match(provider.calls.at(-1), strictly({ path: '/of-a', token: 'access-new-1' }));
 });
 
 t.test('no PUT brings a replaced refresh token back, not even during its fetch', async (t) => {
@@ -342,7 +347,7 @@ t.test('a PUT of the same credentials replaces an access token under a lost key'
   await run('a', 1);
   await loseKey('tokens', 'access_token');
   await put('a', provider.credentials('a'));
-  t.match(await run('a', 1), { jobs: { succeeded: 1 } });
+  t.match(await run('a', 1), strictly({ jobs: { succeeded: 1 } }));
   t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-1']);
 });
 
@@ -372,7 +377,7 @@ t.test('a rotated token that arrives after its lease replaces the one that was r
   await submit('a', 1);
   await until(id, 'held');
   held.open();
-  t.match(await until(id, 'completed'), { jobs: { succeeded: 2 } });
+  t.match(await until(id, 'completed'), strictly({ jobs: { succeeded: 2 } }));
   t.same(provider.refreshTokensSeen, ['refresh-a-0', 'refresh-a-0', 'refresh-a-0', 'refresh-a-1']);
 });
 

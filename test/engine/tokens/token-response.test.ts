@@ -1,6 +1,7 @@
 /** What the responses of token endpoints mean. */
 import t from 'tap';
 import { readTokenResponse } from '../../../src/engine/tokens/token-response.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const context = {
   hasConsent: true,
@@ -18,35 +19,43 @@ function read(status: number, content: object | string, headers: Record<string, 
 
 t.test('a token is refreshed before it is given up, and given up before it expires', async (t) => {
   const times = (expires_in: unknown) => read(200, { access_token: 'a', expires_in });
-  t.match(times(10), { usableForMs: 8_000, refreshAfterMs: 6_000 });
-  t.match(times('3600'), { usableForMs: 3_570_000, refreshAfterMs: 3_270_000 });
-  t.match(times(1), { usableForMs: 500, refreshAfterMs: 375 });
+  t.match(times(10), strictly({ usableForMs: 8_000, refreshAfterMs: 6_000 }));
+  t.match(times('3600'), strictly({ usableForMs: 3_570_000, refreshAfterMs: 3_270_000 }));
+  t.match(times(1), strictly({ usableForMs: 500, refreshAfterMs: 375 }));
   for (const none of [undefined, null, 0, '0', -1, 'never', {}]) {
     t.strictSame(times(none), { kind: 'success', accessToken: 'a', usableForMs: null, refreshAfterMs: null });
   }
-  t.match(read(200, 'access_token=a%2Bb&refresh_token=r'), { accessToken: 'a+b', refreshToken: 'r' }, 'as a form');
+  t.match(
+    read(200, 'access_token=a%2Bb&refresh_token=r'),
+    strictly({ accessToken: 'a+b', refreshToken: 'r' }),
+    'as a form',
+  );
 });
 
 t.test('an error means the same with the status 200, and repeats no credential', async (t) => {
   for (const status of [200, 400]) {
     const result = read(status, { error: 'invalid_grant', error_description: 'the-refresh-token\u0000 is unknown' });
-    t.match(result, { kind: 'refused', error: /needs new consent.*invalid_grant: \*{8}\ufffd is unknown/ });
-    t.match(read(status, { error: 'invalid_client' }), { kind: 'refused', error: /^The token endpoint refused/ });
-    t.match(read(status, { error: 'temporarily_unavailable' }), { kind: 'delayed' });
+    t.match(result, strictly({ kind: 'refused', error: /needs new consent.*invalid_grant: \*{8}\ufffd is unknown/ }));
+    t.match(
+      read(status, { error: 'invalid_client' }),
+      strictly({ kind: 'refused', error: /^The token endpoint refused/ }),
+    );
+    t.match(read(status, { error: 'temporarily_unavailable' }), strictly({ kind: 'delayed' }));
   }
-  t.match(read(302, ''), { kind: 'delayed', error: /redirects are not followed/ });
+  t.match(read(302, ''), strictly({ kind: 'delayed', error: /redirects are not followed/ }));
 });
 
 t.test('a status that says that there is no token endpoint blames token_url', async (t) => {
-  for (const status of [302, 404, 405]) t.match(read(status, ''), { kind: 'delayed', error: /Correct token_url/ });
-  t.match(read(404, { error: 'invalid_client' }), { error: /refused the credentials/ });
+  for (const status of [302, 404, 405])
+    t.match(read(status, ''), strictly({ kind: 'delayed', error: /Correct token_url/ }));
+  t.match(read(404, { error: 'invalid_client' }), strictly({ error: /refused the credentials/ }));
 });
 
 t.test('a 5xx, a 429 and a response without a token only delay', async (t) => {
-  t.match(read(500, { error: 'invalid_grant' }), { kind: 'delayed' });
-  t.match(read(429, '', { 'retry-after': '7' }), { kind: 'delayed', waitMs: 7_000 });
-  t.match(read(200, '<html>'), { kind: 'delayed' });
-  t.match(read(200, { access_token: 'a\nb', refresh_token: 'r' }), { kind: 'delayed', refreshToken: 'r' });
+  t.match(read(500, { error: 'invalid_grant' }), strictly({ kind: 'delayed' }));
+  t.match(read(429, '', { 'retry-after': '7' }), strictly({ kind: 'delayed', waitMs: 7_000 }));
+  t.match(read(200, '<html>'), strictly({ kind: 'delayed' }));
+  t.match(read(200, { access_token: 'a\nb', refresh_token: 'r' }), strictly({ kind: 'delayed', refreshToken: 'r' }));
 });
 
 t.test("the errors of the standard stop only if they are confirmed, and providers' own errors never do", async (t) => {
@@ -82,8 +91,16 @@ t.test("the errors of the standard stop only if they are confirmed, and provider
   };
   for (const [provider, status, body, meaning] of forms) {
     const results = [read(status, body, {}, { mayRefuse: false }), read(status, body)];
-    t.match(results, [{ kind: 'delayed', status }, expected[meaning]], `${provider}: ${JSON.stringify(body)}`);
+    t.match(
+      results,
+      strictly([{ kind: 'delayed', status }, expected[meaning]]),
+      `${provider}: ${JSON.stringify(body)}`,
+    );
   }
-  t.match(read(400, said('invalid_grant'), {}, { hasConsent: false }), expected.correct, 'a grant without consent');
-  t.match(read(403, '', { 'retry-after': '7' }), { waitMs: 7_000 });
+  t.match(
+    read(400, said('invalid_grant'), {}, { hasConsent: false }),
+    strictly(expected.correct),
+    'a grant without consent',
+  );
+  t.match(read(403, '', { 'retry-after': '7' }), strictly({ waitMs: 7_000 }));
 });

@@ -17,6 +17,7 @@ import {
 } from '../../../src/engine/windows/rate-window.ts';
 import { useClaims } from '../../support/claims.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { strictly } from '../../support/patterns.ts';
 
 type Unit = 'hour' | 'day' | 'month';
 
@@ -121,7 +122,7 @@ t.test('claims keep to the calendar, and a limit that gets another algorithm for
   const stored = async () => (await readStored(store.database, 'rate_limits', 'daily'))!.definition;
   const limit = { limit: 3, upstreams: ['api'] };
   await store.putLimit('daily', { ...limit, algorithm: 'calendar_window', calendar: 'day' });
-  t.match(await stored(), { calendar: 'day', timezone: 'UTC', per: 86_400 });
+  t.match(await stored(), strictly({ calendar: 'day', timezone: 'UTC', per: 86_400 }));
   await store.addJobs({ count: 9 });
   const claimAt = async (time: string) => {
     await store.setClock(usOf(time));

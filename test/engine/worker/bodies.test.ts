@@ -5,6 +5,7 @@ import t from 'tap';
 import type { BatchStatus } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { startWorker } from '../../support/worker.ts';
 
 interface Received {
@@ -67,7 +68,7 @@ t.test('bodies come out byte for byte (brianc/node-postgres#2385, drizzle-team/d
     t.same(received.get(key)?.bytes, bytes, key);
     t.equal(received.get(key)?.length, String(bytes.length));
   }
-  t.match(received.get('order')?.type, 'application/json');
-  t.match(received.get('typed'), { bytes: Buffer.from('<a/>'), type: 'application/xml' });
-  t.match(received.get('absent'), { bytes: Buffer.alloc(0), type: undefined });
+  t.match(received.get('order')?.type, strictly('application/json'));
+  t.match(received.get('typed'), strictly({ bytes: Buffer.from('<a/>'), type: 'application/xml' }));
+  t.match(received.get('absent'), strictly({ bytes: Buffer.alloc(0), type: undefined }));
 });

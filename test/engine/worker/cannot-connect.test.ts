@@ -7,6 +7,7 @@ import { createAuthority } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';
+import { strictly } from '../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../support/vault-api.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -47,13 +48,16 @@ for (const jobs of [1, 30]) {
     if (jobs > 1) await outage();
     const found = await problems((all) => all.length > 0);
     t.equal(found.length, 1, 'the upstream is not also called down');
-    t.match(found[0], {
-      kind: 'cannot_connect',
-      needs_action: true,
-      upstream: 'api',
-      title: /^Sluice cannot connect to api: the certificate is not trusted \(.*UNABLE_TO_VERIFY_LEAF_SIGNATURE/,
-      advice: /tls\.ca/,
-    });
+    t.match(
+      found[0],
+      strictly({
+        kind: 'cannot_connect',
+        needs_action: true,
+        upstream: 'api',
+        title: /^Sluice cannot connect to api: the certificate is not trusted \(.*UNABLE_TO_VERIFY_LEAF_SIGNATURE/,
+        advice: /tls\.ca/,
+      }),
+    );
     await define({ tls: { ca: authority.ca } });
     await problems((all) => all.every(({ needs_action }) => !needs_action));
   });
@@ -64,7 +68,10 @@ t.test('a server that drops connections is down, which needs no action', async (
   server.on('connection', (socket) => socket.destroy());
   await start();
   await outage();
-  t.match(await problems((all) => all.length > 0), [{ kind: 'cooling', needs_action: false, title: /is down/ }]);
+  t.match(
+    await problems((all) => all.length > 0),
+    strictly([{ kind: 'cooling', needs_action: false, title: /is down/ }]),
+  );
 });
 
 for (const [lack, options, title] of [
@@ -78,6 +85,6 @@ for (const [lack, options, title] of [
     await api.reach('scheduled', await api.add([null]));
     await api.database.query('delete from sluice.snapshots');
     const { body } = await api.get<{ problems: Problem[] }>('/admin/overview');
-    t.match(body.problems, [{ kind: 'cannot_connect', needs_action: true, upstream: 'api', title }]);
+    t.match(body.problems, strictly([{ kind: 'cannot_connect', needs_action: true, upstream: 'api', title }]));
   });
 }

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { eventually } from '../../support/eventually.ts';
 import { type Intake, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { type Upstream, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -49,13 +50,16 @@ t.test('an API that replays its stored error: the same key meets it again, a fre
   const { submit, act, jobIn, keys } = await setup(t, { rules: [{ key: 'ord-1', answer: { status: 500 } }] });
   const [item] = await submit([{ idempotency_key: 'ord-1', body: { amount: 5 } }]);
   const id = item!.job_id!;
-  t.match(await jobIn('failed', id), { reason: 'attempts_exhausted', attempts_used: 2 });
+  t.match(await jobIn('failed', id), strictly({ reason: 'attempts_exhausted', attempts_used: 2 }));
   await act(`/v1/jobs/${id}/retry`);
   const again = await jobIn('failed', id);
-  t.match(again, { attempts_used: 2, attempts: [{ number: 1 }, { number: 2 }, { number: 3 }, { number: 4 }] });
+  t.match(
+    again,
+    strictly({ attempts_used: 2, attempts: [{ number: 1 }, { number: 2 }, { number: 3 }, { number: 4 }] }),
+  );
   await act(`/v1/jobs/${id}/retry`, { fresh_key: true });
   const done = await jobIn('succeeded', id);
-  t.match(done, { idempotency_key: 'ord-1', attempts_used: 1, evidence: 'response' });
+  t.match(done, strictly({ idempotency_key: 'ord-1', attempts_used: 1, evidence: 'response' }));
   const sent = keys();
   t.same(sent.slice(0, 4), ['ord-1', 'ord-1', 'ord-1', 'ord-1']);
   t.match(sent[4], /^sluice-[0-9a-f]{64}$/);
@@ -67,7 +71,7 @@ t.test('a held call goes out again with its key when a person says so, and a red
   const { submit, act, jobIn, keys, upstream } = await setup(t, { rules }, { on_unknown: 'hold' });
   const items = await submit([{ idempotency_key: 'a' }, { idempotency_key: 'b' }]);
   const [a, b] = items.map(({ job_id }) => job_id!) as [string, string];
-  for (const id of [a, b]) t.match(await jobIn('held', id), { reason: 'outcome_unknown' });
+  for (const id of [a, b]) t.match(await jobIn('held', id), strictly({ reason: 'outcome_unknown' }));
   await act(`/v1/jobs/${a}/retry`);
   await jobIn('succeeded', a);
   t.same(await act('/admin/dead-letter/redrive', { filter: { state: 'held' } }), { redriven: 1, skipped: 0 });
@@ -81,12 +85,15 @@ t.test('a cancelled batch: the call under way ends, fails, and is not made again
   const items = ['a', 'b', 'c'].map((key) => ({ idempotency_key: key }));
   const { batch_id: batch } = (await post({ defaults: { upstream: 'api', path: '/charges' }, items })).body;
   await eventually('a call is under way', () => upstream.log.requests.length === 1);
-  t.match(await act(`/v1/batches/${batch}/cancel`), { status: 'processing', jobs: { running: 1, cancelled: 2 } });
+  t.match(
+    await act(`/v1/batches/${batch}/cancel`),
+    strictly({ status: 'processing', jobs: { running: 1, cancelled: 2 } }),
+  );
   upstream.release('slow');
   const ended = await eventually('the batch is cancelled', async () => {
     const { body } = await get<Json>(`/v1/batches/${batch}`);
     return body.status === 'cancelled' && body;
   });
-  t.match(ended, { jobs: { cancelled: 3 }, progress: 1 });
+  t.match(ended, strictly({ jobs: { cancelled: 3 }, progress: 1 }));
   t.equal(upstream.log.requests.length, 1);
 });

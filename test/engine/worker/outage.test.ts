@@ -5,6 +5,7 @@ import t from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { startWorker } from '../../support/worker.ts';
 
 const outageMs = Number(process.env.OUTAGE_SECONDS ?? 2) * 1000;
@@ -45,7 +46,7 @@ t.test(
     });
     const batch = async () => (await intake.get<{ status: string }>(`/v1/batches/${body.batch_id}`)).body;
     await eventually('the end', async () => (await batch()).status === 'completed', outageMs * 3 + 30_000);
-    t.match(await batch(), { jobs: { succeeded: 50, failed: 0, held: 0 } });
+    t.match(await batch(), strictly({ jobs: { succeeded: 50, failed: 0, held: 0 } }));
     t.same(await intake.database.query('select distinct attempts_used from sluice.done_jobs'), [{ attempts_used: 1 }]);
     t.comment(`${calls - 50} calls met the outage of ${outageMs} ms`);
     t.ok(calls - 50 <= 50 + maxProbes, `${calls - 50} calls met the outage`);

@@ -5,6 +5,7 @@ import { type ClaimMemory, claimJobs } from '../../../src/engine/claim-jobs.ts';
 import { bucketLevels } from '../../../src/engine/worker/process-buckets.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { useClaims } from '../../support/claims.ts';
+import { strictly } from '../../support/patterns.ts';
 
 /** The periods are long, so that few tokens flow in while the test runs. */
 const rules = fc.record({
@@ -105,12 +106,12 @@ t.test('a changed definition applies from the next claim', async (t) => {
   const { define, claim, wait, levels } = await useBucket(t);
   const rule = { limit: 1, per: 3_600, burst: 3 };
   await define(rule);
-  t.match(await claim(8), { used: 3 });
+  t.match(await claim(8), strictly({ used: 3 }));
   t.same(levels(), [{ name: 'api', ...rule, tokens: 0 }]);
   await define({ ...rule, limit: 0, burst: 0 });
   wait(36_000_000);
-  t.match(await claim(8), { used: 0, nextInMs: null });
-  t.match(levels(), [{ name: 'api', limit: 0, burst: 0, tokens: 0 }]);
+  t.match(await claim(8), strictly({ used: 0, nextInMs: null }));
+  t.match(levels(), strictly([{ name: 'api', limit: 0, burst: 0, tokens: 0 }]));
   await define({ ...rule, limit: null, burst: 0 });
-  t.match(await claim(8), { used: 8 }, 'without a limit there are always tokens');
+  t.match(await claim(8), strictly({ used: 8 }), 'without a limit there are always tokens');
 });

@@ -4,6 +4,7 @@ import { systemClock } from '../../../src/system/clock.ts';
 import { useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { flushStatistics } from '../../support/flush-statistics.ts';
+import { strictly } from '../../support/patterns.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -21,7 +22,7 @@ t.test('two workers make twice the calls of the limit, without a rate window, an
     const known = rows.filter(({ buckets }) => buckets?.length === 1);
     return known.length === workers.length && known;
   });
-  t.match(shown[0]!.buckets, [{ name: 'each', limit: 0, tokens: 0 }]);
+  t.match(shown[0]!.buckets, strictly([{ name: 'each', limit: 0, tokens: 0 }]));
   t.equal(upstream.log.requests.length, 0);
 
   const raisedMs = systemClock.monotonicMs();

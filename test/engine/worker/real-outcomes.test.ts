@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { startWorker } from '../../support/worker.ts';
 
 /** `respond` returns a status, or null to send nothing. */
@@ -41,13 +42,13 @@ const itemsOf = (prefix: string, length: number, more = {}) =>
 
 t.test('a POST to an API without keys is held after a 504, and sent once', async (t) => {
   const api = await setup(t, { idempotency_header: null }, (_, nth) => (nth < 3 ? 504 : 201));
-  t.match(await api.atRest(await api.submit(itemsOf('k', 1))), { held: 1 });
+  t.match(await api.atRest(await api.submit(itemsOf('k', 1))), strictly({ held: 1 }));
   t.equal(api.keys.length, 1);
 });
 
 t.test('a rule with "then": "hold" holds the job', async (t) => {
   const api = await setup(t, { rules: [{ status: 500, then: 'hold' }] }, () => 500);
-  t.match(await api.atRest(await api.submit(itemsOf('k', 1))), { held: 1 });
+  t.match(await api.atRest(await api.submit(itemsOf('k', 1))), strictly({ held: 1 }));
   t.equal(api.keys.length, 1);
 });
 
@@ -56,14 +57,14 @@ t.test('a call times out and its repeats get 409 while it runs: the job succeeds
     if (nth === 1) return null;
     return nth < 6 ? 409 : 200;
   });
-  t.match(await api.atRest(await api.submit(itemsOf('k', 1))), { succeeded: 1 });
+  t.match(await api.atRest(await api.submit(itemsOf('k', 1))), strictly({ succeeded: 1 }));
   t.equal(api.keys.length, 6);
 });
 
 t.test('20 keys keep a 500 while other jobs succeed: they end', async (t) => {
   const api = await setup(t, {}, ({ headers }) => (String(headers['idempotency-key']).startsWith('bad') ? 500 : 200));
   const batchId = await api.submit([...itemsOf('bad', 20), ...itemsOf('good', 3)]);
-  t.match(await api.atRest(batchId), { failed: 20, succeeded: 3 });
+  t.match(await api.atRest(batchId), strictly({ failed: 20, succeeded: 3 }));
 });
 
 t.test('a stopped lane lets a later batch with another token pass, and keeps its own jobs', async (t) => {
@@ -75,13 +76,13 @@ t.test('a stopped lane lets a later batch with another token pass, and keeps its
   const same = await api.submit(itemsOf('same', 5, { headers: { authorization: 'old' } }));
   const wrong = await api.submit(itemsOf('wrong', 5, { headers: { authorization: 'wrong' } }));
   const good = await api.submit(itemsOf('good', 30, { headers: { authorization: 'new' } }));
-  t.match(await api.atRest(good), { succeeded: 30 });
+  t.match(await api.atRest(good), strictly({ succeeded: 30 }));
   t.same(
     api.keys.slice(refused).filter((key) => !key.startsWith('good')),
     ['wrong0'],
     'other headers try once',
   );
-  t.match(await api.batch(dead), { jobs: { ready: 30 }, held_by: { status: 401 } });
-  t.match(await api.batch(same), { jobs: { ready: 5 }, held_by: { status: 401 } });
-  t.match(await api.batch(wrong), { jobs: { ready: 5 }, held_by: { status: 401 } });
+  t.match(await api.batch(dead), strictly({ jobs: { ready: 30 }, held_by: { status: 401 } }));
+  t.match(await api.batch(same), strictly({ jobs: { ready: 5 }, held_by: { status: 401 } }));
+  t.match(await api.batch(wrong), strictly({ jobs: { ready: 5 }, held_by: { status: 401 } }));
 });

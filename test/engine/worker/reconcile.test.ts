@@ -3,6 +3,7 @@ import t from 'tap';
 import { fullestInterval } from '../../../src/simulator/fullest-interval.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
+import { strictly } from '../../support/patterns.ts';
 import { type Upstream, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 import { notingStarts, startWorker } from '../../support/worker.ts';
 
@@ -106,7 +107,7 @@ t.test(
     upstream.script({ path: `${lookupPath}*`, answer: { status: 200, effect: false } });
     await store.addJobs({ count: 1 });
     await startWorker(t, { connectionString: store.connectionString });
-    t.match(await ended(store, 1), [{ state: 'succeeded', evidence: 'reconciled' }]);
+    t.match(await ended(store, 1), strictly([{ state: 'succeeded', evidence: 'reconciled' }]));
     t.equal(upstream.summary().effects, 1);
   },
 );
@@ -121,9 +122,10 @@ t.test('an upstream that does not know yet is asked again; nothing is sent befor
   });
   await store.addJobs({ count: 1 });
   await startWorker(t, { connectionString: store.connectionString });
-  t.match(await ended(store, 1), [
-    { evidence: 'reconciled', attempts_used: 1, verdicts: ['unclear', 'unclear', 'unclear', 'applied'] },
-  ]);
+  t.match(
+    await ended(store, 1),
+    strictly([{ evidence: 'reconciled', attempts_used: 1, verdicts: ['unclear', 'unclear', 'unclear', 'applied'] }]),
+  );
   t.equal(calls(upstream), 'POST GET GET GET GET');
 });
 
@@ -165,7 +167,7 @@ t.test('a 429 to a question closes the upstream until its time: nothing at all i
   );
   await store.addJobs({ count: 5 });
   const done = await ended(store, 6);
-  t.match(done[0], { evidence: 'reconciled', verdicts: ['throttled', 'applied'] });
+  t.match(done[0], strictly({ evidence: 'reconciled', verdicts: ['throttled', 'applied'] }));
   t.same(upstream.log.startsInCooldowns(50), []);
 });
 
@@ -205,7 +207,10 @@ t.test('a worker that dies while it asks: another asks again, and no attempt is 
     );
     return expired.length === 0;
   });
-  t.match(await ended(store, 1), [{ evidence: 'reconciled', attempts_used: 1, verdicts: ['unclear', 'applied'] }]);
+  t.match(
+    await ended(store, 1),
+    strictly([{ evidence: 'reconciled', attempts_used: 1, verdicts: ['unclear', 'applied'] }]),
+  );
   upstream.release('first question');
   t.equal(calls(upstream), 'POST GET GET');
 });

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { eventually } from '../../support/eventually.ts';
+import { containing } from '../../support/patterns.ts';
 import { useRecorder } from '../../support/recorded-calls.ts';
 
 const form = '"headers":{"content-type":"application/x-www-form-urlencoded"}';
@@ -71,7 +72,7 @@ t.test('calls', async (t) => {
     const parts = await partsOf(await send(`${multipart},"body":${body}`));
     t.same([...parts.keys()], [name, 'file']);
     t.equal((parts.get('file') as File).name, name);
-    t.match(String((await send(`${multipart},"body":{"a\\\\":1}`)).body), 'name="a%5C"\r\n');
+    t.match(String((await send(`${multipart},"body":{"a\\\\":1}`)).body), containing('name="a%5C"\r\n'));
   });
 
   await t.test('every attempt of a multipart call has the same bytes', async (t) => {

@@ -5,6 +5,7 @@
 import t from 'tap';
 import { useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
+import { strictly } from '../../support/patterns.ts';
 import { type Answer, useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -111,7 +112,11 @@ t.test('each form closes the upstream for what it says, to the millisecond, and 
       return rows[0];
     });
     t.ok(seen.wait_ms >= form.leastMs - 0.01 && seen.wait_ms <= form.maxMs + 0.01, `${form.name}: ${seen.wait_ms} ms`);
-    t.match(seen, { charged: 'throttle', outcome: 'throttled', retry_after_capped: form.capped ?? false }, form.name);
+    t.match(
+      seen,
+      strictly({ charged: 'throttle', outcome: 'throttled', retry_after_capped: form.capped ?? false }),
+      form.name,
+    );
   }
 });
 

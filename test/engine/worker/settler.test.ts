@@ -9,6 +9,7 @@ import { createLogger } from '../../../src/system/logger.ts';
 import { MemoryBudget } from '../../../src/system/memory-budget.ts';
 import { settleRow, useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
+import { strictly } from '../../support/patterns.ts';
 import { Gate } from '../../support/worker.ts';
 
 const memory = new AnswerMemory(new MemoryBudget(1_048_576, systemClock));
@@ -102,14 +103,17 @@ t.test(
     const told = lines.filter(
       ({ msg }) => msg === 'the store refuses the outcome of a job; it is kept and tried again',
     );
-    t.match(told[0], {
-      level: 50,
-      job_id: poison.jobId,
-      outcome: 'success',
-      times: 1,
-      again_in_ms: 100,
-      err: { code: '23514' },
-    });
+    t.match(
+      told[0],
+      strictly({
+        level: 50,
+        job_id: poison.jobId,
+        outcome: 'success',
+        times: 1,
+        again_in_ms: 100,
+        err: { code: '23514' },
+      }),
+    );
     t.ok(writes - found <= 20 + told.length, `${writes - found} writes for 20 rows and ${told.length} tries`);
     t.same(
       lines.filter(({ msg }) => msg !== told[0]!.msg),

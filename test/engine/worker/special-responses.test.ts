@@ -7,6 +7,7 @@ import type { WorkerPool } from '../../../src/engine/worker/worker-pool.ts';
 import { definitionsOf } from '../../support/api-presets.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, type Intake, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { type Rule, useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -72,16 +73,19 @@ t.test('one worker, and an upstream for each API', async (t) => {
     const { job, end, items } = await call(t, stage, 'shopify', answers, ['good', 'bad']);
     await end();
     const { attempts, ...good } = await job(0);
-    t.match(good, { state: 'succeeded', attempts_used: 1, throttles: 1 });
-    t.match(attempts, [
-      { outcome: 'throttled', charged: 'throttle', status: 200, rule: 2, retry_after_ms: 1_000 },
-      { outcome: 'success', rule: null },
-    ]);
-    t.match((await job(1)).attempts, [{ outcome: 'rejected', rule: 6 }]);
-    t.match(await items(), [
-      { message: null },
-      { job_state: 'failed', response_status: 200, message: /doesn't exist/ },
-    ]);
+    t.match(good, strictly({ state: 'succeeded', attempts_used: 1, throttles: 1 }));
+    t.match(
+      attempts,
+      strictly([
+        { outcome: 'throttled', charged: 'throttle', status: 200, rule: 2, retry_after_ms: 1_000 },
+        { outcome: 'success', rule: null },
+      ]),
+    );
+    t.match((await job(1)).attempts, strictly([{ outcome: 'rejected', rule: 6 }]));
+    t.match(
+      await items(),
+      strictly([{ message: null }, { job_state: 'failed', response_status: 200, message: /doesn't exist/ }]),
+    );
   });
 
   t.test("GitHub's 403 for a spent quota closes the API; any other 403 fails the job", async (t) => {
@@ -91,10 +95,13 @@ t.test('one worker, and an upstream for each API', async (t) => {
     const { job, items, cooldowns } = await call(t, stage, 'github', answers, ['a', 'b']);
     await eventually('both answers', async () => (await job(0)).attempts.length + (await job(1)).attempts.length === 2);
     const [cooldown] = await cooldowns();
-    t.match(cooldown, { state: 'cooling', reason: 'throttled', status: 403 });
+    t.match(cooldown, strictly({ state: 'cooling', reason: 'throttled', status: 403 }));
     t.equal(Math.round((Date.parse(cooldown!.until) - Date.parse(cooldown!.at)) / 1000), 60);
-    t.match(await items(), [{ job_state: 'failed', message: forbidden }, { message: null }]);
-    t.match(await job(1), { state: 'ready', attempts_used: 0, throttles: 1, attempts: [{ rule: 2, message }] });
+    t.match(await items(), strictly([{ job_state: 'failed', message: forbidden }, { message: null }]));
+    t.match(
+      await job(1),
+      strictly({ state: 'ready', attempts_used: 0, throttles: 1, attempts: [{ rule: 2, message }] }),
+    );
   });
 
   t.test("OpenAI's insufficient_quota stops the lane instead of being retried", async (t) => {
@@ -105,10 +112,13 @@ t.test('one worker, and an upstream for each API', async (t) => {
     await eventually('the stop', async () => (await read()).held_by !== null);
     await eventually('the claimed jobs to be back', async () => (await read()).jobs.running === 0);
     const held_by = { reason: 'stopped', upstream: 'openai', status: 429, message: error.message };
-    t.match(await read(), { held_by, eta: null, jobs: { ready: 8 } });
+    t.match(await read(), strictly({ held_by, eta: null, jobs: { ready: 8 } }));
     const calls = upstream.log.requests.length;
     t.ok(calls <= 3, `${calls} calls: those in flight, and one other job`);
-    t.match(await job(0), { state: 'ready', attempts_used: 0, throttles: 0, attempts: [{ rule: 1, charged: 'none' }] });
+    t.match(
+      await job(0),
+      strictly({ state: 'ready', attempts_used: 0, throttles: 0, attempts: [{ rule: 1, charged: 'none' }] }),
+    );
     upstream.script({ answer: {} });
     await resume();
     await end();
@@ -118,7 +128,10 @@ t.test('one worker, and an upstream for each API', async (t) => {
     const overloaded = reply('anthropic-a', 529, { error: { type: 'overloaded_error' } });
     const { job, end } = await call(t, stage, 'anthropic', [overloaded], ['a']);
     await end();
-    t.match(await job(0), { attempts_used: 1, throttles: 1, attempts: [{ status: 529, charged: 'throttle' }, {}] });
+    t.match(
+      await job(0),
+      strictly({ attempts_used: 1, throttles: 1, attempts: [{ status: 529, charged: 'throttle' }, {}] }),
+    );
   });
 
   t.test('monday.com says in a 200 how long to wait, and Salesforce in a 403 that its quota is used', async (t) => {
@@ -126,10 +139,10 @@ t.test('one worker, and an upstream for each API', async (t) => {
     const spent = reply('monday-a', 200, { errors: [{ message: 'Complexity budget exhausted', extensions }] });
     const monday = await call(t, stage, 'monday', [spent], ['a']);
     await monday.end();
-    t.match(await monday.job(0), { throttles: 1, attempts: [{ rule: 1, retry_after_ms: 1_000 }, {}] });
+    t.match(await monday.job(0), strictly({ throttles: 1, attempts: [{ rule: 1, retry_after_ms: 1_000 }, {}] }));
     const full = [{ message: 'ConcurrentPerOrgLongTxn Limit exceeded.', errorCode: 'REQUEST_LIMIT_EXCEEDED' }];
     const salesforce = await call(t, stage, 'salesforce', [reply('salesforce-a', 403, full)], ['a']);
     await eventually('the answer', async () => (await salesforce.job(0)).attempts.length === 1);
-    t.match(await salesforce.job(0), { state: 'ready', throttles: 1, attempts: [{ rule: 1 }] });
+    t.match(await salesforce.job(0), strictly({ state: 'ready', throttles: 1, attempts: [{ rule: 1 }] }));
   });
 });

@@ -5,6 +5,7 @@ import t, { type Test } from 'tap';
 import type { WorkerPool } from '../../../src/engine/worker/worker-pool.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { startWorker } from '../../support/worker.ts';
 
 interface Guarded {
@@ -75,7 +76,10 @@ t.test(
       });
 
     await stopped();
-    t.match(await read(), { status: 'processing', held_by: { reason: 'stopped', upstream: 'api', status: 401 } });
+    t.match(
+      await read(),
+      strictly({ status: 'processing', held_by: { reason: 'stopped', upstream: 'api', status: 401 } }),
+    );
     // The calls in flight, and the other job that tries once.
     const most = replicas * concurrency + 1;
     const first = upstream.calls.get('Bearer old-credential')!;
@@ -90,7 +94,7 @@ t.test(
     secret = 'new-credential';
     t.equal(await resume(), 200);
     await eventually('the end of the batch', async () => (await read()).status === 'completed', 120_000);
-    t.match(await read(), { jobs: { succeeded: keys.length, held: 0 }, held_by: null });
+    t.match(await read(), strictly({ jobs: { succeeded: keys.length, held: 0 }, held_by: null }));
     t.same([...upstream.effects.keys()].sort(), [...keys].sort());
     t.equal(upstream.calls.get('Bearer new-credential'), keys.length, 'none twice');
     t.same(await intake.database.query('select distinct attempts_used from sluice.done_jobs'), [{ attempts_used: 1 }]);

@@ -6,6 +6,7 @@ import { type Clock, systemClock } from '../../../src/system/clock.ts';
 import { createLogger, type Logger } from '../../../src/system/logger.ts';
 import { useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
+import { strictly } from '../../support/patterns.ts';
 import { chores, Gate } from '../../support/worker.ts';
 
 /** Starts maintenance with a clock that skips short pauses and the pause before the first sweep. No second sweep begins. */
@@ -55,7 +56,7 @@ t.test('one sweep deletes thousands of idle lanes and windows behind more than a
   });
   const sweeps = startMaintenance(t, { database, chores });
   await eventually('a sweep', () => sweeps.length > 0);
-  t.match(sweeps[0], { lanes: 2500, windows: 2501, stops: 1 });
+  t.match(sweeps[0], strictly({ lanes: 2500, windows: 2501, stops: 1 }));
   t.same(await database.query('select count(*) from sluice.lanes'), [{ count: 1101 }]);
 });
 

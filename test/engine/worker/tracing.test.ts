@@ -5,6 +5,7 @@ import t from 'tap';
 import { traceCalls } from '../../../src/engine/trace-calls.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -44,7 +45,10 @@ t.test('one trace leads from the submitter to the upstream; a larger batch is li
   const one = callOf('one');
   t.equal(one.spanContext().traceId, alone.traceId);
   t.equal(one.parentSpanContext?.spanId, alone.spanId);
-  t.match(one.attributes, { 'http.request.method': 'POST', 'http.response.status_code': 200, 'sluice.attempt': 1 });
+  t.match(
+    one.attributes,
+    strictly({ 'http.request.method': 'POST', 'http.response.status_code': 200, 'sluice.attempt': 1 }),
+  );
   for (const key of ['two', 'three']) {
     const call = callOf(key);
     t.not(call.spanContext().traceId, many.traceId);

@@ -7,6 +7,7 @@ import { SluiceClient } from '../../../src/client/index.ts';
 import type { VerdictItem } from '../../support/client.ts';
 import { codesOf } from '../../support/intake.ts';
 import { writtenJson } from '../../support/json-texts.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { useRecorder } from '../../support/recorded-calls.ts';
 
 const defaults = '"upstream":"recorder","path":"/"';
@@ -36,7 +37,7 @@ t.test('bodies', async (t) => {
     await t.test(name, async (t) => {
       const call = await send(`"body":${json}`);
       t.same([String(call.body), call.headers['content-type']], [json, 'application/json']);
-      t.match((await app.inject(`/v1/jobs/${call.jobId}`)).body, `"body":${json}`);
+      t.match((await app.inject(`/v1/jobs/${call.jobId}`)).body, containing(`"body":${json}`));
       t.equal(await received((await batch(['{"path":"/default"}'], `,"body":${json}`))[0]), json);
       t.equal(await received((await stream([`{"body":${json}}`]))[0]), json);
     });
@@ -119,7 +120,7 @@ t.test('bodies', async (t) => {
           });
           t.match(
             response.json().items,
-            [{ verdict: 'rejected', errors: [{ code: 'invalid', message }] }],
+            strictly([{ verdict: 'rejected', errors: [{ code: 'invalid', message }] }]),
             String(message),
           );
         }

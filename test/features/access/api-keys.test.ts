@@ -4,6 +4,7 @@ import { type Scope, scopes } from '../../../src/system/access.ts';
 import { createTestApp } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import type { Problem } from '../../support/intake.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { tenantClient, withKey } from '../../support/tenants.ts';
 
 const adminKey = 'bootstrap-key-of-the-tests';
@@ -28,29 +29,40 @@ t.test('a key is shown once, works, and is gone everywhere when it is deleted', 
   t.same(Object.keys(made.body).sort(), ['created_at', 'id', 'key', 'name', 'scopes', 'tenant']);
   const { key, ...shown } = made.body;
   t.match(key, /^sluice_[A-Za-z0-9_-]{64}$/);
-  t.match(shown, {
-    id: /^[0-9a-f-]{36}$/,
-    name: 'importer',
-    tenant: 'default',
-    scopes: ['read'],
-    created_at: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/,
-  });
-  t.match(made.headers, { location: `/admin/api-keys/${shown.id}`, 'cache-control': 'no-store' });
+  t.match(
+    shown,
+    strictly({
+      id: /^[0-9a-f-]{36}$/,
+      name: 'importer',
+      tenant: 'default',
+      scopes: ['read'],
+      created_at: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/,
+    }),
+  );
+  t.match(made.headers, strictly({ location: `/admin/api-keys/${shown.id}`, 'cache-control': 'no-store' }));
 
   t.same((await operator.send('GET', '/admin/api-keys')).body, { items: [shown], next_cursor: null });
   t.same((await operator.send('GET', `/admin/api-keys/${shown.id}`)).body, shown);
   t.equal((await withKey(app, key).send('GET', '/v1/jobs')).status, 200);
   t.equal((await withKey(other, key).send('GET', '/v1/jobs')).status, 200);
 
-  t.match(await operator.send('DELETE', `/admin/api-keys/${shown.id}`), { status: 204, body: '' });
+  t.match(await operator.send('DELETE', `/admin/api-keys/${shown.id}`), strictly({ status: 204, body: '' }));
   for (const replica of [app, other]) {
     const refused = await withKey(replica, key).send<Problem>('GET', '/v1/jobs');
-    t.match(refused, { status: 401, body: { code: 'unauthorized' } });
+    t.match(refused, strictly({ status: 401, body: { code: 'unauthorized' } }));
     t.equal(refused.headers['www-authenticate'], 'Bearer realm="sluice", error="invalid_token"');
   }
   for (const id of [shown.id, 'no-uuid', '%00']) {
-    t.match(await operator.send('DELETE', `/admin/api-keys/${id}`), { status: 404, body: { code: 'not_found' } }, id);
-    t.match(await operator.send('GET', `/admin/api-keys/${id}`), { status: 404, body: { code: 'not_found' } }, id);
+    t.match(
+      await operator.send('DELETE', `/admin/api-keys/${id}`),
+      strictly({ status: 404, body: { code: 'not_found' } }),
+      id,
+    );
+    t.match(
+      await operator.send('GET', `/admin/api-keys/${id}`),
+      strictly({ status: 404, body: { code: 'not_found' } }),
+      id,
+    );
   }
   t.same((await operator.send('GET', '/admin/api-keys')).body, { items: [], next_cursor: null });
 });
@@ -63,15 +75,18 @@ t.test('what is kept of a key cannot be sent as one, and no line of the log has 
   t.equal((await withKey(app, key).send('GET', '/admin/queues')).status, 200);
   const secret = key.slice(-43);
   const [row] = await database.query<{ text: string }>('select k::text as text from sluice.api_keys k');
-  t.match(row!.text, id);
+  t.match(row!.text, containing(id));
   t.notMatch(row!.text, secret);
   t.notMatch(app.logText(), secret);
   t.notMatch(app.logText(), adminKey);
   const lines = app.logLines().filter(({ msg }) => msg === 'request');
-  t.match(lines, [
-    { tenant: 'default', key_id: 'bootstrap', made_key_id: id, status: 201 },
-    { tenant: 'acme', key_id: id, status: 200 },
-  ]);
+  t.match(
+    lines,
+    strictly([
+      { tenant: 'default', key_id: 'bootstrap', made_key_id: id, status: 201 },
+      { tenant: 'acme', key_id: id, status: 200 },
+    ]),
+  );
 
   const [{ hash } = { hash: '' }] = await database.query<{ hash: string }>(
     "select encode(k.hash, 'hex') as hash from sluice.api_keys k",
@@ -112,7 +127,7 @@ t.test('wishes that are not legal are refused with every fault', async (t) => {
   ];
   for (const [body, pointer] of wrong) {
     const { status, body: problem } = await operator.send<Problem>('POST', '/admin/api-keys', { body });
-    t.match({ status, code: problem.code }, { status: 400, code: 'invalid_request' }, JSON.stringify(body));
+    t.match({ status, code: problem.code }, strictly({ status: 400, code: 'invalid_request' }), JSON.stringify(body));
     t.ok(
       problem.errors.some((issue) => issue.pointer === pointer),
       `${JSON.stringify(problem.errors)} has ${pointer}`,
@@ -124,7 +139,7 @@ t.test('wishes that are not legal are refused with every fault', async (t) => {
   t.same(await database.query('select from sluice.api_keys'), []);
   const longest = { name: 'x'.repeat(200), scopes: ['admin', 'read', 'read'], tenant: 'x'.repeat(63) };
   const made = await operator.send<Made>('POST', '/admin/api-keys', { body: longest });
-  t.match(made, { status: 201, body: { ...longest, scopes: ['read', 'admin'] } }, 'named twice is once');
+  t.match(made, strictly({ status: 201, body: { ...longest, scopes: ['read', 'admin'] } }), 'named twice is once');
 });
 
 t.test('the list has pages, newest first', async (t) => {
@@ -171,7 +186,11 @@ t.test('each scope opens its own routes and no other: every route of the documen
       const opened = await its.send<Problem>(route.method, route.url);
       t.notOk([401, 403, 500].includes(opened.status), `${route.method} ${route.path} with ${scope}: ${opened.status}`);
       const closed = await others.send<Problem>(route.method, route.url);
-      t.match(closed, { status: 403, body: { code: 'forbidden' } }, `${route.method} ${route.path} without ${scope}`);
+      t.match(
+        closed,
+        strictly({ status: 403, body: { code: 'forbidden' } }),
+        `${route.method} ${route.path} without ${scope}`,
+      );
       t.equal(
         closed.headers['www-authenticate'],
         `Bearer realm="sluice", error="insufficient_scope", scope="${scope}"`,

@@ -1,5 +1,6 @@
 import t, { type Test } from 'tap';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const adminKey = 'k-'.padEnd(40, '0123456789');
 const setup = (t: Test, key: string | undefined) => createTestApp(t, unreachableDatabase(t), { adminKey: key });
@@ -93,7 +94,7 @@ t.test('a key that cannot be looked up is no wrong key: 503, and when to come ba
     const text = `sluice_${'aB3-_'.repeat(12)}aB3-`;
     for (const url of ['/v1/jobs', '/no-such-path']) {
       const response = await app.inject({ url, headers: { authorization: `Bearer ${text}` } });
-      t.match(response, { statusCode: 503, headers: { 'retry-after': /^[1-9]/ } }, url);
+      t.match(response, strictly({ statusCode: 503, headers: { 'retry-after': /^[1-9]/ } }), url);
       t.equal(response.json().code, 'database_unavailable');
     }
     t.equal((await app.inject({ url: '/livez', headers: { authorization: `Bearer ${text}` } })).statusCode, 200);

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { type BatchAnswer, type Job, waitFor } from '../../support/client.ts';
 import { type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { type TenantClient, tenantClient } from '../../support/tenants.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
@@ -43,11 +44,14 @@ t.test('the same keys, bodies and Idempotency-Key in two tenants: both accepted,
   const second = await submit(beta, batch, request);
   const open = await intake.post(batch, request);
   for (const answer of [first, second, open.body]) {
-    t.match(answer, {
-      replayed: false,
-      counts: { accepted: 2 },
-      items: [{ verdict: 'accepted' }, { verdict: 'accepted' }],
-    });
+    t.match(
+      answer,
+      strictly({
+        replayed: false,
+        counts: { accepted: 2 },
+        items: [{ verdict: 'accepted' }, { verdict: 'accepted' }],
+      }),
+    );
   }
   t.equal(new Set([first, second, open.body].map((answer) => answer.batch_id)).size, 3);
   t.equal(new Set([first, second, open.body].flatMap(({ items }) => items.map((item) => item.job_id))).size, 6);
@@ -57,23 +61,26 @@ t.test('the same keys, bodies and Idempotency-Key in two tenants: both accepted,
     [beta, second],
   ] as const) {
     const again = await submit(client, batch, request);
-    t.match(again, { replayed: true, batch_id: own.batch_id }, 'its own first answer');
-    t.match((await submit(client)).items[0], { verdict: 'duplicate', job_id: own.items[0]!.job_id });
+    t.match(again, strictly({ replayed: true, batch_id: own.batch_id }), 'its own first answer');
+    t.match((await submit(client)).items[0], strictly({ verdict: 'duplicate', job_id: own.items[0]!.job_id }));
     const other = { ...batch, items: [{ idempotency_key: 'ord-1', body: { amount: 9 } }] };
-    t.match((await submit(client, other)).items[0], { verdict: 'conflict', job_id: own.items[0]!.job_id });
+    t.match((await submit(client, other)).items[0], strictly({ verdict: 'conflict', job_id: own.items[0]!.job_id }));
     const jobs = own.items.map((item) => item.job_id).reverse();
     t.same(await idsOf(client, '/v1/jobs', 'job_id'), jobs);
     t.same(await idsOf(client, '/v1/jobs?idempotency_key=ord-2', 'job_id'), jobs.slice(0, 1));
     const tried = await client.send('POST', '/v1/batches?dry_run=true', { body: batch });
-    t.match(tried, { status: 200, body: { items: [{ verdict: 'duplicate', job_id: own.items[0]!.job_id }, {}] } });
+    t.match(
+      tried,
+      strictly({ status: 200, body: { items: [{ verdict: 'duplicate', job_id: own.items[0]!.job_id }, {}] } }),
+    );
     t.same(await idsOf(client, '/v1/jobs?correlation_id=import-7', 'job_id'), jobs);
     t.same(await idsOf(client, '/v1/jobs?upstream=api&queue=default&state=ready', 'job_id'), jobs);
     t.ok((await idsOf(client, '/v1/batches', 'batch_id')).includes(own.batch_id));
     t.equal((await idsOf(client, '/v1/batches', 'batch_id')).length, 3);
-    t.match(await client.send('GET', '/v1/receipts?key=ord-1'), { body: { job_id: own.items[0]!.job_id } });
-    t.match(await client.send('GET', `/v1/batches/${own.batch_id}`), { body: { jobs: { ready: 2 } } });
+    t.match(await client.send('GET', '/v1/receipts?key=ord-1'), strictly({ body: { job_id: own.items[0]!.job_id } }));
+    t.match(await client.send('GET', `/v1/batches/${own.batch_id}`), strictly({ body: { jobs: { ready: 2 } } }));
     // The place in a lane is counted in the tenant's own.
-    t.match(await client.send('GET', `/v1/jobs/${own.items[0]!.job_id}/explain`), { body: { position: 1 } });
+    t.match(await client.send('GET', `/v1/jobs/${own.items[0]!.job_id}/explain`), strictly({ body: { position: 1 } }));
   }
 });
 
@@ -95,11 +102,11 @@ t.test('the same stream in two tenants: two batches, each resumed by its own', a
   const second = await stream(beta, lines.join('\n'));
   t.not(first.id, second.id);
   for (const { lines: found } of [first, second]) {
-    t.match(found, [...lines.map(() => ({ verdict: 'accepted', replayed: undefined })), { summary: {} }]);
+    t.match(found, strictly([...lines.map(() => ({ verdict: 'accepted', replayed: undefined })), { summary: {} }]));
   }
   const again = await stream(beta, lines.join('\n'));
   t.equal(again.id, second.id);
-  t.match(again.lines, [...lines.map(() => ({ verdict: 'accepted', replayed: true })), { summary: {} }]);
+  t.match(again.lines, strictly([...lines.map(() => ({ verdict: 'accepted', replayed: true })), { summary: {} }]));
 });
 
 t.test('a cursor is opaque, and only its own tenant and list take it', async (t) => {
@@ -132,7 +139,7 @@ t.test("every route answers another tenant's ids as ids of nothing, and changes 
       const file = method === 'put' ? { body: 'id\n1\n', headers: { 'content-type': 'application/octet-stream' } } : {};
       const ask = (url: string) => beta.send<Problem>(method.toUpperCase() as 'GET', url, file);
       const answer = await ask(url);
-      t.match(answer, { status: 404, body: { code: 'not_found' } }, `${method} ${path}`);
+      t.match(answer, strictly({ status: 404, body: { code: 'not_found' } }), `${method} ${path}`);
       const nothing = '01a229d4-e669-74ea-9104-965b77a9264f';
       const unknown = await ask(url.replace(/[0-9a-f-]{36}/, nothing));
       t.equal(
@@ -154,10 +161,10 @@ t.test("every route answers another tenant's ids as ids of nothing, and changes 
     t.same((await beta.send('GET', url)).body, { items: [], next_cursor: null }, url);
   }
   const tried = await beta.send('POST', '/v1/batches?dry_run=true', { body: batch });
-  t.match(tried, { status: 200, body: { counts: { accepted: 2 } } });
+  t.match(tried, strictly({ status: 200, body: { counts: { accepted: 2 } } }));
   for (const url of ['/v1/receipts?key=ord-1', '/v1/receipts/ord-1']) {
-    t.match(await beta.send('GET', url), { status: 404, body: { code: 'not_found' } }, url);
-    t.match(await beta.send('PUT', url, { body: {} }), { status: 404, body: { code: 'not_found' } }, url);
+    t.match(await beta.send('GET', url), strictly({ status: 404, body: { code: 'not_found' } }), url);
+    t.match(await beta.send('PUT', url, { body: {} }), strictly({ status: 404, body: { code: 'not_found' } }), url);
   }
   t.same((await beta.send('POST', '/v1/receipts/lookup', { body: { keys: ['ord-1', 'none'] } })).body, {
     items: [
@@ -242,9 +249,9 @@ t.test("dead letters, cooldowns and workers: an operator with another tenant's k
   });
   for (const body of [{ job_ids: [dead] }, { all: true }]) {
     const redriven = await beta.send('POST', '/admin/dead-letter/redrive', { body });
-    t.match(redriven, { status: 200, body: { redriven: 0 } }, JSON.stringify(body));
+    t.match(redriven, strictly({ status: 200, body: { redriven: 0 } }), JSON.stringify(body));
   }
-  t.match(await acme.send('GET', `/v1/jobs/${dead}`), { body: { state: 'failed' } });
+  t.match(await acme.send('GET', `/v1/jobs/${dead}`), strictly({ body: { state: 'failed' } }));
 });
 
 t.test('at the upstream the keys of tenants never meet, and each carries the same on every attempt', async (t) => {
@@ -276,7 +283,7 @@ t.test('at the upstream the keys of tenants never meet, and each carries the sam
     ...new Set(upstream.log.requests.filter(({ jobId }) => jobId === id).map(({ key }) => key)),
   ]);
   t.equal(upstream.log.requests.length, 6, 'three calls, and three that failed');
-  t.match(keys, [[/^sluice-[0-9a-f]{64}$/], [/^sluice-[0-9a-f]{64}$/], ['ord-1']]);
+  t.match(keys, strictly([[/^sluice-[0-9a-f]{64}$/], [/^sluice-[0-9a-f]{64}$/], ['ord-1']]));
   t.equal(new Set(keys.flat()).size, 3, 'one key a job, and no two alike');
   t.equal(
     upstream.log.requests.filter(({ outcome }) => outcome === 'effect').length,

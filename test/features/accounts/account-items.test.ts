@@ -3,6 +3,7 @@ import t from 'tap';
 import { accountsOf } from '../../support/accounts.ts';
 import type { VerdictItem } from '../../support/client.ts';
 import { codesOf, defaults, type Item, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { tenantClient } from '../../support/tenants.ts';
 
 const adminKey = 'the-key-of-the-operator';
@@ -84,9 +85,12 @@ t.test('items that name accounts', async (t) => {
   await t.test('a callback to an upstream that requires an account is refused with the batch', async (t) => {
     await intake.putUpstream('api', { accounts: 'required' });
     const body = { defaults, items: keyed([{ partition_key: 'plain' }]), callback: { upstream: 'api', path: '/done' } };
-    t.match((await acme.send('POST', '/v1/batches', { body })).body, {
-      status: 400,
-      errors: [{ code: 'unknown_account' }],
-    });
+    t.match(
+      (await acme.send('POST', '/v1/batches', { body })).body,
+      strictly({
+        status: 400,
+        errors: [{ code: 'unknown_account' }],
+      }),
+    );
   });
 });

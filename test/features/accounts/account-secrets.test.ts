@@ -7,6 +7,7 @@ import { applyConfigFile } from '../../../src/features/definitions/apply-config-
 import { systemClock } from '../../../src/system/clock.ts';
 import { accountsOf, headerCredentials } from '../../support/accounts.ts';
 import { listen } from '../../support/listen.ts';
+import { strictly } from '../../support/patterns.ts';
 import { recordingServer, useVault } from '../../support/vault-api.ts';
 
 const [own, foreign] = [`\${API_KEY}`, `\${OTHER_KEY}`];
@@ -49,11 +50,14 @@ t.test('only listed secrets are filled into an account, and the upstream keeps i
   await api.putAccount('oauth', { credentials: { ...client, ...fields, token_url, client_auth: 'body' } });
   await api.work({ readSecret: (name) => `<${name}>` });
   await api.reach('succeeded', await api.add(['header', 'basic', 'inherits', 'oauth']));
-  t.match(Object.fromEntries(server.calls.map(({ url, headers }) => [url, headers])), {
-    '/header': { authorization: filled, 'x-account': filled, 'x-upstream': '<OTHER_KEY>' },
-    '/basic': { authorization: `Basic ${btoa(`${foreign}:${filled}`)}` },
-    '/inherits': { authorization: '<OTHER_KEY>' },
-  });
+  t.match(
+    Object.fromEntries(server.calls.map(({ url, headers }) => [url, headers])),
+    strictly({
+      '/header': { authorization: filled, 'x-account': filled, 'x-upstream': '<OTHER_KEY>' },
+      '/basic': { authorization: `Basic ${btoa(`${foreign}:${filled}`)}` },
+      '/inherits': { authorization: '<OTHER_KEY>' },
+    }),
+  );
   t.same(forms, [
     `/${foreign} grant_type=client_credentials&a=${foreign}&scope=${foreign}&client_id=${foreign}&client_secret=<API_KEY>`,
   ]);

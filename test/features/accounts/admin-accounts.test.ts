@@ -4,6 +4,7 @@ import { Vault } from '../../../src/engine/credentials/vault.ts';
 import { type AccountAnswer, accountsOf, headerCredentials } from '../../support/accounts.ts';
 import { createTestApp } from '../../support/app.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const secret = 'a-value-that-must-stay-hidden';
 
@@ -24,7 +25,7 @@ t.test('accounts and credentials through the admin API', async (t) => {
     for (const key of keys) {
       t.equal((await accounts.put(key, { credentials: headerCredentials(secret) })).status, 201);
       t.equal((await accounts.put(key, { tenant: 'acme' })).status, 200);
-      t.match((await accounts.get(key)).body, { tenant: 'acme', credentials: { type: 'header' } });
+      t.match((await accounts.get(key)).body, strictly({ tenant: 'acme', credentials: { type: 'header' } }));
     }
     const listed: string[] = [];
     type Page = { items: Array<{ partition_key: string }>; next_cursor: string | null };
@@ -37,7 +38,7 @@ t.test('accounts and credentials through the admin API', async (t) => {
     t.same(listed, keys, "the upstream's own credentials are no account");
     for (const key of keys) {
       const statuses = [await accounts.delete(key), await accounts.delete(key), await accounts.get(key)];
-      t.match(statuses, [{ status: 204 }, { status: 404 }, { status: 404 }]);
+      t.match(statuses, strictly([{ status: 204 }, { status: 404 }, { status: 404 }]));
     }
   });
 
@@ -45,8 +46,8 @@ t.test('accounts and credentials through the admin API', async (t) => {
     'an illegal key is refused by PUT and unknown otherwise, and an unknown upstream is a 404',
     async (t) => {
       for (const key of ['', ' a', 'a\0', 'x'.repeat(256)]) {
-        t.match((await accounts.put(key)).body, { status: 422, errors: [{ code: 'invalid_name' }] });
-        t.match([await accounts.get(key), await accounts.delete(key)], [{ status: 404 }, { status: 404 }]);
+        t.match((await accounts.put(key)).body, strictly({ status: 422, errors: [{ code: 'invalid_name' }] }));
+        t.match([await accounts.get(key), await accounts.delete(key)], strictly([{ status: 404 }, { status: 404 }]));
       }
       t.equal((await accounts.send('PUT', '/admin/upstreams/none/accounts/a', { body: {} })).status, 404);
       t.equal((await intake.get('/admin/upstreams/none/accounts')).status, 404);
@@ -105,7 +106,7 @@ t.test('accounts and credentials through the admin API', async (t) => {
       for (const action of ['pause', 'resume']) await accounts.send('POST', `/admin/upstreams/kept/${action}`);
       t.same((await intake.get<AccountAnswer>(path)).body.credentials, shown);
       t.equal((await put({ credentials: shown }, `${path}-copy`)).status, 422, 'a copy would have none');
-      t.match((await put({ credentials: headerCredentials('other') })).body.credentials, { version: 2 });
+      t.match((await put({ credentials: headerCredentials('other') })).body.credentials, strictly({ version: 2 }));
       t.equal((await put({ credentials: null })).body.credentials, null);
     });
 
@@ -133,7 +134,10 @@ t.test('accounts and credentials through the admin API', async (t) => {
     await t.test(`without a key, ${what} with credentials gets a 422 that names the variable`, async (t) => {
       const { send } = accountsOf(await createTestApp(t, intake.database, { vault: new Vault([]) }));
       const body = { ...fields, credentials: headerCredentials(secret) };
-      t.match((await send('PUT', `${path}-no-key`, { body })).body, { status: 422, detail: /SLUICE_ENCRYPTION_KEYS/ });
+      t.match(
+        (await send('PUT', `${path}-no-key`, { body })).body,
+        strictly({ status: 422, detail: /SLUICE_ENCRYPTION_KEYS/ }),
+      );
       t.equal((await send('GET', `${path}-no-key`)).status, 404);
     });
   }
@@ -147,7 +151,7 @@ t.test('accounts and credentials through the admin API', async (t) => {
     ]);
     t.equal((await accounts.delete('idle')).status, 204);
     for (const job of [ready, later]) {
-      t.match((await accounts.delete('busy')).body, { status: 409, code: 'in_use' });
+      t.match((await accounts.delete('busy')).body, strictly({ status: 409, code: 'in_use' }));
       await accounts.send('POST', `/v1/jobs/${job!.job_id}/cancel`);
     }
     t.equal((await accounts.delete('busy')).status, 204);

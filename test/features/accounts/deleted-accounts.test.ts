@@ -1,6 +1,7 @@
 /** A job whose account is gone never falls back on the address or the credentials of the upstream. */
 import t, { type Test } from 'tap';
 import { headerCredentials } from '../../support/accounts.ts';
+import { strictly } from '../../support/patterns.ts';
 import { recordingServer, useVault } from '../../support/vault-api.ts';
 
 const accountPath = '/admin/upstreams/api/accounts/shop';
@@ -48,7 +49,7 @@ for (const [what, leave, upstream] of ways) {
     for (let round = 0; round < 2; round += 1) {
       await retry();
       await api.reach('held', [id]);
-      t.match(await api.job(id), { reason: 'unknown_account' });
+      t.match(await api.job(id), strictly({ reason: 'unknown_account' }));
     }
     await api.putAccount('shop', account);
     await retry();
@@ -64,7 +65,7 @@ t.test('a redrive holds the job too, and later items with its partition key use 
   await api.send('POST', '/admin/dead-letter/redrive', { filter: { upstream: 'api' } });
   await api.reach('held', [id]);
   await api.reach('succeeded', await api.add(['shop']));
-  t.match(own.calls, { length: 1, 0: { headers: { authorization: 'Bearer operator' } } });
+  t.match(own.calls, strictly({ length: 1, 0: { headers: { authorization: 'Bearer operator' } } }));
 });
 
 t.test('a job with an unknown outcome makes no reconcile call to the upstream', async (t) => {

@@ -12,6 +12,7 @@ import { createLogger } from '../../../src/system/logger.ts';
 import { headerCredentials } from '../../support/accounts.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
+import { containing } from '../../support/patterns.ts';
 
 const api = { base_url: 'https://api.example.test', idempotency_header: 'Idempotency-Key' };
 const given = (word: string) => ({ credentials: headerCredentials(`private-${word}`) });
@@ -73,7 +74,7 @@ for (const [what, key] of Object.entries({ 'an upstream': '', 'an account': 'sho
     await start(given('a'));
     await put(given('operator'));
     for (const word of ['a', 'b'])
-      t.match(await start(given(word)), 'credentials is (hidden) in the file and (hidden) in use');
+      t.match(await start(given(word)), containing('credentials is (hidden) in the file and (hidden) in use'));
     t.same(await stored(), given('operator'));
     await put({});
     t.equal(await differences(), 1);
@@ -97,7 +98,7 @@ for (const [what, key] of Object.entries({ 'an upstream': '', 'an account': 'sho
     const { start, stored, put, remove } = await setup(t, key);
     await start(given('a'));
     await remove();
-    t.match(await start(given('a')), 'stays deleted');
+    t.match(await start(given('a')), containing('stays deleted'));
     await put(given('operator'));
     await start(given('a'));
     t.same(await stored(), given('operator'));

@@ -6,6 +6,7 @@ import { Vault } from '../../../src/engine/credentials/vault.ts';
 import { type AccountAnswer, accountsOf, headerCredentials } from '../../support/accounts.ts';
 import { createTestApp } from '../../support/app.ts';
 import { eventually } from '../../support/eventually.ts';
+import { strictly } from '../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../support/vault-api.ts';
 
 const mergePatch = 'application/merge-patch+json';
@@ -48,11 +49,14 @@ t.test('a patch of a stored account', async (t) => {
     await reset();
     const before = await credentialsOf('a');
     for (const type of [mergePatch, 'application/json', `${mergePatch}; charset=utf-8`]) {
-      t.match(await patch('a', { credentials: { refresh_token: type } }, { type }), { status: 200, ...fields });
+      t.match(
+        await patch('a', { credentials: { refresh_token: type } }, { type }),
+        strictly({ status: 200, ...fields }),
+      );
       t.strictSame(await credentialsOf('a'), { ...before, refresh_token: type });
     }
     for (const same of [{}, { credentials: {} }, { credentials: { scope: 'read' } }, await get('a')]) {
-      t.match(await patch('a', same), { status: 200, ...fields, credentials: { version: 4 } });
+      t.match(await patch('a', same), strictly({ status: 200, ...fields, credentials: { version: 4 } }));
     }
     t.equal((await patch('a', {}, { type: 'application/json-patch+json' })).status, 415);
     const put = { method: 'PUT', url: pathOf('a'), headers: { 'content-type': mergePatch }, payload: '{}' } as const;
@@ -119,22 +123,28 @@ t.test('a patch of a stored account', async (t) => {
     const each = Object.entries(members).map(([name, value]) => ({ [name]: value }));
     await Promise.all(each.map((one) => patch('a', { headers: one, credentials: { params: one } })));
     t.same((await get('a')).headers, members);
-    t.match(await credentialsOf('a'), { params: members });
+    t.match(await credentialsOf('a'), strictly({ params: members }));
   });
 
   await t.test('needs complete credentials if no key opens the stored ones', async (t) => {
     await reset();
     const { app } = await createTestApp(t, api.database, { vault: new Vault([newKey()]) });
-    t.match(await patch('a', { credentials: { scope: 's' } }, { app }), { status: 422, detail: /cannot be decrypted/ });
+    t.match(
+      await patch('a', { credentials: { scope: 's' } }, { app }),
+      strictly({ status: 422, detail: /cannot be decrypted/ }),
+    );
     t.equal((await patch('a', { tenant: 'other' }, { app })).status, 200);
-    t.match(await credentialsOf('a'), grant);
+    t.match(await credentialsOf('a'), strictly(grant));
     t.equal((await patch('a', { credentials: grant }, { app })).status, 200);
   });
 
   await t.test('ignores the size of a deleted rate limit, unless it names that size', async (t) => {
     await reset();
     await api.send('DELETE', '/admin/rate-limits/each');
-    t.match(await patch('a', { credentials: { refresh_token: 'new' } }), { status: 200, limits: fields.limits });
+    t.match(
+      await patch('a', { credentials: { refresh_token: 'new' } }),
+      strictly({ status: 200, limits: fields.limits }),
+    );
     t.same(issuesOf(await patch('a', { limits: { each: { limit: 1 } } })), ['/limits/each invalid_limit']);
     t.strictSame((await patch('a', { limits: { each: null } })).limits, {});
   });
@@ -153,7 +163,7 @@ t.test('a patch of a stored account', async (t) => {
   await t.test('is a 404 for any other key, and creates nothing', async (t) => {
     await api.putApi({ account_secrets: [], credentials: headerCredentials('of-the-upstream') });
     for (const key of ['none', '', 'a\0']) t.equal((await patch(key, { tenant: 'acme' })).status, 404);
-    t.match(await get('none'), { status: 404 });
+    t.match(await get('none'), strictly({ status: 404 }));
   });
 });
 
@@ -183,7 +193,7 @@ t.test('a patch while jobs run', async (t) => {
     await eventually('the lane has stopped', async () => (await stops()).length > 0);
     await patch('stops', { credentials: { value: 'fresh' } });
     await api.reach('succeeded', ids);
-    t.match(server.calls.at(-1)!.headers, { authorization: 'fresh', 'x-shop': '1' });
+    t.match(server.calls.at(-1)!.headers, strictly({ authorization: 'fresh', 'x-shop': '1' }));
   });
 
   await t.test('holds a job that was sent to the old address', async (t) => {
@@ -193,6 +203,6 @@ t.test('a patch while jobs run', async (t) => {
     await eventually('the job was sent', async () => server.calls.some(({ url }) => url === '/moves'));
     await patch('moves', { base_url: `${server.url}/v2` });
     await api.reach('held', ids);
-    t.match(await api.job(ids[0]!), { reason: 'upstream_changed' });
+    t.match(await api.job(ids[0]!), strictly({ reason: 'upstream_changed' }));
   });
 });

@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import type { BatchAnswer } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { type Intake, useIntake } from '../../support/intake.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { answer, type RawUpstream, rawUpstream } from '../../support/raw-upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -100,15 +101,18 @@ t.test('every answer is stored byte for byte, and exported in its own form', asy
     headers: {},
     body: { id: 9007199254740992, ok: true },
   });
-  t.match(byKey.long, { complete: true, body: { text: longText } });
-  t.match(byKey.bytes, { complete: true, body_base64: bytes.toString('base64') });
-  t.match(byKey.text, { body: '=1+1' });
-  t.match(byKey.events, { body: events });
-  t.match(byKey.nul, { body: 'a\0b' });
-  t.match(byKey.refused, { state: 'failed', status: 422, message: 'VAT id BAD3 is not valid', complete: true });
+  t.match(byKey.long, strictly({ complete: true, body: { text: longText } }));
+  t.match(byKey.bytes, strictly({ complete: true, body_base64: bytes.toString('base64') }));
+  t.match(byKey.text, strictly({ body: '=1+1' }));
+  t.match(byKey.events, strictly({ body: events }));
+  t.match(byKey.nul, strictly({ body: 'a\0b' }));
+  t.match(
+    byKey.refused,
+    strictly({ state: 'failed', status: 422, message: 'VAT id BAD3 is not valid', complete: true }),
+  );
   const text = (await app.app.inject(`${path}/answers`)).payload;
-  t.match(text, '"id":12345678901234567890', 'numbers keep their digits');
-  t.match((await get(path)).body, { answers: { kept: names.length, incomplete: 0 } });
+  t.match(text, containing('"id":12345678901234567890'), 'numbers keep their digits');
+  t.match((await get(path)).body, strictly({ answers: { kept: names.length, incomplete: 0 } }));
 
   for (const [name, response] of Object.entries(responses)) {
     const one = await app.app.inject(`/v1/jobs/${byKey[name]!.job_id}/answer`);
@@ -116,7 +120,7 @@ t.test('every answer is stored byte for byte, and exported in its own form', asy
     t.ok(one.rawPayload.equals(body), name);
     t.equal(one.headers['content-type'], /content-type: (.*)\r/.exec(response.toString('latin1'))![1]);
     t.equal(one.headers['sluice-answer-status'], name === 'refused' ? '422' : '200');
-    t.match(one.headers, { 'content-disposition': /attachment/, 'x-content-type-options': 'nosniff' });
+    t.match(one.headers, strictly({ 'content-disposition': /attachment/, 'x-content-type-options': 'nosniff' }));
     t.match(one.headers['content-security-policy'], /sandbox/);
   }
   // The excerpt of a long one is made from the stored body.
@@ -142,7 +146,7 @@ t.test('answers can be filtered, and come as a table without formulas', async (t
     await table('fields=idempotency_key,state,status,/ok,body&after=1'),
     `idempotency_key,state,status,/ok,body\nk2,succeeded,200,,'=1+1\nk3,failed,422,,"{""error"":{""message"":""VAT id BAD3 is not valid""}}"\nk0,succeeded,200,true,"{""id"":9007199254740993,\n ""ok"":true}"\n`,
   );
-  t.match(await table('state=failed'), 'k1,failed,422,rejected_by_upstream,VAT id BAD3 is not valid\n');
+  t.match(await table('state=failed'), containing('k1,failed,422,rejected_by_upstream,VAT id BAD3 is not valid\n'));
   for (const query of ['fields=id', 'follow=true&cursor=x', 'cursor=x', 'after=-1']) {
     t.equal((await app.app.inject(`${path}?${query}`)).statusCode, 400, query);
   }
@@ -158,11 +162,11 @@ t.test('an answer that is too long is incomplete; where none is wanted, none is 
     { idempotency_key: 'none', upstream: 'nothing', path: '/long' },
   ]);
   const [cut, whole, none] = await lines(`/v1/batches/${batchId}/answers`);
-  t.match(cut, { state: 'succeeded', complete: false });
+  t.match(cut, strictly({ state: 'succeeded', complete: false }));
   t.equal(Buffer.byteLength(cut!.body as string), 2_999, 'between two characters');
-  t.match(whole, { complete: true });
-  t.match(none, { state: 'succeeded', status: 200, complete: false, body: null });
-  t.match((await get(`/v1/batches/${batchId}`)).body, { answers: { kept: 2, incomplete: 1 } });
+  t.match(whole, strictly({ complete: true }));
+  t.match(none, strictly({ state: 'succeeded', status: 200, complete: false, body: null }));
+  t.match((await get(`/v1/batches/${batchId}`)).body, strictly({ answers: { kept: 2, incomplete: 1 } }));
   t.equal(await count('answers'), 1);
   t.equal((await app.app.inject(`/v1/jobs/${none!.job_id}/answer`)).statusCode, 404);
   t.equal((await app.app.inject(`/v1/jobs/${cut!.job_id}/answer`)).headers['sluice-answer-complete'], 'false');
@@ -172,7 +176,10 @@ t.test('a success whose body breaks off is called again', async (t) => {
   const cut = Buffer.from(`HTTP/1.1 200 X\r\ncontent-length: 99\r\n\r\ncut`);
   const { run, lines, upstream } = await setup(t, (_name, index) => (index === 0 ? cut : undefined));
   const batchId = await run([{ idempotency_key: 'k', path: '/events' }]);
-  t.match(await lines(`/v1/batches/${batchId}/answers`), [{ state: 'succeeded', complete: true, body: events }]);
+  t.match(
+    await lines(`/v1/batches/${batchId}/answers`),
+    strictly([{ state: 'succeeded', complete: true, body: events }]),
+  );
   t.equal(upstream.received().split('GET /events').length - 1, 2);
 });
 

@@ -6,6 +6,7 @@ import { retentionRound } from '../../../src/features/retention/retention.ts';
 import { largestFileBytes } from '../../../src/system/file-limit.ts';
 import { createTestApp } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { strictly } from '../../support/patterns.ts';
 import { tenantClient } from '../../support/tenants.ts';
 
 const { database } = await createTestDatabase(t);
@@ -43,12 +44,15 @@ t.test('a file of several parts comes back byte for byte, with its settings and 
   t.same((await get(`${path}/info`)).json(), stored.json());
   const file = await get(path);
   t.ok(file.rawPayload.equals(bytes));
-  t.match(file.headers, {
-    'content-type': 'application/octet-stream',
-    'content-disposition': 'attachment',
-    'x-content-type-options': 'nosniff',
-    'content-security-policy': "sandbox; default-src 'none'",
-  });
+  t.match(
+    file.headers,
+    strictly({
+      'content-type': 'application/octet-stream',
+      'content-disposition': 'attachment',
+      'x-content-type-options': 'nosniff',
+      'content-security-policy': "sandbox; default-src 'none'",
+    }),
+  );
 });
 
 t.test('a second file replaces all of the first, and a download of the first breaks off', async (t) => {
@@ -57,9 +61,12 @@ t.test('a second file replaces all of the first, and a download of the first bre
   const parts = partsOf(database, id, (await findFile(database, 'owner', id))!);
   await parts.next();
   const second = randomBytes(600_000);
-  t.match((await put(`${path}?name=b&add=a%3D/id&rows=visible&result=update&method=PUT`, second)).json(), {
-    file: { name: 'b', add: ['a=/id'], rows: 'visible', result: 'update', method: 'PUT' },
-  });
+  t.match(
+    (await put(`${path}?name=b&add=a%3D/id&rows=visible&result=update&method=PUT`, second)).json(),
+    strictly({
+      file: { name: 'b', add: ['a=/id'], rows: 'visible', result: 'update', method: 'PUT' },
+    }),
+  );
   await t.rejects(parts.next(), { code: 'conflict' });
   t.ok((await get(path)).rawPayload.equals(second));
 });
@@ -81,9 +88,15 @@ t.test('another tenant finds nothing, and each route needs its scope', async (t)
 t.test('bad input gets its error, and the stored file stays', async (t) => {
   const { path } = await newBatch();
   await put(`${path}?name=a`, 'mine');
-  t.match((await put(`${path}?name=a`, Buffer.alloc(largestFileBytes + 1))).json(), { status: 413, detail: /32 MiB/ });
-  t.match((await put(`${path}?name=a`, '{}', { type: 'application/json' })).json(), { status: 415, detail: /octet/ });
-  t.match((await put(`${path}?name=a`, '')).json(), { status: 400, detail: /empty/ });
+  t.match(
+    (await put(`${path}?name=a`, Buffer.alloc(largestFileBytes + 1))).json(),
+    strictly({ status: 413, detail: /32 MiB/ }),
+  );
+  t.match(
+    (await put(`${path}?name=a`, '{}', { type: 'application/json' })).json(),
+    strictly({ status: 415, detail: /octet/ }),
+  );
+  t.match((await put(`${path}?name=a`, '')).json(), strictly({ status: 400, detail: /empty/ }));
   for (const query of ['name=', 'name=%00', 'name=a&header_row=0', 'name=a&colour=red']) {
     t.equal((await put(`${path}?${query}`, 'x')).statusCode, 400, query);
   }

@@ -6,6 +6,7 @@ import { cancelBatch } from '../../../src/features/batches/cancel.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
 import { waitFor } from '../../support/client.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const tenant = 'default';
 
@@ -46,7 +47,7 @@ t.test('all who ask while a batch is counted share the next count, and see what 
   gate.openAll();
   await first;
   for (const { status } of await Promise.all(later)) t.equal(status, 'cancelled');
-  t.match(await stranger, { code: 'not_found' });
+  t.match(await stranger, strictly({ code: 'not_found' }));
   t.equal(await gate.begun(), 3, 'one, one for the twenty, and one for the other tenant');
 });
 
@@ -65,9 +66,9 @@ t.test('two batches are counted at once; who waits too long for a turn is told t
   t.equal(await gate.begun(), 2);
   gate.openAll();
   await Promise.all(two);
-  t.match(await patient, { batchId: ids[3], status: 'processing' });
+  t.match(await patient, strictly({ batchId: ids[3], status: 'processing' }));
   t.equal(await gate.begun(), 3, 'the one that nobody waits for is not counted');
-  t.match(await counts.read(tenant, ids[2]!), { batchId: ids[2] }, 'and can be asked for again');
+  t.match(await counts.read(tenant, ids[2]!), strictly({ batchId: ids[2] }), 'and can be asked for again');
 });
 
 t.test("a count that fails is nobody else's failure", async (t) => {
@@ -79,5 +80,5 @@ t.test("a count that fails is nobody else's failure", async (t) => {
   const counts = new BatchCounts({ database: { ...database, query }, clock });
   await t.rejects(counts.read(tenant, batch_id), { message: 'broken' });
   fail = false;
-  t.match(await counts.read(tenant, batch_id), { batchId: batch_id });
+  t.match(await counts.read(tenant, batch_id), strictly({ batchId: batch_id }));
 });

@@ -14,6 +14,7 @@ import { newWorker, settleRow } from '../../support/claims.ts';
 import { waitFor } from '../../support/client.ts';
 import { EventClient, keysOf } from '../../support/event-client.ts';
 import { defaults, type Intake, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { countStatements } from '../../support/statement-counts.ts';
 
 interface Followed extends Intake {
@@ -68,7 +69,10 @@ t.test('tells where it stands, each job that ends, and the end; then the stream 
   const events = await client.all();
   t.equal(client.retryMs, 2000);
   t.equal(events[0]!.event, 'progress');
-  t.match(events[0]!.data, { batch_id: body.batch_id, status: 'processing', progress: 1 / 3, jobs: { succeeded: 1 } });
+  t.match(
+    events[0]!.data,
+    strictly({ batch_id: body.batch_id, status: 'processing', progress: 1 / 3, jobs: { succeeded: 1 } }),
+  );
   t.same(keysOf(events), ['k0', 'k1', 'k2'], 'each job once, that of the duplicate too');
   t.same(events.find(({ event }) => event === 'job')!.data, {
     job_id: body.items[0]!.job_id,
@@ -80,7 +84,7 @@ t.test('tells where it stands, each job that ends, and the end; then the stream 
     message: null,
   });
   t.equal(events.at(-1)!.event, 'done');
-  t.match(events.at(-1)!.data, { status: 'completed', progress: 1, jobs: { succeeded: 3 } });
+  t.match(events.at(-1)!.data, strictly({ status: 'completed', progress: 1, jobs: { succeeded: 3 } }));
   t.ok(events.every(({ id }) => id !== ''));
 });
 
@@ -184,10 +188,10 @@ t.test('what is held is told, and its end as well; so is the end of what a perso
   // A progress event may follow it at once.
   t.match(
     client.events.find(({ event }) => event === 'job'),
-    {
+    strictly({
       event: 'job',
       data: { state: 'held', reason: 'outcome_unknown', response_status: null },
-    },
+    }),
   );
   await database.query(
     `with gone as (delete from sluice.parked_jobs returning *)
@@ -195,14 +199,17 @@ t.test('what is held is told, and its end as well; so is the end of what a perso
      select job_id, 'failed', 'rejected_by_upstream', 422, clock_timestamp() from gone`,
   );
   await client.until((events) => keysOf(events).length === 2);
-  t.match(client.events.filter(({ event }) => event === 'job').at(-1), {
-    data: { state: 'failed', reason: 'rejected_by_upstream', response_status: 422 },
-  });
+  t.match(
+    client.events.filter(({ event }) => event === 'job').at(-1),
+    strictly({
+      data: { state: 'failed', reason: 'rejected_by_upstream', response_status: 422 },
+    }),
+  );
   await retryJob({ database }, 'default', verdicts[0]!.job_id!, { freshKey: false });
   await finish(2);
   const events = await client.all();
   t.same(keysOf(events).sort(), ['k0', 'k0', 'k0', 'k1']);
-  t.match(events.at(-1), { event: 'done', data: { status: 'completed', jobs: { succeeded: 2 } } });
+  t.match(events.at(-1), strictly({ event: 'done', data: { status: 'completed', jobs: { succeeded: 2 } } }));
 });
 
 t.test('an item that comes later, in a stream, of a job that ended before, is told', async (t) => {
@@ -240,16 +247,19 @@ t.test('is refused before it begins: unknown batches, ids that are none; a HEAD 
     const answer = await fetch(`${url}/v1/batches/${id}/events`);
     t.equal(answer.status, 404);
     t.match(answer.headers.get('content-type'), /^application\/problem\+json/);
-    t.match(await answer.json(), { code: 'not_found' });
+    t.match(await answer.json(), strictly({ code: 'not_found' }));
   }
   const wrong = await fetch(`${url}/v1/batches/${batch_id}/events`, { headers: { 'last-event-id': '17' } });
-  t.match(await wrong.json(), {
-    status: 400,
-    code: 'invalid_request',
-    errors: [{ pointer: '/headers/last-event-id' }],
-  });
+  t.match(
+    await wrong.json(),
+    strictly({
+      status: 400,
+      code: 'invalid_request',
+      errors: [{ pointer: '/headers/last-event-id' }],
+    }),
+  );
   const query = await fetch(`${url}/v1/batches/${batch_id}/events?since=1`);
-  t.match(await query.json(), { status: 400, code: 'invalid_request' });
+  t.match(await query.json(), strictly({ status: 400, code: 'invalid_request' }));
   const head = await fetch(`${url}/v1/batches/${batch_id}/events`, { method: 'HEAD' });
   t.equal(head.status, 200);
   t.match(head.headers.get('content-type'), /^text\/event-stream/);

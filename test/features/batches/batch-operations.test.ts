@@ -6,6 +6,7 @@ import { type SettleRow, settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { listBatches } from '../../../src/features/batches/list-batches.ts';
 import { newWorker, settleRow } from '../../support/claims.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -48,27 +49,30 @@ t.test('cancel ends what waits; the batch is cancelled once nothing of it runs',
   const id = await batch('a', 'b', 'c');
   const running = await claim(1);
   const first = await cancel(id);
-  t.match(first, {
-    status: 200,
-    body: {
-      batch_id: id,
-      status: 'processing',
-      jobs: { running: 1, cancelled: 2, ready: 0 },
-      completed_at: null,
-      progress: 2 / 3,
-    },
-  });
+  t.match(
+    first,
+    strictly({
+      status: 200,
+      body: {
+        batch_id: id,
+        status: 'processing',
+        jobs: { running: 1, cancelled: 2, ready: 0 },
+        completed_at: null,
+        progress: 2 / 3,
+      },
+    }),
+  );
   t.match(first.body.cancelled_at, /^\d{4}-.*Z$/);
   t.match(
     await cancel(id),
-    { status: 200, body: { cancelled_at: first.body.cancelled_at } },
+    strictly({ status: 200, body: { cancelled_at: first.body.cancelled_at } }),
     'asked again: nothing new',
   );
   await settle(running, { next: { kind: 'scheduled', delayMs: 60_000, reason: null }, outcome: 'error', status: 500 });
   const ended = (await get<Json>(`/v1/batches/${id}`)).body;
-  t.match(ended, { status: 'cancelled', jobs: { cancelled: 3 }, progress: 1 });
+  t.match(ended, strictly({ status: 'cancelled', jobs: { cancelled: 3 }, progress: 1 }));
   t.ok(ended.completed_at >= ended.cancelled_at);
-  t.match(await cancel(id), { status: 200, body: { status: 'cancelled' } });
+  t.match(await cancel(id), strictly({ status: 200, body: { status: 'cancelled' } }));
   t.same(await claim(10), []);
   t.equal(await status(id), 'cancelled');
 });
@@ -79,36 +83,39 @@ t.test('a call that ends well after the cancel has ended well', async (t) => {
   const running = await claim(1);
   await cancel(id);
   await settle(running);
-  t.match((await get(`/v1/batches/${id}`)).body, { status: 'cancelled', jobs: { succeeded: 1, cancelled: 1 } });
+  t.match(
+    (await get(`/v1/batches/${id}`)).body,
+    strictly({ status: 'cancelled', jobs: { succeeded: 1, cancelled: 1 } }),
+  );
 });
 
 t.test('its duplicates are not its own: they stay, and it does not wait for them', async (t) => {
   const { batch, cancel, claim, status } = await setup(t);
   const first = await batch('a');
   const second = await batch('b', 'a');
-  t.match((await cancel(second)).body, { status: 'cancelled', jobs: { cancelled: 1, ready: 1 } });
+  t.match((await cancel(second)).body, strictly({ status: 'cancelled', jobs: { cancelled: 1, ready: 1 } }));
   t.equal(await status(first), 'processing');
   t.equal((await claim(10)).length, 1);
-  t.match((await cancel(first)).body, { status: 'processing' });
+  t.match((await cancel(first)).body, strictly({ status: 'processing' }));
 });
 
 t.test('what is held is cancelled too; a completed batch is a 409 with its state, another is a 404', async (t) => {
   const { batch, cancel, claim, settle } = await setup(t);
   const id = await batch('a');
   await settle(await claim(1), { next: { kind: 'held', reason: 'outcome_unknown' }, outcomeUnknown: true });
-  t.match((await cancel(id)).body, { status: 'cancelled', jobs: { cancelled: 1 } });
+  t.match((await cancel(id)).body, strictly({ status: 'cancelled', jobs: { cancelled: 1 } }));
   const done = await batch('b');
   await settle(await claim(1));
-  t.match(await cancel(done), { status: 409, body: { code: 'conflict', state: 'completed' } });
+  t.match(await cancel(done), strictly({ status: 409, body: { code: 'conflict', state: 'completed' } }));
   for (const unknown of ['01890000-0000-7000-8000-000000000000', 'x']) {
-    t.match(await cancel(unknown), { status: 404, body: { code: 'not_found' } });
+    t.match(await cancel(unknown), strictly({ status: 404, body: { code: 'not_found' } }));
   }
 });
 
 t.test('more jobs than one step takes', async (t) => {
   const { batch, cancel, status } = await setup(t);
   const id = await batch(...Array.from({ length: 1_201 }, (_, i) => `k${i}`));
-  t.match((await cancel(id)).body, { status: 'cancelled', jobs: { cancelled: 1_201 } });
+  t.match((await cancel(id)).body, strictly({ status: 'cancelled', jobs: { cancelled: 1_201 } }));
   t.equal(await status(id), 'cancelled');
 });
 
@@ -208,9 +215,9 @@ t.test('a cursor goes on; of another tenant nothing; wrong parameters are errors
     [ids[2], ids[1]],
   );
   const rest = (await get<Json>(`/v1/batches?limit=2&cursor=${first.next_cursor}`)).body;
-  t.match(rest, { items: [{ batch_id: ids[0] }], next_cursor: null });
+  t.match(rest, strictly({ items: [{ batch_id: ids[0] }], next_cursor: null }));
   t.same(await listBatches(database, { tenant: 'other', before: null, limit: 10 }), { items: [], next: null });
   for (const query of ['limit=0', 'cursor=x', 'status=completed']) {
-    t.match(await get<Problem>(`/v1/batches?${query}`), { status: 400, body: { code: 'invalid_request' } });
+    t.match(await get<Problem>(`/v1/batches?${query}`), strictly({ status: 400, body: { code: 'invalid_request' } }));
   }
 });

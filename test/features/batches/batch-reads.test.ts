@@ -6,6 +6,7 @@ import { getBatch, listBatchItems } from '../../../src/features/batches/batches.
 import { getJob } from '../../../src/features/jobs/jobs.ts';
 import { newWorker, settleRow, throttledFor } from '../../support/claims.ts';
 import { defaults, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const instant = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 const unknown = '01890000-0000-7000-8000-000000000000';
@@ -70,7 +71,7 @@ t.test('a batch counts its jobs by state, those of its duplicates too, each once
     held_by: null,
     eta: null,
   });
-  t.match(batch.created_at, instant);
+  t.match(batch.created_at, strictly(instant));
 
   // When the rest has ended, the batch has.
   for (const key of ['ready', 'before']) await move(intake, key, 'succeeded');
@@ -83,7 +84,7 @@ t.test('a batch counts its jobs by state, those of its duplicates too, each once
   );
   await intake.database.query('delete from sluice.parked_jobs');
   const ended = (await intake.get<Record<string, unknown>>(`/v1/batches/${body.batch_id}`)).body;
-  t.match(ended, { status: 'completed', progress: 1, completed_at: instant });
+  t.match(ended, strictly({ status: 'completed', progress: 1, completed_at: instant }));
 });
 
 t.test('a batch without jobs is completed at once', async (t) => {
@@ -91,7 +92,7 @@ t.test('a batch without jobs is completed at once', async (t) => {
   const { body } = await post({ defaults, items: [{ idempotency_key: 'k', cost: 0 }] });
   t.equal(body.status, 'completed');
   const batch = (await get<Record<string, unknown>>(`/v1/batches/${body.batch_id}`)).body;
-  t.match(batch, { status: 'completed', progress: 1, completed_at: batch.created_at });
+  t.match(batch, strictly({ status: 'completed', progress: 1, completed_at: batch.created_at }));
 });
 
 t.test('items come page by page, none twice and none missing (drizzle-team/drizzle-orm#4419)', async (t) => {
@@ -155,17 +156,23 @@ t.test('items show what became of each, and can be narrowed to a verdict or a st
     { index: 0, verdict: 'accepted', ...a },
     { index: 1, verdict: 'duplicate', ...a },
   ]);
-  t.match(all.items[2], { verdict: 'conflict', job_id, job_state: null, errors: [{ code: 'idempotency_key_reused' }] });
-  t.match(all.items[4], {
-    index: 4,
-    idempotency_key: null,
-    key_source: null,
-    verdict: 'rejected',
-    job_id: null,
-    job_state: null,
-    response_status: null,
-    errors: [{ pointer: '/items/4/idempotency_key', code: 'missing_idempotency_key' }],
-  });
+  t.match(
+    all.items[2],
+    strictly({ verdict: 'conflict', job_id, job_state: null, errors: [{ code: 'idempotency_key_reused' }] }),
+  );
+  t.match(
+    all.items[4],
+    strictly({
+      index: 4,
+      idempotency_key: null,
+      key_source: null,
+      verdict: 'rejected',
+      job_id: null,
+      job_state: null,
+      response_status: null,
+      errors: [{ pointer: '/items/4/idempotency_key', code: 'missing_idempotency_key' }],
+    }),
+  );
 
   const indices = async (query: string) =>
     (await intake.get<Page>(`${path}?${query}`)).body.items.map((item) => item.index);
@@ -184,7 +191,11 @@ t.test('what does not exist, or belongs to another tenant, is not found', async 
   const { database, submit, get, post } = await useIntake(t);
   for (const id of [unknown, 'nope', "'; drop table sluice.jobs; --", '%00']) {
     for (const path of [`/v1/batches/${id}`, `/v1/batches/${id}/items`, `/v1/jobs/${id}`]) {
-      t.match(await get<Problem>(path.replaceAll(' ', '%20')), { status: 404, body: { code: 'not_found' } }, path);
+      t.match(
+        await get<Problem>(path.replaceAll(' ', '%20')),
+        strictly({ status: 404, body: { code: 'not_found' } }),
+        path,
+      );
     }
   }
   const [item] = await submit([{ idempotency_key: 'k' }]);
@@ -210,8 +221,8 @@ t.test('query parameters are checked, and unknown ones are errors (colinhacks/zo
     'page=2',
   ]) {
     const answer = await get<Problem>(`/v1/batches/${body.batch_id}/items?${query}`);
-    t.match(answer, { status: 400, body: { code: 'invalid_request' } }, query);
-    t.match(answer.body.errors[0]!.pointer, `/query/${query.split('=')[0]}`);
+    t.match(answer, strictly({ status: 400, body: { code: 'invalid_request' } }), query);
+    t.match(answer.body.errors[0]!.pointer, strictly(`/query/${query.split('=')[0]}`));
   }
   t.equal((await get(`/v1/batches/${body.batch_id}?wait=x&y=1`)).status, 400);
   t.equal((await get(`/v1/jobs/${body.items[0]!.job_id}?x=1`)).status, 400);
@@ -221,12 +232,12 @@ t.test('ids may be written in upper case, and are shown as they are stored', asy
   const { app, post, get } = await useIntake(t);
   const { batch_id, items } = (await post({ defaults, items: [{ idempotency_key: 'k' }] })).body;
   const [batch, job] = [`/v1/batches/${batch_id.toUpperCase()}`, `/v1/jobs/${items[0]!.job_id!.toUpperCase()}`];
-  t.match(await get(batch), { status: 200, body: { batch_id } });
-  t.match(await get(`${batch}/items`), { status: 200, body: { items: [{ job_id: items[0]!.job_id }] } });
-  t.match(await get(job), { status: 200, body: { job_id: items[0]!.job_id, batch_id } });
-  t.match(await get(`${job}/explain`), { status: 200, body: { job_id: items[0]!.job_id } });
+  t.match(await get(batch), strictly({ status: 200, body: { batch_id } }));
+  t.match(await get(`${batch}/items`), strictly({ status: 200, body: { items: [{ job_id: items[0]!.job_id }] } }));
+  t.match(await get(job), strictly({ status: 200, body: { job_id: items[0]!.job_id, batch_id } }));
+  t.match(await get(`${job}/explain`), strictly({ status: 200, body: { job_id: items[0]!.job_id } }));
   const cancelled = await app.app.inject({ method: 'POST', url: `${batch}/cancel` });
-  t.match(cancelled.json(), { batch_id, status: 'cancelled' });
+  t.match(cancelled.json(), strictly({ batch_id, status: 'cancelled' }));
 });
 
 t.test(
@@ -307,7 +318,7 @@ t.test(
       attempts: [],
       reconciliations: [],
     });
-    t.match(job.created_at, instant);
+    t.match(job.created_at, strictly(instant));
   },
 );
 
@@ -359,14 +370,14 @@ t.test('a job shows its attempts, its lease while it runs, and the answer that e
   const [item] = await intake.submit([{ idempotency_key: 'k' }]);
   const job = async () => (await intake.get<Record<string, unknown>>(`/v1/jobs/${item!.job_id}`)).body;
   const ready = await job();
-  t.match(ready, { state: 'ready', next_eligible_at: ready.created_at, max_attempts: 3 });
+  t.match(ready, strictly({ state: 'ready', next_eligible_at: ready.created_at, max_attempts: 3 }));
 
   const worker = await newWorker(intake.database);
   const [throttled] = (await claimJobs(intake.database, { workerId: worker, slots: 1 })).jobs;
-  t.match(await job(), { state: 'running', lease_expires_at: instant, next_eligible_at: null });
+  t.match(await job(), strictly({ state: 'running', lease_expires_at: instant, next_eligible_at: null }));
   await settleJobs(intake.database, worker, [settleRow(throttled!, throttledFor(3_600_000))]);
   const cooled = await job();
-  t.match(cooled, { state: 'ready', throttles: 1, attempts_used: 0, lease_expires_at: null, response: null });
+  t.match(cooled, strictly({ state: 'ready', throttles: 1, attempts_used: 0, lease_expires_at: null, response: null }));
   t.ok(
     Date.parse(String(cooled.next_eligible_at)) > Date.parse(String(cooled.created_at)) + 3_000_000,
     'after the cooldown',
@@ -381,31 +392,37 @@ t.test('a job shows its attempts, its lease while it runs, and the answer that e
   ]);
   const done = await job();
   const response = { status: 201, excerpt: '{"ok":true}', truncated: false, sha256: '07'.repeat(32) };
-  t.match(done, {
-    state: 'succeeded',
-    evidence: 'response',
-    next_eligible_at: null,
-    ended_at: instant,
-    attempts_used: 1,
-    throttles: 1,
-    response,
-  });
+  t.match(
+    done,
+    strictly({
+      state: 'succeeded',
+      evidence: 'response',
+      next_eligible_at: null,
+      ended_at: instant,
+      attempts_used: 1,
+      throttles: 1,
+      response,
+    }),
+  );
   const attempts = done.attempts as Array<Record<string, unknown>>;
   t.match(
     attempts.map(({ number, outcome, charged, status }) => ({ number, outcome, charged, status })),
-    [
+    strictly([
       { number: 1, outcome: 'throttled', charged: 'throttle', status: 429 },
       { number: 2, outcome: 'success', charged: 'attempt', status: 201 },
-    ],
+    ]),
   );
-  t.match(attempts[1], {
-    worker_id: worker,
-    started_at: instant,
-    sent_at: instant,
-    ended_at: instant,
-    error: null,
-    ...response,
-  });
+  t.match(
+    attempts[1],
+    strictly({
+      worker_id: worker,
+      started_at: instant,
+      sent_at: instant,
+      ended_at: instant,
+      error: null,
+      ...response,
+    }),
+  );
   t.same(Object.keys(attempts[0]!), [
     'number',
     'epoch',
@@ -434,5 +451,5 @@ t.test('a job in a paused queue has no time at which it may run', async (t) => {
   const intake = await useIntake(t);
   const [item] = await intake.submit([{ idempotency_key: 'k' }]);
   await intake.putQueue('default', { paused: true });
-  t.match(await intake.get(`/v1/jobs/${item!.job_id}`), { body: { state: 'ready', next_eligible_at: null } });
+  t.match(await intake.get(`/v1/jobs/${item!.job_id}`), strictly({ body: { state: 'ready', next_eligible_at: null } }));
 });

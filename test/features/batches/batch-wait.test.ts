@@ -8,6 +8,7 @@ import { createTestApp } from '../../support/app.ts';
 import { newWorker, settleRow } from '../../support/claims.ts';
 import { waitFor } from '../../support/client.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { countStatements } from '../../support/statement-counts.ts';
 
 interface Batch {
@@ -62,9 +63,13 @@ t.test('answers when the batch is done', async (t) => {
   );
   await finish(2);
   const answer = await waiting;
-  t.match(answer, { status: 200, body: { status: 'completed', jobs: { succeeded: 3 } } });
+  t.match(answer, strictly({ status: 200, body: { status: 'completed', jobs: { succeeded: 3 } } }));
   t.equal(answer.headers['preference-applied'], undefined);
-  t.match(await wait(batch_id, '?wait=30'), { status: 200, body: { status: 'completed' } }, 'one that is done at once');
+  t.match(
+    await wait(batch_id, '?wait=30'),
+    strictly({ status: 200, body: { status: 'completed' } }),
+    'one that is done at once',
+  );
 });
 
 t.test('an id in upper case is the same id', async (t) => {
@@ -77,14 +82,17 @@ t.test('an id in upper case is the same id', async (t) => {
     30_000,
   );
   await finish();
-  t.match(await waiting, { status: 200, body: { batch_id, status: 'completed' } });
+  t.match(await waiting, strictly({ status: 200, body: { batch_id, status: 'completed' } }));
 });
 
 t.test('answers when the time is up', async (t) => {
   const { post, wait } = await useWaiting(t);
   const { batch_id } = (await post({ defaults, items: items(1) })).body;
-  t.match(await wait(batch_id, '?wait=1'), { status: 200, body: { status: 'processing', jobs: { ready: 1 } } });
-  t.match(await wait(batch_id, '?wait=0'), { status: 200, body: { status: 'processing' } });
+  t.match(
+    await wait(batch_id, '?wait=1'),
+    strictly({ status: 200, body: { status: 'processing', jobs: { ready: 1 } } }),
+  );
+  t.match(await wait(batch_id, '?wait=0'), strictly({ status: 200, body: { status: 'processing' } }));
 });
 
 t.test('a preference is applied, and says so; one that is not understood is passed over', async (t) => {
@@ -95,11 +103,14 @@ t.test('a preference is applied, and says so; one that is not understood is pass
     t.equal(answer.status, 200, prefer);
     t.equal(answer.headers['preference-applied'], undefined, prefer);
   }
-  t.match(await wait(batch_id, '', { prefer: 'wait=1' }), {
-    status: 200,
-    headers: { 'preference-applied': 'wait=1' },
-    body: { status: 'processing' },
-  });
+  t.match(
+    await wait(batch_id, '', { prefer: 'wait=1' }),
+    strictly({
+      status: 200,
+      headers: { 'preference-applied': 'wait=1' },
+      body: { status: 'processing' },
+    }),
+  );
   const asked = await count('find-moved');
   const waiting = wait(batch_id, '', { prefer: 'respond-async, Wait = "100"; x=y' });
   await waitFor(
@@ -108,11 +119,14 @@ t.test('a preference is applied, and says so; one that is not understood is pass
     30_000,
   );
   await finish();
-  t.match(await waiting, {
-    status: 200,
-    headers: { 'preference-applied': 'wait=60' },
-    body: { status: 'completed' },
-  });
+  t.match(
+    await waiting,
+    strictly({
+      status: 200,
+      headers: { 'preference-applied': 'wait=60' },
+      body: { status: 'completed' },
+    }),
+  );
   const both = await wait(batch_id, '?wait=1', { prefer: 'wait=9' });
   t.equal(both.headers['preference-applied'], undefined, 'the parameter goes before it');
 });
@@ -124,7 +138,7 @@ t.test('a wrong wait is a 400', async (t) => {
     const { status, body } = (await wait(batch_id, `?wait=${value}`)) as unknown as Answer<Problem>;
     t.match(
       { status, body },
-      { status: 400, body: { code: 'invalid_request', errors: [{ pointer: '/query/wait' }] } },
+      strictly({ status: 400, body: { code: 'invalid_request', errors: [{ pointer: '/query/wait' }] } }),
       value,
     );
   }
@@ -137,7 +151,7 @@ t.test('a batch that is called off is done, and one that is held is not', async 
   const called = (await post({ defaults, items: items(2) })).body.batch_id;
   const waiting = wait(called, '?wait=30');
   t.equal((await app2.inject({ method: 'POST', url: `/v1/batches/${called}/cancel` })).statusCode, 200);
-  t.match(await waiting, { status: 200, body: { status: 'cancelled' } });
+  t.match(await waiting, strictly({ status: 200, body: { status: 'cancelled' } }));
 
   const held = (await post({ defaults, items: [{ idempotency_key: 'held' }] })).body.batch_id;
   await database.query(
@@ -145,7 +159,7 @@ t.test('a batch that is called off is done, and one that is held is not', async 
      insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cost)
      select job_id, lane_id, rank, seq, 'held', 'outcome_unknown', cost from gone`,
   );
-  t.match(await wait(held, '?wait=1'), { status: 200, body: { status: 'processing', jobs: { held: 1 } } });
+  t.match(await wait(held, '?wait=1'), strictly({ status: 200, body: { status: 'processing', jobs: { held: 1 } } }));
 });
 
 t.test('hundreds that wait, for one batch and for many, ask no more often than one', async (t) => {
@@ -214,6 +228,6 @@ t.test('who has gone is not waited for, and a process that stops answers at once
     30_000,
   );
   const closed = app2.close();
-  t.match(await stays.answer, { status: 200, body: { status: 'processing' } });
+  t.match(await stays.answer, strictly({ status: 200, body: { status: 'processing' } }));
   await closed;
 });

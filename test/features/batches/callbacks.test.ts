@@ -7,6 +7,7 @@ import { createTestApp } from '../../support/app.ts';
 import { newWorker } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { rawUpstream } from '../../support/raw-upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -33,8 +34,8 @@ t.test('one signed call when the batch has ended, though several replicas notice
     const answer = await app.inject({ method: 'POST', url: '/v1/batches', payload: { callback, defaults, items } });
     return { status: answer.statusCode, body: answer.json<{ batch_id: string; code: string }>() };
   };
-  t.match(await send({ upstream: 'nowhere', path: '/hook' }), { status: 400 });
-  t.match(await send({ upstream: 'api', path: 'hook' }), { status: 400 });
+  t.match(await send({ upstream: 'nowhere', path: '/hook' }), strictly({ status: 400 }));
+  t.match(await send({ upstream: 'api', path: 'hook' }), strictly({ status: 400 }));
   const { status, body } = await send({ upstream: 'api', path: '/hook' });
   t.equal(status, 202);
   t.equal(await storeCallbacks(database, logger), 0, 'it has not ended');
@@ -60,7 +61,7 @@ t.test('one signed call when the batch has ended, though several replicas notice
     const expected = createHmac('sha256', key).update(`${id}.${at}.${text}`).digest('base64');
     t.equal(header('webhook-signature'), `v1,${expected}`);
     t.equal(id, `sluice-callback-${body.batch_id}`);
-    t.match(JSON.parse(text), { batch_id: body.batch_id, status: 'completed', jobs: { succeeded: 2 } });
+    t.match(JSON.parse(text), strictly({ batch_id: body.batch_id, status: 'completed', jobs: { succeeded: 2 } }));
   }
 });
 
@@ -72,7 +73,10 @@ t.test('without the secret, a batch with a callback is refused; without a callba
     items,
     callback: { upstream: 'api', path: '/hook' },
   });
-  t.match(refused, { status: 422, body: { code: 'callback_secret_missing', detail: /SLUICE_CALLBACK_SECRET/ } });
+  t.match(
+    refused,
+    strictly({ status: 422, body: { code: 'callback_secret_missing', detail: /SLUICE_CALLBACK_SECRET/ } }),
+  );
   await intake.submit(items);
   t.equal(await intake.count('batch_callbacks'), 0);
 });

@@ -8,6 +8,7 @@ import { settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { newWorker, settleRow, throttledFor } from '../../support/claims.ts';
 import { emptyTables } from '../../support/empty-tables.ts';
 import { defaults, type Intake, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { type StoppedClock, stopClock } from '../../support/stopped-clock.ts';
 
 interface Batch {
@@ -276,7 +277,7 @@ t.test('nothing is told where it stands still, is done, or nobody works', async 
   );
   t.equal(await left(id), null, 'a person has to decide on one of its jobs');
   await app.app.inject({ method: 'POST', url: `/v1/batches/${id}/cancel` });
-  t.match(await read(id), { status: 'cancelled', eta: null });
+  t.match(await read(id), strictly({ status: 'cancelled', eta: null }));
 });
 
 t.test('of a large batch a part is looked at, drawn so that every lane is met', async (t) => {

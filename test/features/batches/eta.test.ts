@@ -16,6 +16,7 @@ import {
   type EtaFacts,
   projectEnd,
 } from '../../../src/features/batches/eta.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const nowUs = 1_790_000_000_000_000;
 const second = 1_000_000;
@@ -153,7 +154,7 @@ t.test('of several limits the tightest decides', (t) => {
     [0.3, null],
     'all at once, as far as there are slots',
   );
-  t.match(endOf(facts([both], { narrow: { limit: 50 }, wide: { limit: 60, per: 60 } })), [60.6, 'wide']);
+  t.match(endOf(facts([both], { narrow: { limit: 50 }, wide: { limit: 60, per: 60 } })), strictly([60.6, 'wide']));
   t.end();
 });
 
@@ -232,7 +233,7 @@ t.test('few slots or an order can be tighter than a limit', (t) => {
   const observed = { callsPerJob: 1, callMs: 1_000, perSecond: null };
   t.same(endOf(facts([lane()], { narrow: {} }, { observed, slots: 2 })), [51, null]);
   t.same(endOf(facts([lane({ fifo: true })], { narrow: {} }, { observed })), [101, null]);
-  t.match(endOf(facts([lane()], { narrow: {} }, { observed })), [10.3, 'narrow'], 'with its last call');
+  t.match(endOf(facts([lane()], { narrow: {} }, { observed })), strictly([10.3, 'narrow']), 'with its last call');
   t.same(
     endOf(facts([lane({ fifo: true, count: 1_000 })], { narrow: { limit: 1_000 } })),
     [100, null],

@@ -7,6 +7,7 @@ import type { Database } from '../../../src/db/database.ts';
 import { createTestApp } from '../../support/app.ts';
 import { waitFor } from '../../support/client.ts';
 import { defaults, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { countStatements } from '../../support/statement-counts.ts';
 
 interface Exporting extends Intake {
@@ -107,14 +108,17 @@ t.test('what is wrong is told before it begins; a HEAD has no body', async (t) =
     app.app.inject({ method, url: `/v1/batches/${path}`, headers: { accept: 'application/x-ndjson' } });
   const unknown = await ask('01890000-0000-7000-8000-000000000000/items');
   t.match(unknown.headers['content-type'], /problem\+json/);
-  t.match(unknown.json<Problem>(), { status: 404, code: 'not_found' });
-  t.match((await ask(`${batch_id}/items?cursor=MA`)).json<Problem>(), {
-    status: 400,
-    errors: [{ pointer: '/query/cursor' }],
-  });
+  t.match(unknown.json<Problem>(), strictly({ status: 404, code: 'not_found' }));
+  t.match(
+    (await ask(`${batch_id}/items?cursor=MA`)).json<Problem>(),
+    strictly({
+      status: 400,
+      errors: [{ pointer: '/query/cursor' }],
+    }),
+  );
   t.equal((await ask(`${batch_id}/items?verdict=maybe`)).statusCode, 400);
   const head = await ask(`${batch_id}/items`, 'HEAD');
-  t.match(head, { statusCode: 200, payload: '' });
+  t.match(head, strictly({ statusCode: 200, payload: '' }));
 });
 
 t.test('an export that cannot go on says so in its last line', async (t) => {
@@ -135,7 +139,7 @@ t.test('an export that cannot go on says so in its last line', async (t) => {
     .filter(Boolean)
     .map((line) => JSON.parse(line) as { index?: number; error?: Problem });
   t.equal(lines.length, 2_001);
-  t.match(lines.at(-1), { error: { status: 500, code: 'internal_error', request_id: /./ } });
+  t.match(lines.at(-1), strictly({ error: { status: 500, code: 'internal_error', request_id: /./ } }));
   t.notMatch(answer.payload, /mid-stream/);
   t.match(logText(), /a fault in mid-stream/);
 });

@@ -9,6 +9,7 @@ import { listBatches } from '../../../src/features/batches/list-batches.ts';
 import type { BatchFilter } from '../../../src/features/batches/list-matches.ts';
 import { newWorker, settleRow } from '../../support/claims.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const {
   app: { app },
@@ -93,7 +94,7 @@ t.test('pages with a small budget find the same batches', async (t) => {
 t.test('a batch of an earlier release has the upstreams of its first items', async (t) => {
   await database.query('update sluice.batches set upstreams = null where id = $1', [bad]);
   const { body } = await get<{ items: BatchSummary[] }>('/v1/batches?upstream=crm&state=completed');
-  t.match(body.items, [{ batch_id: bad, name: 'contacts.xlsx', upstreams: ['crm'] }]);
+  t.match(body.items, strictly([{ batch_id: bad, name: 'contacts.xlsx', upstreams: ['crm'] }]));
 });
 
 t.test('a job is found by its short id, and a dead letter by its status', async (t) => {
@@ -111,10 +112,13 @@ t.test('a stream that is sent again under another name is the same batch, with i
   const first = await client.submitLines(lines, { idempotencyKey: 'k', name: 'ü 😀.csv' }).end();
   t.same([first.name, first.upstreams], ['ü 😀.csv', ['api', 'crm']]);
   for (const name of ['renamed.csv', undefined]) {
-    t.match(await client.submitLines(lines, { idempotencyKey: 'k', name }).end(), {
-      batch_id: first.batch_id,
-      name: first.name,
-    });
+    t.match(
+      await client.submitLines(lines, { idempotencyKey: 'k', name }).end(),
+      strictly({
+        batch_id: first.batch_id,
+        name: first.name,
+      }),
+    );
   }
   await t.rejects(client.submitLines(lines, { name: 'a\nb' }).end(), { status: 400 });
 });
@@ -126,7 +130,10 @@ t.test('the client leaves out the name for a service that does not know the para
     fetch: async (url, init) =>
       String(url).includes('name=') ? Response.json(refusal, { status: 400 }) : fetch(url, init),
   });
-  t.match(await client.submitLines([item('old')], { name: 'old.csv' }).end(), { name: null, counts: { accepted: 1 } });
+  t.match(
+    await client.submitLines([item('old')], { name: 'old.csv' }).end(),
+    strictly({ name: null, counts: { accepted: 1 } }),
+  );
 });
 
 t.test('the name of any file is a legal name of a batch, and a pipe has none', async (t) => {

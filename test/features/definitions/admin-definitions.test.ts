@@ -2,6 +2,7 @@ import t, { type Test } from 'tap';
 import { createTestApp } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { createJob, createLane } from '../../support/job-rows.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 
 const mail = { base_url: 'https://mail.example.test' };
 const instant = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
@@ -53,11 +54,11 @@ t.test('PUT answers 201, then 200, with the stored definition; GET and the list 
   for (const [path, name, definition, defaults] of expected) {
     const created = await call('PUT', `${path}/${name}`, definition);
     t.equal(created.status, 201, path);
-    t.match(created.body, { name, ...definition, ...defaults, revision: 0, updated_at: instant });
+    t.match(created.body, strictly({ name, ...definition, ...defaults, revision: 0, updated_at: instant }));
     t.equal((await call('PUT', `${path}/${name}`, definition)).status, 200);
     const read = await call('GET', `${path}/${name}`);
     t.equal(read.status, 200);
-    t.match(read.body, { name, ...definition, ...defaults });
+    t.match(read.body, strictly({ name, ...definition, ...defaults }));
     const list = await call('GET', path);
     t.same(
       list.body.items.filter((item: { name: string }) => item.name === name),
@@ -73,10 +74,10 @@ t.test('what was read can be changed and put back', async (t) => {
   const { body } = await call('GET', '/admin/upstreams/mail');
   const changed = await call('PUT', '/admin/upstreams/mail', { ...body, timeout_ms: 1234 });
   t.equal(changed.status, 200);
-  t.match(changed.body, { ...body, timeout_ms: 1234, updated_at: instant });
+  t.match(changed.body, strictly({ ...body, timeout_ms: 1234, updated_at: instant }));
   const other = await call('PUT', '/admin/upstreams/other', body);
   t.equal(other.status, 422);
-  t.match(other.body, { code: 'invalid_definition', errors: [{ pointer: '/name', code: 'invalid' }] });
+  t.match(other.body, strictly({ code: 'invalid_definition', errors: [{ pointer: '/name', code: 'invalid' }] }));
 });
 
 t.test('a definition with faults is a 422 that lists all of them', async (t) => {
@@ -199,8 +200,11 @@ t.test('DELETE: 204, and 409 while jobs depend on it', async (t) => {
 t.test('pause and resume answer with the definition; an empty JSON body is none', async (t) => {
   const { app, call } = await setup(t);
   await call('PUT', '/admin/upstreams/mail', mail);
-  t.match((await call('POST', '/admin/upstreams/mail/pause')).body, { name: 'mail', paused: true, cooldowns: [] });
-  t.match((await call('POST', '/admin/upstreams/mail/resume')).body, { name: 'mail', paused: false });
+  t.match(
+    (await call('POST', '/admin/upstreams/mail/pause')).body,
+    strictly({ name: 'mail', paused: true, cooldowns: [] }),
+  );
+  t.match((await call('POST', '/admin/upstreams/mail/resume')).body, strictly({ name: 'mail', paused: false }));
   const paused = await app.inject({
     method: 'POST',
     url: '/admin/queues/default/pause',
@@ -208,7 +212,7 @@ t.test('pause and resume answer with the definition; an empty JSON body is none'
     headers: { 'content-type': 'application/json' },
   });
   t.equal(paused.statusCode, 200);
-  t.match((await call('GET', '/admin/queues/default')).body, { paused: true });
+  t.match((await call('GET', '/admin/queues/default')).body, strictly({ paused: true }));
 });
 
 t.test('lists come in pages, and a cursor of somebody else is a 400', async (t) => {
@@ -225,7 +229,7 @@ t.test('lists come in pages, and a cursor of somebody else is a 400', async (t) 
   for (const bad of ['x', '%00', Buffer.from('5').toString('base64url'), Buffer.from('{}').toString('base64url'), '']) {
     const { status, body } = await call('GET', `/admin/queues?cursor=${bad}`);
     t.equal(status, 400, bad);
-    t.match(body, { code: 'invalid_request', errors: [{ pointer: '/query/cursor' }] });
+    t.match(body, strictly({ code: 'invalid_request', errors: [{ pointer: '/query/cursor' }] }));
   }
 });
 
@@ -243,19 +247,22 @@ t.test('an upstream shows its cooldowns: cooling, probing, and not what is over'
     [job],
   );
   const { body } = await call('GET', '/admin/upstreams/mail');
-  t.match(body.cooldowns, [
-    {
-      partition_key: null,
-      state: 'cooling',
-      until: instant,
-      reason: 'retry_after',
-      status: 429,
-      header: '3600',
-      job_id: job,
-      at: instant,
-    },
-    { partition_key: 'acct_1', state: 'probing', until: instant, status: 503, header: null },
-  ]);
+  t.match(
+    body.cooldowns,
+    strictly([
+      {
+        partition_key: null,
+        state: 'cooling',
+        until: instant,
+        reason: 'retry_after',
+        status: 429,
+        header: '3600',
+        job_id: job,
+        at: instant,
+      },
+      { partition_key: 'acct_1', state: 'probing', until: instant, status: 503, header: null },
+    ]),
+  );
   t.equal(body.cooldowns.length, 2);
   const list = (await call('GET', '/admin/upstreams')).body.items as { name: string; cooldowns: unknown[] }[];
   t.same(
@@ -277,7 +284,7 @@ t.test('a secret is stored and shown as its name, never as its value', async (t)
   const { body } = await call('PUT', '/admin/upstreams/mail', { ...mail, headers: { authorization } });
   t.equal(body.headers.authorization, authorization);
   const [row] = await database.query<{ text: string }>('select definition::text as text from sluice.upstreams');
-  t.match(row?.text, authorization);
+  t.match(row?.text, containing(authorization));
   t.notMatch(row?.text, 'the-value-of');
 });
 
@@ -285,7 +292,7 @@ t.test('the queue that items without a queue go to cannot be deleted', async (t)
   const { call, database } = await setup(t);
   const refused = await call('DELETE', '/admin/queues/default');
   t.equal(refused.status, 409);
-  t.match(refused.body, { code: 'in_use', detail: /the queue "default" stays/ });
+  t.match(refused.body, strictly({ code: 'in_use', detail: /the queue "default" stays/ }));
   t.equal((await call('GET', '/admin/queues/default')).status, 200);
   await database.query(`delete from sluice.queues where name = 'default'`);
   t.equal((await call('DELETE', '/admin/queues/default')).status, 409, 'also where it is missing');

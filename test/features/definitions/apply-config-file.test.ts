@@ -16,6 +16,7 @@ import { createTestApp } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
 import { patientSnapshots } from '../../support/patient-snapshots.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const api = { base_url: 'https://api.example.test', idempotency_header: 'Idempotency-Key' };
 const rate = (limit: number) => ({ limit, per: 1, upstreams: ['api'] });
@@ -49,13 +50,13 @@ t.test('a lower limit in a file without a revision is in force after a restart',
     kept: ['/upstreams/api'],
     warnings: [],
   });
-  t.match(await stored('rate_limits'), { limit: 10 });
+  t.match(await stored('rate_limits'), strictly({ limit: 10 }));
   await start({});
   await start(file(7));
-  t.match(await stored('rate_limits'), { limit: 7 }, 'also after it was out of the file for a while');
+  t.match(await stored('rate_limits'), strictly({ limit: 7 }), 'also after it was out of the file for a while');
   await start({ queues: { default: { ordering: 'fifo' } } });
   await start({ queues: { default: {} } });
-  t.match(await stored('queues', 'default'), { ordering: 'none' });
+  t.match(await stored('queues', 'default'), strictly({ ordering: 'none' }));
 });
 
 t.test('a change through the API outlasts restarts and edits, until the file agrees with it', async (t) => {
@@ -65,12 +66,15 @@ t.test('a change through the API outlasts restarts and edits, until the file agr
   for (const limit of [100, 10, 10]) {
     const { warnings } = await start(file(limit, { timeout_ms: limit }));
     t.equal(warnings.length, 1);
-    t.match(warnings[0], { fields: [{ field: 'limit', file: `${limit}`, stored: '50' }], remedy: /"revision": 1 / });
-    t.match([await stored('rate_limits'), await stored('upstreams')], [{ limit: 50 }, { timeout_ms: limit }]);
+    t.match(
+      warnings[0],
+      strictly({ fields: [{ field: 'limit', file: `${limit}`, stored: '50' }], remedy: /"revision": 1 / }),
+    );
+    t.match([await stored('rate_limits'), await stored('upstreams')], strictly([{ limit: 50 }, { timeout_ms: limit }]));
   }
   t.same((await start(file(50))).warnings, []);
   await start(file(20));
-  t.match(await stored('rate_limits'), { limit: 20 });
+  t.match(await stored('rate_limits'), strictly({ limit: 20 }));
 });
 
 t.test('a restart undoes no pause, no resume and no deletion, but a higher revision does', async (t) => {
@@ -86,18 +90,22 @@ t.test('a restart undoes no pause, no resume and no deletion, but a higher revis
   }
   await t.rejects(stored('rate_limits'), { code: 'not_found' });
   t.same((await start({ ...json, revision: 1 })).warnings, []);
-  t.match([await stored('upstreams'), await stored('queues', 'off')], [{ paused: false }, { paused: true }]);
-  t.match(await stored('rate_limits'), { limit: 100 });
+  t.match([await stored('upstreams'), await stored('queues', 'off')], strictly([{ paused: false }, { paused: true }]));
+  t.match(await stored('rate_limits'), strictly({ limit: 100 }));
 });
 
 t.test('a file with a revision applies no edit without a higher one, and says so', async (t) => {
   const { start, stored } = await setup(t);
   await start({ ...file(100), revision: 4 });
-  t.match((await start({ ...file(10), revision: 4 })).warnings, [{ remedy: /"revision": 5 / }]);
-  t.match(await stored('rate_limits'), { limit: 100 });
+  t.match((await start({ ...file(10), revision: 4 })).warnings, strictly([{ remedy: /"revision": 5 / }]));
+  t.match(await stored('rate_limits'), strictly({ limit: 100 }));
   await start(file(10));
   await start({ ...file(100), revision: 4 });
-  t.match(await stored('rate_limits'), { limit: 10 }, 'without the revision it does, and the stored revision stays');
+  t.match(
+    await stored('rate_limits'),
+    strictly({ limit: 10 }),
+    'without the revision it does, and the stored revision stays',
+  );
 });
 
 t.test('a definition of an earlier release is kept if it differs, and follows the file if it agrees', async (t) => {
@@ -105,9 +113,9 @@ t.test('a definition of an earlier release is kept if it differs, and follows th
   await start(file(100));
   await database.query('delete from sluice.filed_definitions');
   await database.query('update sluice.upstreams set definition = $1', [api]);
-  t.match((await start(file(10))).warnings, { length: 1, 0: { definition: '/rate_limits/api' } });
+  t.match((await start(file(10))).warnings, strictly({ length: 1, 0: { definition: '/rate_limits/api' } }));
   await start(file(10, { timeout_ms: 5 }));
-  t.match([await stored('rate_limits'), await stored('upstreams')], [{ limit: 100 }, { timeout_ms: 5 }]);
+  t.match([await stored('rate_limits'), await stored('upstreams')], strictly([{ limit: 100 }, { timeout_ms: 5 }]));
 });
 
 t.test('of replicas that start at once with an edited file, one applies the edit and none warns', async (t) => {
@@ -148,14 +156,17 @@ t.test('the overview shows a difference without the values of headers, until it 
   await putDefinition(deps, 'upstreams', 'api', { ...api, headers: { 'x-key': 'second-secret' } });
   const { warnings } = await start(json);
   const problems = await read();
-  t.match(problems, [
-    {
-      upstream: 'api',
-      title:
-        'The upstream api differs from the config file: headers/x-key is (hidden) in the file and (hidden) in use; retry/max_attempts is 2 in the file and 5 in use.',
-      advice: /PUT its definition to \/admin\/upstreams\/api/,
-    },
-  ]);
+  t.match(
+    problems,
+    strictly([
+      {
+        upstream: 'api',
+        title:
+          'The upstream api differs from the config file: headers/x-key is (hidden) in the file and (hidden) in use; retry/max_attempts is 2 in the file and 5 in use.',
+        advice: /PUT its definition to \/admin\/upstreams\/api/,
+      },
+    ]),
+  );
   t.notMatch(JSON.stringify([warnings, problems]), /-secret/);
   await forgetDifferences(database);
   t.same(await read(), [], 'a start without a file');

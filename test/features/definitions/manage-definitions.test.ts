@@ -16,6 +16,7 @@ import { ProblemError } from '../../../src/system/errors.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
 import { createJob, createLane, jobRowsAlone, type LiveState } from '../../support/job-rows.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const mail = { base_url: 'https://mail.example.test' };
 
@@ -181,7 +182,7 @@ t.test('pause and resume are kept, and are no change when nothing changes', asyn
   const paused = await version();
   t.equal((await setPaused(deps, 'upstreams', 'mail', true)).definition.paused, true);
   t.equal(await version(), paused);
-  t.match((await setPaused(deps, 'upstreams', 'mail', false)).definition, { paused: false, ...mail });
+  t.match((await setPaused(deps, 'upstreams', 'mail', false)).definition, strictly({ paused: false, ...mail }));
   t.ok((await version())! > paused!);
   await t.rejects(setPaused(deps, 'queues', 'none', true), problem('not_found'));
 });
@@ -298,7 +299,7 @@ t.test('a file may refer to what is stored; one with a fault changes nothing and
   };
   const error = await applyConfigFile(deps, bad).catch((each: unknown) => each);
   t.type(error, ProblemError);
-  t.match(error, { code: 'invalid_definition' });
+  t.match(error, strictly({ code: 'invalid_definition' }));
   t.same(
     (error as ProblemError).errors.map(({ pointer, code }) => `${pointer} ${code}`),
     ['/rate_limits/a/upstreams/1 unknown_upstream', '/rate_limits/b limit_covers_nothing'],

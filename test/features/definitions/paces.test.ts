@@ -5,6 +5,7 @@ import { createTestApp } from '../../support/app.ts';
 import { newWorker } from '../../support/claims.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { patientSnapshots } from '../../support/patient-snapshots.ts';
+import { strictly } from '../../support/patterns.ts';
 import { stopClock } from '../../support/stopped-clock.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
@@ -83,20 +84,23 @@ t.test('explain names the pace over a job, unless the job may start now', async 
   await pace(1, { key: 'other' });
   await pace(1, { key: ' ' });
   await pace(18, { agoS: 1 });
-  t.match(await explain(0), { runnable: true, waiting_on: { length: 0 } });
+  t.match(await explain(0), strictly({ runnable: true, waiting_on: { length: 0 } }));
   const last = await explain(36);
   const detail =
     'calls to api are slowed to 18 per second, because the API refused faster calls; 36 before it in its lane go first';
-  t.match(last, {
-    runnable: false,
-    waiting_on: { length: 1, 0: { kind: 'pace', name: 'api', partition_key: null, detail } },
-  });
+  t.match(
+    last,
+    strictly({
+      runnable: false,
+      waiting_on: { length: 1, 0: { kind: 'pace', name: 'api', partition_key: null, detail } },
+    }),
+  );
   t.equal(secondsUntil(last.waiting_on[0].until), 2);
   await pace(0.1, { key: 'acme' });
   t.same((await explain(0)).waiting_on, [], 'as in a claim, a key has no pace unless a limit counts by partition');
   await putLimit('each', { limit: 1000, per: 1, by_partition: true, upstreams: ['api'] });
   const [first] = (await explain(0)).waiting_on;
-  t.match([first.kind, first.partition_key, secondsUntil(first.until)], ['pace', 'acme', 10]);
+  t.match([first.kind, first.partition_key, secondsUntil(first.until)], strictly(['pace', 'acme', 10]));
 });
 
 t.test('the ETA follows a pace that is slower than the limits', async (t) => {
@@ -137,14 +141,17 @@ t.test('the overview has a notice for a pace after a refusal, and none for an ev
   const { read, pace, submit } = await setup(t);
   await submit(itemsOf(2));
   await pace(20, { status: null });
-  t.match(await read('/admin/overview'), { status: 'ok', upstreams: [{ upstream: 'api', state: 'open' }] });
+  t.match(await read('/admin/overview'), strictly({ status: 'ok', upstreams: [{ upstream: 'api', state: 'open' }] }));
   await pace(0.5, { key: 'acme' });
   const title = 'Calls to api for acme are slowed to 30 per minute, because the API refused faster calls.';
-  t.match(await read('/admin/overview'), {
-    status: 'notice',
-    problems: [{ kind: 'slowed', needs_action: false, title, upstream: 'api', partition_key: 'acme', fix: null }],
-    upstreams: [{ upstream: 'api', state: 'slowed' }],
-  });
+  t.match(
+    await read('/admin/overview'),
+    strictly({
+      status: 'notice',
+      problems: [{ kind: 'slowed', needs_action: false, title, upstream: 'api', partition_key: 'acme', fix: null }],
+      upstreams: [{ upstream: 'api', state: 'slowed' }],
+    }),
+  );
 });
 
 t.test('a paced upstream is down only until a call has a response again', async (t) => {
@@ -154,9 +161,12 @@ t.test('a paced upstream is down only until a call has a response again', async 
   await database.query(
     `update sluice.targets set until = ${now} - interval '1 second', ramp = 1, in_row = 1, reason = 'outage', at = ${now}`,
   );
-  t.match(await read('/admin/overview'), { summary: /^api is down/, upstreams: [{ state: 'probing' }] });
+  t.match(await read('/admin/overview'), strictly({ summary: /^api is down/, upstreams: [{ state: 'probing' }] }));
   await database.query('update sluice.targets set ramp = 2');
-  t.match(await read('/admin/overview'), { summary: /^Calls to api are slowed/, upstreams: [{ state: 'slowed' }] });
+  t.match(
+    await read('/admin/overview'),
+    strictly({ summary: /^Calls to api are slowed/, upstreams: [{ state: 'slowed' }] }),
+  );
 });
 
 t.test('many paced partitions make one series, one notice and a bounded list', async (t) => {
@@ -168,10 +178,13 @@ t.test('many paced partitions make one series, one notice and a bounded list', a
      select 'upstream', 'api', 'account-' || n, n + 2, ${now}, 429, ${now} + interval '1 hour', '{}' from generate_series(1, 1500) n`,
   );
   t.same(await metric('sluice_pace_per_second'), ['sluice_pace_per_second{upstream="api"} 3']);
-  t.match((await read('/admin/overview')).problems, {
-    length: 1,
-    0: { title: /slowest account are slowed to 3 per/, partition_key: null },
-  });
+  t.match(
+    (await read('/admin/overview')).problems,
+    strictly({
+      length: 1,
+      0: { title: /slowest account are slowed to 3 per/, partition_key: null },
+    }),
+  );
   t.equal((await read('/admin/upstreams/api')).paces.length, 1000);
 });
 

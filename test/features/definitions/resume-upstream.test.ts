@@ -5,6 +5,7 @@ import type { ClaimedJob } from '../../../src/engine/job.ts';
 import { settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { newWorker, settleRow, throttledFor } from '../../support/claims.ts';
 import { type Item, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { stopLaneOf } from '../../support/stops.ts';
 
 const day = 86_400_000;
@@ -40,7 +41,10 @@ t.test('it ends a cooldown: one call is made at once, and each answer lets more 
   await submit(items('k', 9));
   await settle(await claim(1), throttledFor(day));
   t.same(await claim(9), []);
-  t.match(await resume('api'), { status: 200, body: { name: 'api', cooldowns: [{ state: 'probing', status: 429 }] } });
+  t.match(
+    await resume('api'),
+    strictly({ status: 200, body: { name: 'api', cooldowns: [{ state: 'probing', status: 429 }] } }),
+  );
   const probe = await claim(9);
   t.equal(probe.length, 1);
   t.same(await claim(9), [], 'none beside it');
@@ -58,11 +62,11 @@ t.test('with a partition key, only that partition goes on, and a pause stays', a
   await settle(await claim(6), throttledFor(day));
   t.same(await claim(9), []);
   await resume('api', { partition_key: 'a' });
-  t.match(await claim(9), [{ partitionKey: 'a' }]);
+  t.match(await claim(9), strictly([{ partitionKey: 'a' }]));
   await post('/admin/upstreams/api/pause');
-  t.match(await resume('api', { partition_key: 'b' }), { body: { paused: true } });
+  t.match(await resume('api', { partition_key: 'b' }), strictly({ body: { paused: true } }));
   t.same(await claim(9), []);
-  t.match(await resume('api'), { body: { paused: false } });
+  t.match(await resume('api'), strictly({ body: { paused: false } }));
   t.same((await claim(9)).map(({ partitionKey }) => partitionKey).sort(), ['a', 'b']);
 });
 
@@ -99,7 +103,7 @@ t.test('it ends stops, with one call for each partition; others of the upstream 
   ]);
   for (const place of [0, 3]) await stopLaneOf(database, { jobId: verdicts[place]!.job_id! });
   await settle(await claim(1));
-  t.match(await resume('api'), { status: 200 });
+  t.match(await resume('api'), strictly({ status: 200 }));
   t.same((await claim(9)).map(({ partitionKey }) => partitionKey).sort(), ['a', 'b', 'c', 'c']);
   t.same(await database.query('select distinct state from sluice.stops'), [{ state: 'resumed' }]);
 });
@@ -109,9 +113,9 @@ t.test('after a pause alone all go on at once; an unknown upstream is a 404', as
   await submit(items('k', 4));
   await post('/admin/upstreams/api/pause');
   t.same(await claim(9), []);
-  t.match(await resume('api'), { status: 200, body: { paused: false, cooldowns: [] } });
+  t.match(await resume('api'), strictly({ status: 200, body: { paused: false, cooldowns: [] } }));
   t.equal((await claim(9)).length, 4);
-  t.match(await resume('nope'), { status: 404, body: { code: 'not_found' } });
-  t.match(await resume('nope', { partition_key: 'a' }), { status: 404 });
-  t.match(await resume('api', { partition: 'a' }), { status: 400 });
+  t.match(await resume('nope'), strictly({ status: 404, body: { code: 'not_found' } }));
+  t.match(await resume('nope', { partition_key: 'a' }), strictly({ status: 404 }));
+  t.match(await resume('api', { partition: 'a' }), strictly({ status: 400 }));
 });

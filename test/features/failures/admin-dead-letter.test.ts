@@ -5,6 +5,7 @@ import { type SettleRow, settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { actOnFailures } from '../../../src/features/failures/failures.ts';
 import { heldUnknown, newWorker, settleRow } from '../../support/claims.ts';
 import { type Answer, type Intake, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -75,7 +76,7 @@ t.test('failed and held jobs are listed, newest first, and narrowed by each filt
   t.same(await keys(`batch_id=${batch}`), ['a']);
   const first = (await get<Json>('/admin/dead-letter?limit=2')).body;
   t.same(await keys(`limit=2&cursor=${first.next_cursor}`), ['a']);
-  t.match(first.items[1], { state: 'failed', reason: 'rejected_by_upstream', response: { status: 422 } });
+  t.match(first.items[1], strictly({ state: 'failed', reason: 'rejected_by_upstream', response: { status: 422 } }));
   for (const query of ['state=cancelled', 'batch_id=x', 'key=a']) {
     t.equal((await get(`/admin/dead-letter?${query}`)).status, 400, query);
   }
@@ -86,15 +87,18 @@ t.test('a redrive by filter takes what it fits, keeps keys, and says how many', 
   const a = await dead('a', failed);
   const b = await dead('b', refused, { upstream: 'mail' });
   const c = await dead('c', heldUnknown);
-  t.match(await send({ filter: { reason: 'attempts_exhausted' } }), { status: 200, body: { redriven: 1, skipped: 0 } });
-  t.match(await send({ filter: { queue: 'none' } }), { status: 200, body: { redriven: 0, skipped: 0 } });
+  t.match(
+    await send({ filter: { reason: 'attempts_exhausted' } }),
+    strictly({ status: 200, body: { redriven: 1, skipped: 0 } }),
+  );
+  t.match(await send({ filter: { queue: 'none' } }), strictly({ status: 200, body: { redriven: 0, skipped: 0 } }));
   t.same((await send({ filter: { status: 422 }, dry_run: true })).body, { redriven: 1, skipped: 0 });
   t.same((await send({ filter: { status: 500 }, dry_run: true })).body, { redriven: 0, skipped: 0 });
   t.same([await stateOf(a.job), await stateOf(b.job)], ['ready', 'failed']);
-  t.match(await send({ filter: {} }), { status: 422, body: { code: 'empty_filter' } });
+  t.match(await send({ filter: {} }), strictly({ status: 422, body: { code: 'empty_filter' } }));
   t.same((await send({ filter: {}, all: true, dry_run: true })).body, { redriven: 2, skipped: 0 });
   t.same(await keys(), ['c', 'b'], 'a dry run only counts');
-  t.match(await send({ filter: {}, all: true }), { status: 200, body: { redriven: 2, skipped: 0 } });
+  t.match(await send({ filter: {}, all: true }), strictly({ status: 200, body: { redriven: 2, skipped: 0 } }));
   t.same(await keys(), []);
   t.equal(await stateOf(c.job), 'ready');
 });
@@ -107,9 +111,12 @@ t.test(
     const b = await dead('b', heldUnknown);
     const [waiting] = await submit([{ idempotency_key: 'w' }]);
     const ids = [a.job, b.job, b.job, waiting!.job_id, '01890000-0000-7000-8000-000000000000'];
-    t.match(await send({ job_ids: ids, fresh_key: true }), { status: 200, body: { redriven: 1, skipped: 3 } });
+    t.match(
+      await send({ job_ids: ids, fresh_key: true }),
+      strictly({ status: 200, body: { redriven: 1, skipped: 3 } }),
+    );
     t.same([await stateOf(a.job), await stateOf(b.job)], ['ready', 'held']);
-    t.match(await send({ job_ids: ids }), { body: { redriven: 1, skipped: 3 } });
+    t.match(await send({ job_ids: ids }), strictly({ body: { redriven: 1, skipped: 3 } }));
   },
 );
 
@@ -118,7 +125,7 @@ t.test('a cancelled job is no dead letter', async (t) => {
   const [item] = await submit([{ idempotency_key: 'a' }]);
   await app.app.inject({ method: 'POST', url: `/v1/jobs/${item!.job_id}/cancel` });
   t.same(await keys(), []);
-  t.match(await send({ job_ids: [item!.job_id] }), { body: { redriven: 0, skipped: 1 } });
+  t.match(await send({ job_ids: [item!.job_id] }), strictly({ body: { redriven: 0, skipped: 1 } }));
 });
 
 t.test('more than one step takes; of another tenant nothing', async (t) => {
@@ -138,8 +145,8 @@ t.test('more than one step takes; of another tenant nothing', async (t) => {
 t.test('either a filter or ids, and nothing else', async (t) => {
   const { send } = await setup(t);
   const id = '01890000-0000-7000-8000-000000000000';
-  t.match(await send({}), { status: 422, body: { code: 'empty_filter' } });
-  t.match(await send({ all: true }), { status: 200, body: { redriven: 0, skipped: 0 } });
+  t.match(await send({}), strictly({ status: 422, body: { code: 'empty_filter' } }));
+  t.match(await send({ all: true }), strictly({ status: 200, body: { redriven: 0, skipped: 0 } }));
   for (const body of [
     { filter: {}, job_ids: [id] },
     { job_ids: [] },
@@ -147,7 +154,7 @@ t.test('either a filter or ids, and nothing else', async (t) => {
     { filter: { key: 'a' } },
     { filter: {}, x: 1 },
   ]) {
-    t.match(await send(body), { status: 400, body: { code: 'invalid_request' } }, JSON.stringify(body));
+    t.match(await send(body), strictly({ status: 400, body: { code: 'invalid_request' } }), JSON.stringify(body));
   }
 });
 
@@ -163,14 +170,17 @@ t.test('failures are grouped by cause, with the words of the upstream, the large
   await dead('d', { ...heldUnknown, excerpt: null, error: 'no answer within 15000 ms' });
   await dead('e', refusedWith('Unknown country'), { upstream: 'mail' });
   const { items } = (await get<Json>('/admin/dead-letter/groups')).body;
-  t.match(items[0], {
-    upstream: 'api',
-    reason: 'rejected_by_upstream',
-    status: 422,
-    message: 'VAT id BAD17 is not valid',
-    jobs: 2,
-    job_id: last.job,
-  });
+  t.match(
+    items[0],
+    strictly({
+      upstream: 'api',
+      reason: 'rejected_by_upstream',
+      status: 422,
+      message: 'VAT id BAD17 is not valid',
+      jobs: 2,
+      job_id: last.job,
+    }),
+  );
   t.ok(items[0].first_at < items[0].last_at);
   t.same(
     items
@@ -184,7 +194,7 @@ t.test('failures are grouped by cause, with the words of the upstream, the large
     ],
   );
   const ofBatch = (await get<Json>(`/v1/batches/${first.batch}/failures`)).body.items;
-  t.match(ofBatch, [{ message: 'Unknown country', jobs: 1, job_id: first.job }]);
+  t.match(ofBatch, strictly([{ message: 'Unknown country', jobs: 1, job_id: first.job }]));
   t.equal(ofBatch.length, 1);
 });
 
@@ -203,13 +213,19 @@ t.test('a dismissed job keeps its state, and is retried only by itself', async (
   t.same((await get<Json>('/admin/dead-letter/groups')).body.items, []);
   t.same((await send({ job_ids: ids })).body, { redriven: 0, skipped: 3 });
   t.same((await send({}, `/v1/batches/${a.batch}/retry`)).body, { retried: 0, skipped: 0 });
-  t.match((await get<Json>(`/v1/jobs/${b.job}`)).body, { state: 'held', dismissed_at: String });
-  t.match(await send({}, `/v1/jobs/${a.job}/dismiss`), {
-    status: 200,
-    body: { state: 'failed', dismissed_at: String },
-  });
-  t.match(await send({}, `/v1/jobs/${waiting!.job_id}/dismiss`), { status: 409, body: { state: 'ready' } });
-  t.match(await send({}, `/v1/jobs/${a.job}/retry`), { status: 200, body: { state: 'ready', dismissed_at: null } });
+  t.match((await get<Json>(`/v1/jobs/${b.job}`)).body, strictly({ state: 'held', dismissed_at: String }));
+  t.match(
+    await send({}, `/v1/jobs/${a.job}/dismiss`),
+    strictly({
+      status: 200,
+      body: { state: 'failed', dismissed_at: String },
+    }),
+  );
+  t.match(await send({}, `/v1/jobs/${waiting!.job_id}/dismiss`), strictly({ status: 409, body: { state: 'ready' } }));
+  t.match(
+    await send({}, `/v1/jobs/${a.job}/retry`),
+    strictly({ status: 200, body: { state: 'ready', dismissed_at: null } }),
+  );
 });
 
 t.test('a batch retries and dismisses the failures behind its items, also those of duplicates', async (t) => {

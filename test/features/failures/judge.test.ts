@@ -7,6 +7,7 @@ import { messageOf } from '../../../src/files/result/entries.ts';
 import { eventually } from '../../support/eventually.ts';
 import { type Item, useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';
+import { strictly } from '../../support/patterns.ts';
 import { startWorker } from '../../support/worker.ts';
 
 const refusal = { status: 'OVER_QUERY_LIMIT', message: 'Too many' };
@@ -171,5 +172,5 @@ t.test('a redirect with a long page can be declared a success', async (t) => {
   await batch.reach('held failed');
   await setRules({ status: 302, then: 'success' });
   t.same(await batch.judge(), changed({ succeeded: 2 }));
-  t.has(await batch.answers(), [{ complete: true }, { complete: true }]);
+  t.match(await batch.answers(), strictly([{ complete: true }, { complete: true }]));
 });

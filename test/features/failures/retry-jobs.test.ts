@@ -11,6 +11,7 @@ import { insertBatch } from '../../../src/features/submit/store/insert-batch.ts'
 import { type Claims, jobIds, throttledFor, useClaims } from '../../support/claims.ts';
 import type { TestDatabaseOptions } from '../../support/database.ts';
 import { submissionOf } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const dayMs = 86_400_000;
 
@@ -73,7 +74,7 @@ t.test('budgets start anew, calls and epoch go on, the key stays, the place too'
   const again = await claimOne(store);
   t.match(
     again,
-    {
+    strictly({
       jobId: first.jobId,
       attemptsUsed: 0,
       throttles: 0,
@@ -81,7 +82,7 @@ t.test('budgets start anew, calls and epoch go on, the key stays, the place too'
       epoch: 3,
       freshKeys: 0,
       outcomeUnknown: false,
-    },
+    }),
     'before the one that was accepted after it',
   );
 });
@@ -186,7 +187,7 @@ t.test('a fresh key: refused while an outcome is unknown, else one that nobody h
     ['outcome_unknown', 'outcome_unknown', 'outcome_unknown', 'retried'],
   );
   const fresh = await claimOne(store);
-  t.match(fresh, { jobId: hasFailed, freshKeys: 1, firstSentAgeMs: null });
+  t.match(fresh, strictly({ jobId: hasFailed, freshKeys: 1, firstSentAgeMs: null }));
   await store.settle([fresh], failed);
   await retry(store, [hasFailed]);
   const same = await claimOne(store);

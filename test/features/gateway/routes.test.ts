@@ -11,6 +11,7 @@ import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
 import { fakeLiveSide, type LivePlan } from '../../support/live-side.ts';
+import { containing } from '../../support/patterns.ts';
 import { tenantClient } from '../../support/tenants.ts';
 
 const adminKey = 'k-'.padEnd(40, '0123456789');
@@ -65,7 +66,7 @@ t.test('any method, query and body reach the upstream as they came, and not the 
   t.equal(await outcome('api/hidden'), '403 forbidden');
   t.equal(await outcome('hidden/x'), '404 not_found');
   t.equal(requests.length, 6);
-  t.match(intake.app.logText(), '"upstream":"live"');
+  t.match(intake.app.logText(), containing('"upstream":"live"'));
   t.notMatch(intake.app.logText(), 'hidden');
 });
 
@@ -243,7 +244,7 @@ t.test("Sluice's own responses say what happened, and whether an SDK may repeat 
     Object.assign(plan, next);
     const { status, headers, text } = await send('live/x');
     t.strictSame([status, headers['sluice-error'], headers['x-should-retry'], headers['retry-after']], expected);
-    t.match(JSON.parse(text).detail, cause);
+    t.match(JSON.parse(text).detail, containing(cause));
   }
 });
 

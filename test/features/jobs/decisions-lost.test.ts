@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { faultPointsOf } from '../../support/fault-points.ts';
 import { type Intake, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 interface Decision {
   readonly name: string;
@@ -51,20 +52,20 @@ for (const decision of decisions) {
       decision,
       'decision.before_commit=40001,40P01*3,57P01,40001*3',
     );
-    t.match(await decide(), { status: 503, retryAfter: /^[1-9]\d*$/ });
+    t.match(await decide(), strictly({ status: 503, retryAfter: /^[1-9]\d*$/ }));
     t.equal(faultPoints.passed('decision.before_commit'), 4);
     t.equal(await stateOf(intake), before);
-    t.match(await decide(), { status: 503 }, 'a connection that is lost');
+    t.match(await decide(), strictly({ status: 503 }), 'a connection that is lost');
     t.equal(await stateOf(intake), before);
-    t.match(await decide(), { status: 200 });
+    t.match(await decide(), strictly({ status: 200 }));
     t.equal(await stateOf(intake), decision.leads);
   });
 
   t.test(`${decision.name}: committed, and the answer lost: 503, and asked again it says so`, async (t) => {
     const { intake, decide } = await setup(t, decision, 'decision.after_commit=57P01');
-    t.match(await decide(), { status: 503, retryAfter: /^[1-9]\d*$/ });
+    t.match(await decide(), strictly({ status: 503, retryAfter: /^[1-9]\d*$/ }));
     t.equal(await stateOf(intake), decision.leads);
-    t.match(await decide(), { status: 409 });
+    t.match(await decide(), strictly({ status: 409 }));
     t.equal(await stateOf(intake), decision.leads);
   });
 }

@@ -4,6 +4,7 @@ import { inTransaction } from '../../../src/db/transaction.ts';
 import { closeWindow, setWindowPaused } from '../../../src/engine/windows/steer-rate-windows.ts';
 import { createTestApp } from '../../support/app.ts';
 import { type Claims, throttledFor, useClaims } from '../../support/claims.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -45,7 +46,7 @@ async function setup(t: Test): Promise<Setup> {
 
 /** Between now and so many seconds from now, with a second to spare on both sides. */
 function within(t: Test, until: string, seconds: number): void {
-  t.match(until, instant);
+  t.match(until, strictly(instant));
   const left = (Date.parse(until) - Date.now()) / 1000;
   t.ok(left > -1 && left < seconds + 1, `${left} s from now, ${seconds} s at most`);
 }
@@ -66,7 +67,12 @@ t.test(
     await claimAll(10);
     const { runnable, position, waiting_on } = await explain(3);
     t.same([runnable, position], [false, 1]);
-    t.match(waiting_on, [{ kind: 'window', name: 'two', partition_key: null, detail: 'two (2 per 60 s) has 0 left' }]);
+    t.match(
+      waiting_on,
+      strictly([
+        { kind: 'window', name: 'two', partition_key: null, detail: containing('two (2 per 60 s) has 0 left') },
+      ]),
+    );
     within(t, waiting_on[0].until, 62);
 
     await putUpstream('bank');
@@ -75,14 +81,17 @@ t.test(
     await addJobs({ count: 1, upstream: 'bank', partitionKey: 'acct_2' });
     await claim(1);
     const mine = (await explain(5)).waiting_on;
-    t.match(mine, [{ kind: 'window', name: 'account', partition_key: 'acct_1' }]);
+    t.match(mine, strictly([{ kind: 'window', name: 'account', partition_key: 'acct_1' }]));
     const other = (await explain(6)).waiting_on;
     t.same(other, [], 'the other account has its own');
 
     await inTransaction(database, (client) =>
       setWindowPaused(client, { limit: 'account', partitionKey: 'acct_2' }, true),
     );
-    t.match((await explain(6)).waiting_on, [{ kind: 'window', name: 'account', until: null, detail: /paused/ }]);
+    t.match(
+      (await explain(6)).waiting_on,
+      strictly([{ kind: 'window', name: 'account', until: null, detail: /paused/ }]),
+    );
   },
 );
 
@@ -94,21 +103,24 @@ t.test(
     await settle((await claim(1)).jobs, throttledFor(30_000));
     const { runnable, waiting_on } = await explain(2);
     t.equal(runnable, false);
-    t.match(waiting_on, [{ kind: 'cooldown', name: 'api', partition_key: null, detail: /429/ }]);
+    t.match(waiting_on, strictly([{ kind: 'cooldown', name: 'api', partition_key: null, detail: /429/ }]));
     within(t, waiting_on[0].until, 30);
 
     await database.query(`update sluice.targets set until = clock_timestamp()`);
     t.same((await explain(2)).waiting_on, [], 'over: whatever the lane was closed for, a probe may go');
     await database.query(`update sluice.lane_groups set opens_at = clock_timestamp()`);
     t.equal((await claim(5)).jobs.length, 1);
-    t.match((await explain(3)).waiting_on, [{ kind: 'cooldown', name: 'api', until: null, detail: /coming back/ }]);
+    t.match(
+      (await explain(3)).waiting_on,
+      strictly([{ kind: 'cooldown', name: 'api', until: null, detail: /coming back/ }]),
+    );
 
     await database.query('delete from sluice.targets');
     await putLimit('wide', { limit: 1_000, per: 60, upstreams: ['api'] });
     await inTransaction(database, (client) =>
       closeWindow(client, { limit: 'wide', partitionKey: '' }, 20, 'maintenance'),
     );
-    t.match((await explain(3)).waiting_on, [{ kind: 'cooldown', name: 'wide', detail: 'maintenance' }]);
+    t.match((await explain(3)).waiting_on, strictly([{ kind: 'cooldown', name: 'wide', detail: 'maintenance' }]));
   },
 );
 
@@ -120,7 +132,7 @@ t.test('a paused upstream, a paused queue, both', async (t) => {
   await putQueue('default', { paused: true });
   t.same(await waits(1), ['queue_paused default', 'upstream_paused api']);
   await putUpstream('api', { paused: false });
-  t.match(await explain(1), { runnable: false, waiting_on: [{ kind: 'queue_paused', until: null }] });
+  t.match(await explain(1), strictly({ runnable: false, waiting_on: [{ kind: 'queue_paused', until: null }] }));
   await putQueue('default', { paused: false });
   t.same(await waits(1), []);
 });
@@ -129,12 +141,15 @@ t.test('a time that is to come: its run_at, or the backoff of a retry', async (t
   const { addJobs, claim, settle, explain } = await setup(t);
   await addJobs({ count: 1, runAt: `clock_timestamp() + interval '40 seconds'` });
   const first = await explain(1);
-  t.match(first, {
-    state: 'scheduled',
-    runnable: false,
-    position: 1,
-    waiting_on: [{ kind: 'scheduled', detail: /run_at/ }],
-  });
+  t.match(
+    first,
+    strictly({
+      state: 'scheduled',
+      runnable: false,
+      position: 1,
+      waiting_on: [{ kind: 'scheduled', detail: /run_at/ }],
+    }),
+  );
   within(t, first.waiting_on[0].until, 40);
   await addJobs({ count: 1 });
   await settle((await claim(1)).jobs, {
@@ -143,7 +158,7 @@ t.test('a time that is to come: its run_at, or the backoff of a retry', async (t
     status: 500,
   });
   const second = await explain(2);
-  t.match(second.waiting_on, [{ kind: 'scheduled', detail: /backoff/ }]);
+  t.match(second.waiting_on, strictly([{ kind: 'scheduled', detail: /backoff/ }]));
   within(t, second.waiting_on[0].until, 30);
 });
 
@@ -154,18 +169,21 @@ t.test('the head of its fifo lane: while it runs, while it waits for its retry, 
   await addJobs({ count: 1, queue: 'line', partitionKey: 'other' });
   t.same((await explain(1)).waiting_on, []);
   const behind = async () => (await explain(3)).waiting_on as Json[];
-  t.match(await behind(), [{ kind: 'fifo', name: 'line', detail: new RegExp(`${await idOf(1)}.*ready`) }]);
+  t.match(await behind(), strictly([{ kind: 'fifo', name: 'line', detail: new RegExp(`${await idOf(1)}.*ready`) }]));
   const head = (await claim(2)).jobs.filter(({ partitionKey }) => partitionKey === null);
-  t.match(await explain(3), {
-    runnable: false,
-    position: 3,
-    waiting_on: [{ kind: 'fifo', until: null, detail: /running/ }],
-  });
+  t.match(
+    await explain(3),
+    strictly({
+      runnable: false,
+      position: 3,
+      waiting_on: [{ kind: 'fifo', until: null, detail: /running/ }],
+    }),
+  );
   await settle(head, { next: { kind: 'scheduled', delayMs: 30_000, reason: null }, outcome: 'error', status: 500 });
   within(t, (await behind())[0].until, 30);
   await database.query(`update sluice.parked_jobs set state = 'held', due_at = null`);
-  t.match(await behind(), [{ kind: 'fifo', until: null, detail: /held/ }]);
-  t.match(await explain(1), { position: 1, waiting_on: [{ kind: 'held' }] });
+  t.match(await behind(), strictly([{ kind: 'fifo', until: null, detail: /held/ }]));
+  t.match(await explain(1), strictly({ position: 1, waiting_on: [{ kind: 'held' }] }));
 });
 
 t.test('no slot is free, or no worker is there: runnable, and waits for a slot', async (t) => {
@@ -174,13 +192,16 @@ t.test('no slot is free, or no worker is there: runnable, and waits for a slot',
   await claim(31);
   t.same((await explain(40)).waiting_on, [], 'one of 32 is free');
   await claim(1);
-  t.match(await explain(40), {
-    runnable: true,
-    position: 8,
-    waiting_on: [{ kind: 'slot', name: null, until: null, detail: 'all 32 slots of 1 worker are taken' }],
-  });
+  t.match(
+    await explain(40),
+    strictly({
+      runnable: true,
+      position: 8,
+      waiting_on: [{ kind: 'slot', name: null, until: null, detail: 'all 32 slots of 1 worker are taken' }],
+    }),
+  );
   await database.query(`update sluice.workers set lease_expires_at = clock_timestamp() where id = $1`, [workerId]);
-  t.match((await explain(40)).waiting_on, [{ kind: 'slot', detail: /no process/ }]);
+  t.match((await explain(40)).waiting_on, strictly([{ kind: 'slot', detail: /no process/ }]));
 });
 
 t.test('as many calls in flight as a limit allows', async (t) => {
@@ -188,9 +209,10 @@ t.test('as many calls in flight as a limit allows', async (t) => {
   await putLimit('narrow', { limit: null, max_in_flight: 2, upstreams: ['api'] });
   await addJobs({ count: 3 });
   await claim(5);
-  t.match((await explain(3)).waiting_on, [
-    { kind: 'window', name: 'narrow', until: null, detail: /2 calls are in flight/ },
-  ]);
+  t.match(
+    (await explain(3)).waiting_on,
+    strictly([{ kind: 'window', name: 'narrow', until: null, detail: /2 calls are in flight/ }]),
+  );
 });
 
 t.test('it runs elsewhere, is held, or has ended', async (t) => {
@@ -198,26 +220,35 @@ t.test('it runs elsewhere, is held, or has ended', async (t) => {
   await addJobs({ count: 3 });
   const { jobs } = await claim(3);
   const running = await explain(1);
-  t.match(running, {
-    state: 'running',
-    runnable: false,
-    position: null,
-    waiting_on: [{ kind: 'lease', name: workerId }],
-  });
-  t.match(running.waiting_on[0].until, instant);
+  t.match(
+    running,
+    strictly({
+      state: 'running',
+      runnable: false,
+      position: null,
+      waiting_on: [{ kind: 'lease', name: workerId }],
+    }),
+  );
+  t.match(running.waiting_on[0].until, strictly(instant));
   await settle(jobs.slice(1, 2), { next: { kind: 'held', reason: 'outcome_unknown' }, outcome: 'unknown' });
-  t.match(await explain(2), {
-    state: 'held',
-    runnable: false,
-    waiting_on: [{ kind: 'held', name: 'outcome_unknown', until: null }],
-  });
+  t.match(
+    await explain(2),
+    strictly({
+      state: 'held',
+      runnable: false,
+      waiting_on: [{ kind: 'held', name: 'outcome_unknown', until: null }],
+    }),
+  );
   await settle(jobs.slice(2));
-  t.match(await explain(3), {
-    state: 'succeeded',
-    runnable: false,
-    position: null,
-    waiting_on: [{ kind: 'ended', name: 'succeeded' }],
-  });
+  t.match(
+    await explain(3),
+    strictly({
+      state: 'succeeded',
+      runnable: false,
+      position: null,
+      waiting_on: [{ kind: 'ended', name: 'succeeded' }],
+    }),
+  );
 });
 
 t.test('what a claim noted about the lane long ago is not believed', async (t) => {

@@ -2,6 +2,7 @@ import t from 'tap';
 import { claimJobs } from '../../../src/engine/claim-jobs.ts';
 import { newWorker } from '../../support/claims.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 t.test('a job that fits, but whose room is saved for an expensive job, is not runnable', async (t) => {
   const { database, putLimit, putQueue, submit, get } = await useIntake(t);
@@ -14,8 +15,11 @@ t.test('a job that fits, but whose room is saved for an expensive job, is not ru
   await claimJobs(database, request);
   const [, cheap] = await submit(['a', 'b'].map((idempotency_key) => ({ idempotency_key, queue: 'other' })));
   t.equal((await claimJobs(database, request)).jobs.length, 1, 'the other queue has one turn');
-  t.match((await get(`/v1/jobs/${cheap!.job_id}/explain`)).body, {
-    runnable: false,
-    waiting_on: [{ kind: 'window', name: 'all', detail: /saves its room/ }],
-  });
+  t.match(
+    (await get(`/v1/jobs/${cheap!.job_id}/explain`)).body,
+    strictly({
+      runnable: false,
+      waiting_on: [{ kind: 'window', name: 'all', detail: /saves its room/ }],
+    }),
+  );
 });

@@ -4,6 +4,7 @@ import { claimJobs } from '../../../src/engine/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { heldUnknown, newWorker, settleRow } from '../../support/claims.ts';
 import { type Answer, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -61,26 +62,35 @@ t.test(
     const [running, waiting] = (await accept('a', 'b')) as [string, string];
     await run(1);
     const cancelled = await act(waiting, 'cancel');
-    t.match(cancelled, {
-      status: 200,
-      body: { job_id: waiting, state: 'cancelled', reason: 'cancelled', attempts: [] },
-    });
+    t.match(
+      cancelled,
+      strictly({
+        status: 200,
+        body: { job_id: waiting, state: 'cancelled', reason: 'cancelled', attempts: [] },
+      }),
+    );
     t.same((await get(`/v1/jobs/${waiting}`)).body, cancelled.body, 'as GET shows it');
-    t.match(await act(running, 'cancel'), {
-      status: 409,
-      body: { code: 'conflict', state: 'running', detail: /running/ },
-    });
-    t.match(await act(waiting, 'cancel'), {
-      status: 409,
-      body: {
-        code: 'conflict',
-        state: 'cancelled',
-        detail: 'the job is cancelled: a job that has ended cannot be cancelled',
-      },
-    });
+    t.match(
+      await act(running, 'cancel'),
+      strictly({
+        status: 409,
+        body: { code: 'conflict', state: 'running', detail: /running/ },
+      }),
+    );
+    t.match(
+      await act(waiting, 'cancel'),
+      strictly({
+        status: 409,
+        body: {
+          code: 'conflict',
+          state: 'cancelled',
+          detail: 'the job is cancelled: a job that has ended cannot be cancelled',
+        },
+      }),
+    );
     for (const id of [nowhere, 'x', '%00']) {
-      t.match(await act(id, 'cancel'), { status: 404, body: { code: 'not_found' } });
-      t.match(await act(id, 'retry'), { status: 404, body: { code: 'not_found' } });
+      t.match(await act(id, 'cancel'), strictly({ status: 404, body: { code: 'not_found' } }));
+      t.match(await act(id, 'retry'), strictly({ status: 404, body: { code: 'not_found' } }));
     }
   },
 );
@@ -101,18 +111,21 @@ t.test(
     await run(1, heldUnknown);
     await run(1);
     for (const id of [ended, isHeld]) {
-      t.match(await act(id, 'retry'), {
-        status: 200,
-        body: {
-          job_id: id,
-          state: 'ready',
-          reason: null,
-          attempts_used: 0,
-          throttles: 0,
-          ended_at: null,
-          attempts: [{ number: 1 }],
-        },
-      });
+      t.match(
+        await act(id, 'retry'),
+        strictly({
+          status: 200,
+          body: {
+            job_id: id,
+            state: 'ready',
+            reason: null,
+            attempts_used: 0,
+            throttles: 0,
+            ended_at: null,
+            attempts: [{ number: 1 }],
+          },
+        }),
+      );
     }
     for (const [id, state] of [
       [succeeded, 'succeeded'],
@@ -120,7 +133,7 @@ t.test(
       [ready, 'ready'],
       [ended, 'ready'],
     ] as const) {
-      t.match(await act(id, 'retry'), { status: 409, body: { code: 'conflict', state } });
+      t.match(await act(id, 'retry'), strictly({ status: 409, body: { code: 'conflict', state } }));
     }
   },
 );
@@ -130,13 +143,16 @@ t.test('a fresh key is refused while an outcome is unknown; other members of the
   const [isHeld, ended] = (await accept('a', 'b')) as [string, string];
   await run(1, heldUnknown);
   await run(1, failed);
-  t.match(await act(isHeld, 'retry', { fresh_key: true }), {
-    status: 409,
-    body: { state: 'held', detail: /fresh key/ },
-  });
-  t.match(await act(ended, 'retry', { fresh_key: true }), { status: 200, body: { state: 'ready' } });
-  t.match(await act(isHeld, 'retry', { fresh: true }), { status: 400, body: { code: 'invalid_request' } });
-  t.match(await act(isHeld, 'retry', { fresh_key: false }), { status: 200, body: { state: 'ready' } });
+  t.match(
+    await act(isHeld, 'retry', { fresh_key: true }),
+    strictly({
+      status: 409,
+      body: { state: 'held', detail: /fresh key/ },
+    }),
+  );
+  t.match(await act(ended, 'retry', { fresh_key: true }), strictly({ status: 200, body: { state: 'ready' } }));
+  t.match(await act(isHeld, 'retry', { fresh: true }), strictly({ status: 400, body: { code: 'invalid_request' } }));
+  t.match(await act(isHeld, 'retry', { fresh_key: false }), strictly({ status: 200, body: { state: 'ready' } }));
 });
 
 t.test('a duplicate of a job that ended badly needs a retry, and none after it', async (t) => {
@@ -144,10 +160,10 @@ t.test('a duplicate of a job that ended badly needs a retry, and none after it',
   const [id] = (await accept('a')) as [string];
   await run(1, failed);
   const again = () => submit([{ idempotency_key: 'a', body: { key: 'a' }, headers: { 'x-a': 'b' } }]);
-  t.match(await again(), [{ verdict: 'duplicate', job_id: id, needs_retry: true }]);
+  t.match(await again(), strictly([{ verdict: 'duplicate', job_id: id, needs_retry: true }]));
   await act(id, 'retry');
   const [item] = await again();
-  t.match(item, { verdict: 'duplicate', job_state: 'ready' });
+  t.match(item, strictly({ verdict: 'duplicate', job_state: 'ready' }));
   t.notOk(item!.needs_retry);
 });
 
@@ -164,7 +180,7 @@ t.test('the list leaves out headers, body, calls and the text of the answer', as
   const { excerpt, message, headers, ...answer } = response;
   t.same([excerpt, message, headers], ['ok', 'ok', {}]);
   t.same(oldest, { ...rest, response: answer });
-  t.match(newest, { idempotency_key: 'b', state: 'ready', response: null });
+  t.match(newest, strictly({ idempotency_key: 'b', state: 'ready', response: null }));
 });
 
 t.test('filters narrow the list, a cursor goes on with it, and wrong ones are errors', async (t) => {
@@ -188,9 +204,9 @@ t.test('filters narrow the list, a cursor goes on with it, and wrong ones are er
   const first = (await get<Json>('/v1/jobs?limit=3')).body;
   t.equal(first.items.length, 3);
   const rest = (await get<Json>(`/v1/jobs?limit=3&cursor=${first.next_cursor}`)).body;
-  t.match(rest, { items: [{ idempotency_key: 'a' }], next_cursor: null });
+  t.match(rest, strictly({ items: [{ idempotency_key: 'a' }], next_cursor: null }));
   for (const query of ['state=done', 'batch_id=x', 'limit=0', 'cursor=x', 'tenant=x', 'idempotency_key=%00']) {
     const { status, body } = await get<Problem>(`/v1/jobs?${query}`);
-    t.match({ status, code: body.code }, { status: 400, code: 'invalid_request' }, query);
+    t.match({ status, code: body.code }, strictly({ status: 400, code: 'invalid_request' }), query);
   }
 });

@@ -4,6 +4,7 @@ import { fn } from '../../../src/db/functions.ts';
 import { createTestApp } from '../../support/app.ts';
 import { useClaims } from '../../support/claims.ts';
 import { patientSnapshots } from '../../support/patient-snapshots.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 
 async function setup(t: Test) {
   const store = await useClaims(t);
@@ -38,7 +39,10 @@ const refused = `refused_at = now(), status = 400, error = 'The account needs ne
 t.test('a job that waits for its first token is no problem, and has a time at which it may run', async (t) => {
   const { account, read } = await setup(t);
   const job = await account('new', 'failures = 0');
-  t.match(await read(`${job}/explain`), { runnable: false, waiting_on: [{ kind: 'token', partition_key: 'new' }] });
+  t.match(
+    await read(`${job}/explain`),
+    strictly({ runnable: false, waiting_on: [{ kind: 'token', partition_key: 'new' }] }),
+  );
   t.type((await read(job)).next_eligible_at, 'string');
   t.same((await read('/admin/overview')).problems, []);
 });
@@ -47,22 +51,32 @@ t.test('a token endpoint that fails is a notice, and needs action if it keeps fa
   const { account, read } = await setup(t);
   const job = await account('a', failing(2));
   const detail = 'the last 2 requests for one failed (It answered 503)';
-  t.match((await read(`${job}/explain`)).waiting_on, [{ kind: 'token', until: String, detail }]);
-  t.match((await read('/admin/overview')).problems, [{ kind: 'no_token', needs_action: false, partition_key: 'a' }]);
+  t.match(
+    (await read(`${job}/explain`)).waiting_on,
+    strictly([{ kind: 'token', until: String, detail: containing(detail) }]),
+  );
+  t.match(
+    (await read('/admin/overview')).problems,
+    strictly([{ kind: 'no_token', needs_action: false, partition_key: 'a' }]),
+  );
   await account('b', failing(5));
   const title = 'Sluice gets no token for api for 2 accounts: b, a. It answered 503.';
-  t.match((await read('/admin/overview')).problems, [{ kind: 'no_token', needs_action: true, title }]);
+  t.match((await read('/admin/overview')).problems, strictly([{ kind: 'no_token', needs_action: true, title }]));
 });
 
 t.test('a refused grant names the account and the request that repairs it', async (t) => {
   const { account, read } = await setup(t);
   const job = await account('a/b', refused);
   const path = '/admin/upstreams/api/accounts/a%2Fb';
-  t.match((await read(`${job}/explain`)).waiting_on, [{ kind: 'stopped', detail: `PATCH ${path}` }]);
-  t.match((await read('/admin/overview')).problems, [
-    { kind: 'stopped', partition_key: 'a/b', advice: `(PATCH ${path})` },
-  ]);
+  t.match(
+    (await read(`${job}/explain`)).waiting_on,
+    strictly([{ kind: 'stopped', detail: containing(`PATCH ${path}`) }]),
+  );
+  t.match(
+    (await read('/admin/overview')).problems,
+    strictly([{ kind: 'stopped', partition_key: 'a/b', advice: containing(`(PATCH ${path})`) }]),
+  );
   for (const key of ['c', 'd', 'e']) await account(key, refused);
   const title = 'The token endpoint of api gives no token for 4 accounts, such as e, d, c.';
-  t.match((await read('/admin/overview')).problems, [{ title, advice: 'new consent', jobs: 4 }]);
+  t.match((await read('/admin/overview')).problems, strictly([{ title, advice: containing('new consent'), jobs: 4 }]));
 });

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { createTestApp } from '../../support/app.ts';
 import { type Claims, newWorker, throttledFor, useClaims } from '../../support/claims.ts';
+import { strictly } from '../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -39,7 +40,10 @@ t.test('live workers are listed with what they run; one whose lease is over is n
     ],
   );
   const [first] = items;
-  t.match(first, { host: 'test', pid: process.pid, concurrency: 32, started_at: instant, lease_expires_at: instant });
+  t.match(
+    first,
+    strictly({ host: 'test', pid: process.pid, concurrency: 32, started_at: instant, lease_expires_at: instant }),
+  );
   t.same(
     first.jobs.map(({ admitted_at, ...job }: Json) => job),
     jobs
@@ -54,7 +58,7 @@ t.test('live workers are listed with what they run; one whose lease is over is n
         epoch: 1,
       })),
   );
-  t.match(first.jobs[0].admitted_at, instant);
+  t.match(first.jobs[0].admitted_at, strictly(instant));
   const page = await get('/admin/workers?limit=1');
   const rest = await get(`/admin/workers?limit=1&cursor=${page.next_cursor}`);
   t.same(
@@ -67,15 +71,18 @@ t.test('live workers are listed with what they run; one whose lease is over is n
 t.test('an empty service: noughts, and no ages', async (t) => {
   const { get } = await setup(t);
   const stats = await get('/admin/stats');
-  t.match(stats.at, instant);
-  t.match(stats, {
-    jobs: { scheduled: 0, ready: 0, running: 0, succeeded: 0, failed: 0, held: 0, cancelled: 0, expired: 0 },
-    succeeded_is_estimate: false,
-    rates: { seconds: 60, attempts_per_second: 0, ended_per_second: 0 },
-    oldest_eligible_age_seconds: null,
-    queues: [],
-    workers: { live: 1, slots: 32, running: 0 },
-  });
+  t.match(stats.at, strictly(instant));
+  t.match(
+    stats,
+    strictly({
+      jobs: { scheduled: 0, ready: 0, running: 0, succeeded: 0, failed: 0, held: 0, cancelled: 0, expired: 0 },
+      succeeded_is_estimate: false,
+      rates: { seconds: 60, attempts_per_second: 0, ended_per_second: 0 },
+      oldest_eligible_age_seconds: null,
+      queues: [],
+      workers: { live: 1, slots: 32, running: 0 },
+    }),
+  );
 });
 
 t.test('jobs by state, what has happened in the last minute, and who runs', async (t) => {
@@ -90,16 +97,19 @@ t.test('jobs by state, what has happened in the last minute, and who runs', asyn
     status: 500,
   });
   await store.settle(jobs.slice(2, 3), { next: { kind: 'held', reason: 'outcome_unknown' }, outcome: 'unknown' });
-  t.match(await get('/admin/stats'), {
-    jobs: { scheduled: 1, ready: 2, running: 1, succeeded: 1, failed: 1, held: 1, cancelled: 0, expired: 0 },
-    rates: {
-      attempts: { success: 1, error: 1, unknown: 1, throttled: 0 },
-      attempts_per_second: 3 / 60,
-      ended: { succeeded: 1, failed: 1, cancelled: 0, expired: 0 },
-      ended_per_second: 2 / 60,
-    },
-    workers: { live: 1, slots: 32, running: 1 },
-  });
+  t.match(
+    await get('/admin/stats'),
+    strictly({
+      jobs: { scheduled: 1, ready: 2, running: 1, succeeded: 1, failed: 1, held: 1, cancelled: 0, expired: 0 },
+      rates: {
+        attempts: { success: 1, error: 1, unknown: 1, throttled: 0 },
+        attempts_per_second: 3 / 60,
+        ended: { succeeded: 1, failed: 1, cancelled: 0, expired: 0 },
+        ended_per_second: 2 / 60,
+      },
+      workers: { live: 1, slots: 32, running: 1 },
+    }),
+  );
 });
 
 t.test(
@@ -141,7 +151,7 @@ t.test(
       open.oldest_eligible_age_seconds,
     );
     t.ok(open.oldest_throttled_age_seconds >= 200, open.oldest_throttled_age_seconds);
-    t.match(off, { oldest_eligible_age_seconds: null, oldest_throttled_age_seconds: null });
+    t.match(off, strictly({ oldest_eligible_age_seconds: null, oldest_throttled_age_seconds: null }));
     t.equal(stats.oldest_eligible_age_seconds, open.oldest_eligible_age_seconds);
   },
 );

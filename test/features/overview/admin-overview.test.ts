@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { createTestApp } from '../../support/app.ts';
 import { type Claims, heldUnknown, stoppedLane, throttledFor, useClaims } from '../../support/claims.ts';
 import { patientSnapshots } from '../../support/patient-snapshots.ts';
+import { strictly } from '../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -30,19 +31,25 @@ async function setup(t: Test): Promise<{ store: Claims; read(): Promise<Json>; f
 
 t.test('a service without work says that all is well', async (t) => {
   const { store, read } = await setup(t);
-  t.match(await read(), {
-    status: 'ok',
-    summary: 'All is well. No job is waiting.',
-    problems: [],
-    workers: { live: 1, slots: 32, running: 0 },
-  });
+  t.match(
+    await read(),
+    strictly({
+      status: 'ok',
+      summary: 'All is well. No job is waiting.',
+      problems: [],
+      workers: { live: 1, slots: 32, running: 0 },
+    }),
+  );
   await store.addJobs({ count: 3 });
   await store.claim(1);
-  t.match(await read(), {
-    summary: 'All is well. 2 jobs are waiting.',
-    jobs: { ready: 2, running: 1 },
-    upstreams: [{ upstream: 'api', state: 'open', waiting_jobs: 2, running_jobs: 1 }],
-  });
+  t.match(
+    await read(),
+    strictly({
+      summary: 'All is well. 2 jobs are waiting.',
+      jobs: { ready: 2, running: 1 },
+      upstreams: [{ upstream: 'api', state: 'open', waiting_jobs: 2, running_jobs: 1 }],
+    }),
+  );
 });
 
 t.test('each fault is named, the most urgent first, and its fix ends it', async (t) => {
@@ -93,7 +100,7 @@ t.test('a full disk is named, although smaller writes succeed', async (t) => {
   const { store, read } = await setup(t);
   await t.rejects(store.database.query('do $$ begin raise disk_full; end $$'));
   await store.addJobs({ count: 1 });
-  t.match(await read(), { status: 'action', problems: [{ title: 'The disk of PostgreSQL is full.' }] });
+  t.match(await read(), strictly({ status: 'action', problems: [{ title: 'The disk of PostgreSQL is full.' }] }));
 });
 
 t.test('the age of eligible jobs grows while nobody claims them, not while a limit lets them through', async (t) => {
@@ -110,15 +117,18 @@ t.test('the age of eligible jobs grows while nobody claims them, not while a lim
   await store.database.query(`update sluice.ready_jobs set eligible_at = clock_timestamp() - interval '1 hour'`);
   await store.database.query(`update sluice.lanes set opens_at = to_timestamp(0)`);
   await store.database.query(`update sluice.lane_groups set opens_at = to_timestamp(0)`);
-  t.match(await read(), {
-    problems: [
-      { kind: 'not_starting', upstream: 'api' },
-      { kind: 'not_starting', upstream: 'free', title: /5 min/ },
-    ],
-  });
+  t.match(
+    await read(),
+    strictly({
+      problems: [
+        { kind: 'not_starting', upstream: 'api' },
+        { kind: 'not_starting', upstream: 'free', title: /5 min/ },
+      ],
+    }),
+  );
   await store.settle(await store.claimAll(2));
   const throttled = await read();
-  t.match(throttled, { status: 'ok', windows: [{ limit: 'slow', state: 'exhausted', remaining: 0 }] });
+  t.match(throttled, strictly({ status: 'ok', windows: [{ limit: 'slow', state: 'exhausted', remaining: 0 }] }));
   t.equal(throttled.queues[0].oldest_eligible_age_seconds, null);
   t.ok(throttled.queues[0].oldest_throttled_age_seconds >= 3600);
   // The window opens, and a worker has had no time to look: the job is eligible since then.
@@ -129,9 +139,12 @@ t.test('the age of eligible jobs grows while nobody claims them, not while a lim
   t.ok(opened.queues[0].oldest_eligible_age_seconds < 60, `${opened.queues[0].oldest_eligible_age_seconds} s`);
 
   await store.database.query('update sluice.workers set lease_expires_at = clock_timestamp()');
-  t.match(await read(), {
-    status: 'action',
-    summary:
-      /^No worker is running, so no call is made\. 1 job is waiting\. Start .* The last one, on \S+, stopped at ..:.. UTC\.$/,
-  });
+  t.match(
+    await read(),
+    strictly({
+      status: 'action',
+      summary:
+        /^No worker is running, so no call is made\. 1 job is waiting\. Start .* The last one, on \S+, stopped at ..:.. UTC\.$/,
+    }),
+  );
 });

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import { createTestApp } from '../../support/app.ts';
 import { heldUnknown, stoppedLane, throttledFor, useClaims } from '../../support/claims.ts';
 import { patientSnapshots } from '../../support/patient-snapshots.ts';
+import { strictly } from '../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -72,7 +73,7 @@ t.test('an obstacle of an upstream is also the condition of its limit and its ba
   const everywhere = async (state: string, cause: RegExp) => {
     const condition = await s.upstream();
     t.equal(condition.state, state);
-    t.match(condition.cause, cause);
+    t.match(condition.cause, strictly(cause));
     t.same([await s.limit(), await s.batch(id)], [condition, condition]);
     return condition;
   };
@@ -102,7 +103,7 @@ t.test('an untrusted certificate is the cause everywhere, before it counts as an
   const next = { kind: 'scheduled', delayMs: 60_000, reason: null } as const;
   await s.answer(1, { next, outcome: 'not_sent', status: null, error: 'DEPTH_ZERO_SELF_SIGNED_CERT' });
   const condition = await s.upstream();
-  t.match(condition, { state: 'outage', cause: /^Sluice cannot connect to api: .*certificate/ });
+  t.match(condition, strictly({ state: 'outage', cause: /^Sluice cannot connect to api: .*certificate/ }));
   t.same([await s.limit(), await s.batch(id)], [condition, condition]);
 });
 
@@ -114,10 +115,10 @@ t.test('an upstream is slowed only while it has calls to make', async (t) => {
      values ('upstream', 'api', 18, now(), 429, now() + interval '1 hour', '{}')`,
   );
   const slowed = await s.upstream();
-  t.match(slowed, { state: 'slowed', cause: /^Calls to api are slowed to 18 per second/ });
+  t.match(slowed, strictly({ state: 'slowed', cause: /^Calls to api are slowed to 18 per second/ }));
   t.same([await s.limit(), await s.batch(id)], [slowed, slowed]);
   await s.send('POST', '/admin/upstreams/api/pause');
-  t.match((await s.overview()).problems, { length: 1, 0: { kind: 'paused' } });
+  t.match((await s.overview()).problems, strictly({ length: 1, 0: { kind: 'paused' } }));
   await s.send('POST', '/admin/upstreams/api/resume');
   await s.send('POST', `/v1/batches/${id}/cancel`);
   t.same([await s.upstream(), await s.limit(), (await s.overview()).problems], [open, open, []]);
@@ -128,11 +129,11 @@ t.test('a batch says which limit, queue or worker it waits for', async (t) => {
   const id = await s.submit(5);
   await s.answer(2);
   const used = await s.limit();
-  t.match(used, { state: 'exhausted', cause: /^The quota of quota is used up until/, until: String });
+  t.match(used, strictly({ state: 'exhausted', cause: /^The quota of quota is used up until/, until: String }));
   t.same([await s.batch(id), await s.upstream()], [used, open]);
 
   await s.database.query(`update sluice.workers set lease_expires_at = now() - interval '1 second'`);
-  t.match(await s.batch(id), { state: 'waiting', cause: /^No worker is running/ });
+  t.match(await s.batch(id), strictly({ state: 'waiting', cause: /^No worker is running/ }));
 
   await s.send('POST', '/admin/rate-windows/quota/pause', {});
   const paused = { state: 'paused', cause: 'The rate limit quota is paused.', until: null };
@@ -143,7 +144,7 @@ t.test('a batch says which limit, queue or worker it waits for', async (t) => {
 
   await s.putLimit('quota', { limit: 100, per: 60, upstreams: ['api'] });
   await s.send('POST', '/admin/queues/default/pause');
-  t.match(await s.batch(id), { state: 'paused', cause: 'The queue default is paused.' });
+  t.match(await s.batch(id), strictly({ state: 'paused', cause: 'The queue default is paused.' }));
 });
 
 t.test('the cooldown of one account leaves the batches and windows of others alone', async (t) => {
@@ -167,7 +168,7 @@ t.test('an account that is down and one that is throttled each have their own ca
   await s.database.query(`update sluice.targets set reason = 'outage' where partition_key = 'a'`);
   t.match((await s.upstream()).cause, /^api is down for a:/);
   const titles = (await s.overview()).problems.map((problem: Json) => problem.title);
-  t.match(titles.toSorted(), [/^api is cooling for b until/, /^api is down for a:/]);
+  t.match(titles.toSorted(), strictly([/^api is cooling for b until/, /^api is down for a:/]));
 });
 
 t.test('a limit stays open while one of its upstreams is', async (t) => {
@@ -177,7 +178,7 @@ t.test('a limit stays open while one of its upstreams is', async (t) => {
   await s.send('POST', '/admin/upstreams/api/pause');
   t.same(await s.limit(), open);
   await s.send('POST', '/admin/upstreams/other/pause');
-  t.match(await s.limit(), { state: 'paused' });
+  t.match(await s.limit(), strictly({ state: 'paused' }));
 });
 
 t.test('a batch names its held, scheduled and failed jobs, also those behind duplicates', async (t) => {
@@ -187,9 +188,9 @@ t.test('a batch names its held, scheduled and failed jobs, also those behind dup
   await s.answer(3);
   const failed = { state: 'completed_with_failures', cause: '2 jobs failed.', until: null };
   t.same(await s.batch(id), failed);
-  t.match(await s.listed(id), { status: 'completed', failed_jobs: 2 });
+  t.match(await s.listed(id), strictly({ status: 'completed', failed_jobs: 2 }));
   t.same(await s.batch(await s.submit(5)), failed, 'more duplicates than failed jobs');
-  t.match(await s.batch(await s.submit(1)), { cause: '1 job failed.' }, 'fewer');
+  t.match(await s.batch(await s.submit(1)), strictly({ cause: '1 job failed.' }), 'fewer');
 
   const good = await s.submit(1, {}, 'good');
   await s.answer(1);
@@ -198,13 +199,13 @@ t.test('a batch names its held, scheduled and failed jobs, also those behind dup
   await s.answer(1, heldUnknown);
   t.same(await s.batch(held), { state: 'held', cause: '1 job needs your decision.', until: null });
   const later = await s.submit(1, { run_at: new Date(Date.now() + 3_600_000).toISOString() }, 'later');
-  t.match(await s.batch(later), { state: 'waiting', cause: /start time or the next attempt of 1 job/ });
+  t.match(await s.batch(later), strictly({ state: 'waiting', cause: /start time or the next attempt of 1 job/ }));
 });
 
 t.test('an old snapshot shows neither an old condition nor a problem that has ended', async (t) => {
   const s = await setup(t);
   await s.send('POST', '/admin/upstreams/api/pause');
-  t.match((await s.overview()).problems, [{ kind: 'paused' }]);
+  t.match((await s.overview()).problems, strictly([{ kind: 'paused' }]));
   await s.database.query(`update sluice.snapshots set taken_at = now() + interval '1 hour'`);
   await s.send('POST', '/admin/upstreams/api/resume');
   const { status, problems, upstreams } = await s.get('/admin/overview');
@@ -216,7 +217,7 @@ t.test('an old snapshot shows no stop of an upstream that was resumed and cools 
   const s = await setup(t);
   await s.submit(20);
   for (let i = 0; i < 2; i += 1) await s.answer(1, stoppedLane);
-  t.match((await s.overview()).problems, [{ kind: 'stopped' }]);
+  t.match((await s.overview()).problems, strictly([{ kind: 'stopped' }]));
   await s.database.query(`update sluice.snapshots set taken_at = now() + interval '1 hour'`);
   await s.send('POST', '/admin/upstreams/api/resume');
   await s.answer(1, throttledFor(900_000));

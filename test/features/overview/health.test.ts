@@ -6,6 +6,7 @@ import { createLogger } from '../../../src/system/logger.ts';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { strictly } from '../../support/patterns.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
 
 /** The bounds that are promised: 503 within 5 s of a loss, back within 10 s. Half a second for the test itself. */
@@ -32,7 +33,7 @@ t.test('alive whatever happens, ready only with PostgreSQL', async (t) => {
   t.equal((await lonely.inject({ url: '/livez' })).statusCode, 200);
   const response = await lonely.inject({ url: '/readyz' });
   t.equal(response.statusCode, 503);
-  t.match(response.json(), { code: 'not_ready', errors: [{ code: 'database_unavailable' }] });
+  t.match(response.json(), strictly({ code: 'not_ready', errors: [{ code: 'database_unavailable' }] }));
   t.ok(response.headers['retry-after']);
 });
 
@@ -43,7 +44,7 @@ t.test('claims that have stopped are a reason of their own', async (t) => {
   issues = [{ code: 'claims_stopped', message: 'no claim has succeeded for 30 s' }];
   const response = await ask();
   t.equal(response.statusCode, 503);
-  t.match(response.json(), { detail: 'no claim has succeeded for 30 s', errors: issues });
+  t.match(response.json(), strictly({ detail: 'no claim has succeeded for 30 s', errors: issues }));
   issues = [];
   t.equal((await ask()).statusCode, 200);
 });

@@ -3,6 +3,7 @@ import { posix } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
+import { strictly } from '../../support/patterns.ts';
 
 /** For the page and its first data; the data is a few kilobytes. */
 const maxBytes = 55_000;
@@ -28,16 +29,19 @@ t.test('the page and its assets are open, small, and may run nothing but their o
     }
     t.notMatch(text, 'Say which, for example', `${url} has no table reader`);
     bytes += file.rawPayload.length;
-    t.match(file, {
-      statusCode: 200,
-      headers: {
-        'cache-control': 'no-cache',
-        'content-encoding': 'gzip',
-        'content-security-policy':
-          "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
-        'x-content-type-options': 'nosniff',
-      },
-    });
+    t.match(
+      file,
+      strictly({
+        statusCode: 200,
+        headers: {
+          'cache-control': 'no-cache',
+          'content-encoding': 'gzip',
+          'content-security-policy':
+            "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+          'x-content-type-options': 'nosniff',
+        },
+      }),
+    );
     t.equal((await get(url, { 'if-none-match': file.headers.etag })).statusCode, 304);
     t.same((await get(url, { 'accept-encoding': 'identity' })).rawPayload, gunzipSync(file.rawPayload));
   }
@@ -48,10 +52,13 @@ t.test('the page and its assets are open, small, and may run nothing but their o
 t.test('the table reader is a part with the same policy, and no other file is a part', async (t) => {
   const { app } = await createTestApp(t, unreachableDatabase(t), { adminKey: 'secret' });
   const policy = (await app.inject({ url: '/' })).headers['content-security-policy'];
-  t.match(await app.inject({ url: '/assets/parts/table-worker.js' }), {
-    statusCode: 200,
-    headers: { 'content-security-policy': policy },
-  });
+  t.match(
+    await app.inject({ url: '/assets/parts/table-worker.js' }),
+    strictly({
+      statusCode: 200,
+      headers: { 'content-security-policy': policy },
+    }),
+  );
   for (const name of ['none.js', encodeURIComponent('../dashboard.js')]) {
     t.equal((await app.inject({ url: `/assets/parts/${name}` })).statusCode, 404, name);
   }

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { createTestApp } from '../../support/app.ts';
 import { neverLeft, useClaims } from '../../support/claims.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 
 async function setup(t: Test, limit: object) {
   const store = await useClaims(t);
@@ -34,14 +35,15 @@ t.test('an account has its own size, the smaller of two upstreams, and 0 pauses 
   await size('twice', { limit: 5 }, 'other');
   await size('off', { limit: 0 });
   t.same([await starts('large'), await starts('twice'), await starts('off'), await starts('plain')], [7, 5, 0, 3]);
-  t.match(await read('?partition_key=large'), { capacity: 7, used: 7, state: 'exhausted' });
-  t.match(await read('?partition_key=off'), { capacity: 0, state: 'paused' });
+  t.match(await read('?partition_key=large'), strictly({ capacity: 7, used: 7, state: 'exhausted' }));
+  t.match(await read('?partition_key=off'), strictly({ capacity: 0, state: 'paused' }));
   const [job] = await database.query<{ id: string }>(
     `select id from sluice.jobs where partition_key = 'large' order by seq desc`,
   );
-  t.match((await app.inject(`/v1/jobs/${job!.id}/explain`)).json().waiting_on, [
-    { detail: '(7 per 3600 s) has 0 left' },
-  ]);
+  t.match(
+    (await app.inject(`/v1/jobs/${job!.id}/explain`)).json().waiting_on,
+    strictly([{ detail: containing('(7 per 3600 s) has 0 left') }]),
+  );
 
   await size('late', { limit: 7 });
   await putLimit('each', { limit: 0, per: 3600, by_partition: true, upstreams: ['api', 'other'] });
@@ -52,7 +54,7 @@ t.test('a limit without a size limits only accounts that have one, also after a 
   const { size, starts, database } = await setup(t, { limit: null, max_in_flight: 20 });
   await size('sized', { limit: 2 });
   t.same([await starts('sized'), await starts('plain')], [2, 10]);
-  t.match(await database.query(`select * from ${fn}.window_levels(now())`), [{ capacity: 2, remaining: 0 }]);
+  t.match(await database.query(`select * from ${fn}.window_levels(now())`), strictly([{ capacity: 2, remaining: 0 }]));
   await database.query(`select ${fn}.close_all_limits(${fn}.clock_us())`);
   t.same(await database.query('select name, reason from sluice.targets'), [{ name: 'each', reason: 'failover' }]);
 });
@@ -69,7 +71,7 @@ t.test("a bucket has the limit's burst unless the account has one, also after a 
   await settle((await claimAll(32)).slice(1), neverLeft);
   t.ok((await read('?partition_key=burst')).remaining >= 6);
   await app.inject({ method: 'POST', url: '/admin/rate-windows/each/reset', payload: {} });
-  t.match(await read('?partition_key=burst'), { capacity: 8, remaining: 8 });
+  t.match(await read('?partition_key=burst'), strictly({ capacity: 8, remaining: 8 }));
 });
 
 t.test('the audit reports the account that came nearest to its own size', async (t) => {
@@ -79,8 +81,8 @@ t.test('the audit reports the account that came nearest to its own size', async 
   await addJobs({ count: 9, partitionKey: 'large' });
   await addJobs({ count: 2, partitionKey: 'small' });
   await settle(await claimAll(32));
-  t.match(await read('/audit'), { partition_key: 'small', max_starts: 2, bound: 2 });
-  t.match(await read('/audit?partition_key=large'), { max_starts: 9, bound: 100 });
+  t.match(await read('/audit'), strictly({ partition_key: 'small', max_starts: 2, bound: 2 }));
+  t.match(await read('/audit?partition_key=large'), strictly({ max_starts: 9, bound: 100 }));
 });
 
 t.test('the ETA follows the size of the account', async (t) => {

@@ -5,6 +5,7 @@ import { findFixedWindows } from '../../../src/features/rate-windows/find-fixed-
 import { readLimitHistory } from '../../../src/features/rate-windows/limit-history.ts';
 import { createTestApp } from '../../support/app.ts';
 import { type JobsToAdd, useClaims } from '../../support/claims.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const store = await useClaims(t, { max: 1 });
 const { app } = await createTestApp(t, store.database);
@@ -52,13 +53,16 @@ t.test('a sliding window has the cost of each period on the clock, with throttle
   await sent('sliding', 5, 200, { cost: 2 });
   await sent('sliding', 1, 140, { retryAfterMs: 70_000 });
   const history = await read('sliding');
-  t.match(history, { quota: 10, bound: 10, shortened: false, partition_key: null });
-  t.match(history.periods, [
-    { from: '2030-03-31T11:57:00.000Z', starts: 10, throttles: 0, cooling: false },
-    { starts: 1, throttles: 1, cooling: true },
-    { starts: 0, cooling: true },
-    { to: '2030-03-31T12:01:00.000Z', starts: 0, cooling: false },
-  ]);
+  t.match(history, strictly({ quota: 10, bound: 10, shortened: false, partition_key: null }));
+  t.match(
+    history.periods,
+    strictly([
+      { from: '2030-03-31T11:57:00.000Z', starts: 10, throttles: 0, cooling: false },
+      { starts: 1, throttles: 1, cooling: true },
+      { starts: 0, cooling: true },
+      { to: '2030-03-31T12:01:00.000Z', starts: 0, cooling: false },
+    ]),
+  );
 });
 
 t.test('fixed windows that share a minute of the clock are shown apart', async (t) => {
@@ -79,17 +83,20 @@ t.test('a calendar window has the days of its time zone, also when the clocks ch
   await limit('daily', { limit: 5, algorithm: 'calendar_window', calendar: 'day', timezone: 'Europe/Berlin' });
   await sent('daily', 5, 13.5 * 3600);
   await sent('daily', 4, 12.5 * 3600);
-  t.match((await read('daily', 'periods=2')).periods, [
-    { from: '2030-03-29T23:00:00.000Z', starts: 5 },
-    { from: '2030-03-30T23:00:00.000Z', to: '2030-03-31T22:00:00.000Z', starts: 4 },
-  ]);
+  t.match(
+    (await read('daily', 'periods=2')).periods,
+    strictly([
+      { from: '2030-03-29T23:00:00.000Z', starts: 5 },
+      { from: '2030-03-30T23:00:00.000Z', to: '2030-03-31T22:00:00.000Z', starts: 4 },
+    ]),
+  );
 });
 
 t.test('the bound of a token bucket includes its burst, and a bucket of each process has none', async (t) => {
   await limit('bucket', { limit: 6, per: 60, algorithm: 'token_bucket', burst: 4 });
-  t.match(await read('bucket'), { quota: 6, bound: 10 });
+  t.match(await read('bucket'), strictly({ quota: 6, bound: 10 }));
   await limit('local', { limit: 6, per: 60, algorithm: 'token_bucket', scope: 'process' });
-  t.match(await read('local'), { quota: 6, bound: null });
+  t.match(await read('local'), strictly({ quota: 6, bound: null }));
 });
 
 t.test('calls from before a limit was lowered have periods of their own', async (t) => {
@@ -97,10 +104,13 @@ t.test('calls from before a limit was lowered have periods of their own', async 
   await sent('lowered', 9, 25);
   await changed('lowered', 20);
   await sent('lowered', 2, 10);
-  t.match((await read('lowered', 'periods=1')).periods, [
-    { starts: 9, before_change: true, to: '2030-03-31T12:00:10.000Z' },
-    { starts: 2, before_change: false, from: '2030-03-31T12:00:10.000Z' },
-  ]);
+  t.match(
+    (await read('lowered', 'periods=1')).periods,
+    strictly([
+      { starts: 9, before_change: true, to: '2030-03-31T12:00:10.000Z' },
+      { starts: 2, before_change: false, from: '2030-03-31T12:00:10.000Z' },
+    ]),
+  );
 });
 
 t.test('a limit by partition shows one key, by default the busiest, with the size of its account', async (t) => {
@@ -110,15 +120,15 @@ t.test('a limit by partition shows one key, by default the busiest, with the siz
   await store.database.query(`update sluice.accounts set updated_at = '2030-01-01'`);
   await sent('keyed', 7, 10, { partitionKey: 'big' });
   await sent('keyed', 2, 10, { partitionKey: 'small' });
-  t.match(await read('keyed', 'periods=1'), { partition_key: 'big', bound: 7, periods: [{ starts: 7 }] });
-  t.match(await read('keyed', 'periods=1&partition_key=small'), { bound: 2, periods: [{ starts: 2 }] });
+  t.match(await read('keyed', 'periods=1'), strictly({ partition_key: 'big', bound: 7, periods: [{ starts: 7 }] }));
+  t.match(await read('keyed', 'periods=1&partition_key=small'), strictly({ bound: 2, periods: [{ starts: 2 }] }));
 });
 
 t.test('a cost above its estimate is shown apart', async (t) => {
   await limit('tokens', { limit: 100, per: 60 });
   await sent('tokens', 1, 10, { cost: 90, actual: 120 });
   await sent('tokens', 1, 10, { cost: 10, actual: 4 });
-  t.match((await read('tokens', 'periods=1')).periods, [{ starts: 94, underestimated: 30 }]);
+  t.match((await read('tokens', 'periods=1')).periods, strictly([{ starts: 94, underestimated: 30 }]));
 });
 
 t.test('the periods of an idle limit end shortly after its last call', async (t) => {
@@ -140,6 +150,6 @@ t.test('with too many attempts, only the latest periods are read', async (t) => 
 });
 
 t.test('an unknown limit and too many periods are refused', async (t) => {
-  t.match(await read('none'), { status: 404 });
-  t.match(await read('busy', 'periods=61'), { status: 400 });
+  t.match(await read('none'), strictly({ status: 404 }));
+  t.match(await read('busy', 'periods=61'), strictly({ status: 400 }));
 });

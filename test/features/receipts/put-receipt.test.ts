@@ -8,6 +8,7 @@ import { putReceipt, type ReceiptEvidence } from '../../../src/features/receipts
 import { type Claims, newWorker, throttledFor, useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { archiveReceipts } from '../../support/old-rows.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const evidence: ReceiptEvidence = {
   status: 201,
@@ -76,7 +77,7 @@ t.test('a key that is not known, of another tenant too, and a job that has ended
   t.same(await put(store.database, 'k2'), { kind: 'ended_before', jobId: jobs[1]!.jobId, state: 'failed' });
   t.same(await places(store), before, 'and nothing has changed');
   t.same(await put(store.database, 'k3'), { kind: 'ended' });
-  t.match(await put(store.database, 'k3'), { kind: 'ended_before', state: 'succeeded' }, 'put twice');
+  t.match(await put(store.database, 'k3'), strictly({ kind: 'ended_before', state: 'succeeded' }), 'put twice');
 });
 
 t.test('a job whose rows are gone has ended', async (t) => {
@@ -120,7 +121,7 @@ t.test('a running job: its worker can write nothing, and what it saw is kept wit
     sent: true,
   });
   t.same(await store.settle(jobs), new Set([jobs[1]!.jobId]), 'told again, with another job: the control');
-  t.match(await places(store), [{ place: 'succeeded receipt' }, { place: 'succeeded response' }]);
+  t.match(await places(store), strictly([{ place: 'succeeded receipt' }, { place: 'succeeded response' }]));
   const [done] = await store.database.query(`select calls, attempts_used, status, outcome_unknown from sluice.done_jobs
     where evidence = 'receipt'`);
   t.same(done, { calls: 1, attempts_used: 0, status: 201, outcome_unknown: false });
@@ -234,14 +235,17 @@ t.test('a job that is just being moved is waited for, and ended where it went', 
     select job_id, 'succeeded', 'response', clock_timestamp(), epoch from gone`;
   t.match(
     await putDuring('k2', settle, [jobs[0]!.jobId]),
-    { kind: 'ended_before', state: 'succeeded' },
+    strictly({ kind: 'ended_before', state: 'succeeded' }),
     'settled meanwhile',
   );
-  t.match(await places(store), [
-    { key: 'k1', place: 'succeeded receipt', epoch: 2 },
-    { key: 'k2', place: 'succeeded response', epoch: 1 },
-    { key: 'k3', place: 'ready' },
-  ]);
+  t.match(
+    await places(store),
+    strictly([
+      { key: 'k1', place: 'succeeded receipt', epoch: 2 },
+      { key: 'k2', place: 'succeeded response', epoch: 1 },
+      { key: 'k3', place: 'ready' },
+    ]),
+  );
 });
 
 t.test('receipts against claims and settles, all at once: each job ends once, none is lost', async (t) => {

@@ -6,6 +6,7 @@ import { putReceipt } from '../../../src/features/receipts/put-receipt.ts';
 import { readReceipts, type StoredReceipt } from '../../../src/features/receipts/queries.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
 import { archiveReceipts } from '../../support/old-rows.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const rejected: Partial<SettleRow> = {
   next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
@@ -83,7 +84,7 @@ t.test('a receipt says the same before and after the rows of its job are gone, h
   const before = await read(store, 'k1', 'k2', 'k3', 'k4', 'k5');
   t.match(
     before.map((receipt) => receipt?.job_id),
-    claimed.map((job) => job.jobId),
+    strictly(claimed.map((job) => job.jobId)),
   );
   const none = { reason: null, note: null, truncated: false, sent: true, ended: true };
   const noAnswer = { status: null, excerpt: null, sha256: null };

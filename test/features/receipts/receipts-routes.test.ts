@@ -5,6 +5,7 @@ import { settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { lookUpReceipts } from '../../../src/features/receipts/receipts.ts';
 import { newWorker, settleRow } from '../../support/claims.ts';
 import { type Answer, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 interface Receipt {
   readonly idempotency_key: string;
@@ -69,16 +70,19 @@ t.test('a receipt is read by its key, in the query or in the path, before the jo
   await runAll(intake);
   const { status, body } = await intake.get<Receipt>('/v1/receipts/ord-1');
   t.equal(status, 200);
-  t.match(body, {
-    job_id: item!.job_id,
-    state: 'succeeded',
-    attempts: 1,
-    status: 200,
-    excerpt: 'answer to ord-1',
-    sha256: '00'.repeat(32),
-    evidence: 'response',
-    first_sent_at: /^\d{4}-.*\.\d{3}Z$/,
-  });
+  t.match(
+    body,
+    strictly({
+      job_id: item!.job_id,
+      state: 'succeeded',
+      attempts: 1,
+      status: 200,
+      excerpt: 'answer to ord-1',
+      sha256: '00'.repeat(32),
+      evidence: 'response',
+      first_sent_at: /^\d{4}-.*\.\d{3}Z$/,
+    }),
+  );
   t.equal(Date.parse(body.expires_at!) - Date.parse(body.ended_at!), 7 * 86_400_000, 'as long as the key is kept');
 });
 
@@ -119,7 +123,7 @@ t.test('look-up: one item for each key, in their order, repeated and unknown one
   t.equal(status, 200);
   t.match(
     body.items.map(({ state }) => state),
-    ['ready', 'unknown_key', 'ready', 'ready', 'unknown_key', 'unknown_key', 'unknown_key'],
+    strictly(['ready', 'unknown_key', 'ready', 'ready', 'unknown_key', 'unknown_key', 'unknown_key']),
   );
   t.same(body.items[1], { idempotency_key: 'nobody', state: 'unknown_key' });
   t.same(body.items[0], (await intake.get('/v1/receipts?key=k2')).body);
@@ -145,7 +149,7 @@ t.test('look-up: 1,000 keys, not one more', async (t) => {
   t.equal(first?.length, 25, 'a few are in memory at a time');
   const refused = await send<Problem>(intake, 'POST', '/v1/receipts/lookup', { keys: [...keys, 'k'] });
   t.equal(refused.status, 400);
-  t.match(refused.body.errors, [{ pointer: '/keys' }]);
+  t.match(refused.body.errors, strictly([{ pointer: '/keys' }]));
   for (const wrong of [undefined, {}, { keys: 'k' }, { keys: [1] }, { keys: [], more: 1 }]) {
     t.equal((await send(intake, 'POST', '/v1/receipts/lookup', wrong)).status, 400, JSON.stringify(wrong));
   }
@@ -162,30 +166,36 @@ t.test(
       note: 'from the ledger',
     });
     t.equal(put.status, 200);
-    t.match(put.body, {
-      idempotency_key: 'ord-1',
-      job_id: item!.job_id,
-      state: 'succeeded',
-      reason: null,
-      attempts: 0,
-      status: 201,
-      excerpt: 'ch_1',
-      truncated: false,
-      sha256: sha256('ch_1'),
-      evidence: 'receipt',
-      note: 'from the ledger',
-    });
+    t.match(
+      put.body,
+      strictly({
+        idempotency_key: 'ord-1',
+        job_id: item!.job_id,
+        state: 'succeeded',
+        reason: null,
+        attempts: 0,
+        status: 201,
+        excerpt: 'ch_1',
+        truncated: false,
+        sha256: sha256('ch_1'),
+        evidence: 'receipt',
+        note: 'from the ledger',
+      }),
+    );
     t.same((await intake.get('/v1/receipts/ord-1')).body, put.body);
     const job = await intake.get<Record<string, unknown>>(`/v1/jobs/${item!.job_id}`);
-    t.match(job.body, {
-      state: 'succeeded',
-      evidence: 'receipt',
-      response: { status: 201, excerpt: 'ch_1', truncated: false, sha256: sha256('ch_1') },
-      attempts: [],
-      reconciliations: [],
-    });
+    t.match(
+      job.body,
+      strictly({
+        state: 'succeeded',
+        evidence: 'receipt',
+        response: { status: 201, excerpt: 'ch_1', truncated: false, sha256: sha256('ch_1') },
+        attempts: [],
+        reconciliations: [],
+      }),
+    );
     const [again] = await intake.submit([{ idempotency_key: 'ord-1', run_at: '2999-01-01T00:00:00Z' }]);
-    t.match(again, { verdict: 'duplicate', job_id: item!.job_id, job_state: 'succeeded' });
+    t.match(again, strictly({ verdict: 'duplicate', job_id: item!.job_id, job_state: 'succeeded' }));
   },
 );
 
@@ -214,7 +224,7 @@ t.test('PUT: everything in it is optional; a body is text, or any JSON in its te
   for (const [index, [sent, told]] of cases.entries()) {
     const { status, body } = await send(intake, 'PUT', `/v1/receipts/k${index}`, sent);
     t.equal(status, 200);
-    t.match(body, { ...told, state: 'succeeded', evidence: 'receipt' }, JSON.stringify(sent)?.slice(0, 60));
+    t.match(body, strictly({ ...told, state: 'succeeded', evidence: 'receipt' }), JSON.stringify(sent)?.slice(0, 60));
   }
 });
 
@@ -267,5 +277,5 @@ t.test('a receipt lives as long as its key, whatever happens to the job', async 
   t.same((await intake.get('/v1/receipts/k')).body, before.body);
   t.equal((await send(intake, 'PUT', '/v1/receipts/k')).status, 409);
   const [again] = await intake.submit([{ idempotency_key: 'k' }]);
-  t.match(again, { verdict: 'duplicate', job_id: item!.job_id, job_state: 'succeeded' });
+  t.match(again, strictly({ verdict: 'duplicate', job_id: item!.job_id, job_state: 'succeeded' }));
 });

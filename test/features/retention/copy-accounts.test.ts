@@ -2,6 +2,7 @@
 import t from 'tap';
 import { copyAccounts } from '../../../src/features/retention/copy-accounts.ts';
 import { eventually } from '../../support/eventually.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { recordingServer, useVault } from '../../support/vault-api.ts';
 
 const bearer = (token: string) => ({ credentials: { type: 'header', value: `Bearer ${token}` } });
@@ -30,7 +31,7 @@ t.test('accounts are copied at once, and refresh tokens move when the old cell i
 
   await old.send('POST', '/admin/upstreams/api/pause');
   await old.database.query('update sluice.tokens set lease_id = gen_random_uuid()');
-  t.match(await copy(), { moved: 0, kept: 1 }, 'a fetch is in progress');
+  t.match(await copy(), strictly({ moved: 0, kept: 1 }), 'a fetch is in progress');
   await old.database.query('update sluice.tokens set lease_id = null');
   t.same(await copy(), { copied: 4, moved: 1, kept: 0 });
   t.same(await copy(), { copied: 3, moved: 0, kept: 0 });
@@ -57,10 +58,10 @@ t.test('nothing is copied to a cell in which the plain text of an account would 
   await old.putAccount('a', bearer(`\${API_KEY}`));
   for (const account_secrets of [null, ['API_KEY']]) {
     await young.putApi({ account_secrets });
-    t.match(await copy(), 'set "account_secrets": [] there');
+    t.match(await copy(), containing('set "account_secrets": [] there'));
   }
   await young.putApi({ account_secrets: [] });
-  t.match(await copy(), { copied: 1 });
+  t.match(await copy(), strictly({ copied: 1 }));
 });
 
 t.test('nothing is copied to a cell without the upstream, or from a release without accounts', async (t) => {
@@ -68,7 +69,7 @@ t.test('nothing is copied to a cell without the upstream, or from a release with
   const [old, young] = [await useVault(t, url), await useVault(t, url)];
   await old.putAccount('a', {});
   await young.send('DELETE', '/admin/upstreams/api');
-  t.match(await copyAccounts(old.database, young.database, ['api']), 'the other cell has no upstream api');
+  t.match(await copyAccounts(old.database, young.database, ['api']), containing('the other cell has no upstream api'));
   await old.database.query('alter table sluice.accounts rename to hidden');
   t.same(await copyAccounts(old.database, young.database, ['api']), { copied: 0, moved: 0, kept: 0 });
   await old.database.query('alter table sluice.hidden rename to accounts');

@@ -5,6 +5,7 @@ import { settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { copyKeys } from '../../../src/features/retention/copy-keys.ts';
 import { newWorker, settleRow } from '../../support/claims.ts';
 import { useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 t.test('a repeated submission is a duplicate in the new cell, whether its job has ended or not', async (t) => {
   const old = await useIntake(t);
@@ -24,21 +25,27 @@ t.test('a repeated submission is a duplicate in the new cell, whether its job ha
   await endJob();
   t.equal(await copyKeys(old.database, young.database, ['another']), 0);
   t.equal(await copyKeys(old.database, young.database, ['another', 'api']), 2);
-  t.match(await young.submit(items), [
-    { verdict: 'duplicate', job_id: one!.job_id, job_state: 'succeeded' },
-    { verdict: 'duplicate', job_id: two!.job_id, job_state: 'ready' },
-  ]);
+  t.match(
+    await young.submit(items),
+    strictly([
+      { verdict: 'duplicate', job_id: one!.job_id, job_state: 'succeeded' },
+      { verdict: 'duplicate', job_id: two!.job_id, job_state: 'ready' },
+    ]),
+  );
   const [reused] = await young.submit([{ idempotency_key: 'one', body: 'another request' }]);
   t.equal(reused!.verdict, 'conflict');
 
   await endJob();
   await copyKeys(old.database, young.database, ['api']);
-  t.match((await young.get('/v1/receipts?key=two')).body, {
-    job_id: two!.job_id,
-    state: 'succeeded',
-    status: 200,
-    attempts: 1,
-  });
+  t.match(
+    (await young.get('/v1/receipts?key=two')).body,
+    strictly({
+      job_id: two!.job_id,
+      state: 'succeeded',
+      status: 200,
+      attempts: 1,
+    }),
+  );
 });
 
 t.test('keys are copied from a cell of a release without exact numbers', async (t) => {

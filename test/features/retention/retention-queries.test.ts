@@ -11,6 +11,7 @@ import { createLogger } from '../../../src/system/logger.ts';
 import type { BatchAnswer } from '../../support/client.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { ageBatch, ageEnd, endJob, retain } from '../../support/old-rows.ts';
+import { strictly } from '../../support/patterns.ts';
 
 /** As they are by default. */
 const policy = { retentionDays: 30, keyRetentionDays: 7 };
@@ -68,7 +69,7 @@ t.test('batches and all that is theirs go after the retention of their jobs, not
   // Left behind by an older replica.
   await database.query(`insert into sluice.answers values ('01890000-0000-7000-8000-000000000000', 1, '')`);
 
-  t.match(await retain(database, policy), { batches: 1, jobs: 2 });
+  t.match(await retain(database, policy), strictly({ batches: 1, jobs: 2 }));
   t.equal(await statusOf(`/v1/batches/${old}`), 404);
   for (const id of oldJobs) t.equal(await statusOf(`/v1/jobs/${id}`), 404);
   t.equal(await statusOf(`/v1/batches/${young}`), 200);
@@ -91,7 +92,7 @@ t.test('a batch stays as long as one of its jobs has not ended', async (t) => {
      select job_id, lane_id, rank, seq, 'held', 'outcome_unknown', cost from gone`,
   );
   for (const id of ids) await ageBatch(database, id, '90 days');
-  t.match(await retain(database, policy), { batches: 0, jobs: 0 });
+  t.match(await retain(database, policy), strictly({ batches: 0, jobs: 0 }));
   for (const id of ids) t.equal(await statusOf(`/v1/batches/${id}`), 200);
 });
 
@@ -103,7 +104,7 @@ t.test('a batch in which nothing was accepted goes by its own age', async (t) =>
     await ageBatch(database, body.batch_id, age);
     ids.push(body.batch_id);
   }
-  t.match(await retain(database, policy), { batches: 1, jobs: 0 });
+  t.match(await retain(database, policy), strictly({ batches: 1, jobs: 0 }));
   t.equal(await statusOf(`/v1/batches/${ids[0]}`), 200);
   t.equal(await statusOf(`/v1/batches/${ids[1]}`), 404);
 });
@@ -114,7 +115,7 @@ t.test('keys go after their own retention, not a minute before, and the job stay
   const jobId = await endJob(database, 'old', '7 days 1 minute');
   await endJob(database, 'young', '6 days 23:59');
   await ageBatch(database, id, '90 days');
-  t.match(await retain(database, policy), { keys: 1, batches: 0, jobs: 0 });
+  t.match(await retain(database, policy), strictly({ keys: 1, batches: 0, jobs: 0 }));
   t.same(await receipts('old', 'young', 'unfinished'), [null, 'succeeded', 'ready']);
   t.equal(await statusOf(`/v1/jobs/${jobId}`), 200);
 
@@ -123,12 +124,12 @@ t.test('keys go after their own retention, not a minute before, and the job stay
     verdicts.map(({ verdict }) => verdict),
     ['accepted', 'duplicate'],
   );
-  t.match(await retain(database, policy), { keys: 0 }, 'the key is the new job’s now, which has not ended');
+  t.match(await retain(database, policy), strictly({ keys: 0 }), 'the key is the new job’s now, which has not ended');
   t.same(await receipts('old'), ['ready']);
 
   await endJob(database, 'unfinished', '8 days');
   await ageEnd(database, (await readReceipts(database, 'default', ['young']))[0]!.job_id, '8 days');
-  t.match(await retain(database, policy), { keys: 2 }, 'a walk from the start finds what was too young');
+  t.match(await retain(database, policy), strictly({ keys: 2 }), 'a walk from the start finds what was too young');
   const marks = await database.query<{ keys_gone: boolean }>(
     'select keys_gone from sluice.batches order by created_at',
   );
@@ -149,9 +150,9 @@ t.test('a receipt of the receiver goes with its key', async (t) => {
      select job_id, 'default', 'k', 'succeeded', 'receipt', 1, ended_at from sluice.done_jobs where job_id = $1`,
     [jobId],
   );
-  t.match(await retain(database, policy), { keys: 0 }, 'the batch is too young to be looked at');
+  t.match(await retain(database, policy), strictly({ keys: 0 }), 'the batch is too young to be looked at');
   await ageBatch(database, id, '9 days');
-  t.match(await retain(database, policy), { keys: 1 });
+  t.match(await retain(database, policy), strictly({ keys: 1 }));
   t.equal(await count('receipts'), 0);
 });
 
@@ -163,19 +164,25 @@ t.test('where rows go before keys, the receipt stays and the key is still known'
   const long = 'a long answer '.repeat(1_000);
   await database.query('insert into sluice.answers values ($1, 1, $2)', [jobId, await packBody(Buffer.from(long))]);
   await database.query('update sluice.attempts set excerpt = null');
-  t.match(await retain(database, rowsFirst), { batches: 1, jobs: 1, keys: 0 });
+  t.match(await retain(database, rowsFirst), strictly({ batches: 1, jobs: 1, keys: 0 }));
   t.equal(await statusOf(`/v1/jobs/${jobId}`), 404);
-  t.match(await readReceipts(database, 'default', ['k']), [{ job_id: jobId, state: 'succeeded', excerpt: long }]);
-  t.match(await submit([{ idempotency_key: 'k' }]), [{ verdict: 'duplicate', job_id: jobId, job_state: 'succeeded' }]);
-  t.match(await submit([{ idempotency_key: 'k', body: 'another' }]), [{ verdict: 'conflict' }]);
+  t.match(
+    await readReceipts(database, 'default', ['k']),
+    strictly([{ job_id: jobId, state: 'succeeded', excerpt: long }]),
+  );
+  t.match(
+    await submit([{ idempotency_key: 'k' }]),
+    strictly([{ verdict: 'duplicate', job_id: jobId, job_state: 'succeeded' }]),
+  );
+  t.match(await submit([{ idempotency_key: 'k', body: 'another' }]), strictly([{ verdict: 'conflict' }]));
 
   await ageEnd(database, jobId, '29 days 23:59');
-  t.match(await retain(database, rowsFirst), { keys: 0 });
+  t.match(await retain(database, rowsFirst), strictly({ keys: 0 }));
   await ageEnd(database, jobId, '30 days 1 minute');
-  t.match(await retain(database, rowsFirst), { keys: 1 });
+  t.match(await retain(database, rowsFirst), strictly({ keys: 1 }));
   t.same(await receipts('k'), [null]);
-  t.match(await rows(), { receipts: 0, idempotency_keys: 0, answers: 0 });
-  t.match(await submit([{ idempotency_key: 'k' }]), [{ verdict: 'accepted' }]);
+  t.match(await rows(), strictly({ receipts: 0, idempotency_keys: 0, answers: 0 }));
+  t.match(await submit([{ idempotency_key: 'k' }]), strictly([{ verdict: 'accepted' }]));
 });
 
 t.test('a job goes with the batch that brought it, and a batch waits for the jobs of its duplicates', async (t) => {
@@ -187,15 +194,18 @@ t.test('a job goes with the batch that brought it, and a batch waits for the job
       const second = await batch('shared', 'own', 'shared');
       await ageBatch(database, first, '90 days');
       await ageBatch(database, second, '50 days');
-      t.match(await retain(database, periods), { batches: 1, jobs: 1 });
+      t.match(await retain(database, periods), strictly({ batches: 1, jobs: 1 }));
       t.equal(await statusOf(`/v1/batches/${first}`), 404);
       t.equal(await statusOf(`/v1/jobs/${jobId}`), 404);
       const { body } = await get<{ items: object[] }>(`/v1/batches/${second}/items`);
-      t.match(body.items, [{ verdict: 'duplicate', job_id: jobId }, { verdict: 'accepted' }, { verdict: 'duplicate' }]);
+      t.match(
+        body.items,
+        strictly([{ verdict: 'duplicate', job_id: jobId }, { verdict: 'accepted' }, { verdict: 'duplicate' }]),
+      );
 
       await endJob(database, 'own', '40 days');
-      t.match(await retain(database, periods), { batches: 1, jobs: 1 });
-      t.match(await retain(database, periods), { batches: 0, jobs: 0, keys: 0 });
+      t.match(await retain(database, periods), strictly({ batches: 1, jobs: 1 }));
+      t.match(await retain(database, periods), strictly({ batches: 0, jobs: 0, keys: 0 }));
       t.same(
         await rows(),
         {
@@ -217,10 +227,10 @@ t.test('a job goes with the batch that brought it, and a batch waits for the job
     const first = await batch('shared');
     const second = await batch('shared');
     for (const id of [first, second]) await ageBatch(database, id, '90 days');
-    t.match(await retain(database, policy), { batches: 0, jobs: 0 });
+    t.match(await retain(database, policy), strictly({ batches: 0, jobs: 0 }));
     t.equal(await statusOf(`/v1/batches/${second}`), 200);
     await endJob(database, 'shared', '60 days');
-    t.match(await retain(database, policy), { batches: 2, jobs: 1 });
+    t.match(await retain(database, policy), strictly({ batches: 2, jobs: 1 }));
   });
   await t.test('a job that an earlier version kept for a duplicate goes with that', async (t) => {
     const { database, batch, rows } = await setup(t);
@@ -229,7 +239,7 @@ t.test('a job goes with the batch that brought it, and a batch waits for the job
     await ageBatch(database, await batch('shared'), '90 days');
     await database.query('update sluice.jobs set item_index = -1');
     await database.query('delete from sluice.batches where id = $1', [first]);
-    t.match(await retain(database, policy), { batches: 1, jobs: 1 });
+    t.match(await retain(database, policy), strictly({ batches: 1, jobs: 1 }));
     t.same(Object.values(await rows()), [0, 0, 0, 0, 0, 0, 0, 0]);
   });
 });
@@ -251,7 +261,11 @@ t.test('small steps', async (t) => {
       if (jobs > 0) break;
     }
     t.equal(await count('jobs'), 25);
-    t.match(await retain(database, policy, 10), { batches: 0, jobs: 25, maxJobs: 10 }, 'another one clears the rest');
+    t.match(
+      await retain(database, policy, 10),
+      strictly({ batches: 0, jobs: 25, maxJobs: 10 }),
+      'another one clears the rest',
+    );
     t.same(Object.values(await rows()), [0, 0, 0, 0, 0, 0, 0, 0]);
     t.equal(await count('retired_batches'), 0);
   });
@@ -262,8 +276,8 @@ t.test('small steps', async (t) => {
       const id = await batch(...keys.map((key) => `${unfinished}-${key}`));
       for (const key of keys) if (key !== unfinished) await endJob(database, `${unfinished}-${key}`, '60 days');
       await ageBatch(database, id, '90 days');
-      t.match(await retain(database, policy, 10), { batches: 0, jobs: 0, keys: 34 });
-      t.match(await retain(database, policy, 10), { batches: 0, jobs: 0, keys: 0 });
+      t.match(await retain(database, policy, 10), strictly({ batches: 0, jobs: 0, keys: 34 }));
+      t.match(await retain(database, policy, 10), strictly({ batches: 0, jobs: 0, keys: 0 }));
       t.equal(await statusOf(`/v1/batches/${id}`), 200);
     }
   });
@@ -280,11 +294,11 @@ t.test('small steps', async (t) => {
        insert into sluice.ready_jobs (job_id, lane_id, rank, seq, cost, eligible_at)
        select job_id, lane_id, rank, seq, cost, clock_timestamp() from gone returning job_id as id`,
     );
-    t.match(await retain(database, policy, 10), { jobs: 34 });
+    t.match(await retain(database, policy, 10), strictly({ jobs: 34 }));
     t.equal(await statusOf(`/v1/jobs/${revived!.id}`), 200);
     t.equal(await count('retired_batches'), 1, 'it is remembered');
     await endJob(database, 'k7', '30 days 1 minute');
-    t.match(await retain(database, policy), { jobs: 1 });
+    t.match(await retain(database, policy), strictly({ jobs: 1 }));
     t.same([await count('retired_batches'), await count('batch_items')], [0, 0]);
   });
 
@@ -295,7 +309,7 @@ t.test('small steps', async (t) => {
       for (const part of ['a', 'b', 'c']) await endJob(database, `${i}-${part}`, '60 days');
       await ageBatch(database, id, `90 days ${i} minutes`);
     }
-    t.match(await retain(database, policy, 10), { batches: 12, jobs: 36, maxJobs: 12 });
+    t.match(await retain(database, policy, 10), strictly({ batches: 12, jobs: 36, maxJobs: 12 }));
     t.equal(await count('jobs'), 0);
   });
 });
@@ -313,7 +327,7 @@ t.test('a job is listed by its key as long as it is there', async (t) => {
       const id = await batch('again');
       ids.unshift(await endJob(database, 'again', age));
       await ageBatch(database, id, '29 days');
-      t.match(await retain(database, policy), { keys: 1, jobs: 0 });
+      t.match(await retain(database, policy), strictly({ keys: 1, jobs: 0 }));
     }
     await batch('again', 'other');
     const jobs = await listed('again');
@@ -328,25 +342,25 @@ t.test('a job is listed by its key as long as it is there', async (t) => {
     const id = await batch('retried');
     const jobId = await endJob(database, 'retried', '8 days', 'failed');
     await ageBatch(database, id, '9 days');
-    t.match(await retain(database, policy), { keys: 1 });
+    t.match(await retain(database, policy), strictly({ keys: 1 }));
     const request = { tenant: 'default', jobIds: [jobId], from: ['failed'], freshKey: false, dismissed: true } as const;
     t.same(await retryJobs(database, request), [{ kind: 'retried' }]);
     t.same(await listed('retried'), [jobId]);
     await endJob(database, 'retried', '8 days');
-    t.match(await retain(database, policy), { keys: 1 });
+    t.match(await retain(database, policy), strictly({ keys: 1 }));
     t.same(await listed('retried'), [jobId]);
   });
 
   await t.test('and no longer', async (t) => {
     await database.query(`update sluice.done_jobs set ended_at = ended_at - interval '30 days'`);
     await database.query(`update sluice.batches set created_at = created_at - interval '40 days'`);
-    t.match(await retain(database, policy), { jobs: 4 });
+    t.match(await retain(database, policy), strictly({ jobs: 4 }));
     t.equal((await listed('again')).length, 1, 'the one that has not ended');
     t.equal(await count('former_keys'), 0);
     const kept = await batch('key-kept');
     await endJob(database, 'key-kept', '8 days');
     await ageBatch(database, kept, '9 days');
-    t.match(await retain(database, rowsFirst), { keys: 0, jobs: 1 }, 'where keys live longer');
+    t.match(await retain(database, rowsFirst), strictly({ keys: 0, jobs: 1 }), 'where keys live longer');
     t.same(await listed('key-kept'), []);
     t.equal(await count('idempotency_keys'), 3);
   });
@@ -364,13 +378,17 @@ t.test('nobody waits', async (t) => {
       `select 1 from sluice.done_jobs d join sluice.jobs j on j.id = d.job_id where j.idempotency_key = 'held' for update of d`,
     );
     await client.query('select 1 from sluice.batches where id = $1 for update', [ids[2]]);
-    t.match(await retain(database, policy), { batches: 2, jobs: 2 }, 'what somebody holds is passed over');
+    t.match(await retain(database, policy), strictly({ batches: 2, jobs: 2 }), 'what somebody holds is passed over');
   });
   t.same([await count('batches'), await count('jobs')], [1, 2]);
 
   await inTransaction(rival, async (client) => {
     await client.query(`select ${fn}.delete_items($1, 0, 10, now(), now())`, [ids]);
-    t.match(await submit([{ idempotency_key: 'new' }]), [{ verdict: 'accepted' }], 'others submit in mid-step');
+    t.match(
+      await submit([{ idempotency_key: 'new' }]),
+      strictly([{ verdict: 'accepted' }]),
+      'others submit in mid-step',
+    );
     const modes = await client.query<{ mode: string }>(
       `select distinct mode from pg_locks where pid = pg_backend_pid() and locktype = 'relation' order by mode`,
     );
@@ -380,6 +398,6 @@ t.test('nobody waits', async (t) => {
       'its locks are those of rows',
     );
   });
-  t.match(await retain(database, policy), { batches: 1 });
+  t.match(await retain(database, policy), strictly({ batches: 1 }));
   t.equal(await count('jobs'), 1);
 });

@@ -13,6 +13,7 @@ import {
 import { readVerdicts } from '../../../src/features/submit/store/read-replay.ts';
 import { type Intake, submissionOf, useIntake } from '../../support/intake.ts';
 import { retain } from '../../support/old-rows.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const tenant = 'default';
 const requestKey = { key: 'K', fingerprint: 'ab'.repeat(32) };
@@ -52,7 +53,7 @@ t.test('of streams that begin under one key at the same time one has it', async 
     holder: randomUUID(),
     holdSeconds: hour,
   });
-  t.match(reused, { kind: 'reused', batchId: begun[0]!.batchId });
+  t.match(reused, strictly({ kind: 'reused', batchId: begun[0]!.batchId }));
 });
 
 t.test('a hold dies with its holder: another takes over, and the first one can add nothing more', async (t) => {
@@ -60,39 +61,45 @@ t.test('a hold dies with its holder: another takes over, and the first one can a
   const { database } = intake;
   const [first, second] = [randomUUID(), randomUUID()];
   const { batchId } = await begin(intake, first);
-  t.match(await append(intake, batchId, first, 0, ['a', 'b']), {
-    kind: 'appended',
-    items: [{ index: 0 }, { index: 1 }],
-  });
-  t.match(await begin(intake, second), { kind: 'busy', leftSeconds: Number });
+  t.match(
+    await append(intake, batchId, first, 0, ['a', 'b']),
+    strictly({
+      kind: 'appended',
+      items: [{ index: 0 }, { index: 1 }],
+    }),
+  );
+  t.match(await begin(intake, second), strictly({ kind: 'busy', leftSeconds: Number }));
   await database.query(`update sluice.batch_streams set held_until = clock_timestamp() - interval '1 second'`);
   t.ok(await renewStream(database, { batchId, holder: first, holdSeconds: 0 }), 'late, but nobody else has it');
-  t.match(await begin(intake, second), { kind: 'held', batchId, stored: 2 });
+  t.match(await begin(intake, second), strictly({ kind: 'held', batchId, stored: 2 }));
   t.same(await append(intake, batchId, first, 2, ['c']), { kind: 'not_held' });
   t.notOk(await renewStream(database, { batchId, holder: first, holdSeconds: hour }));
   t.notOk(await endStream(database, batchId, first));
   await releaseStream(database, batchId, first);
-  t.match(await begin(intake, randomUUID()), { kind: 'busy' }, 'not the first one’s to let go');
+  t.match(await begin(intake, randomUUID()), strictly({ kind: 'busy' }), 'not the first one’s to let go');
   t.equal(await intake.count('jobs'), 2);
-  t.match(await append(intake, batchId, second, 2, ['c']), { kind: 'appended', items: [{ index: 2 }] });
+  t.match(await append(intake, batchId, second, 2, ['c']), strictly({ kind: 'appended', items: [{ index: 2 }] }));
   t.ok(await endStream(database, batchId, second));
-  t.match(await begin(intake, randomUUID()), { kind: 'ended', stored: 3 });
+  t.match(await begin(intake, randomUUID()), strictly({ kind: 'ended', stored: 3 }));
 });
 
 t.test('a chunk goes right after what is stored, once', async (t) => {
   const intake = await useIntake(t);
   const holder = randomUUID();
   const { batchId } = await begin(intake, holder);
-  t.match(await append(intake, batchId, holder, 0, ['a']), { kind: 'appended' });
+  t.match(await append(intake, batchId, holder, 0, ['a']), strictly({ kind: 'appended' }));
   t.same(await append(intake, batchId, holder, 0, ['x']), { kind: 'not_held' }, 'it was stored meanwhile');
   t.same(await append(intake, batchId, holder, 2, ['x']), { kind: 'not_held' }, 'one is missing');
-  t.match(await append(intake, batchId, holder, 1, ['a', 'b', 'b']), {
-    items: [
-      { index: 1, verdict: 'duplicate', jobState: 'ready' },
-      { index: 2, verdict: 'accepted' },
-      { index: 3, verdict: 'duplicate' },
-    ],
-  });
+  t.match(
+    await append(intake, batchId, holder, 1, ['a', 'b', 'b']),
+    strictly({
+      items: [
+        { index: 1, verdict: 'duplicate', jobState: 'ready' },
+        { index: 2, verdict: 'accepted' },
+        { index: 3, verdict: 'duplicate' },
+      ],
+    }),
+  );
   const stored = await readVerdicts(intake.database, batchId, { from: 1, max: 2 });
   t.same(
     stored.map(({ index, verdict, line }) => [index, verdict, Buffer.from(line!, 'hex').toString()[0]]),
@@ -121,7 +128,10 @@ t.test('an item of a chunk for an upstream that is gone is rejected', async (t) 
   const holder = randomUUID();
   const { batchId } = await begin(intake, holder);
   await intake.database.query(`delete from sluice.upstreams`);
-  t.match(await append(intake, batchId, holder, 0, ['a']), { kind: 'appended', items: [{ verdict: 'rejected' }] });
+  t.match(
+    await append(intake, batchId, holder, 0, ['a']),
+    strictly({ kind: 'appended', items: [{ verdict: 'rejected' }] }),
+  );
   t.equal(await intake.count('idempotency_keys'), 0);
 });
 

@@ -5,6 +5,7 @@ import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 import type { BatchAnswer } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { codesOf, defaults, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const verdicts = (items: ReadonlyArray<{ verdict: string }>) => items.map(({ verdict }) => verdict);
 
@@ -25,14 +26,17 @@ t.test('each item gets its verdict in order; sent again, all that was accepted i
   const { status, headers, body } = await post(batch);
   t.equal(status, 202);
   t.equal(headers.location, `/v1/batches/${body.batch_id}`);
-  t.match(body, {
-    batch_id: /^[0-9a-f-]{36}$/,
-    status: 'processing',
-    created_at: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/,
-    correlation_id: 'import-7',
-    replayed: false,
-    counts: { total: 6, accepted: 3, duplicate: 1, conflict: 1, rejected: 1 },
-  });
+  t.match(
+    body,
+    strictly({
+      batch_id: /^[0-9a-f-]{36}$/,
+      status: 'processing',
+      created_at: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/,
+      correlation_id: 'import-7',
+      replayed: false,
+      counts: { total: 6, accepted: 3, duplicate: 1, conflict: 1, rejected: 1 },
+    }),
+  );
   t.same(verdicts(body.items), ['accepted', 'accepted', 'duplicate', 'conflict', 'accepted', 'rejected']);
   t.same(
     body.items.map(({ index }) => index),
@@ -47,8 +51,14 @@ t.test('each item gets its verdict in order; sent again, all that was accepted i
     job_state: 'ready',
   });
   t.equal(body.items[2]!.job_id, body.items[0]!.job_id);
-  t.match(body.items[3], { job_id: body.items[0]!.job_id, errors: [{ code: 'idempotency_key_reused' }] });
-  t.match(body.items[5], { idempotency_key: null, errors: [{ pointer: '/items/5/method', code: 'invalid' }] });
+  t.match(body.items[3], strictly({ job_id: body.items[0]!.job_id, errors: [{ code: 'idempotency_key_reused' }] }));
+  t.match(
+    body.items[5],
+    strictly({
+      idempotency_key: null,
+      errors: [{ pointer: '/items/5/method', code: 'invalid' }, { pointer: '/items/5/idempotency_key' }],
+    }),
+  );
 
   const again = await post(batch);
   t.same(verdicts(again.body.items), ['duplicate', 'duplicate', 'duplicate', 'conflict', 'duplicate', 'rejected']);
@@ -81,14 +91,14 @@ t.test('a key with another request is a conflict whatever its job does, and the 
     { body: 2 },
   ]) {
     const [item] = await submit([{ idempotency_key: 'K', path: '/a', body: 1, ...change }]);
-    t.match(item, { verdict: 'conflict', job_id: first!.job_id }, JSON.stringify(change));
+    t.match(item, strictly({ verdict: 'conflict', job_id: first!.job_id }), JSON.stringify(change));
     t.same(codesOf(item), ['idempotency_key_reused']);
     t.notOk('job_state' in item!);
   }
   const [same] = await submit([{ idempotency_key: 'K', path: '/a', body: 1, priority: 3, cost: 2, headers: {} }]);
   t.match(
     same,
-    { verdict: 'duplicate', job_state: 'running', job_id: first!.job_id },
+    strictly({ verdict: 'duplicate', job_state: 'running', job_id: first!.job_id }),
     'how it is run is not the request',
   );
 });
@@ -134,7 +144,7 @@ t.test('an illegal key is refused by name and sinks no other (triggerdotdev/trig
   const legal = ['x'.repeat(255), '😀'.repeat(128), '😀'.repeat(255), 'é', 'e\u0301', 'a/../b'];
   const items = await submit([...illegal, ...legal].map((key) => ({ idempotency_key: key })));
   for (const [index, key] of illegal.entries()) {
-    t.match(items[index], { verdict: 'rejected', idempotency_key: null }, JSON.stringify(key).slice(0, 30));
+    t.match(items[index], strictly({ verdict: 'rejected', idempotency_key: null }), JSON.stringify(key).slice(0, 30));
     t.same(codesOf(items[index]), ['invalid_key']);
     t.equal(items[index]!.errors![0]!.pointer, `/items/${index}/idempotency_key`);
   }
@@ -157,9 +167,12 @@ t.test('without a key an item is rejected, or gets its fingerprint for one', asy
   });
   const form = '{"body":{"amount":5},"method":"POST","path":"/charges","upstream":"api"}';
   const key = `sluice-${createHash('sha256').update(form).digest('hex')}`;
-  t.match(first, { verdict: 'accepted', idempotency_key: key, key_source: 'derived' });
-  t.match(second, { verdict: 'duplicate', idempotency_key: key, key_source: 'derived', job_id: first!.job_id });
-  t.match(given, { verdict: 'accepted', idempotency_key: 'mine', key_source: 'given' });
+  t.match(first, strictly({ verdict: 'accepted', idempotency_key: key, key_source: 'derived' }));
+  t.match(
+    second,
+    strictly({ verdict: 'duplicate', idempotency_key: key, key_source: 'derived', job_id: first!.job_id }),
+  );
+  t.match(given, strictly({ verdict: 'accepted', idempotency_key: 'mine', key_source: 'given' }));
 });
 
 t.test('defaults fill what an item leaves out, field by field; null stands for none', async (t) => {
@@ -203,36 +216,42 @@ t.test('defaults fill what an item leaves out, field by field; null stands for n
   });
   const jobs = [];
   for (const { job_id } of body.items) jobs.push((await get<Record<string, unknown>>(`/v1/jobs/${job_id}`)).body);
-  t.match(jobs[0], {
-    queue: 'sms',
-    upstream: 'other',
-    method: 'PUT',
-    path: '/d',
-    headers: { 'x-a': '***' },
-    body: { d: 1 },
-    partition_key: 'p',
-    priority: 2,
-    cost: 3,
-    max_attempts: 4,
-    payload_version: 'v1',
-    run_at: '2098-12-31T23:00:00.000Z',
-    state: 'scheduled',
-  });
-  t.match(jobs[1], {
-    queue: 'mail',
-    upstream: 'api',
-    method: 'DELETE',
-    path: '/i',
-    headers: { 'x-b': '***' },
-    body_text: 'text',
-    partition_key: null,
-    priority: 0,
-    cost: 1,
-    max_attempts: 5,
-    payload_version: null,
-    run_at: null,
-    state: 'ready',
-  });
+  t.match(
+    jobs[0],
+    strictly({
+      queue: 'sms',
+      upstream: 'other',
+      method: 'PUT',
+      path: '/d',
+      headers: { 'x-a': '***' },
+      body: { d: 1 },
+      partition_key: 'p',
+      priority: 2,
+      cost: 3,
+      max_attempts: 4,
+      payload_version: 'v1',
+      run_at: '2098-12-31T23:00:00.000Z',
+      state: 'scheduled',
+    }),
+  );
+  t.match(
+    jobs[1],
+    strictly({
+      queue: 'mail',
+      upstream: 'api',
+      method: 'DELETE',
+      path: '/i',
+      headers: { 'x-b': '***' },
+      body_text: 'text',
+      partition_key: null,
+      priority: 0,
+      cost: 1,
+      max_attempts: 5,
+      payload_version: null,
+      run_at: null,
+      state: 'ready',
+    }),
+  );
   t.notOk('body' in jobs[1]!, 'a body of the item replaces that of the defaults in either form');
 });
 
@@ -311,7 +330,7 @@ t.test('upstream and path must come from somewhere', async (t) => {
   const { post } = await useIntake(t);
   const { status, body } = await post({ items: [{ idempotency_key: 'k' }] });
   t.equal(status, 202);
-  t.match(body, { status: 'completed', counts: { rejected: 1 } });
+  t.match(body, strictly({ status: 'completed', counts: { rejected: 1 } }));
   t.same(codesOf(body.items[0]), ['required', 'required']);
 });
 
@@ -335,7 +354,7 @@ t.test('costs by limit are checked, estimated and shown, and are no part of the 
   t.same(await costsOf(named), { tokens: 7, other: 2 });
   t.same(await costsOf(estimated), { tokens: 525 }, '100 bytes and 500');
   const [long] = await submit([{ idempotency_key: 'f', body_text: `{"list":[${'{},'.repeat(100_000)}1],"max":1700}` }]);
-  t.match(long!.errors, [{ message: /estimated cost of 1700 / }], 'a long body has the same estimate');
+  t.match(long!.errors, strictly([{ message: /estimated cost of 1700 / }]), 'a long body has the same estimate');
   const issues = [dear, tooLong, wrong].map((item) => item!.errors!.map(({ pointer, code }) => [pointer, code]));
   t.same(issues, [
     [['/items/2/costs/tokens', 'cost_exceeds_limit']],
@@ -350,7 +369,7 @@ t.test('costs by limit are checked, estimated and shown, and are no part of the 
       { idempotency_key: 'f', costs: { local: 5 } },
       { idempotency_key: 'g', cost: 5 },
     ]),
-    [{ verdict: 'rejected', errors: [{ pointer: '/items/0/costs/local' }] }, { verdict: 'accepted' }],
+    strictly([{ verdict: 'rejected', errors: [{ pointer: '/items/0/costs/local' }] }, { verdict: 'accepted' }]),
   );
 });
 
@@ -360,7 +379,7 @@ t.test('what is known stays a duplicate when definitions would refuse it now', a
   const [first] = await submit([item]);
   await putLimit('small', { limit: 5, per: 60, upstreams: ['api'] });
   const [again, other, fresh] = await submit([item, { ...item, body: 1 }, { ...item, idempotency_key: 'l' }]);
-  t.match(again, { verdict: 'duplicate', job_id: first!.job_id });
+  t.match(again, strictly({ verdict: 'duplicate', job_id: first!.job_id }));
   t.same([codesOf(other), codesOf(fresh)], [['cost_exceeds_limit'], ['cost_exceeds_limit']]);
   const [later] = await submit([{ ...item, idempotency_key: 'l', cost: 5 }]);
   t.equal(later!.verdict, 'accepted', 'what was rejected took no key');
@@ -388,7 +407,11 @@ t.test('a bad envelope is refused as a whole', async (t) => {
   for (const [body, status, code, pointer] of refused) {
     const answer = await intake.post<Problem>(body);
     const label = Buffer.isBuffer(body) ? 'not UTF-8' : JSON.stringify(body);
-    t.match(answer, { status, headers: { 'content-type': 'application/problem+json' }, body: { status, code } }, label);
+    t.match(
+      answer,
+      strictly({ status, headers: { 'content-type': 'application/problem+json' }, body: { status, code } }),
+      label,
+    );
     if (pointer !== undefined) t.equal(answer.body.errors[0]?.pointer, pointer, label);
   }
   t.equal(await intake.count('batches'), 0);
@@ -408,7 +431,7 @@ t.test('__proto__ is refused where names are read, and is data in a body (fastif
     '{"defaults":{"__proto__":{}},"items":[{"idempotency_key":"k"}]}',
   ]) {
     const answer = await intake.post<Problem>(body);
-    t.match(answer, { status: 400, body: { code: 'invalid_request' } }, body);
+    t.match(answer, strictly({ status: 400, body: { code: 'invalid_request' } }), body);
     t.match(answer.body.errors[0]?.pointer, /__proto__$/);
   }
   t.notOk('isAdmin' in {});
@@ -428,10 +451,13 @@ t.test('__proto__ is refused where names are read, and is data in a body (fastif
     [body, '{"constructor":"text"}', '{"constructor":null}'],
   );
   t.notOk('isAdmin' in {});
-  t.match((await intake.post(text('{"idempotency_key":"d","constructor":null}'))).body.items[0], {
-    verdict: 'rejected',
-    errors: [{ pointer: '/items/0/constructor', code: 'unknown_field' }],
-  });
+  t.match(
+    (await intake.post(text('{"idempotency_key":"d","constructor":null}'))).body.items[0],
+    strictly({
+      verdict: 'rejected',
+      errors: [{ pointer: '/items/0/constructor', code: 'unknown_field' }],
+    }),
+  );
 });
 
 t.test('what is crowded with mistakes is refused without telling each', async (t) => {
@@ -447,11 +473,11 @@ t.test('what is crowded with mistakes is refused without telling each', async (t
     items.map((item) => item.errors?.length),
     [1, 1, 20, undefined],
   );
-  t.match(items[0]!.errors![0], { pointer: '/items/0', message: /100001 members/ });
-  t.match(items[1]!.errors![0], { pointer: '/items/1/headers' });
+  t.match(items[0]!.errors![0], strictly({ pointer: '/items/0', message: /100001 members/ }));
+  t.match(items[1]!.errors![0], strictly({ pointer: '/items/1/headers' }));
   for (const envelope of [many(1000), { defaults: many(1000) }, { defaults: { headers: many(1000) } }]) {
     const refused = await post<Problem>({ ...envelope, items: [{ idempotency_key: 'k' }] });
-    t.match(refused, { status: 400, body: { code: 'invalid_request' } });
+    t.match(refused, strictly({ status: 400, body: { code: 'invalid_request' } }));
     t.equal(refused.body.errors.length, 1);
   }
 });
@@ -465,7 +491,7 @@ t.test('with PostgreSQL away it says so, and when to come back; with one connect
   ] as const) {
     const payload = { defaults, items: [{ idempotency_key: 'k' }] };
     const answer = await app.inject({ method, url, ...(method === 'POST' ? { payload } : {}) });
-    t.match(answer.json(), { status: 503, code: 'database_unavailable' }, url);
+    t.match(answer.json(), strictly({ status: 503, code: 'database_unavailable' }), url);
     t.match(answer.headers['retry-after'], /^\d+$/);
   }
   const { post, get } = await useIntake(t, { max: 1 });
@@ -513,12 +539,16 @@ t.test('the request key gives the first answer again, whatever has happened sinc
   t.equal(await count('batches'), 1);
 
   const other = await post<Problem>({ ...batch, items: [{ idempotency_key: 'z' }] }, { 'idempotency-key': 'req-1' });
-  t.match(other, { status: 422, body: { code: 'idempotency_key_reused' } });
+  t.match(other, strictly({ status: 422, body: { code: 'idempotency_key_reused' } }));
   t.equal(await count('batches'), 1);
   t.equal((await post(batch, { 'idempotency-key': 'req-2' })).body.replayed, false, 'another key is another batch');
   for (const key of ['', ' ', '""', 'x'.repeat(256), '"\\u0000"'.repeat(60)]) {
     const refused = await post<Problem>(batch, { 'idempotency-key': key });
-    t.match(refused, { status: 400, body: { errors: [{ pointer: '/headers/idempotency-key' }] } }, key.slice(0, 10));
+    t.match(
+      refused,
+      strictly({ status: 400, body: { errors: [{ pointer: '/headers/idempotency-key' }] } }),
+      key.slice(0, 10),
+    );
   }
 });
 

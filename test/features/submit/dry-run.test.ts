@@ -6,6 +6,7 @@ import { settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { newWorker, settleRow } from '../../support/claims.ts';
 import type { BatchAnswer } from '../../support/client.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { stopClock } from '../../support/stopped-clock.ts';
 
 interface DryRun extends BatchAnswer {
@@ -94,14 +95,14 @@ t.test('gives the verdicts that a submission gets, and stores nothing', async (t
   t.equal(batch_id, null);
   t.match(created_at, /Z$/);
   t.equal(eta, null, 'what is due in 2099 under no limit: nobody knows');
-  t.match(real.body, others, 'status, counts, correlation');
+  t.match(real.body, strictly(others), 'status, counts, correlation');
   const made = new Set(real.body.items.filter(({ verdict }) => verdict === 'accepted').map(({ job_id }) => job_id));
   t.same(
     items,
     real.body.items.map((item) => (made.has(item.job_id ?? null) ? { ...item, job_id: null } : item)),
     'the same verdicts, but that jobs which the batch would make have no id',
   );
-  t.match(items[5], { verdict: 'duplicate', job_state: 'failed', needs_retry: true });
+  t.match(items[5], strictly({ verdict: 'duplicate', job_state: 'failed', needs_retry: true }));
 
   const again = await dryRun(body, { 'idempotency-key': 'request-1' });
   t.equal(again.body.replayed, false, 'a dry run of what was submitted is no replay');
@@ -113,15 +114,21 @@ t.test('refuses what a submission would be refused', async (t) => {
   const submission = { defaults, items: [{ idempotency_key: 'a' }] };
   await post(submission, { 'idempotency-key': 'taken' });
   const other = await dryRun<Problem>({ defaults, items: [{ idempotency_key: 'b' }] }, { 'idempotency-key': 'taken' });
-  t.match(other, { status: 422, body: { code: 'idempotency_key_reused' } });
-  t.match(await dryRun<Problem>({ defaults, items: [] }), { status: 422, body: { code: 'empty_batch' } });
-  t.match(await dryRun<Problem>('{'), { status: 400, body: { code: 'malformed_json' } });
-  t.match(await dryRun<Problem>(submission, {}, '?dry_run=1'), {
-    status: 400,
-    body: { code: 'invalid_request', errors: [{ pointer: '/query/dry_run' }] },
-  });
+  t.match(other, strictly({ status: 422, body: { code: 'idempotency_key_reused' } }));
+  t.match(await dryRun<Problem>({ defaults, items: [] }), strictly({ status: 422, body: { code: 'empty_batch' } }));
+  t.match(await dryRun<Problem>('{'), strictly({ status: 400, body: { code: 'malformed_json' } }));
+  t.match(
+    await dryRun<Problem>(submission, {}, '?dry_run=1'),
+    strictly({
+      status: 400,
+      body: { code: 'invalid_request', errors: [{ pointer: '/query/dry_run' }] },
+    }),
+  );
   const stream = await dryRun<Problem>('{"idempotency_key":"s"}\n', { 'content-type': 'application/x-ndjson' });
-  t.match(stream, { status: 400, body: { code: 'invalid_request', errors: [{ pointer: '/query/dry_run' }] } });
+  t.match(
+    stream,
+    strictly({ status: 400, body: { code: 'invalid_request', errors: [{ pointer: '/query/dry_run' }] } }),
+  );
   t.equal((await dryRun(submission, {}, '?dry_run=false')).status, 202, 'false: it is a submission');
 });
 

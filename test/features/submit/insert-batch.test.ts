@@ -12,6 +12,7 @@ import { readVerdicts } from '../../../src/features/submit/store/read-replay.ts'
 import { newWorker } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { type Intake, submissionOf, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const tables = ['batches', 'batch_items', 'jobs', 'ready_jobs', 'parked_jobs', 'idempotency_keys'];
 
@@ -210,9 +211,9 @@ t.test('the same key in two tenants is two jobs (brandur/sorg#193)', async (t) =
   const intake = await useIntake(t);
   const [a] = await verdictsOf(intake.database, [{ idempotency_key: '1', body: 'a' }], 'a');
   const [b] = await verdictsOf(intake.database, [{ idempotency_key: '1', body: 'b' }], 'b');
-  t.match([a, b], [{ verdict: 'accepted' }, { verdict: 'accepted' }]);
+  t.match([a, b], strictly([{ verdict: 'accepted' }, { verdict: 'accepted' }]));
   const [again] = await verdictsOf(intake.database, [{ idempotency_key: '1', body: 'a' }], 'a');
-  t.match(again, { verdict: 'duplicate', jobId: a!.jobId });
+  t.match(again, strictly({ verdict: 'duplicate', jobId: a!.jobId }));
   t.equal(await intake.count('lanes'), 2, 'and two lanes');
 });
 
@@ -248,10 +249,13 @@ t.test('items are checked against the definitions at the time of the store', asy
   const batch = submissionOf(items);
   await intake.database.query(`delete from sluice.upstreams where name = 'gone'`);
   const inserted = await insertBatch(intake.database, { tenant: 'default', requestKey: null, ...batch });
-  t.match(inserted!.items, [
-    { verdict: 'rejected', issues: [{ pointer: '/items/0/upstream', code: 'unknown_upstream' }] },
-    { verdict: 'accepted' },
-  ]);
+  t.match(
+    inserted!.items,
+    strictly([
+      { verdict: 'rejected', issues: [{ pointer: '/items/0/upstream', code: 'unknown_upstream' }] },
+      { verdict: 'accepted' },
+    ]),
+  );
   t.equal(await intake.count('idempotency_keys'), 1);
 });
 

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import { createTestApp, type TestApp } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import type { Answer, Problem } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { type TenantClient, tenantClient } from '../../support/tenants.ts';
 
 const limitHeaders = [
@@ -73,11 +74,14 @@ t.test(
     clock.pass(20_500);
     t.equal((await submit(client)).status, 422);
     const refused = await submit(client);
-    t.match(refused, {
-      status: 429,
-      headers: { 'content-type': 'application/problem+json' },
-      body: { status: 429, code: 'too_many_requests', detail: /more than 2 submissions a minute with this key/ },
-    });
+    t.match(
+      refused,
+      strictly({
+        status: 429,
+        headers: { 'content-type': 'application/problem+json' },
+        body: { status: 429, code: 'too_many_requests', detail: /more than 2 submissions a minute with this key/ },
+      }),
+    );
     t.same(headersOf(refused), {
       'ratelimit-policy': '"intake";q=2;w=60',
       ratelimit: '"intake";r=0;t=40',
@@ -87,12 +91,12 @@ t.test(
       'retry-after': '40',
     });
     clock.pass(39_499);
-    t.match(await submit(client), { status: 429, headers: { 'retry-after': '1' } }, 'a moment before');
+    t.match(await submit(client), strictly({ status: 429, headers: { 'retry-after': '1' } }), 'a moment before');
     clock.pass(1);
     t.equal((await submit(client)).status, 422, 'a minute after its first');
     t.match(
       app.logLines().filter(({ code }) => code === 'too_many_requests'),
-      [{ status: 429, tenant: 'acme' }, {}],
+      strictly([{ status: 429, tenant: 'acme' }, {}]),
     );
   },
 );
@@ -112,7 +116,7 @@ t.test('keys are counted apart, addresses where there is none, and nothing but s
   t.equal(await submitFrom(app, '2001:db8:0:1::1'), 422);
   for (let i = 0; i < 5; i += 1) {
     for (const url of ['/livez', '/readyz', '/openapi.json']) t.equal((await app.app.inject({ url })).statusCode, 200);
-    t.match(await one.send('GET', '/v1/jobs'), { status: 200, headers: { ratelimit: undefined } });
+    t.match(await one.send('GET', '/v1/jobs'), strictly({ status: 200, headers: { ratelimit: undefined } }));
   }
 });
 
@@ -127,7 +131,7 @@ t.test('who is refused for his key is not counted, and a stream is counted once'
       headers: { 'content-type': 'application/x-ndjson' },
     });
   const taken = await stream();
-  t.match(taken, { status: 202, headers: { 'ratelimit-remaining': '0', location: /batches/ } });
+  t.match(taken, strictly({ status: 202, headers: { 'ratelimit-remaining': '0', location: /batches/ } }));
   t.equal(String(taken.body).split('\n').length, 4, 'two verdicts and a summary');
-  t.match(await stream(), { status: 429, headers: { 'content-type': 'application/problem+json' } });
+  t.match(await stream(), strictly({ status: 429, headers: { 'content-type': 'application/problem+json' } }));
 });

@@ -3,6 +3,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { defaults, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const limitBytes = 16 * 1_048_576;
 
@@ -61,7 +62,7 @@ t.test('16 MiB are taken, a byte more is a 413 that names the limit (rybbit-io/r
   const url = await listen(intake);
   const largest = batchOf(limitBytes);
   t.equal(Buffer.byteLength(largest), limitBytes);
-  t.match(await send(url, [largest], limitBytes), { status: 202, body: { counts: { accepted: 1 } } });
+  t.match(await send(url, [largest], limitBytes), strictly({ status: 202, body: { counts: { accepted: 1 } } }));
 
   const tooLarge = batchOf(limitBytes + 1);
   const refused = {
@@ -69,8 +70,8 @@ t.test('16 MiB are taken, a byte more is a 413 that names the limit (rybbit-io/r
     type: 'application/problem+json',
     body: { code: 'payload_too_large', detail: /16777216 bytes \(16 MiB\)/ },
   };
-  t.match(await send(url, [tooLarge], limitBytes + 1), refused, 'with a length');
-  t.match(await send(url, [tooLarge]), refused, 'in chunks');
+  t.match(await send(url, [tooLarge], limitBytes + 1), strictly(refused), 'with a length');
+  t.match(await send(url, [tooLarge]), strictly(refused), 'in chunks');
   t.equal(await intake.count('batches'), 1);
 });
 
@@ -83,9 +84,12 @@ t.test(
     function* chunks() {
       for (let i = 0; i < 48; i++) yield chunk;
     }
-    t.match(await send(url, chunks()), { status: 413, body: { code: 'payload_too_large' } });
-    t.match(await send(url, chunks(), 48 * chunk.length), { status: 413, body: { code: 'payload_too_large' } });
-    t.match(await send(url, [batchOf(1000)]), { status: 202 });
+    t.match(await send(url, chunks()), strictly({ status: 413, body: { code: 'payload_too_large' } }));
+    t.match(
+      await send(url, chunks(), 48 * chunk.length),
+      strictly({ status: 413, body: { code: 'payload_too_large' } }),
+    );
+    t.match(await send(url, [batchOf(1000)]), strictly({ status: 202 }));
   },
 );
 
@@ -93,12 +97,15 @@ t.test('10,000 items are taken, one more is a 413 that names the limit', async (
   const intake = await useIntake(t);
   const items = Array.from({ length: 10_001 }, (_, i) => ({ idempotency_key: `k${i}` }));
   const largest = await intake.post({ defaults, items: items.slice(0, 10_000) });
-  t.match([largest.status, largest.body.counts], [202, { total: 10_000, accepted: 10_000 }]);
+  t.match([largest.status, largest.body.counts], strictly([202, { total: 10_000, accepted: 10_000 }]));
   t.equal(largest.body.items.length, 10_000);
   t.ok(largest.body.items.every((item, index) => item.index === index && item.idempotency_key === `k${index}`));
 
   const refused = await intake.post<Problem>({ defaults, items });
-  t.match(refused, { status: 413, body: { code: 'too_many_items', detail: /10001 items, the limit is 10000/ } });
+  t.match(
+    refused,
+    strictly({ status: 413, body: { code: 'too_many_items', detail: /10001 items, the limit is 10000/ } }),
+  );
   t.equal(await intake.count('batches'), 1);
 });
 
@@ -116,9 +123,13 @@ t.test('deep nesting is refused, wherever it is, and the service goes on (honojs
     // The body is in an item, in the items, in the batch.
     inBody(deep(510)),
   ]) {
-    t.match(await post(body), { status: 400, body: { code: 'malformed_json', detail: /512/ } }, body.slice(0, 20));
+    t.match(
+      await post(body),
+      strictly({ status: 400, body: { code: 'malformed_json', detail: /512/ } }),
+      body.slice(0, 20),
+    );
   }
-  t.match(await post(inBody(deep(509))), { status: 202, body: { counts: { accepted: 1 } } });
+  t.match(await post(inBody(deep(509))), strictly({ status: 202, body: { counts: { accepted: 1 } } }));
 });
 
 t.test('a batch with every field of 10,000 items is far beyond what bind parameters could carry', async (t) => {
@@ -164,7 +175,7 @@ t.test('defaults that would grow beyond 32 MiB with their copies are a 413', asy
   const post = (items: number) =>
     intake.post<Problem>({ defaults: { ...defaults, body: 'x'.repeat(1_048_000) }, items: Array(items).fill({}) });
   t.equal((await post(32)).status, 202);
-  t.match(await post(33), { status: 413, body: { detail: /the limit is 33554432/ } });
+  t.match(await post(33), strictly({ status: 413, body: { detail: /the limit is 33554432/ } }));
 });
 
 t.test('a body that is no batch may have 10,000 arrays, objects and members', async (t) => {
@@ -172,7 +183,7 @@ t.test('a body that is no batch may have 10,000 arrays, objects and members', as
   const put = (objects: number) =>
     app.inject({ method: 'PUT', url: '/admin/queues/q', payload: Array.from({ length: objects }, () => ({})) });
   t.not((await put(9_999)).statusCode, 413);
-  t.match((await put(10_000)).json(), { status: 413, detail: /10000 arrays/ });
+  t.match((await put(10_000)).json(), strictly({ status: 413, detail: /10000 arrays/ }));
   const payload = { keys: Array(20_002).fill(0) };
   t.equal((await app.inject({ method: 'POST', url: '/v1/receipts/lookup', payload })).statusCode, 413);
 });

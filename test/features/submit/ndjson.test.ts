@@ -5,6 +5,7 @@ import type { FaultPoints } from '../../../src/system/fault-points.ts';
 import type { BatchStatus, VerdictItem } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { codesOf, defaults, type Intake, type Problem, useIntake } from '../../support/intake.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { linesOf, listen, type StreamAnswer, sendStream } from '../../support/stream-client.ts';
 
 const verdictsOf = ({ verdicts }: StreamAnswer) => verdicts.map(({ verdict }) => verdict);
@@ -70,13 +71,16 @@ t.test('every line gets its verdict in order, whatever is wrong with it, and the
   );
   t.equal(answer.verdicts[6]?.errors?.[0]?.pointer, '/items/6/method');
   t.equal(answer.verdicts[11]?.errors?.[0]?.pointer, '/items/11', 'without a name that is longer than any of ours');
-  t.match(answer.summary, {
-    batch_id: id,
-    status: 'processing',
-    correlation_id: 'c',
-    counts: { total: 13, accepted: 3, duplicate: 1, conflict: 1, rejected: 8 },
-    jobs: { ready: 3 },
-  });
+  t.match(
+    answer.summary,
+    strictly({
+      batch_id: id,
+      status: 'processing',
+      correlation_id: 'c',
+      counts: { total: 13, accepted: 3, duplicate: 1, conflict: 1, rejected: 8 },
+      jobs: { ready: 3 },
+    }),
+  );
   t.same(answer.summary, await statusOf(intake, id), 'what GET gives');
   const items = await itemsOf(intake, id);
   t.same(
@@ -84,7 +88,7 @@ t.test('every line gets its verdict in order, whatever is wrong with it, and the
     answer.verdicts.map(({ index, verdict, job_id = null, errors = [] }) => ({ index, verdict, job_id, errors })),
   );
   const { body: job } = await intake.get(`/v1/jobs/${answer.verdicts[12]?.job_id}`);
-  t.match(job, { path: '/other', cost: 2, priority: 3, correlation_id: 'c', upstream: 'api' });
+  t.match(job, strictly({ path: '/other', cost: 2, priority: 3, correlation_id: 'c', upstream: 'api' }));
 });
 
 t.test('the head comes at once, and verdicts while the request is under way', async (t) => {
@@ -93,15 +97,18 @@ t.test('the head comes at once, and verdicts while the request is under way', as
   const { statusCode, headers } = await client.head;
   t.equal(statusCode, 202, 'before any line is sent');
   const id = String(headers['sluice-batch-id']);
-  t.match(await statusOf(intake, id), { status: 'incomplete', completed_at: null, counts: { total: 0 } });
+  t.match(await statusOf(intake, id), strictly({ status: 'incomplete', completed_at: null, counts: { total: 0 } }));
   const lines = client.lines();
   for (const at of [0, 1, 2]) {
     await client.write(linesOf('k', 1, at));
-    t.match((await lines.next()).value, { index: at, verdict: 'accepted' });
-    t.match(await statusOf(intake, id), { status: 'incomplete', counts: { total: at + 1, accepted: at + 1 } });
+    t.match((await lines.next()).value, strictly({ index: at, verdict: 'accepted' }));
+    t.match(
+      await statusOf(intake, id),
+      strictly({ status: 'incomplete', counts: { total: at + 1, accepted: at + 1 } }),
+    );
   }
   client.end();
-  t.match((await lines.next()).value, { summary: { status: 'processing', counts: { total: 3 } } });
+  t.match((await lines.next()).value, strictly({ summary: { status: 'processing', counts: { total: 3 } } }));
   t.ok((await lines.next()).done);
 });
 
@@ -125,7 +132,7 @@ t.test('a client that reads only after it has sent everything gets it all, with 
   const answer = await client.answer();
   t.same(indexesOf(answer), upTo(count));
   t.ok(answer.verdicts.every(({ errors }) => (errors?.length ?? 0) > 0));
-  t.match(answer.summary, { counts: { total: count, rejected: count } });
+  t.match(answer.summary, strictly({ counts: { total: count, rejected: count } }));
 });
 
 t.test('cut at any line and sent again: the same batch, nothing doubled', async (t) => {
@@ -153,11 +160,14 @@ t.test('cut at any line and sent again: the same batch, nothing doubled', async 
       return held?.held === false && (await statusOf(intake, id!)).counts;
     });
     t.ok(total >= before && total <= cutAt, `cut at ${cutAt}, has ${total}`);
-    t.match(await statusOf(intake, id), {
-      status: 'incomplete',
-      counts: { total, accepted: total },
-      jobs: { ready: total },
-    });
+    t.match(
+      await statusOf(intake, id),
+      strictly({
+        status: 'incomplete',
+        counts: { total, accepted: total },
+        jobs: { ready: total },
+      }),
+    );
     t.same(
       (await itemsOf(intake, id)).map(({ index }) => index),
       upTo(total),
@@ -181,7 +191,7 @@ t.test('cut at any line and sent again: the same batch, nothing doubled', async 
     stored.map(({ job_id }) => job_id),
     'first verdicts',
   );
-  t.match(answer.summary, { batch_id: id, status: 'processing', counts: { total: count, accepted: count } });
+  t.match(answer.summary, strictly({ batch_id: id, status: 'processing', counts: { total: count, accepted: count } }));
   t.equal(await intake.count('jobs'), count);
   t.equal(await intake.count('batch_streams'), 0);
 
@@ -195,7 +205,7 @@ t.test('what is sent again must be what is stored', async (t) => {
   const intake = await useIntake(t);
   const stream = await listen(t, intake);
   const first = await sendStream(stream({ key: 'K' }), `${linesOf('k', 3)}no json\n`);
-  t.match(first.summary, { counts: { total: 4, rejected: 1 } });
+  t.match(first.summary, strictly({ counts: { total: 4, rejected: 1 } }));
 
   const lines = linesOf('k', 3).split('\n');
   const spelled = [lines[0], '{"body": {"number": 1}, "idempotency_key": "k-1"}', lines[2], 'no json'].join('\r\n');
@@ -209,19 +219,19 @@ t.test('what is sent again must be what is stored', async (t) => {
     ['more lines', `${linesOf('k', 3)}no json\n${linesOf('more', 1)}`, 4],
   ] as const) {
     const answer = await sendStream(stream({ key: 'K' }), data);
-    t.match(answer.error, { code: 'resume_mismatch', status: 422 }, what);
+    t.match(answer.error, strictly({ code: 'resume_mismatch', status: 422 }), what);
     t.equal(answer.verdicts.length, verdicts, what);
     t.equal(answer.summary, undefined, what);
   }
   t.equal(await intake.count('stored_items'), 4);
 
   const other = await sendStream(stream({ key: 'K', query: '?upstream=api&path=/refunds' }), linesOf('k', 3));
-  t.match(other, { status: 422, error: { code: 'idempotency_key_reused' } });
+  t.match(other, strictly({ status: 422, error: { code: 'idempotency_key_reused' } }));
   const json = await intake.post<Problem>({ defaults, items: [{ idempotency_key: 'j' }] }, { 'idempotency-key': 'K' });
-  t.match(json, { status: 422, body: { code: 'idempotency_key_reused' } });
+  t.match(json, strictly({ status: 422, body: { code: 'idempotency_key_reused' } }));
   await intake.post({ defaults, items: [{ idempotency_key: 'j' }] }, { 'idempotency-key': 'J' });
   const streamed = await sendStream(stream({ key: 'J' }), '{"idempotency_key":"j"}\n');
-  t.match(streamed, { status: 422, error: { code: 'idempotency_key_reused' } });
+  t.match(streamed, strictly({ status: 422, error: { code: 'idempotency_key_reused' } }));
 });
 
 t.test('a mismatch before the end leaves an incomplete batch that can be resumed', async (t) => {
@@ -241,11 +251,11 @@ t.test('a mismatch before the end leaves an incomplete batch that can be resumed
   for (const connection of ['keep-alive', 'close']) {
     const client = stream({ key: 'K', headers: { connection } });
     const wrong = await sendStream(client, linesOf('k', 4) + linesOf('other', 100_000));
-    t.match(wrong.error, { code: 'resume_mismatch' });
+    t.match(wrong.error, strictly({ code: 'resume_mismatch' }));
     t.equal(wrong.verdicts.length, 4);
   }
   const right = await sendStream(stream({ key: 'K' }), linesOf('k', 7));
-  t.match(right.summary, { status: 'processing', counts: { total: 7, accepted: 7 } });
+  t.match(right.summary, strictly({ status: 'processing', counts: { total: 7, accepted: 7 } }));
 });
 
 t.test('one stream of a key at a time', async (t) => {
@@ -256,13 +266,13 @@ t.test('one stream of a key at a time', async (t) => {
   await first.write(linesOf('k', 1));
   await lines.next();
   const second = await sendStream(stream({ key: 'K' }), linesOf('k', 1));
-  t.match(second, { status: 409, error: { code: 'stream_in_progress' } });
+  t.match(second, strictly({ status: 409, error: { code: 'stream_in_progress' } }));
   t.match(second.headers['retry-after'], /^\d+$/);
   t.equal((await sendStream(stream({ key: 'L' }), linesOf('l', 1))).status, 202, 'another key is another batch');
   await first.write(linesOf('k', 1, 1));
-  t.match((await lines.next()).value, { index: 1, verdict: 'accepted' }, 'the first one goes on');
+  t.match((await lines.next()).value, strictly({ index: 1, verdict: 'accepted' }), 'the first one goes on');
   first.end();
-  t.match((await lines.next()).value, { summary: { counts: { total: 2 } } });
+  t.match((await lines.next()).value, strictly({ summary: { counts: { total: 2 } } }));
 });
 
 t.test('an incomplete batch can be closed, also under a stream', async (t) => {
@@ -277,16 +287,16 @@ t.test('an incomplete batch can be closed, also under a stream', async (t) => {
   const close = () => intake.app.app.inject({ method: 'POST', url: `/v1/batches/${id}/close` });
   const closed = await close();
   t.equal(closed.statusCode, 200);
-  t.match(closed.json(), { status: 'processing', counts: { total: 2 } });
+  t.match(closed.json(), strictly({ status: 'processing', counts: { total: 2 } }));
   t.same((await close()).json(), closed.json(), 'again: as it is');
   await client.write(linesOf('k', 1, 2));
-  t.match((await lines.next()).value, { error: { code: 'conflict', status: 409 } });
+  t.match((await lines.next()).value, strictly({ error: { code: 'conflict', status: 409 } }));
   t.ok((await lines.next()).done);
   client.cut();
 
-  t.match((await sendStream(stream({ key: 'K' }), linesOf('k', 2))).summary, { counts: { total: 2 } });
+  t.match((await sendStream(stream({ key: 'K' }), linesOf('k', 2))).summary, strictly({ counts: { total: 2 } }));
   const more = await sendStream(stream({ key: 'K' }), linesOf('k', 3));
-  t.match(more, { error: { code: 'resume_mismatch' }, verdicts: [{ replayed: true }, { replayed: true }] });
+  t.match(more, strictly({ error: { code: 'resume_mismatch' }, verdicts: [{ replayed: true }, { replayed: true }] }));
   const unknown = await intake.app.app.inject({ method: 'POST', url: '/v1/batches/nothing/close' });
   t.equal(unknown.statusCode, 404);
 });
@@ -300,10 +310,10 @@ t.test('a batch that is cancelled takes no more lines', async (t) => {
   await lines.next();
   const id = String((await client.head).headers['sluice-batch-id']);
   await cancelBatch({ database: intake.database }, 'default', id);
-  t.match(await statusOf(intake, id), { status: 'cancelled' });
+  t.match(await statusOf(intake, id), strictly({ status: 'cancelled' }));
   await client.write(linesOf('k', 1, 2));
-  t.match((await lines.next()).value, { error: { code: 'conflict', state: 'cancelled' } });
-  t.match(await statusOf(intake, id), { status: 'cancelled', counts: { total: 2 }, jobs: { cancelled: 2 } });
+  t.match((await lines.next()).value, strictly({ error: { code: 'conflict', state: 'cancelled' } }));
+  t.match(await statusOf(intake, id), strictly({ status: 'cancelled', counts: { total: 2 }, jobs: { cancelled: 2 } }));
 });
 
 t.test('what PostgreSQL refuses in mid-stream ends it with a problem, and it can be resumed', async (t) => {
@@ -319,18 +329,26 @@ t.test('what PostgreSQL refuses in mid-stream ends it with a problem, and it can
   const client = stream({ key: 'K' });
   const lines = client.lines();
   await client.write(linesOf('k', 1));
-  t.match((await lines.next()).value, { index: 0 });
+  t.match((await lines.next()).value, strictly({ index: 0 }));
   broken = true;
   await client.write(linesOf('k', 1, 1));
   // Told although the client is silent now.
-  t.match((await lines.next()).value, { error: { code: 'database_unavailable', status: 503, request_id: String } });
+  t.match(
+    (await lines.next()).value,
+    strictly({ error: { code: 'database_unavailable', status: 503, request_id: String } }),
+  );
   t.ok((await lines.next()).done);
   broken = false;
   client.cut();
   await intake.database.query(`update sluice.batch_streams set held_until = clock_timestamp()`);
   const answer = await sendStream(stream({ key: 'K' }), linesOf('k', 3));
-  t.match(answer, { summary: { counts: { total: 3, accepted: 3 } }, verdicts: [{ replayed: true }] });
-  t.equal(answer.verdicts[1]?.replayed, undefined);
+  t.match(
+    answer,
+    strictly({
+      summary: { counts: { total: 3, accepted: 3 } },
+      verdicts: [{ replayed: true }, { replayed: undefined }, { replayed: undefined }],
+    }),
+  );
 });
 
 t.test('a process that shuts down says so, and lets go of the batch', async (t) => {
@@ -340,7 +358,7 @@ t.test('a process that shuts down says so, and lets go of the batch', async (t) 
   await client.write(linesOf('k', 1));
   await lines.next();
   const closed = intake.app.app.close();
-  t.match((await lines.next()).value, { error: { code: 'shutting_down', status: 503 } });
+  t.match((await lines.next()).value, strictly({ error: { code: 'shutting_down', status: 503 } }));
   t.ok((await lines.next()).done);
   client.cut();
   await closed;
@@ -352,14 +370,17 @@ t.test('a stream without lines is a batch without items', async (t) => {
   const intake = await useIntake(t);
   const stream = await listen(t, intake);
   for (const data of ['', '\n \r\n']) {
-    t.match(await sendStream(stream(), data), { status: 202, summary: { status: 'completed', counts: { total: 0 } } });
+    t.match(
+      await sendStream(stream(), data),
+      strictly({ status: 202, summary: { status: 'completed', counts: { total: 0 } } }),
+    );
   }
   const empty = await intake.app.app.inject({
     method: 'POST',
     url: '/v1/batches',
     headers: { 'content-type': 'application/x-ndjson' },
   });
-  t.match(JSON.parse(empty.payload), { summary: { status: 'completed' } });
+  t.match(JSON.parse(empty.payload), strictly({ summary: { status: 'completed' } }));
 });
 
 t.test('parameters are checked before anything is taken, and are for streams only', async (t) => {
@@ -375,24 +396,27 @@ t.test('parameters are checked before anything is taken, and are for streams onl
     ['?headers=x', 'headers'],
   ] as const) {
     const answer = await sendStream(stream({ query }), linesOf('k', 1));
-    t.match(answer, { status: 400, error: { code: 'invalid_request' } }, query);
-    t.match(JSON.stringify(answer.error), name);
+    t.match(answer, strictly({ status: 400, error: { code: 'invalid_request' } }), query);
+    t.match(JSON.stringify(answer.error), containing(name));
   }
   const badKey = await sendStream(stream({ key: '' }), linesOf('k', 1));
-  t.match(badKey, { status: 400, error: { code: 'invalid_request' } });
+  t.match(badKey, strictly({ status: 400, error: { code: 'invalid_request' } }));
   const json = await intake.app.app.inject({
     method: 'POST',
     url: '/v1/batches?queue=default',
     headers: { 'content-type': 'application/json' },
     payload: { defaults, items: [{ idempotency_key: 'k' }] },
   });
-  t.match(json.json(), { code: 'invalid_request', errors: [{ pointer: '/query/queue' }] });
+  t.match(json.json(), strictly({ code: 'invalid_request', errors: [{ pointer: '/query/queue' }] }));
   t.equal(await intake.count('batches'), 0);
 
   const derived = await sendStream(stream({ query: '?upstream=api&path=/charges&derive_keys=true' }), '{"body":1}\n');
-  t.match(derived.verdicts[0], {
-    verdict: 'accepted',
-    key_source: 'derived',
-    idempotency_key: /^sluice-[0-9a-f]{64}$/,
-  });
+  t.match(
+    derived.verdicts[0],
+    strictly({
+      verdict: 'accepted',
+      key_source: 'derived',
+      idempotency_key: /^sluice-[0-9a-f]{64}$/,
+    }),
+  );
 });

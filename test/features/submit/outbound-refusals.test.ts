@@ -8,6 +8,7 @@ import { systemClock } from '../../../src/system/clock.ts';
 import type { Job, VerdictItem } from '../../support/client.ts';
 import { waitFor } from '../../support/client.ts';
 import { codesOf, type Problem, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 import { rawUpstream } from '../../support/raw-upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -37,7 +38,7 @@ t.test('an upstream at an address that is not public is refused when it is decla
       const { code, errors } = answer.json<Problem>();
       t.match(
         { code, errors },
-        { code: 'invalid_definition', errors: [{ pointer: '/base_url', code: 'base_url_private' }] },
+        strictly({ code: 'invalid_definition', errors: [{ pointer: '/base_url', code: 'base_url_private' }] }),
       );
     }
   }
@@ -124,10 +125,10 @@ t.test('an item that would leave its upstream or steer the connection is rejecte
       line: streamed[index],
       default: inDefaults[index]?.[0],
     })) {
-      t.match([verdict?.verdict, codesOf(verdict)], ['rejected', [code]], `${how} ${JSON.stringify(item)}`);
+      t.match([verdict?.verdict, codesOf(verdict)], strictly(['rejected', [code]]), `${how} ${JSON.stringify(item)}`);
     }
   }
-  t.match([answered.at(-1)?.verdict, streamed.at(-2)?.verdict], ['duplicate', 'accepted']);
+  t.match([answered.at(-1)?.verdict, streamed.at(-2)?.verdict], strictly(['duplicate', 'accepted']));
   t.equal(await count('jobs'), 1);
 });
 
@@ -158,14 +159,14 @@ t.test(
       ({ body }) => body.state === 'failed',
       30_000,
     );
-    t.match(job, { reason: 'attempts_exhausted', attempts_used: 2, response: null });
+    t.match(job, strictly({ reason: 'attempts_exhausted', attempts_used: 2, response: null }));
     const refused = {
       outcome: 'not_sent',
       sent_at: null,
       status: null,
       error: /rebind\.test.*is not a public address/,
     };
-    t.match(job.attempts, [refused, refused]);
+    t.match(job.attempts, strictly([refused, refused]));
     t.equal(inside.connections.length, 0);
   },
 );

@@ -8,6 +8,7 @@ import { claimJobs } from '../../../src/engine/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../src/engine/settle-jobs.ts';
 import { heldUnknown, newWorker, settleRow } from '../../support/claims.ts';
 import { codesOf, type Intake, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
 
 const runs = Number(process.env.REPLACE_RUNS ?? 12);
 /** Fixed, because some draws replace too few jobs to prove anything. */
@@ -55,12 +56,21 @@ t.test('a failed job is dismissed and a waiting one is cancelled; neither can be
     { idempotency_key: 'failed-2', replaces: 'failed' },
     { idempotency_key: 'waiting-2', replaces: 'waiting' },
   ]);
-  t.match(corrected, [
-    { verdict: 'accepted', job_state: 'ready' },
-    { verdict: 'accepted', job_state: 'ready' },
-  ]);
-  t.match(await job(failed!.job_id), { state: 'failed', dismissed_at: String, replaced_by: corrected[0]!.job_id });
-  t.match(await job(waiting!.job_id), { state: 'cancelled', dismissed_at: String, replaced_by: corrected[1]!.job_id });
+  t.match(
+    corrected,
+    strictly([
+      { verdict: 'accepted', job_state: 'ready' },
+      { verdict: 'accepted', job_state: 'ready' },
+    ]),
+  );
+  t.match(
+    await job(failed!.job_id),
+    strictly({ state: 'failed', dismissed_at: String, replaced_by: corrected[0]!.job_id }),
+  );
+  t.match(
+    await job(waiting!.job_id),
+    strictly({ state: 'cancelled', dismissed_at: String, replaced_by: corrected[1]!.job_id }),
+  );
   for (const { job_id: id } of [failed!, waiting!]) t.equal(await act(`/v1/jobs/${id}/retry`), 409);
   t.equal(await work(succeeded), 2, 'only the corrected ones run');
 });
@@ -79,8 +89,8 @@ t.test('an item that cannot replace is rejected, and changes nothing', async (t)
   }));
   const verdicts = await submit(items);
   t.same(verdicts.map(codesOf), [...Array(4).fill(['cannot_replace']), [], ['cannot_replace']]);
-  t.match(await job(done!.job_id), { state: 'succeeded', replaced_by: null });
-  t.match(await submit(items.slice(4)), [{ verdict: 'duplicate' }, { verdict: 'rejected' }], 'sent again');
+  t.match(await job(done!.job_id), strictly({ state: 'succeeded', replaced_by: null }));
+  t.match(await submit(items.slice(4)), strictly([{ verdict: 'duplicate' }, { verdict: 'rejected' }]), 'sent again');
   const late = await submit([{ idempotency_key: 'new-9', replaces: 'old' }]);
   t.same(late.map(codesOf), [['cannot_replace']], 'it was replaced already');
 });
@@ -92,13 +102,13 @@ t.test('an item can replace one before it in the same batch, and a duplicate rep
     { idempotency_key: 'b', replaces: 'a' },
     { idempotency_key: 'c', replaces: 'b' },
   ]);
-  t.match(await job(first!.job_id), { state: 'cancelled', replaced_by: second!.job_id });
-  t.match(await job(second!.job_id), { state: 'cancelled', replaced_by: third!.job_id });
+  t.match(await job(first!.job_id), strictly({ state: 'cancelled', replaced_by: second!.job_id }));
+  t.match(await job(second!.job_id), strictly({ state: 'cancelled', replaced_by: third!.job_id }));
   // Sent first without saying what it corrects.
   const [old] = await submit([{ idempotency_key: 'old' }]);
   await submit([{ idempotency_key: 'new' }]);
-  t.match(await submit([{ idempotency_key: 'new', replaces: 'old' }]), [{ verdict: 'duplicate' }]);
-  t.match(await job(old!.job_id), { state: 'cancelled' });
+  t.match(await submit([{ idempotency_key: 'new', replaces: 'old' }]), strictly([{ verdict: 'duplicate' }]));
+  t.match(await job(old!.job_id), strictly({ state: 'cancelled' }));
   t.equal(await work(succeeded), 2);
 });
 
@@ -107,9 +117,9 @@ t.test('if the earlier call may have had its effect, a person decides about the 
   await submit([{ idempotency_key: 'a' }]);
   await work(heldUnknown);
   const [b] = await submit([{ idempotency_key: 'b', replaces: 'a' }]);
-  t.match(b, { verdict: 'accepted', job_state: 'held' });
+  t.match(b, strictly({ verdict: 'accepted', job_state: 'held' }));
   const [c] = await submit([{ idempotency_key: 'c', replaces: 'b' }]);
-  t.match(await job(c!.job_id), { state: 'held', reason: 'replaced_outcome_unknown' });
+  t.match(await job(c!.job_id), strictly({ state: 'held', reason: 'replaced_outcome_unknown' }));
   t.equal(await work(succeeded), 0);
   t.equal(await act(`/v1/jobs/${c!.job_id}/retry`), 200);
   t.equal(await work(succeeded), 1);

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { LineSplitter, maxLineBytes, type RawLine } from '../../../src/features/submit/ndjson/split-lines.ts';
+import { strictly } from '../../support/patterns.ts';
 
 function split(pieces: readonly Buffer[]): Array<string | { tooLong: string }> {
   const splitter = new LineSplitter();
@@ -45,7 +46,10 @@ t.test('a line of 16 MiB is a line, one byte more is too long, and the next one 
       const sent = (line: Buffer) =>
         cut(Buffer.concat([Buffer.from('a\n'), line, Buffer.from(`${end || '\n'}b`)]), size);
       t.same(split(sent(full)), ['a', full.toString(), 'b']);
-      t.match(split(sent(Buffer.concat([full, Buffer.from('y')]))), ['a', { tooLong: /^[0-9a-f]{64}$/ }, 'b']);
+      t.match(
+        split(sent(Buffer.concat([full, Buffer.from('y')]))),
+        strictly(['a', { tooLong: /^[0-9a-f]{64}$/ }, 'b']),
+      );
     }
   }
 });

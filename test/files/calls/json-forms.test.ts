@@ -6,6 +6,7 @@ import type { Calls } from '../../../src/files/calls/calls.ts';
 import { planCalls } from '../../../src/files/calls/plan-calls.ts';
 import { JsonSplitter } from '../../../src/files/json/split-json.ts';
 import { sha256 } from '../../../src/system/sha256.ts';
+import { strictly } from '../../support/patterns.ts';
 import { plan, refusal } from './plan.ts';
 
 const items = [
@@ -132,7 +133,7 @@ t.test('a member that is null stays null in the body', async (t) => {
 t.test('batch lines need no url and no method, and can have params and a number as their id', async (t) => {
   const text = '{"custom_id":"m","body":{"n":1.0}}\n{"custom_id":17,"params":{"n":2}}\n';
   const { calls, items, bodies, keys } = await plan(text, { path: '/v1/chat' });
-  t.match(items, [{ idempotency_key: /^m#/, method: 'POST', path: '/v1/chat' }, { idempotency_key: /^17#/ }]);
+  t.match(items, strictly([{ idempotency_key: /^m#/, method: 'POST', path: '/v1/chat' }, { idempotency_key: /^17#/ }]));
   t.same(
     [calls.kind, bodies, calls.customIdOf(0), calls.customIdOf(1)],
     ['openai', ['{"n":1.0}', '{"n":2}'], '"m"', '17'],

@@ -7,6 +7,7 @@ import { itemSchema } from '../../../src/features/submit/schemas.ts';
 import { FirstIndexes } from '../../../src/files/calls/first-indexes.ts';
 import { FileError } from '../../../src/files/file-error.ts';
 import { itemFields } from '../../../src/files/json/json-object.ts';
+import { strictly } from '../../support/patterns.ts';
 import { plan, refusal } from './plan.ts';
 
 const members =
@@ -107,7 +108,7 @@ t.test('a wrong template is refused with its cause', async (t) => {
       /^row 2, column "name": the header "x-name" has .* other than visible ASCII.*\nrow 5/,
     ],
   ] as const) {
-    t.match(await refusal(members, { path: '/m', ...options }), message);
+    t.match(await refusal(members, { path: '/m', ...options }), strictly(message));
   }
 });
 

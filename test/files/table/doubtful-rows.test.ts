@@ -1,5 +1,6 @@
 /** Files in which a row of data could pass as the header, or another row as data. */
 import t from 'tap';
+import { containing } from '../../support/patterns.ts';
 import { plan, refusal } from '../calls/plan.ts';
 
 const byId = { path: '/c/{id}' };
@@ -7,9 +8,9 @@ const whole = { path: '/c' };
 
 t.test('joined files are refused, however the second header is written', async (t) => {
   for (const header of ['\ufeffid,a', '\ufeff"id","a"', 'ID,A', ' id ,a']) {
-    t.match(await refusal(`id,a\n1,x\n${header}\n2,y\n`, byId), 'row 3 repeats the header');
+    t.match(await refusal(`id,a\n1,x\n${header}\n2,y\n`, byId), containing('row 3 repeats the header'));
   }
-  t.match(await refusal('\ufeffid\n1\n\ufeffid\n2\n', byId), 'row 3 repeats the header');
+  t.match(await refusal('\ufeffid\n1\n\ufeffid\n2\n', byId), containing('row 3 repeats the header'));
   t.same((await plan('id\nen\nid\n', byId)).numbers, [2, 3], 'a single cell may equal its name');
 });
 
@@ -22,12 +23,12 @@ t.test('a file without a header is refused, because its first row would be lost'
 });
 
 t.test('a cell that has the name of a missing column does not make its row the header', async (t) => {
-  t.match(await refusal('language,text\nen,a\nid,b\nde,c\n', byId), 'the header may be row 1 or row 3');
+  t.match(await refusal('language,text\nen,a\nid,b\nde,c\n', byId), containing('the header may be row 1 or row 3'));
   t.same((await plan('Region,North\nYear,2024\n\nid,a\n1,x\n', byId)).numbers, [5]);
 });
 
 t.test('the header of a column with row labels is not skipped as a title', async (t) => {
-  t.match(await refusal('"","name"\n"a","Al"\n"b","Bo"\n', whole), 'the header may be row 2 or row 1');
+  t.match(await refusal('"","name"\n"a","Al"\n"b","Bo"\n', whole), containing('the header may be row 2 or row 1'));
 });
 
 t.test('the mark with which DOS ends a file makes no call', async (t) => {

@@ -3,6 +3,7 @@
 import t from 'tap';
 import { openTable } from '../../../src/files/table/open-table.ts';
 import type { TableOptions } from '../../../src/files/table/table.ts';
+import { containing } from '../../support/patterns.ts';
 import { refusal } from '../calls/plan.ts';
 import { all, bytesOf, type File, read, textRow, unzip, workbook } from './samples.ts';
 
@@ -57,7 +58,7 @@ t.test('a table below a title grows with its filter and order, also a second tim
     t.strictSame(first.warnings, []);
     t.equal(refs(parts[tablePart])[0], 'table B3:E6');
     t.strictSame(names(parts[tablePart]), ['1 id', '3 name', '4 state', '5 &quot;a&quot;_x000a_&#60;b&#62;']);
-    t.match(parts[tablePart], 'tableColumns count="4"');
+    t.match(parts[tablePart], containing('tableColumns count="4"'));
     t.strictSame(await read(output), [
       ['id', 'name', 'state', '"a"\n<b>'],
       ['a', 'Al', 'ok', '1'],
@@ -80,7 +81,7 @@ t.test('a filter below a title grows with its hidden name, and that of another s
     ['ok', '200'],
   ]);
   t.strictSame(refs(parts[sheetPart]), ['dimension A1:D9', 'autoFilter A3:D5', 'sortState A4:D5']);
-  t.match(parts['xl/workbook.xml'], name(0, 'D') + name(1, 'B'));
+  t.match(parts['xl/workbook.xml'], containing(name(0, 'D') + name(1, 'B')));
 });
 
 t.test('a table takes in the columns at its right, and the calls keep their columns', async (t) => {
@@ -91,7 +92,7 @@ t.test('a table takes in the columns at its right, and the calls keep their colu
   );
   const { output, parts } = await copy(file, [['state'], ['ok']]);
   t.strictSame(names(parts[tablePart]), ['1 id', '3 name', '4   ', '5 note', '6 2024', '7 state']);
-  for (const text of ['  ', '2024']) t.match(parts[sheetPart], `preserve">${text}</t>`);
+  for (const text of ['  ', '2024']) t.match(parts[sheetPart], containing(`preserve">${text}</t>`));
   t.strictSame(await read(output), [
     ['id', 'name', 'note', '2024', 'state'],
     ['a', 'Al', 'x', 'y', 'ok'],
@@ -112,7 +113,7 @@ t.test('a table that Excel could not widen stays as it is, with a warning', asyn
     { tables: [table('A1:B2', people[0]!, ' tableType="queryTable"')] },
   ]) {
     const { parts, warnings } = await copy(await workbook(rows, book), [['state'], ['ok']]);
-    t.match(warnings.join(), 'Do not sort it');
+    t.match(warnings.join(), containing('Do not sort it'));
     t.strictSame(
       book.tables.map((_, at) => parts[`xl/tables/table${at + 1}.xml`]),
       book.tables,
@@ -230,7 +231,7 @@ t.test('a missing column lists the columns, and advises only the sheets that hav
   const file = await workbook({ ...sheet(...people), Notes: textRow('text'), Orders: textRow('id', 'order') });
   const columns = 'the columns in row 1 are "id", "name"';
   const misspelt = await refusal(file, { path: '/c/{nam}' });
-  t.match(misspelt, columns);
+  t.match(misspelt, containing(columns));
   t.notMatch(misspelt, '--sheet');
   for (const path of ['/c/{order}', '/c/{id}/{order}']) {
     t.equal(

@@ -3,6 +3,7 @@ import t from 'tap';
 import { mebi } from '../../../src/files/size-limits.ts';
 import { openTable } from '../../../src/files/table/open-table.ts';
 import { openArchive } from '../../../src/files/table/xlsx/archive.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { all, bytesOf, read, textRow, workbook, write, zip } from './samples.ts';
 
 const formats = '<numFmts><numFmt numFmtId="164" formatCode="000000"/></numFmts>';
@@ -63,7 +64,7 @@ t.test('sparse rows and cells keep their places', async (t) => {
   const file = await workbook({
     Data: `${textRow('a', 'b', 'c')}<row r="7"><c r="B7"><v>1</v></c><c><v>2</v></c></row>`,
   });
-  t.match(await all((await openTable(bytesOf(file))).rows()), [{ number: 7, cells: [/^$/, '1', '2'] }]);
+  t.match(await all((await openTable(bytesOf(file))).rows()), strictly([{ number: 7, cells: [/^$/, '1', '2'] }]));
 });
 
 t.test('the first visible sheet is read, unless another is named', async (t) => {
@@ -110,6 +111,6 @@ t.test('the output keeps cells, styles and other sheets, and adds text', async (
   const part = (await openArchive(bytesOf(output))).find(({ name }) => name.endsWith('sheet2.xml'))!;
   const xml = Buffer.concat(await all(part.read())).toString();
   for (const kept of ['ref="A1:C9"', `<row>${own}<c r="B2" t="inlineStr">`, '<c r="E2" s="1"/></row>'])
-    t.match(xml, kept);
+    t.match(xml, containing(kept));
   await t.rejects(write(await workbook(sheets), [['b']]), /number of rows/);
 });

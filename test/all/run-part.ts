@@ -32,9 +32,9 @@ export async function runPart(part: number): Promise<void> {
 }
 
 /** Runs each file that no other process of this run has taken, so all processes end at about the same time. */
-export async function runFiles(files: readonly string[]): Promise<void> {
+export async function runFiles(files: readonly string[], take = takeOnceInThisRun): Promise<void> {
   for (const path of files) {
-    if (!(await takeOnceInThisRun(path))) continue;
+    if (!(await take(path))) continue;
     const [startMs, cpuBefore] = [performance.now(), process.cpuUsage()];
     // What a file sets up for all its tests ends with the file. tap would end the whole part instead.
     const scope = new OwnScope();

@@ -1,0 +1,3 @@
+import { runFastPart } from './run-fast.ts';
+
+await runFastPart(2);

@@ -6,7 +6,7 @@ import { type BatchProgress, type Job, type SluiceClient, SluiceError, type Susp
 import { refusedWords } from '../files/result/refused-words.ts';
 import { heldInDoubt, isRedirected, labelNote, shortMessage } from './failure-lines.ts';
 import { wentThrough } from './held-notes.ts';
-import { type Place, suspectAdvice, throttleAdvice } from './rule-advice.ts';
+import { type AdviceContext, suspectAdvice, throttleAdvice } from './rule-advice.ts';
 
 export interface NoteOptions {
   readonly signal: AbortSignal;
@@ -25,12 +25,12 @@ const maxGroups = 10;
 export async function notesOf(client: SluiceClient, batch: BatchProgress, options: NoteOptions): Promise<string[]> {
   const { batch_id: batchId, jobs, suspects, repeated } = batch;
   const { signal, localApi } = options;
-  const place = { batchId, isLocal: localApi !== undefined };
+  const context = { batchId, isLocal: localApi !== undefined };
   const failures = jobs.failed + jobs.held > 0 ? await client.batchFailures(batchId, { signal }) : [];
   const isInDoubt = jobs.held > 0 && heldInDoubt(failures, batch) !== 'none';
   return [
-    ...(suspects > 0 ? await suspectLines(client, place, options) : []),
-    ...new Set(failures.flatMap((group) => throttleAdvice(group, place))),
+    ...(suspects > 0 ? await suspectLines(client, context, options) : []),
+    ...new Set(failures.flatMap((group) => throttleAdvice(group, context))),
     ...(failures.some(isRedirected) ? [redirectNote] : []),
     ...(isInDoubt && !options.isRun ? wentThrough(batchId, false) : []),
     ...(repeated > 0 ? [repeatedNote(repeated)] : []),
@@ -54,8 +54,8 @@ function repeatedNote(calls: number): string {
   return `${calls} ${were} sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice.`;
 }
 
-async function suspectLines(client: SluiceClient, place: Place, { signal, localApi, rowsOf }: NoteOptions) {
-  const all = await client.batchSuspects(place.batchId, { signal });
+async function suspectLines(client: SluiceClient, context: AdviceContext, { signal, localApi, rowsOf }: NoteOptions) {
+  const all = await client.batchSuspects(context.batchId, { signal });
   const groups = all.slice(0, maxGroups);
   const rows = (await rowsOf?.(groups)) ?? [];
   const lines: string[] = [];
@@ -67,10 +67,10 @@ async function suspectLines(client: SluiceClient, place: Place, { signal, localA
       ...(rows[at] ? [rows[at]] : []),
       ...(answer
         ? [
-            `One answer${place.isLocal ? '' : ` (job ${job_id})`}${rows[at] ? '' : labelNote(label)}: ${shortMessage(answer)}`,
+            `One answer${context.isLocal ? '' : ` (job ${job_id})`}${rows[at] ? '' : labelNote(label)}: ${shortMessage(answer)}`,
           ]
         : []),
-      ...suspectAdvice(group, example?.method, place),
+      ...suspectAdvice(group, example?.method, context),
     ];
     lines.push(
       `${jobs} suspect ${jobs === 1 ? 'success' : 'successes'}: ${localApi ?? upstream} answered ${status}, but ${shortMessage(pointer) || 'the body'} looks like an error: ${shortMessage(message)}`,

@@ -24,9 +24,9 @@ export async function openDefinitionsFile(path: string): Promise<DefinitionsFile
   const linesBefore = (offset: number) => text.slice(0, Math.min(offset, text.trimEnd().length)).split('\n');
   if (error !== undefined) {
     const lines = linesBefore(error.offset);
-    const place = `line ${lines.length}, column ${lines.at(-1)!.length + 1}`;
+    const position = `line ${lines.length}, column ${lines.at(-1)!.length + 1}`;
     const message = pastingIssue(text.split('\n')[lines.length - 1]!) ?? error.message;
-    throw new StartError([`${path}: is not ${formatOf(path, text)}: ${message} (${place})`]);
+    throw new StartError([`${path}: is not ${formatOf(path, text)}: ${message} (${position})`]);
   }
   const lineAbout = (pointer: string, message: string) =>
     `${path}: ${pointer || '/'} ${message} (line ${linesBefore(offsetOf(stepsOf(pointer))).length})`;

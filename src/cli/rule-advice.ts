@@ -3,7 +3,7 @@ import type { FailureGroup, Job, SuspectGroup } from '../client/index.ts';
 import { harmless, type Rule } from '../files/result/harmless-rule.ts';
 
 /** Where a rule goes. */
-export interface Place {
+export interface AdviceContext {
   readonly batchId: string;
   /** Whether the run has no service. */
   readonly isLocal: boolean;
@@ -13,7 +13,7 @@ export interface Place {
 export function suspectAdvice(
   { rule, upstream }: SuspectGroup,
   method: Job['method'] | undefined,
-  { batchId, isLocal }: Place,
+  { batchId, isLocal }: AdviceContext,
 ): string[] {
   if (!isLocal) {
     return [
@@ -37,7 +37,10 @@ export function suspectAdvice(
 }
 
 /** For failures that may be refusals in disguise. Empty: the group proposes no rule. */
-export function throttleAdvice({ rule, jobs, status, reason, upstream }: FailureGroup, { isLocal }: Place): string[] {
+export function throttleAdvice(
+  { rule, jobs, status, reason, upstream }: FailureGroup,
+  { isLocal }: AdviceContext,
+): string[] {
   if (rule == null) return [];
   const retry =
     reason === 'outcome_unknown'

@@ -25,8 +25,8 @@ function binaryArray(elementType: number, elements: ReadonlyArray<string | Buffe
   const array = Buffer.allocUnsafe(lengths.reduce((sum, length) => sum + 4 + Math.max(0, length), 4 * head.length));
   let at = 0;
   for (const field of head) at = array.writeInt32BE(field, at);
-  elements.forEach((each, place) => {
-    at = array.writeInt32BE(lengths[place]!, at);
+  elements.forEach((each, index) => {
+    at = array.writeInt32BE(lengths[index]!, at);
     if (each !== null) at += typeof each === 'string' ? array.write(each, at) : each.copy(array, at);
   });
   return array;

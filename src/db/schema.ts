@@ -355,7 +355,7 @@ export const lanes = sluice.table(
     tenant: exactText('tenant').notNull(),
     /** Empty: jobs without a partition key. */
     partitionKey: exactText('partition_key').notNull(),
-    /** Its place among the lanes of its tenant and group (sql/lanes.sql). */
+    /** Its position among the lanes of its tenant and group (sql/lanes.sql). */
     virtualTime: doublePrecision('virtual_time').notNull().default(0),
     /** When a closed lane opens. It is only a hint (sql/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),
@@ -687,7 +687,7 @@ export const jobs = sluice.table(
     tenant: exactText('tenant').notNull(),
     batchId: uuid('batch_id').notNull(),
     laneId: bigint('lane_id', { mode: 'number' }).notNull(),
-    /** -priority: with seq the place in the lane. */
+    /** -priority: with seq the position in the lane. */
     rank: integer('rank').notNull(),
     /** Order of acceptance. */
     seq: bigint('seq', { mode: 'number' }).notNull(),
@@ -911,7 +911,7 @@ export const attempts = sluice.table(
     slotWaitMs: integer('slot_wait_ms'),
     retryAfterMs: bigint('retry_after_ms', { mode: 'number' }),
     retryAfterCapped: boolean('retry_after_capped').notNull().default(false),
-    /** The rule of the upstream that decided what the response meant, by its place in the list; null: none did. */
+    /** The rule of the upstream that decided what the response meant, by its index in the list; null: none did. */
     rule: smallint('rule'),
     /** The upstream's own words, of a call that did not succeed. */
     message: text('message'),

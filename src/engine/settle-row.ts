@@ -77,7 +77,7 @@ export const noResponse = {
   quota: null,
 } as const;
 
-/** Returns a job to its place as if it had not been claimed. */
+/** Returns a job to its position as if it had not been claimed. */
 export function returnUnstarted(job: Pick<ClaimedJob, 'jobId' | 'epoch' | 'upstream' | 'outcomeUnknown'>): SettleRow {
   const { jobId, epoch, upstream } = job;
   return { ...noResponse, ...spendNothing(job, null), jobId, epoch, upstream, permitUnused: true };

@@ -1,4 +1,4 @@
-/** A file that cannot be used as it is. The message names the cause, the place, and the option that settles it. */
+/** A file that cannot be used as it is. The message names the cause, the location, and the option that settles it. */
 export class FileError extends Error {
   override readonly name = 'FileError';
   /** One for each problem. A line break inside one is the user's text, such as a part of a file name. */

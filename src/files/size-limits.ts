@@ -25,10 +25,10 @@ export function checkUnpackedSize(what: string, packedBytes: number, unpackedByt
   }
 }
 
-export function tooMany(place: string, max: number, things: string): FileError {
-  return new FileError(`${place} has more than the limit of ${max.toLocaleString('en-US')} ${things}.`);
+export function tooMany(subject: string, max: number, things: string): FileError {
+  return new FileError(`${subject} has more than the limit of ${max.toLocaleString('en-US')} ${things}.`);
 }
 
-export function tooLong(place: string, maxCharacters: number, advice = ''): FileError {
-  return new FileError(`${place} is longer than the limit of ${maxCharacters / mebi} MiB.${advice}`);
+export function tooLong(subject: string, maxCharacters: number, advice = ''): FileError {
+  return new FileError(`${subject} is longer than the limit of ${maxCharacters / mebi} MiB.${advice}`);
 }

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { ProblemError } from '../system/errors.ts';
 import { checkShape, issuesInWords } from '../system/json/schema-issues.ts';
 
-const places: Readonly<Record<string, { prefix: string; words: string }>> = {
+const requestParts: Readonly<Record<string, { prefix: string; words: string }>> = {
   body: { prefix: '', words: 'the body' },
   querystring: { prefix: '/query', words: 'the query parameters' },
   params: { prefix: '/params', words: 'the path' },
@@ -16,7 +16,7 @@ const places: Readonly<Record<string, { prefix: string; words: string }>> = {
 
 /** Every part of a request is checked before its handler runs; what is wrong is a 400 `invalid_request`. */
 export const requestValidator: FastifySchemaCompiler<unknown> = ({ schema, httpPart = 'body' }) => {
-  const { prefix, words } = places[httpPart]!;
+  const { prefix, words } = requestParts[httpPart]!;
   return (input) => {
     const { value, issues } = checkShape(schema as z.ZodType, input, prefix);
     if (issues === undefined) return { value };

@@ -20,13 +20,13 @@ const anyAction = ['kill', 'stop', 'pass', 'pause', 'fail'] as const;
 const noError = ['kill', 'stop', 'pass', 'pause'] as const;
 const noWait = ['kill', 'stop', 'pass'] as const;
 
-interface FaultPlace {
+interface FaultPointSpec {
   readonly what: string;
   readonly takes: ReadonlyArray<FaultAction['kind']>;
 }
 
 /** Every point, and what has happened and what has not when it is passed. */
-export const faultPlaces = {
+export const faultPointSpecs = {
   'intake.before_commit': { what: 'a batch is written, and not committed', takes: anyAction },
   'intake.after_commit': { what: 'a batch is committed, and no worker has been notified', takes: anyAction },
   'decision.before_commit': {
@@ -60,9 +60,9 @@ export const faultPlaces = {
   'token.after_write': { what: 'a token is committed, and the worker does not know it', takes: anyAction },
   'drain.begin': { what: 'the worker has received the request to stop', takes: noError },
   'drain.written': { what: 'the worker has written everything, and still has its lease', takes: noError },
-} as const satisfies Readonly<Record<string, FaultPlace>>;
+} as const satisfies Readonly<Record<string, FaultPointSpec>>;
 
-export type FaultPoint = keyof typeof faultPlaces;
+export type FaultPoint = keyof typeof faultPointSpecs;
 
 /** What happens the first times each point is passed, in order; after that nothing does. */
 export type FaultPlan = ReadonlyMap<FaultPoint, readonly FaultAction[]>;
@@ -125,7 +125,7 @@ export function parseFaultPlan(text: string): FaultPlan | string {
   for (const entry of text.split(';')) {
     const [point = '', actions, ...rest] = entry.split('=').map((part) => part.trim());
     if (!isFaultPoint(point)) {
-      return `has no point ${JSON.stringify(point)}; there are ${Object.keys(faultPlaces).join(', ')}`;
+      return `has no point ${JSON.stringify(point)}; there are ${Object.keys(faultPointSpecs).join(', ')}`;
     }
     if (actions === undefined || rest.length > 0) return `must say what happens at ${point}, as in ${point}=kill`;
     const planned = plan.get(point) ?? [];
@@ -133,7 +133,7 @@ export function parseFaultPlan(text: string): FaultPlan | string {
     for (const each of actions.split(',')) {
       const [, name = '', times = '1'] = /^\s*([^*]*?)\s*(?:\*(\d+))?\s*$/.exec(each) ?? [];
       const action = parseAction(name);
-      const takes: ReadonlyArray<FaultAction['kind']> = faultPlaces[point].takes;
+      const takes: ReadonlyArray<FaultAction['kind']> = faultPointSpecs[point].takes;
       if (action === null || !takes.includes(action.kind)) {
         return `has at ${point} the action ${JSON.stringify(each)}; it takes ${takes.map((kind) => notation[kind]).join(', ')}`;
       }
@@ -160,5 +160,5 @@ function parseAction(text: string): FaultAction | null {
 }
 
 function isFaultPoint(name: string): name is FaultPoint {
-  return Object.hasOwn(faultPlaces, name);
+  return Object.hasOwn(faultPointSpecs, name);
 }

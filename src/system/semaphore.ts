@@ -1,5 +1,5 @@
 /**
- * A semaphore: limits how many tasks run at once. If all places are taken, tasks wait and start in the order of their arrival.
+ * A semaphore: limits how many tasks run at once. If all slots are taken, tasks wait and start in the order of their arrival.
  */
 import type { Clock } from './clock.ts';
 
@@ -15,7 +15,7 @@ export class Semaphore {
   }
 
   /**
-   * Resolves to true when the caller has a place, which it must release with `give`. Resolves to false after `ms`
+   * Resolves to true when the caller has a slot, which it must release with `give`. Resolves to false after `ms`
    * milliseconds.
    */
   async take(ms: number): Promise<boolean> {
@@ -32,7 +32,7 @@ export class Semaphore {
     return false;
   }
 
-  /** Releases a place. */
+  /** Releases a slot. */
   give(): void {
     const [first] = this.#line;
     if (first === undefined) {

@@ -9,7 +9,7 @@
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { RequestLog } from '../../src/simulator/request-log.ts';
-import { type FaultPoint as AnyPoint, faultPlaces } from '../../src/system/fault-points.ts';
+import { type FaultPoint as AnyPoint, faultPointSpecs } from '../../src/system/fault-points.ts';
 import { type BatchAnswer, type BatchStatus, numberedItems, type VerdictItem } from '../support/client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assertOneEffectEach } from '../support/fleet.ts';
@@ -78,7 +78,7 @@ t.test('point by point', { jobs: chains }, async (t) => {
     t.test(`points ${chain + 1} of ${chains}`, { buffered: true }, async (t) => {
       const stage = await setTheStage(t);
       for (const point of points.filter((_, n) => n % chains === chain)) {
-        await t.test(`kill -9 at ${point}: ${faultPlaces[point].what}`, async (t) => {
+        await t.test(`kill -9 at ${point}: ${faultPointSpecs[point].what}`, async (t) => {
           await upstream.script(...rulesOf(point));
           await stage.intake.putUpstream(point, definitionOf(point));
           stage.standby.kill('SIGSTOP');

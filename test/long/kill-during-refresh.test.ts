@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { Vault } from '../../src/engine/credentials/vault.ts';
-import { type FaultPoint, faultPlaces } from '../../src/system/fault-points.ts';
+import { type FaultPoint, faultPointSpecs } from '../../src/system/fault-points.ts';
 import { eventually } from '../support/eventually.ts';
 import { useIntake } from '../support/intake.ts';
 import { OAuthProvider } from '../support/oauth-provider.ts';
@@ -57,7 +57,7 @@ t.test('a kill at each step of a refresh costs the grant only between the reques
   await start();
 
   for (const [point, [seen, survives]] of Object.entries(scenarios)) {
-    await t.test(`kill -9 at ${point}: ${faultPlaces[point as FaultPoint].what}`, async (t) => {
+    await t.test(`kill -9 at ${point}: ${faultPointSpecs[point as FaultPoint].what}`, async (t) => {
       const id = batches.get(point)!;
       const batch = await eventually('the batch ends or stops', async () => {
         const now = await read(id);

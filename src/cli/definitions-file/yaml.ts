@@ -41,6 +41,6 @@ function offsetIn(document: Document, given: unknown, [step, ...rest]: readonly 
   if (step === undefined) return offset;
   const node = isAlias(given) ? given.resolve(document) : given;
   const pair = isMap(node) ? node.items.find(({ key }) => String(key) === step) : undefined;
-  const place = isSeq(node) ? node.items[Number(step)] : pair?.key;
-  return isNode(place) ? offsetIn(document, pair ? pair.value : place, rest, place.range?.[0] ?? offset) : offset;
+  const child = isSeq(node) ? node.items[Number(step)] : pair?.key;
+  return isNode(child) ? offsetIn(document, pair ? pair.value : child, rest, child.range?.[0] ?? offset) : offset;
 }

@@ -51,7 +51,7 @@ export function hideSecrets(headers: readonly Header[], readVariable: (name: str
   };
   const templates = headers.map(([given, value]): Header => {
     const name = given.toLowerCase();
-    // The names of variables are at the odd places.
+    // The names of variables are at the odd indexes.
     const pieces = value.split(secretPattern).map((piece, at) => {
       if (at % 2 === 1) return hideText(name, readVariable(piece), hide);
       return harmless.test(name) ? piece : hideText(name, piece, hide);

@@ -54,13 +54,13 @@ async function addRule({ upstream, rule }: Proposal): Promise<string> {
   const path = `/admin/upstreams/${encodeURIComponent(upstream)}`;
   // A PUT without credentials keeps the stored ones.
   const { credentials: _shown, ...stored } = await call<Upstream>('GET', path);
-  const placed = withRule(stored.rules, rule);
-  if (placed.is === 'full') {
+  const insertion = withRule(stored.rules, rule);
+  if (insertion.is === 'full') {
     throw new Error(`${upstream} has ${maxRules} rules, and cannot have more. Remove one on its page, then try again.`);
   }
-  if (!('rules' in placed)) return `${upstream} has this rule already.`;
-  await call('PUT', path, { body: { ...stored, rules: placed.rules } });
-  return placed.is === 'added'
+  if (!('rules' in insertion)) return `${upstream} has this rule already.`;
+  await call('PUT', path, { body: { ...stored, rules: insertion.rules } });
+  return insertion.is === 'added'
     ? `Added the rule to ${upstream}.`
     : `Replaced the rule of ${upstream} that had the same conditions.`;
 }

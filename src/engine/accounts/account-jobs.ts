@@ -2,14 +2,14 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import type { Place } from '../credentials/vault.ts';
+import type { AccountRef } from '../credentials/vault.ts';
 import { isSameAddress } from '../definitions/definitions.ts';
 import { readStored } from '../definitions/stored-definitions.ts';
 
 /** Also counts jobs of an earlier tenant, because without the account they would use the credentials of the upstream. */
 export async function hasUnfinishedJobs(
   client: TransactionClient,
-  { upstream, partitionKey }: Place,
+  { upstream, partitionKey }: AccountRef,
 ): Promise<boolean> {
   const [row] = await client.query<{ used: boolean }>(`select ${fn}.account_has_jobs($1, $2) as used`, [
     upstream,
@@ -25,14 +25,14 @@ export async function hasUnfinishedJobs(
  */
 export async function moveAccount(
   client: TransactionClient,
-  place: Place,
+  accountRef: AccountRef,
   from: string | null,
   to: string | null,
 ): Promise<void> {
   if (from === to) return;
-  const key = [place.upstream, place.partitionKey];
+  const key = [accountRef.upstream, accountRef.partitionKey];
   const locked = await client.query(`select ${fn}.lock_upstream($1) where ${fn}.account_has_jobs($1, $2)`, key);
-  const { base_url } = (await readStored(client, 'upstreams', place.upstream))!.definition;
+  const { base_url } = (await readStored(client, 'upstreams', accountRef.upstream))!.definition;
   const hasMoved = !isSameAddress(from ?? base_url, to ?? base_url);
   // An account that now names the address that it had before still counts the last move of the upstream.
   await client.query(
@@ -48,7 +48,7 @@ export async function moveAccount(
 }
 
 /** Follows the commit: resumes and wakes the lanes. Returns for how many milliseconds calls may start under the old account. */
-export async function publishAccount(database: Database, { upstream, partitionKey }: Place): Promise<number> {
+export async function publishAccount(database: Database, { upstream, partitionKey }: AccountRef): Promise<number> {
   const [row] = await database.query<{ ms: number }>(`select ${fn}.publish_account($1, $2) as ms`, [
     upstream,
     partitionKey,

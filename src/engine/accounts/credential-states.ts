@@ -2,7 +2,7 @@
 import { column } from '../../db/column.ts';
 import type { Queryable } from '../../db/database.ts';
 import type { Credentials } from '../credentials/schema.ts';
-import type { Place } from '../credentials/vault.ts';
+import type { AccountRef } from '../credentials/vault.ts';
 
 export interface CredentialState {
   readonly type: Credentials['type'];
@@ -14,21 +14,21 @@ export interface CredentialState {
   readonly error: string | null;
 }
 
-/** In the order of `places`. null: there are no credentials. */
+/** In the order of `accountRefs`. null: there are no credentials. */
 export async function readCredentialStates(
   database: Queryable,
-  places: readonly Place[],
+  accountRefs: readonly AccountRef[],
 ): Promise<Array<CredentialState | null>> {
-  if (places.length === 0) return [];
+  if (accountRefs.length === 0) return [];
   const rows = await database.query<CredentialState | { type: null }>(
-    `select s.* from unnest($1::text[], $2::text[]) with ordinality k (upstream, partition_key, place)
+    `select s.* from unnest($1::text[], $2::text[]) with ordinality k (upstream, partition_key, ordinal)
        left join lateral (
          select a.credentials_type as type, a.credentials_version as version, a.credentials as sealed,
                 t.refused_at as "refusedAt", t.error
            from sluice.accounts a left join sluice.tokens t using (upstream, partition_key, credentials_version)
           where a.upstream = k.upstream and a.partition_key = k.partition_key offset 0) s on true
-      order by k.place`,
-    [column(places.map(({ upstream }) => upstream)), column(places.map(({ partitionKey }) => partitionKey))],
+      order by k.ordinal`,
+    [column(accountRefs.map(({ upstream }) => upstream)), column(accountRefs.map(({ partitionKey }) => partitionKey))],
   );
   return rows.map((row) => (row.type === null ? null : row));
 }

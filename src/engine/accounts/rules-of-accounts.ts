@@ -9,7 +9,7 @@ import type { LaneGroup } from '../definitions/lane-groups.ts';
 import { type WindowSize, windowSizeJson } from '../windows/account-sizes.ts';
 
 /** Where an item goes. */
-export interface ItemPlace {
+export interface ItemDestination {
   readonly group: LaneGroup;
   /** null: it has none; undefined: it has an illegal one. */
   readonly partitionKey: string | null | undefined;
@@ -22,24 +22,25 @@ interface AccountRow {
   readonly sizes: Record<string, WindowSize> | null;
 }
 
-/** The rules at each place. Where no account changes them, they are the object `group` itself. */
+/** The rules for each destination. Where no account changes them, they are the object `group` itself. */
 export async function withAccountRules(
   client: Queryable,
   tenant: string,
-  places: ReadonlyArray<ItemPlace | undefined>,
+  destinations: ReadonlyArray<ItemDestination | undefined>,
 ): Promise<Array<LaneGroup | undefined>> {
-  const asked: ItemPlace[] = [];
+  const asked: ItemDestination[] = [];
   const numbers = new Map<string, number>();
-  const numberOf = places.map((place) => {
-    if (place === undefined || !place.group.dependsOnAccounts || place.partitionKey === undefined) return undefined;
-    const name = `${place.group.id}/${place.partitionKey ?? ''}`;
-    const number = numbers.get(name) ?? asked.push(place) - 1;
+  const numberOf = destinations.map((destination) => {
+    if (destination === undefined || !destination.group.dependsOnAccounts || destination.partitionKey === undefined)
+      return undefined;
+    const name = `${destination.group.id}/${destination.partitionKey ?? ''}`;
+    const number = numbers.get(name) ?? asked.push(destination) - 1;
     numbers.set(name, number);
     return number;
   });
   const rows = asked.length === 0 ? [] : await readAccountRows(client, asked);
   const rules = asked.map(({ group }, at) => rulesOf(group, rows[at]!, tenant));
-  return numberOf.map((number, at) => (number === undefined ? places[at]?.group : rules[number]));
+  return numberOf.map((number, at) => (number === undefined ? destinations[at]?.group : rules[number]));
 }
 
 function rulesOf(group: LaneGroup, { tenant: owner, contentType, sizes }: AccountRow, tenant: string): LaneGroup {
@@ -51,20 +52,23 @@ function rulesOf(group: LaneGroup, { tenant: owner, contentType, sizes }: Accoun
 }
 
 /** The statement has no EXISTS, because PostgreSQL may answer that with a hash table of all accounts. */
-function readAccountRows(client: Queryable, places: readonly ItemPlace[]): Promise<AccountRow[]> {
+function readAccountRows(client: Queryable, destinations: readonly ItemDestination[]): Promise<AccountRow[]> {
   return client.query<AccountRow>(
     `select a.tenant,
             (select h.value from jsonb_each_text(a.headers) h where lower(h.key) = 'content-type') as "contentType",
             case when (select true from sluice.accounts x where x.partition_key = k.partition_key and x.limits is not null limit 1)
                  then (select json_object_agg(r.name, ${windowSizeJson('r', 'k.partition_key')})
                          from sluice.rate_limits r where r.name = any (g.partition_limits)) end as sizes
-       from unnest($1::int[], $2::text[]) with ordinality k (group_id, partition_key, place)
+       from unnest($1::int[], $2::text[]) with ordinality k (group_id, partition_key, ordinal)
        left join sluice.lane_groups g on g.id = k.group_id
        left join lateral (select x.tenant, x.headers from sluice.accounts x
                            where x.upstream = g.upstream and x.partition_key = k.partition_key and k.partition_key <> ''
                              for key share) a on true
-      order by k.place`,
-    [column(places.map(({ group }) => group.id)), column(places.map(({ partitionKey }) => partitionKey ?? ''))],
+      order by k.ordinal`,
+    [
+      column(destinations.map(({ group }) => group.id)),
+      column(destinations.map(({ partitionKey }) => partitionKey ?? '')),
+    ],
     'find-accounts',
   );
 }

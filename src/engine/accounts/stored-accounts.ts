@@ -4,12 +4,12 @@ import type { Queryable } from '../../db/database.ts';
 import { anyOf, clockTime, orm } from '../../db/orm.ts';
 import { accounts } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import type { Place } from '../credentials/vault.ts';
+import type { AccountRef } from '../credentials/vault.ts';
 import { keyIssue } from '../items/idempotency.ts';
 import type { Account } from './account.ts';
 import { noteDeletedAccounts } from './deleted-accounts.ts';
 
-export interface StoredAccount extends Place {
+export interface StoredAccount extends AccountRef {
   readonly definition: Account;
   /** As for other definitions. */
   readonly revision: number;
@@ -38,27 +38,30 @@ export function listAccounts(database: Queryable, of: string, after: string, lim
  */
 export async function lockAccount(
   client: TransactionClient,
-  place: Place,
+  accountRef: AccountRef,
   strength: 'no key update' | 'update',
 ): Promise<StoredAccount | undefined> {
-  if (keyIssue(place.partitionKey) !== null) return undefined;
-  return (await orm(client).select(columns).from(accounts).where(at(place)).for(strength)).map(toStored)[0];
+  if (keyIssue(accountRef.partitionKey) !== null) return undefined;
+  return (await orm(client).select(columns).from(accounts).where(at(accountRef)).for(strength)).map(toStored)[0];
 }
 
 /** Locks an account, and returns it. If there is none, creates an empty one for `updateAccount`, and returns undefined. */
-export async function lockOrCreateAccount(client: TransactionClient, place: Place): Promise<StoredAccount | undefined> {
+export async function lockOrCreateAccount(
+  client: TransactionClient,
+  accountRef: AccountRef,
+): Promise<StoredAccount | undefined> {
   // Repeats only if another transaction creates the account at the same moment.
   while (true) {
-    const stored = await lockAccount(client, place, 'no key update');
+    const stored = await lockAccount(client, accountRef, 'no key update');
     if (stored !== undefined) return stored;
-    const created = await orm(client).insert(accounts).values(place).onConflictDoNothing().returning({ upstream });
+    const created = await orm(client).insert(accounts).values(accountRef).onConflictDoNothing().returning({ upstream });
     if (created.length > 0) return undefined;
   }
 }
 
 export async function updateAccount(
   client: TransactionClient,
-  place: Place,
+  accountRef: AccountRef,
   account: Account,
   revision: number,
 ): Promise<StoredAccount> {
@@ -72,15 +75,15 @@ export async function updateAccount(
       revision,
       updatedAt: clockTime,
     })
-    .where(at(place))
+    .where(at(accountRef))
     .returning(columns);
   return toStored(row!);
 }
 
 /** Its credentials and tokens go with it. */
-export async function removeAccount(client: TransactionClient, place: Place): Promise<void> {
-  await noteDeletedAccounts(client, place.upstream, place.partitionKey);
-  await orm(client).delete(accounts).where(at(place));
+export async function removeAccount(client: TransactionClient, accountRef: AccountRef): Promise<void> {
+  await noteDeletedAccounts(client, accountRef.upstream, accountRef.partitionKey);
+  await orm(client).delete(accounts).where(at(accountRef));
 }
 
 async function select(database: Queryable, of: string, keys: SQL, limit: number): Promise<StoredAccount[]> {
@@ -90,8 +93,8 @@ async function select(database: Queryable, of: string, keys: SQL, limit: number)
   );
 }
 
-function at(place: Place): SQL | undefined {
-  return and(eq(upstream, place.upstream), eq(partitionKey, place.partitionKey));
+function at(accountRef: AccountRef): SQL | undefined {
+  return and(eq(upstream, accountRef.upstream), eq(partitionKey, accountRef.partitionKey));
 }
 
 function nullIfEmpty<T extends object>(map: T): T | null {

@@ -5,7 +5,7 @@
 import type { Database } from '../../db/database.ts';
 import { inTransaction } from '../../db/transaction.ts';
 import type { Clock } from '../../system/clock.ts';
-import { keyIdOf, labelBytes, type Place, type Vault } from './vault.ts';
+import { type AccountRef, keyIdOf, labelBytes, type Vault } from './vault.ts';
 
 const sealedColumns = [
   { table: 'accounts', column: 'credentials' },
@@ -39,14 +39,14 @@ export async function reencrypt(database: Database, vault: Vault, clock: Clock):
 
 async function sealColumn(database: Database, vault: Vault, { table, column }: SealedColumn): Promise<number> {
   let count = 0;
-  let last: Place = { upstream: '', partitionKey: '' };
+  let last: AccountRef = { upstream: '', partitionKey: '' };
   while (true) {
     const page = await inTransaction(database, async (client) => {
       // The planner cannot know how many rows have an old key, and may read the whole table for each page.
       await client.query(
         `select set_config('enable_' || plan, 'off', true) from unnest('{seqscan,sort,hashjoin,mergejoin}'::text[]) plan`,
       );
-      const rows = await client.query<Place & { sealed: Buffer }>(
+      const rows = await client.query<AccountRef & { sealed: Buffer }>(
         `select upstream, partition_key as "partitionKey", ${column} as sealed from sluice.${table}
           where (upstream, partition_key) > ($1, $2) and substring(${column} for ${labelBytes}) = any ($3)
           order by upstream, partition_key limit ${pageRows} for no key update skip locked`,

@@ -4,14 +4,14 @@ import { fn } from '../../db/functions.ts';
 import { type Listed, listedFor, secretsIn } from './fill-secrets.ts';
 import { headerNameOf } from './schema.ts';
 import { openCredentials } from './store-credentials.ts';
-import type { Place, Vault } from './vault.ts';
+import type { AccountRef, Vault } from './vault.ts';
 
 const pageLanes = 500;
 
 type Texts = Readonly<Record<string, string>> | null;
 
-/** Of a call or a token request. Its place is the row whose credentials it has used. */
-interface Refusal extends Place {
+/** Of a call or a token request. It names the row whose credentials it has used. */
+interface Refusal extends AccountRef {
   /** Since the refused call began. */
   readonly ageMs: number;
   readonly tls: Texts;
@@ -36,7 +36,7 @@ export async function resumeLanesOfSecrets(
 ): Promise<number> {
   const isOutdated = (refusal: Refusal) => secretsOf(refusal, vault).some((name) => changedAgoMs(name) < refusal.ageMs);
   // A refused token may have stopped no lane yet. The tokens come first, because such a stop can begin meanwhile.
-  for (let after: Place | undefined = { upstream: '', partitionKey: '' }; after !== undefined; ) {
+  for (let after: AccountRef | undefined = { upstream: '', partitionKey: '' }; after !== undefined; ) {
     const refusals = await readRefusedTokens(database, after);
     for (const { upstream, partitionKey } of refusals.filter(isOutdated)) {
       await database.query(`select ${fn}.resume_tokens($1, $2)`, [upstream, [partitionKey]]);
@@ -54,7 +54,7 @@ export async function resumeLanesOfSecrets(
   }
 }
 
-function readRefusedTokens(database: Database, after: Place): Promise<Refusal[]> {
+function readRefusedTokens(database: Database, after: AccountRef): Promise<Refusal[]> {
   return database.query<Refusal>(
     `select t.upstream, t.partition_key as "partitionKey", a.credentials as sealed, u.definition -> 'tls' as tls,
             u.definition -> 'account_secrets' as account_secrets,

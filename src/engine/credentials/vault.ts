@@ -1,12 +1,12 @@
 /**
  * Encrypts credentials and tokens for the database, with AES-256-GCM. The first key seals, and every key opens.
- * A sealed value is: format (1 byte), id of the key (4), nonce (12), tag (16), ciphertext. Its place is authenticated data, so a
+ * A sealed value is: format (1 byte), id of the key (4), nonce (12), tag (16), ciphertext. The identity of its row is authenticated data, so a
  * value that is copied to the row of another account does not open.
  */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
 
 /** The row to which a sealed value belongs. */
-export interface Place {
+export interface AccountRef {
   readonly upstream: string;
   /** Empty: the upstream itself. */
   readonly partitionKey: string;
@@ -42,21 +42,21 @@ export class Vault {
   }
 
   /** Throws if there is no key. */
-  seal(text: string, place: Place): Buffer {
+  seal(text: string, accountRef: AccountRef): Buffer {
     const [first] = this.#keys;
     if (first === undefined) throw new Error(`${keysVariable} is not set in this process`);
     const nonce = randomBytes(nonceBytes);
-    const sealing = createCipheriv(cipher, first.key, nonce).setAAD(authenticatedData(place));
+    const sealing = createCipheriv(cipher, first.key, nonce).setAAD(authenticatedData(accountRef));
     const encrypted = Buffer.concat([sealing.update(text, 'utf8'), sealing.final()]);
     return Buffer.concat([first.label, nonce, sealing.getAuthTag(), encrypted]);
   }
 
-  /** undefined: no key opens it at this place; `whyClosed` has the reason. */
-  open(sealed: Buffer, place: Place): string | undefined {
+  /** undefined: no key opens it for this row; `whyClosed` has the reason. */
+  open(sealed: Buffer, accountRef: AccountRef): string | undefined {
     for (const { key } of this.#keysOf(sealed)) {
       try {
         const opening = createDecipheriv(cipher, key, sealed.subarray(labelBytes, tagAt), { authTagLength: tagBytes });
-        opening.setAAD(authenticatedData(place)).setAuthTag(sealed.subarray(tagAt, textAt));
+        opening.setAAD(authenticatedData(accountRef)).setAuthTag(sealed.subarray(tagAt, textAt));
         return Buffer.concat([opening.update(sealed.subarray(textAt)), opening.final()]).toString('utf8');
       } catch {
         // The value was changed, or another key has the same id.
@@ -89,6 +89,6 @@ function labelOf(key: Buffer): Buffer {
   return Buffer.concat([Buffer.of(format), createHmac('sha256', key).update('key id').digest()], labelBytes);
 }
 
-function authenticatedData({ upstream, partitionKey }: Place): Buffer {
+function authenticatedData({ upstream, partitionKey }: AccountRef): Buffer {
   return Buffer.from(JSON.stringify([format, upstream, partitionKey]));
 }

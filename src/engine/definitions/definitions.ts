@@ -343,7 +343,7 @@ export const kindWords: Readonly<Record<DefinitionKind, string>> = {
   queues: 'queue',
 };
 
-/** Whether two values of `base_url` lead to the same place. */
+/** Whether two values of `base_url` lead to the same address. */
 export function isSameAddress(a: string, b: string): boolean {
   return new URL(a).href.replace(/\/+$/, '') === new URL(b).href.replace(/\/+$/, '');
 }

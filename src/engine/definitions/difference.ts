@@ -3,7 +3,7 @@
  * A difference never contains a value of `headers`, `credentials` or `tls`, at whatever depth.
  */
 import { jsonPointer } from '../../system/json/schema-issues.ts';
-import type { Place } from '../credentials/vault.ts';
+import type { AccountRef } from '../credentials/vault.ts';
 import { type DefinitionKind, kindWords } from './definitions.ts';
 import { isObject } from './sound-fields.ts';
 
@@ -60,7 +60,7 @@ export function describeDifference({ kind, name, fields }: Difference): string {
 }
 
 export function remedyOf({ kind, name, fields, revision }: Difference): string {
-  const { upstream, partitionKey } = placeOfFiled(name);
+  const { upstream, partitionKey } = accountRefOfFiled(name);
   const path =
     kind === 'accounts'
       ? `/admin/upstreams/${upstream}/accounts/${encodeURIComponent(partitionKey)}`
@@ -69,8 +69,8 @@ export function remedyOf({ kind, name, fields, revision }: Difference): string {
   return `To apply the file, set "revision": ${revision} in it and restart, or PUT its definition to ${path}; otherwise ${keep} and restart.`;
 }
 
-/** The place of the account or upstream with this name. The name of an upstream has no slash. */
-export function placeOfFiled(name: string): Place {
+/** The account or upstream with this name. The name of an upstream has no slash. */
+export function accountRefOfFiled(name: string): AccountRef {
   const [upstream, ...key] = name.split('/');
   return { upstream: upstream!, partitionKey: key.join('/') };
 }

@@ -10,8 +10,8 @@ import { filedDefinitions as filed } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import { accountSchema } from '../accounts/account.ts';
 import { readCredentialStates } from '../accounts/credential-states.ts';
-import type { Place } from '../credentials/vault.ts';
-import { compareDefinitions, type Difference, type FiledKind, placeOfFiled } from './difference.ts';
+import type { AccountRef } from '../credentials/vault.ts';
+import { accountRefOfFiled, compareDefinitions, type Difference, type FiledKind } from './difference.ts';
 import { membersOf } from './sound-fields.ts';
 import { asRead } from './stored-definitions.ts';
 
@@ -69,7 +69,7 @@ export async function forgetDifferences(database: Queryable): Promise<void> {
 }
 
 /** The name of an account in `filed_definitions`. */
-export function filedNameOf({ upstream, partitionKey }: Place): string {
+export function filedNameOf({ upstream, partitionKey }: AccountRef): string {
   return `${upstream}/${partitionKey}`;
 }
 
@@ -116,7 +116,7 @@ export async function reviewDifferences(
   const row = (await readFiled(client, kind, [name])).get(name);
   if (row?.difference == null) return;
   const wanted = membersOf(body).credentials == null ? row.wanted : fieldsOf(kind, row.wanted);
-  const [state] = markIn(wanted) === undefined ? [] : await readCredentialStates(client, [placeOfFiled(name)]);
+  const [state] = markIn(wanted) === undefined ? [] : await readCredentialStates(client, [accountRefOfFiled(name)]);
   const difference = differenceOf(
     kind,
     { ...row, wanted },
@@ -126,12 +126,12 @@ export async function reviewDifferences(
 }
 
 /** Versions start again after a DELETE, so an agreed one would stand for other credentials. An upstream includes its accounts. */
-export async function forgetAgreedCredentials(client: TransactionClient, place: Place): Promise<void> {
-  const { upstream, partitionKey } = place;
+export async function forgetAgreedCredentials(client: TransactionClient, accountRef: AccountRef): Promise<void> {
+  const { upstream, partitionKey } = accountRef;
   const ofAccounts = eq(filed.kind, 'accounts');
   const named =
     partitionKey !== ''
-      ? and(ofAccounts, eq(filed.name, filedNameOf(place)))
+      ? and(ofAccounts, eq(filed.name, filedNameOf(accountRef)))
       : or(
           and(eq(filed.kind, 'upstreams'), eq(filed.name, upstream)),
           // `0` is the character after the slash.

@@ -52,14 +52,14 @@ export async function findLaneGroups(
                                                  'slack_ms', l.slack_ms, 'cost_from', l.cost_from) order by l.name)
                from sluice.rate_limits l
               where l.name = any (g.shared_limits || g.partition_limits)) as limits
-       from unnest($1::text[], $2::text[]) with ordinality k (queue, upstream, place)
+       from unnest($1::text[], $2::text[]) with ordinality k (queue, upstream, ordinal)
        left join sluice.lane_groups g on g.queue = k.queue and g.upstream = k.upstream
        left join lateral (select x.name, x.definition->>'ordering' = 'fifo' as fifo
                             from sluice.queues x where x.name = k.queue ${lock}) q on true
        left join lateral (select x.name, x.definition->>'idempotency_header' as header, x.definition->'headers' as headers,
                                  x.definition->>'accounts' = 'required' as requires_account, x.definition->>'gateway' = 'true' as is_gateway
                             from sluice.upstreams x where x.name = k.upstream ${lock}) u on true
-      order by k.place`,
+      order by k.ordinal`,
     [keys.map(({ queue }) => legal(queue)), keys.map(({ upstream }) => legal(upstream))],
     locks ? 'find-lane-groups' : 'read-lane-groups',
   );

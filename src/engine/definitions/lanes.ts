@@ -20,22 +20,22 @@ export async function holdLanes(
   tenant: string,
   lanes: ReadonlyArray<LaneKey | null>,
 ): Promise<Array<number | null>> {
-  const places = new Map<string, number>();
+  const indexByName = new Map<string, number>();
   const keys: LaneKey[] = [];
-  const placeOf = lanes.map((lane) => {
+  const indexes = lanes.map((lane) => {
     if (lane === null) return null;
     const name = `${lane.groupId}/${lane.partitionKey}`;
-    const place = places.get(name) ?? keys.push(lane) - 1;
-    places.set(name, place);
-    return place;
+    const index = indexByName.get(name) ?? keys.push(lane) - 1;
+    indexByName.set(name, index);
+    return index;
   });
-  if (keys.length === 0) return placeOf;
+  if (keys.length === 0) return indexes;
   const [row] = await client.query<{ ids: number[] }>(
     `select to_json(${fn}.hold_lanes($1, $2::int[], $3::text[])) as ids`,
     [tenant, column(keys.map(({ groupId }) => groupId)), column(keys.map(({ partitionKey }) => partitionKey))],
     'hold-lanes',
   );
-  return placeOf.map((place) => (place === null ? null : row!.ids[place]!));
+  return indexes.map((index) => (index === null ? null : row!.ids[index]!));
 }
 
 /** Call this after a replica of the previous version has stored jobs. */

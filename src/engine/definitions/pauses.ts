@@ -51,9 +51,9 @@ export async function readPauses(database: Database, names: readonly PauseName[]
   if (names.length === 0) return [];
   const rows = await database.query<{ at: Date | null; by: string | null; reason: string | null }>(
     `select p.at, p.by, p.reason
-       from unnest($1::text[], $2::text[], $3::text[]) with ordinality n (kind, name, partition_key, place)
+       from unnest($1::text[], $2::text[], $3::text[]) with ordinality n (kind, name, partition_key, ordinal)
        left join sluice.pauses p on p.kind = n.kind and p.name = n.name and p.partition_key = n.partition_key
-      order by n.place`,
+      order by n.ordinal`,
     [names.map(({ kind }) => kind), names.map(({ name }) => name), names.map(({ partitionKey }) => partitionKey)],
   );
   return rows.map(({ at, by, reason }) => (at === null ? null : { at, by, reason }));

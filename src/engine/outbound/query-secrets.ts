@@ -1,5 +1,5 @@
 /**
- * Fills in the secrets that a run has in its query. The stored path has a mark in the place of each. A cell cannot become a mark,
+ * Fills in the secrets that a run has in its query. The stored path has a mark instead of each. A cell cannot become a mark,
  * because it is percent-encoded.
  */
 import { secretMarkPattern, splitQuery } from '../../system/request/request-rules.ts';

@@ -18,7 +18,7 @@ export interface Expectation {
 
 /**
  * Why a response that would succeed does not meet the expectation; null: it does, or it is cut.
- * @param rule the place of the rule that declares it a success
+ * @param rule the index of the rule that declares it a success
  */
 export function unmetExpectation(
   answer: UpstreamAnswer,

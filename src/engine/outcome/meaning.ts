@@ -11,7 +11,7 @@ import { findRuling, type Meaning } from './rules.ts';
 
 export interface Reading {
   readonly meaning: Meaning;
-  /** The rule of the upstream that decided, by its place in the list; null: none did. */
+  /** The rule of the upstream that decided, by its index in the list; null: none did. */
   readonly rule: number | null;
   readonly retryAfter: RetryAfter;
   /** The status that the response counts as. */

@@ -36,7 +36,7 @@ export type ResponseHead = Pick<UpstreamAnswer, 'status' | 'headers'>;
 export interface StreamFindings {
   /** The data of the first event that is named `error`, or has no name and an `error` in its data; null: there is none. */
   readonly errorData: string | null;
-  /** By the place of a rule: the data of the first event that has what the rule looks for. */
+  /** By the index of a rule: the data of the first event that has what the rule looks for. */
   readonly dataByRule: ReadonlyMap<number, string>;
   /** The last number at each pointer of `settle_from`. */
   readonly numbers: ReadonlyMap<string, number>;

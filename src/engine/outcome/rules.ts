@@ -54,7 +54,7 @@ export const rulesSchema = z.array(ruleSchema).max(maxRules);
 export type Rule = z.output<typeof ruleSchema>;
 
 export interface Ruling {
-  /** Place of the rule in the list. */
+  /** Index of the rule in the list. */
   readonly rule: number;
   readonly meaning: Meaning;
   /** The waits that the rule names or finds in the response, as a Retry-After header would say them. */

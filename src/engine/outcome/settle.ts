@@ -25,7 +25,7 @@ export type Next =
       readonly reason: string | null;
       readonly evidence: 'response' | 'receipt' | 'reconciled' | null;
     }
-  /** Ready at once, in its old place. */
+  /** Ready at once, in its old position. */
   | { readonly kind: 'ready' }
   /** `delayMs` starts when the settlement is written. */
   | { readonly kind: 'scheduled'; readonly delayMs: number; readonly reason: string | null }
@@ -52,7 +52,7 @@ export interface Settlement {
   readonly outcome: OutcomeClass | null;
   readonly charge: Charge;
   readonly throttle: Throttle | null;
-  /** The rule of the upstream that decided, by its place in the list; null: a built-in one. */
+  /** The rule of the upstream that decided, by its index in the list; null: a built-in one. */
   readonly rule: number | null;
   /** The wait that the response asked for, whether or not it was used; null: none that can be read. */
   readonly retryAfterMs: number | null;
@@ -335,7 +335,7 @@ function throttled(
   };
 }
 
-/** @param delayMs null: the job is due at once, in its place */
+/** @param delayMs null: the job is due at once, in its position */
 function outcomeUnknown(
   job: SettledJob,
   upstream: Upstream,
@@ -364,7 +364,7 @@ function retryOrEnd(
   return laterOrNow(delayMs);
 }
 
-/** @param delayMs null: at once, in its place */
+/** @param delayMs null: at once, in its position */
 export function laterOrNow(delayMs: number | null): Next {
   return delayMs === null ? { kind: 'ready' } : { kind: 'scheduled', delayMs, reason: null };
 }
@@ -385,7 +385,7 @@ function waitForSecret(job: SettledJob, upstream: Upstream, error: string): Sett
   return { ...withoutAnswer(job, 'not_sent', error), charge: 'none', next };
 }
 
-/** The job returns to its place as if it had not been claimed. */
+/** The job returns to its position as if it had not been claimed. */
 export function spendNothing(job: Pick<Ledger, 'outcomeUnknown'>, error: string | null): Settlement {
   return { ...withoutAnswer(job, 'not_sent', error), next: { kind: 'ready' }, outcome: null, charge: 'none' };
 }

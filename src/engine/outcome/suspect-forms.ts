@@ -1,7 +1,7 @@
 /**
  * The forms in which APIs report an error: the name of a member, and the values that mean trouble. One table serves both the
  * scan of the text and the search in the parsed body, so the scan cannot miss a form. `suspect-signs.ts` decides whether a
- * member at its place is about the call, or is only data.
+ * member at its location is about the call, or is only data.
  */
 // cspell:ignore throttl entication orization enticated succe unauthori
 import { parseJson } from '../../system/json/json-pointer.ts';

@@ -1,6 +1,6 @@
 /**
  * Searches a parsed body for signs that the call failed. The same member can be such a sign or ordinary data: a call can have
- * the status "failed", and so can a payment in a list. The place decides. An object with an id and a date is a stored record,
+ * the status "failed", and so can a payment in a list. The location decides. An object with an id and a date is a stored record,
  * and reports its own history. An object without an id is an envelope or a result, and reports on the call.
  */
 // cspell:ignore creat succe
@@ -46,10 +46,10 @@ export const messageNames = [
 ].map(names);
 const successWords = /succe|\bok\b|\b(?:done|created|accepted|queued|sent|completed?|updated|deleted|saved)\b|成功/i;
 
-interface Place {
+interface AnswerLocation {
   readonly value: object;
   readonly path: Path;
-  /** The place is a part of something that has an id. */
+  /** The location is a part of something that has an id. */
   readonly inThing: boolean;
   readonly isOneOfMany: boolean;
 }
@@ -57,28 +57,28 @@ interface Place {
 /** The best sign comes first, which is mostly the one nearest to the top. */
 export function findSigns(json: unknown): Sign[] {
   const signs: Sign[] = [];
-  const places: Place[] =
+  const locations: AnswerLocation[] =
     typeof json === 'object' && json !== null ? [{ value: json, path: [], inThing: false, isOneOfMany: false }] : [];
   let left = maxMembers;
   // The list grows during the loop.
-  for (const place of places) {
-    const { value, path } = place;
+  for (const location of locations) {
+    const { value, path } = location;
     const isList = Array.isArray(value);
     const keys: Path = isList ? Array.from(value.slice(0, left).keys()) : Object.keys(value).slice(0, left);
     const holder = value as Sign['holder'];
-    const own = isList ? { signs: [], inThing: place.inThing } : signsOf(place, keys as string[]);
+    const own = isList ? { signs: [], inThing: location.inThing } : signsOf(location, keys as string[]);
     left -= keys.length;
     if (own === null) continue;
     signs.push(...own.signs);
     if (signs.length >= maxSigns) break;
     if (path.length === deepest) continue;
-    const isOneOfMany = place.isOneOfMany || (path.length === 1 && path[0] === 'data' && keys.length > 1);
+    const isOneOfMany = location.isOneOfMany || (path.length === 1 && path[0] === 'data' && keys.length > 1);
     for (const key of keys) {
       const inner = holder[key];
       if (typeof inner !== 'object' || inner === null) continue;
       if (typeof key === 'string' && (contentNames.test(key) || own.signs.some((sign) => sign.value === inner)))
         continue;
-      places.push({ value: inner, path: [...path, key], inThing: own.inThing, isOneOfMany });
+      locations.push({ value: inner, path: [...path, key], inThing: own.inThing, isOneOfMany });
     }
   }
   // A rule for a count matches only that count.
@@ -88,7 +88,7 @@ export function findSigns(json: unknown): Sign[] {
 
 /** null: nothing in the object is about the call, as in a record inside the response. */
 function signsOf(
-  { value, path, inThing, isOneOfMany }: Place,
+  { value, path, inThing, isOneOfMany }: AnswerLocation,
   keys: readonly string[],
 ): { signs: Sign[]; inThing: boolean } | null {
   const holder = value as Sign['holder'];

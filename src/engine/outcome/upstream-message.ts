@@ -4,14 +4,14 @@ import { excerptBytes } from './excerpt.ts';
 import type { OutcomeClass, UpstreamAnswer } from './outcome.ts';
 import { locationOf, mayFollowEffect, unknownRedirectMessage } from './redirect.ts';
 
-/** Where APIs put it, the most specific place first. */
-const places = ['/error/message', '/message', '/error', '/detail', '/title'] as const;
+/** Where APIs put it, the most specific pointer first. */
+const pointers = ['/error/message', '/message', '/error', '/detail', '/title'] as const;
 /** The length of the message if the response has none of these members, and no title. */
 const maxCharacters = 200;
 /** The message is stored with the attempt and compared with messages of other jobs. */
 const longestMessage = 2_000;
 
-/** @param rule the place of the rule that decided; null: none did */
+/** @param rule the index of the rule that decided; null: none did */
 export function messageOfAnswer(
   answer: UpstreamAnswer,
   rule: number | null,
@@ -32,8 +32,8 @@ export function messageOfAnswer(
 export function upstreamMessage(excerpt: string | null): string | null {
   if (excerpt === null || excerpt.trim() === '') return null;
   const json = parseJson(excerpt);
-  for (const place of places) {
-    const value = valueAt(json, place);
+  for (const pointer of pointers) {
+    const value = valueAt(json, pointer);
     if (typeof value === 'string' && value.trim() !== '') return firstCharacters(value, longestMessage);
   }
   const title = titleOf(excerpt);

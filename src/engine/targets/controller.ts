@@ -49,16 +49,16 @@ export function react(state: State, rows: readonly SettleRow[], random: () => nu
   const lanes = new Map(
     state.lanes.map((lane) => [lane.id, { ...lane, hasUntried: lane.hasUntried || refilled.has(lane.id) }]),
   );
-  const placed = rows.map((row): Call | undefined => {
+  const callOfRow = rows.map((row): Call | undefined => {
     const lease = leases.get(`${row.jobId}/${row.epoch}`);
     return lease === undefined || row.laneId === undefined
       ? undefined
       : { ...lease, lane: lanes.get(lease.laneId)!, nowMs: state.nowMs, random01: random(), row };
   });
-  const calls = placed.filter((call) => call !== undefined);
+  const calls = callOfRow.filter((call) => call !== undefined);
   const ofTargets = reactAtTargets(state, calls);
   const ofLanes = reactInLanes(calls);
-  return { rows: rows.map((row, nth) => placed[nth]?.row ?? row), ...ofTargets, ...ofLanes };
+  return { rows: rows.map((row, nth) => callOfRow[nth]?.row ?? row), ...ofTargets, ...ofLanes };
 }
 
 /** A success has begun, and its call goes on. That is enough for a probe, and for the try of a stop. All else waits for its end. */

@@ -36,11 +36,11 @@ export async function fetchToken(
   elapsedMs: () => number,
   { sender, clock, vault, readSecret, faultPoints = noFaultPoints }: FetchDependencies,
 ): Promise<FetchEnd> {
-  const place = { upstream: lease.upstream.name, partitionKey: lease.partitionKey };
-  const seal = (text: string) => vault.seal(text, place).toString('base64');
+  const accountRef = { upstream: lease.upstream.name, partitionKey: lease.partitionKey };
+  const seal = (text: string) => vault.seal(text, accountRef).toString('base64');
   const cannot = (why: string) => failed(lease, delayed(`No token can be fetched: ${why}`));
   const sealed = Buffer.from(lease.credentials, 'base64');
-  const stored = openCredentials(vault, sealed, place) as OAuthCredentials | undefined;
+  const stored = openCredentials(vault, sealed, accountRef) as OAuthCredentials | undefined;
   if (stored === undefined) return cannot(vault.whyClosed(sealed));
   const secrets: string[] = [];
   const listed = listedFor(lease.partitionKey, upstream);
@@ -50,7 +50,7 @@ export async function fetchToken(
   let grants: Grants = [];
   if (hasConsent && lease.grants !== null) {
     const sealedGrants = Buffer.from(lease.grants, 'base64');
-    const text = vault.open(sealedGrants, place);
+    const text = vault.open(sealedGrants, accountRef);
     // Without them, the token of the PUT may be one that was replaced.
     if (text === undefined) return cannot(vault.whyClosed(sealedGrants, 'PUT them with a new refresh_token'));
     grants = JSON.parse(text) as Grants;

@@ -23,7 +23,7 @@ export async function readWindowSizes(
 ): Promise<Array<WindowSize | null>> {
   const rows = await database.query<{ size: WindowSize | null }>(
     `select (select ${windowSizeJson('r', 'n.partition_key')} from sluice.rate_limits r where r.name = n.limit_name) as size
-       from unnest($1::text[], $2::text[]) with ordinality n (limit_name, partition_key, place) order by n.place`,
+       from unnest($1::text[], $2::text[]) with ordinality n (limit_name, partition_key, ordinal) order by n.ordinal`,
     [windows.map(({ limit }) => limit), windows.map(({ partitionKey }) => partitionKey)],
     'window-sizes',
   );

@@ -60,22 +60,22 @@ export function readWindows(database: Database, names: readonly WindowName[]): P
   return database.query<StoredWindow>(
     `with asked as materialized (
        select n.*, r.by_partition, ${windowSizeJson('r', 'n.partition_key')} as size
-         from unnest($1::text[], $2::text[]) with ordinality n (limit_name, partition_key, place)
+         from unnest($1::text[], $2::text[]) with ordinality n (limit_name, partition_key, ordinal)
          join sluice.rate_limits r on r.name = n.limit_name),
      covered as materialized (
-       select a.place, a.partition_key, a.by_partition, g.id from asked a
+       select a.ordinal, a.partition_key, a.by_partition, g.id from asked a
          join sluice.lane_groups g
            on case when a.by_partition then a.limit_name = any (g.partition_limits) else a.limit_name = any (g.shared_limits) end),
      lanes as materialized (
-       select c.place, l.id from covered c
+       select c.ordinal, l.id from covered c
          join sluice.lanes l on l.group_id = c.id and (not c.by_partition or l.partition_key = c.partition_key))
      select a.limit_name as limit, a.partition_key as "partitionKey", ${fn}.clock_us() as "nowUs", ${windowStateJson} as state,
             coalesce(w.paused, false) as paused, a.size, w.permit_ms as "permitMs",
             ${fn}.returns_margins(w, ${fn}.at_us(${fn}.clock_us())) as "returnsMargins",
-            (select count(*) from lanes l join sluice.running_jobs j on j.lane_id = l.id where l.place = a.place) as "inFlight",
-            (select count(*) from lanes l join sluice.ready_jobs j on j.lane_id = l.id where l.place = a.place) as "waitingJobs"
+            (select count(*) from lanes l join sluice.running_jobs j on j.lane_id = l.id where l.ordinal = a.ordinal) as "inFlight",
+            (select count(*) from lanes l join sluice.ready_jobs j on j.lane_id = l.id where l.ordinal = a.ordinal) as "waitingJobs"
        from asked a left join sluice.rate_windows w on w.limit_name = a.limit_name and w.partition_key = a.partition_key
-      order by a.place`,
+      order by a.ordinal`,
     [names.map((name) => name.limit), names.map((name) => name.partitionKey)],
   );
 }

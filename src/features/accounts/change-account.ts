@@ -9,11 +9,11 @@ import { moveAccount, publishAccount } from '../../engine/accounts/account-jobs.
 import { credentialsIn, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
 import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
 import { lockOrCreateAccount, type StoredAccount, updateAccount } from '../../engine/accounts/stored-accounts.ts';
-import type { Place } from '../../engine/credentials/vault.ts';
+import type { AccountRef } from '../../engine/credentials/vault.ts';
 import { outlastSizes } from '../../engine/windows/account-sizes.ts';
 import { type DefinitionDependencies, writeCredentials } from '../definitions/change-definitions.ts';
 
-export interface AccountChange extends Place {
+export interface AccountChange extends AccountRef {
   /** undefined: created. */
   readonly before: StoredAccount | undefined;
   /** undefined: deleted. */
@@ -28,19 +28,19 @@ export interface AccountChange extends Place {
 export async function writeAccount(
   deps: DefinitionDependencies,
   client: TransactionClient,
-  place: Place,
+  accountRef: AccountRef,
   definition: unknown,
   revision: number,
   approve?: (account: SecretHolder) => Promise<void>,
 ): Promise<AccountChange & { readonly after: StoredAccount }> {
   const account = accountSchema.parse(withoutCredentials(definition));
-  const before = await lockOrCreateAccount(client, place);
+  const before = await lockOrCreateAccount(client, accountRef);
   const credentials = credentialsIn(definition);
   await approve?.({ ...account, credentials });
-  await moveAccount(client, place, before?.definition.base_url ?? null, account.base_url);
-  await writeCredentials(deps, client, place, credentials);
-  const after = await updateAccount(client, place, account, Math.max(revision, before?.revision ?? 0));
-  return { ...place, before, after };
+  await moveAccount(client, accountRef, before?.definition.base_url ?? null, account.base_url);
+  await writeCredentials(deps, client, accountRef, credentials);
+  const after = await updateAccount(client, accountRef, account, Math.max(revision, before?.revision ?? 0));
+  return { ...accountRef, before, after };
 }
 
 /**

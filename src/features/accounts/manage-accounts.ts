@@ -17,7 +17,7 @@ import {
   type StoredAccount,
 } from '../../engine/accounts/stored-accounts.ts';
 import { openCredentials } from '../../engine/credentials/store-credentials.ts';
-import { type Place, Vault } from '../../engine/credentials/vault.ts';
+import { type AccountRef, Vault } from '../../engine/credentials/vault.ts';
 import type { Upstream } from '../../engine/definitions/definitions.ts';
 import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
 import { isObject, membersOf } from '../../engine/definitions/sound-fields.ts';
@@ -29,9 +29,9 @@ import { withoutShownCredentials } from '../definitions/shown-credentials.ts';
 import { publishAccounts, writeAccount } from './change-account.ts';
 import { patchedAccount } from './patched-account.ts';
 
-export async function getAccount(deps: DefinitionDependencies, place: Place): Promise<StoredAccount> {
-  await getDefinition(deps, 'upstreams', place.upstream);
-  return found((await readAccounts(deps.database, place.upstream, [place.partitionKey]))[0]);
+export async function getAccount(deps: DefinitionDependencies, accountRef: AccountRef): Promise<StoredAccount> {
+  await getDefinition(deps, 'upstreams', accountRef.upstream);
+  return found((await readAccounts(deps.database, accountRef.upstream, [accountRef.partitionKey]))[0]);
 }
 
 /** By partition key. `next` is the key to pass as `after` for the next page, or null at the end. */
@@ -48,13 +48,13 @@ export async function pageOfAccounts(
 /** Creates or replaces an account. Throws ProblemError `invalid_definition` with every error and its JSON pointer. */
 export async function putAccount(
   deps: DefinitionDependencies,
-  place: Place,
+  accountRef: AccountRef,
   body: unknown,
 ): Promise<{ created: boolean; stored: StoredAccount }> {
-  const upstream = await getDefinition(deps, 'upstreams', place.upstream);
-  const definition = await withoutShownCredentials(deps.database, place, body);
-  refuseIssues(subjectOf(place), await issuesOf(deps, deps.database, place, upstream.definition, definition));
-  const change = await storeAccount(deps, place, upstream.definition, async () => definition);
+  const upstream = await getDefinition(deps, 'upstreams', accountRef.upstream);
+  const definition = await withoutShownCredentials(deps.database, accountRef, body);
+  refuseIssues(subjectOf(accountRef), await issuesOf(deps, deps.database, accountRef, upstream.definition, definition));
+  const change = await storeAccount(deps, accountRef, upstream.definition, async () => definition);
   return { created: change.before === undefined, stored: change.after };
 }
 
@@ -62,62 +62,66 @@ export async function putAccount(
  * Changes the members that a JSON merge patch names. The account is locked from the read to the write, so concurrent changes lose
  * nothing. Throws ProblemError `not_found`, and as `putAccount`.
  */
-export async function patchAccount(deps: DefinitionDependencies, place: Place, body: unknown): Promise<StoredAccount> {
+export async function patchAccount(
+  deps: DefinitionDependencies,
+  accountRef: AccountRef,
+  body: unknown,
+): Promise<StoredAccount> {
   const { vault = new Vault([]) } = deps;
-  const { definition: upstream } = await getDefinition(deps, 'upstreams', place.upstream);
-  const change = await storeAccount(deps, place, upstream, async (client) => {
-    const before = found(await lockAccount(client, place, 'no key update'));
-    const patch = await withoutShownCredentials(client, place, body);
-    const [state] = isObject(membersOf(patch).credentials) ? await readCredentialStates(client, [place]) : [];
-    const credentials = state ? openCredentials(vault, state.sealed, place) : undefined;
+  const { definition: upstream } = await getDefinition(deps, 'upstreams', accountRef.upstream);
+  const change = await storeAccount(deps, accountRef, upstream, async (client) => {
+    const before = found(await lockAccount(client, accountRef, 'no key update'));
+    const patch = await withoutShownCredentials(client, accountRef, body);
+    const [state] = isObject(membersOf(patch).credentials) ? await readCredentialStates(client, [accountRef]) : [];
+    const credentials = state ? openCredentials(vault, state.sealed, accountRef) : undefined;
     const definition = patchedAccount(before.definition, credentials, patch);
     // The sizes of a deleted rate limit stay in the account, and must not block a new token.
     const sizes = Object.entries(before.definition.limits).filter(([name]) => limitsNamedBy(patch).includes(name));
     const checked = patchedAccount({ ...before.definition, limits: Object.fromEntries(sizes) }, credentials, patch);
-    const issues = await issuesOf(deps, client, place, upstream, checked);
+    const issues = await issuesOf(deps, client, accountRef, upstream, checked);
     if (state && !credentials && issues.some(({ pointer }) => pointer?.startsWith('/credentials/'))) {
       const message = vault.whyClosed(state.sealed, 'send them complete');
       issues.unshift({ pointer: '/credentials', code: 'invalid', message });
     }
-    refuseIssues(subjectOf(place), issues);
+    refuseIssues(subjectOf(accountRef), issues);
     return definition;
   });
   return change.after;
 }
 
 /** Throws ProblemError `in_use` while unfinished jobs have the account's partition key. */
-export async function deleteAccount(deps: DefinitionDependencies, place: Place): Promise<void> {
-  await getDefinition(deps, 'upstreams', place.upstream);
+export async function deleteAccount(deps: DefinitionDependencies, accountRef: AccountRef): Promise<void> {
+  await getDefinition(deps, 'upstreams', accountRef.upstream);
   const before = await inTransaction(deps.database, async (client) => {
-    const stored = found(await lockAccount(client, place, 'update'));
-    if (await hasUnfinishedJobs(client, place)) {
-      const detail = `unfinished jobs depend on the account ${quoted(place.partitionKey)}; wait for them, or cancel them`;
+    const stored = found(await lockAccount(client, accountRef, 'update'));
+    if (await hasUnfinishedJobs(client, accountRef)) {
+      const detail = `unfinished jobs depend on the account ${quoted(accountRef.partitionKey)}; wait for them, or cancel them`;
       throw new ProblemError('in_use', detail);
     }
-    await removeAccount(client, place);
-    await forgetAgreedCredentials(client, place);
-    await reviewDifferences(client, 'accounts', filedNameOf(place), undefined);
+    await removeAccount(client, accountRef);
+    await forgetAgreedCredentials(client, accountRef);
+    await reviewDifferences(client, 'accounts', filedNameOf(accountRef), undefined);
     return stored;
   });
-  await publishAccounts(deps, [{ ...place, before, after: undefined }]);
+  await publishAccounts(deps, [{ ...accountRef, before, after: undefined }]);
 }
 
 async function issuesOf(
   { secrets }: DefinitionDependencies,
   database: Queryable,
-  place: Place,
+  accountRef: AccountRef,
   upstream: Upstream,
   definition: unknown,
 ): Promise<Issue[]> {
   const rateLimits = await readDefinitions(database, 'rate_limits', limitsNamedBy(definition));
-  const context = { upstreamName: place.upstream, upstream, rateLimits };
-  return checkAccount(place.partitionKey, definition, context, { secrets });
+  const context = { upstreamName: accountRef.upstream, upstream, rateLimits };
+  return checkAccount(accountRef.partitionKey, definition, context, { secrets });
 }
 
 /** @param define returns the checked account. It runs in the transaction of the change */
 async function storeAccount(
   deps: DefinitionDependencies,
-  place: Place,
+  accountRef: AccountRef,
   upstream: Upstream,
   define: (client: TransactionClient) => Promise<unknown>,
 ): ReturnType<typeof writeAccount> {
@@ -125,22 +129,22 @@ async function storeAccount(
     const kept = await orm(client)
       .select({ name: upstreams.name })
       .from(upstreams)
-      .where(eq(upstreams.name, place.upstream))
+      .where(eq(upstreams.name, accountRef.upstream))
       .for('key share');
     if (kept.length === 0) throw new ProblemError('not_found', 'the upstream has just been deleted');
     const definition = await define(client);
-    const scope = { database: client, vault: deps.vault, name: place.upstream, upstream };
+    const scope = { database: client, vault: deps.vault, name: accountRef.upstream, upstream };
     const approve = async (account: SecretHolder) =>
-      refuseIssues(subjectOf(place), await foreignSecretsOfAccount(scope, place.partitionKey, account));
-    const written = await writeAccount(deps, client, place, definition, await highestRevision(client), approve);
-    await reviewDifferences(client, 'accounts', filedNameOf(place), written.after, definition);
+      refuseIssues(subjectOf(accountRef), await foreignSecretsOfAccount(scope, accountRef.partitionKey, account));
+    const written = await writeAccount(deps, client, accountRef, definition, await highestRevision(client), approve);
+    await reviewDifferences(client, 'accounts', filedNameOf(accountRef), written.after, definition);
     return written;
   });
   await publishAccounts(deps, [change]);
   return change;
 }
 
-function subjectOf({ partitionKey }: Place): string {
+function subjectOf({ partitionKey }: AccountRef): string {
   return `the account ${quoted(partitionKey)}`;
 }
 

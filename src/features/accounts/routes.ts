@@ -3,7 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { StoredAccount } from '../../engine/accounts/stored-accounts.ts';
-import type { Place } from '../../engine/credentials/vault.ts';
+import type { AccountRef } from '../../engine/credentials/vault.ts';
 import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
@@ -79,7 +79,7 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
         response: { 200: storedAccountSchema.describe('The stored account') },
       },
     },
-    async ({ params }) => (await show(deps, [await getAccount(deps, placeOf(params))]))[0]!,
+    async ({ params }) => (await show(deps, [await getAccount(deps, accountRefOf(params))]))[0]!,
   );
 
   typed.put(
@@ -100,7 +100,7 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
       },
     },
     async ({ params, body }, reply) => {
-      const { created, stored } = await putAccount(deps, placeOf(params), writableOf(body, params));
+      const { created, stored } = await putAccount(deps, accountRefOf(params), writableOf(body, params));
       return reply.code(created ? 201 : 200).send((await show(deps, [stored]))[0]!);
     },
   );
@@ -127,7 +127,7 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
         },
       },
       async ({ params, body }) =>
-        (await show(deps, [await patchAccount(deps, placeOf(params), writableOf(body, params))]))[0]!,
+        (await show(deps, [await patchAccount(deps, accountRefOf(params), writableOf(body, params))]))[0]!,
     );
   });
 
@@ -146,13 +146,13 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
       },
     },
     async ({ params }, reply) => {
-      await deleteAccount(deps, placeOf(params));
+      await deleteAccount(deps, accountRefOf(params));
       return reply.code(204).send(null);
     },
   );
 }
 
-function placeOf({ name, partition_key }: z.output<typeof accountParameters>): Place {
+function accountRefOf({ name, partition_key }: z.output<typeof accountParameters>): AccountRef {
   return { upstream: name, partitionKey: partition_key };
 }
 

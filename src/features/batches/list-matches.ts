@@ -74,9 +74,9 @@ async function lastToLookAt(
   // The failures of duplicates are looked up one by one.
   const [row] = await database.query<{ id: string }>(
     `select x.id from (
-       select b.id, row_number() over newest as place, sum(b.duplicate) over newest as duplicates from sluice.batches b
+       select b.id, row_number() over newest as ordinal, sum(b.duplicate) over newest as duplicates from sluice.batches b
         where ${older} window newest as (order by b.id desc rows unbounded preceding) order by b.id desc limit $3) x
-      where x.place = $3 or x.duplicates >= $4 limit 1`,
+      where x.ordinal = $3 or x.duplicates >= $4 limit 1`,
     [tenant, before, max, state === 'with_failures' ? maxItems : null],
   );
   return row?.id ?? null;

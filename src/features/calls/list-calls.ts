@@ -54,7 +54,7 @@ function firstPosition({ key_prefix, others_since }: CallFilter): Position {
 type Row = Omit<ListedCall, 'started_at' | 'called_at'> & {
   readonly started_at: Date;
   readonly called_at: Date | null;
-  readonly place: string;
+  readonly sort_key: string;
   readonly matches: number;
   readonly fits: boolean;
   readonly candidates: number;
@@ -77,12 +77,12 @@ async function lookAt(
   const { candidates, last, matches } = rows[0]!;
   const end = found.at(-1);
   return {
-    items: found.map(({ place, matches, fits, candidates, last, started_at, called_at, ...call }) => ({
+    items: found.map(({ sort_key, matches, fits, candidates, last, started_at, called_at, ...call }) => ({
       ...call,
       started_at: started_at.toISOString(),
       called_at: called_at?.toISOString() ?? null,
     })),
-    next: end !== undefined && found.length < matches ? [end.place, end.job_id] : candidates < look ? null : last,
+    next: end !== undefined && found.length < matches ? [end.sort_key, end.job_id] : candidates < look ? null : last,
   };
 }
 
@@ -90,12 +90,12 @@ async function lookAt(
 const look = 'limit (select $4::bigint)';
 
 const withPrefix = (table: string) => `
-  (select x.key as place, x.job_id from sluice.${table} x
+  (select x.key as sort_key, x.job_id from sluice.${table} x
     where x.tenant = $1 and x.key >= $2 and x.key < $5 || chr(127) and (x.key > $2 or x.job_id > $3::uuid)
     order by x.key${table === 'former_keys' ? ', x.job_id' : ''} ${look})`;
 
 const sinceId = `
-  select $2::text as place, newer.id as job_id from sluice.lane_groups g
+  select $2::text as sort_key, newer.id as job_id from sluice.lane_groups g
    cross join lateral (
      select j.id from sluice.jobs j
       where ${jobsKind('j.tenant', 'j.queue', 'j.upstream')} = ${jobsKind('$1', 'g.queue', 'g.upstream')} and j.id > $3::uuid
@@ -107,14 +107,14 @@ function lookText(isOthers: boolean): string {
   const candidates = isOthers ? sinceId : `${withPrefix('idempotency_keys')} union ${withPrefix('former_keys')}`;
   const calls = 'coalesce(done.calls, running.calls, parked.calls, ready.calls, receipt.attempts)';
   return `
-    with candidate as materialized (select * from (${candidates}) c order by c.place, c.job_id ${look}),
+    with candidate as materialized (select * from (${candidates}) c order by c.sort_key, c.job_id ${look}),
     wanted as materialized (
       select c.* from candidate c left join lateral (select * from sluice.jobs x where x.id = c.job_id offset 0) job on true
        where ${isOthers ? "not starts_with(job.idempotency_key, $5) and job.method <> 'GET' and" : 'job.id is null or'}
              (job.tenant = $1 and job.upstream = $6 and job.partition_key = $7 and starts_with(job.path, $8)
               and job.method = coalesce($9, job.method))),
     matched as (
-      select c.place, c.job_id, coalesce(job.idempotency_key, c.place) as idempotency_key, job.batch_id, job.method, job.path,
+      select c.sort_key, c.job_id, coalesce(job.idempotency_key, c.sort_key) as idempotency_key, job.batch_id, job.method, job.path,
              case when k.job_id is distinct from c.job_id then 'forgotten'
                   when coalesce(done.ended_at, receipt.ended_at) < now() - make_interval(days => $11::int - 1) then 'expiring'
                   else 'kept' end as key_state,
@@ -134,18 +134,18 @@ function lookText(isOthers: boolean): string {
              coalesce(running.admitted_at,
                       (select a.ended_at from sluice.attempts a where a.job_id = job.id and a.number = ${calls})) as called_at
         from wanted c ${jobRows('c.job_id')}
-        left join lateral ${keyRow('$1', 'coalesce(job.idempotency_key, c.place)')} k on true
+        left join lateral ${keyRow('$1', 'coalesce(job.idempotency_key, c.sort_key)')} k on true
         left join lateral (select * from sluice.receipts x where job.id is null and x.job_id = c.job_id offset 0) receipt on true
        where coalesce(${stateOfRows}, receipt.state) is not null),
     measured as (
       select m.*, count(*) over ()::int as matches,
-             coalesce(sum(octet_length(m.body_json)) over (order by m.place, m.job_id rows between unbounded preceding and 1 preceding), 0)
+             coalesce(sum(octet_length(m.body_json)) over (order by m.sort_key, m.job_id rows between unbounded preceding and 1 preceding), 0)
                < ${maxBodyBytes} as fits
         from matched m)
     select seen.candidates, seen.last, page.*
       from (select count(*)::int as candidates,
-                   (select json_build_array(c.place, c.job_id) from candidate c order by c.place desc, c.job_id desc limit 1) as last
+                   (select json_build_array(c.sort_key, c.job_id) from candidate c order by c.sort_key desc, c.job_id desc limit 1) as last
               from candidate) seen
-      left join (select * from measured m where m.fits order by m.place, m.job_id limit $12) page on true
-     order by page.place, page.job_id`;
+      left join (select * from measured m where m.fits order by m.sort_key, m.job_id limit $12) page on true
+     order by page.sort_key, page.job_id`;
 }

@@ -18,10 +18,10 @@ export async function aliasesOf(deps: DefinitionDependencies, own: Stored<'upstr
     names.push(...page.filter(isAlike).map(({ name }) => name));
     after = page[pageSize - 1]?.name;
   }
-  const places = [own.name, ...names].map((upstream) => ({ upstream, partitionKey: '' }));
+  const accountRefs = [own.name, ...names].map((upstream) => ({ upstream, partitionKey: '' }));
   // null: there are none. undefined: they cannot be opened, so they may equal any others.
-  const [mine, ...others] = (await readCredentialStates(deps.database, places)).map(
-    (state, at) => state && deps.vault?.open(state.sealed, places[at]!),
+  const [mine, ...others] = (await readCredentialStates(deps.database, accountRefs)).map(
+    (state, at) => state && deps.vault?.open(state.sealed, accountRefs[at]!),
   );
   return names.filter((_, at) => mine === undefined || others[at] === undefined || others[at] === mine);
 }

@@ -17,11 +17,11 @@ import { type Issue, ProblemError } from '../../system/errors.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { type AccountChange, publishAccounts, writeAccount } from '../accounts/change-account.ts';
 import {
+  accountRefOfUpstream,
   change,
   type DefinitionDependencies,
   type GrowingReach,
   parse,
-  placeOfUpstream,
   readCoveredNames,
   warnOfOmittedHeader,
   write,
@@ -119,9 +119,9 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
   const names = Object.keys(file[kind] ?? {});
   const allStored = new Map((await readAllStored(client, kind, names)).map((each) => [each.name, each]));
   const allFiled = await readFiled(client, kind, names);
-  const states = kind === 'upstreams' ? await readCredentialStates(client, names.map(placeOfUpstream)) : [];
+  const states = kind === 'upstreams' ? await readCredentialStates(client, names.map(accountRefOfUpstream)) : [];
   for (const [at, name] of names.entries()) {
-    const [definition, stored, place] = [file[kind]![name], allStored.get(name), placeOfUpstream(name)];
+    const [definition, stored, accountRef] = [file[kind]![name], allStored.get(name), accountRefOfUpstream(name)];
     const given = credentialsIn(definition);
     await apply(application, [kind, name], {
       kind,
@@ -129,10 +129,10 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
       fields: asRead(kind, parse({}, kind, name, definition, stored)),
       stored,
       filed: allFiled.get(name),
-      credentials: kind === 'upstreams' ? { place, given, stored: states[at]! } : undefined,
+      credentials: kind === 'upstreams' ? { accountRef, given, stored: states[at]! } : undefined,
       async write(revision) {
         await write(client, reach, kind, name, parse(deps, kind, name, definition, stored), stored, revision, actor);
-        await writeCredentials(deps, client, place, given);
+        await writeCredentials(deps, client, accountRef, given);
       },
     });
   }
@@ -145,27 +145,27 @@ async function applyAccounts(application: Application): Promise<AccountChange[]>
   const changes: AccountChange[] = [];
   const allNames: string[][] = [];
   for (const [upstream, accounts] of Object.entries(file.accounts ?? {})) {
-    const places = Object.keys(accounts).map((partitionKey) => ({ upstream, partitionKey }));
-    const names = places.map(filedNameOf);
+    const accountRefs = Object.keys(accounts).map((partitionKey) => ({ upstream, partitionKey }));
+    const names = accountRefs.map(filedNameOf);
     allNames.push(names);
     // The warning about an upstream that stays deleted covers its accounts.
     if ((await readStored(client, 'upstreams', upstream)) === undefined) continue;
     const found = await readAccounts(client, upstream, Object.keys(accounts));
     const allStored = new Map(found.map((each) => [each.partitionKey, each]));
     const allFiled = await readFiled(client, 'accounts', names);
-    const states = await readCredentialStates(client, places);
-    for (const [at, place] of places.entries()) {
-      const definition = accounts[place.partitionKey];
+    const states = await readCredentialStates(client, accountRefs);
+    for (const [at, accountRef] of accountRefs.entries()) {
+      const definition = accounts[accountRef.partitionKey];
       let written: AccountChange | undefined;
-      const { changed } = await apply(application, ['accounts', upstream, place.partitionKey], {
+      const { changed } = await apply(application, ['accounts', upstream, accountRef.partitionKey], {
         kind: 'accounts',
         name: names[at]!,
         fields: fieldsOf('accounts', definition),
-        stored: allStored.get(place.partitionKey),
+        stored: allStored.get(accountRef.partitionKey),
         filed: allFiled.get(names[at]!),
-        credentials: { place, given: credentialsIn(definition), stored: states[at]! },
+        credentials: { accountRef, given: credentialsIn(definition), stored: states[at]! },
         async write(revision) {
-          written = await writeAccount(deps, client, place, definition, revision);
+          written = await writeAccount(deps, client, accountRef, definition, revision);
         },
       });
       if (changed) changes.push(written!);

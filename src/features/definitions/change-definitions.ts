@@ -8,7 +8,7 @@ import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import { type GivenCredentials, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
 import { storeCredentials } from '../../engine/credentials/store-credentials.ts';
-import { type Place, Vault } from '../../engine/credentials/vault.ts';
+import { type AccountRef, Vault } from '../../engine/credentials/vault.ts';
 import {
   omitsIdempotencyHeader,
   omitsPer,
@@ -127,14 +127,14 @@ export async function write<K extends DefinitionKind>(
 export async function writeCredentials(
   { vault = new Vault([]) }: DefinitionDependencies,
   client: TransactionClient,
-  place: Place,
+  accountRef: AccountRef,
   credentials: GivenCredentials,
 ): Promise<void> {
-  if (credentials !== undefined) await storeCredentials(client, vault, place, credentials);
+  if (credentials !== undefined) await storeCredentials(client, vault, accountRef, credentials);
 }
 
 /** Where the credentials of the upstream itself are. */
-export function placeOfUpstream(upstream: string): Place {
+export function accountRefOfUpstream(upstream: string): AccountRef {
   return { upstream, partitionKey: '' };
 }
 

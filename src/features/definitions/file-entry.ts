@@ -8,7 +8,7 @@ import type { TransactionClient } from '../../db/transaction.ts';
 import { type CredentialState, readCredentialStates } from '../../engine/accounts/credential-states.ts';
 import type { GivenCredentials } from '../../engine/accounts/given-credentials.ts';
 import { openCredentials } from '../../engine/credentials/store-credentials.ts';
-import type { Place, Vault } from '../../engine/credentials/vault.ts';
+import type { AccountRef, Vault } from '../../engine/credentials/vault.ts';
 import { compareDefinitions, type Difference, type FiledKind } from '../../engine/definitions/difference.ts';
 import {
   type Compared,
@@ -32,7 +32,7 @@ export interface FileEntry {
   readonly filed: Filed | undefined;
   /** undefined: this kind has none. */
   readonly credentials?:
-    | { readonly place: Place; readonly given: GivenCredentials; readonly stored: CredentialState | null }
+    | { readonly accountRef: AccountRef; readonly given: GivenCredentials; readonly stored: CredentialState | null }
     | undefined;
   write(revision: number): Promise<unknown>;
 }
@@ -60,7 +60,7 @@ export async function applyEntry(
   const fate = fateOf(entry, fileRevision, stored, found !== null);
   if (fate !== 'kept') {
     await entry.write(revision);
-    if (mark === 'other') mark = (await readCredentialStates(client, [credentials!.place]))[0]!.version;
+    if (mark === 'other') mark = (await readCredentialStates(client, [credentials!.accountRef]))[0]!.version;
   }
   const difference = fate === 'kept' ? found : null;
   const agreed =
@@ -73,9 +73,9 @@ export async function applyEntry(
 /** Compares the credentials in memory, so that nothing that is derived from them is stored. */
 function markOf({ credentials }: FileEntry, vault: Vault | undefined): CredentialsMark {
   if (credentials?.given == null) return credentials?.given as null | undefined;
-  const { place, given, stored } = credentials;
+  const { accountRef, given, stored } = credentials;
   if (stored === null || vault === undefined) return 'other';
-  return isDeepStrictEqual(openCredentials(vault, stored.sealed, place), given) ? stored.version : 'other';
+  return isDeepStrictEqual(openCredentials(vault, stored.sealed, accountRef), given) ? stored.version : 'other';
 }
 
 function fateOf(

@@ -19,12 +19,12 @@ import { resumeLanesOfUpstream } from '../../engine/stopped-lanes.ts';
 import { readUpstreamPaces, type UpstreamPace } from '../../engine/windows/read-paces.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
 import {
+  accountRefOfUpstream,
   change,
   type DefinitionDependencies,
   extend,
   type Pausable,
   parse,
-  placeOfUpstream,
   readCoveredNames,
   refuseIssues,
   warnOfOmittedHeader,
@@ -95,15 +95,15 @@ export async function putDefinition<K extends DefinitionKind>(
   actor: Actor = noActor,
 ): Promise<{ created: boolean; stored: Stored<K> }> {
   const put = await change(deps, async (client, reach) => {
-    const place = placeOfUpstream(name);
-    const definition = kind === 'upstreams' ? await withoutShownCredentials(client, place, body) : body;
+    const accountRef = accountRefOfUpstream(name);
+    const definition = kind === 'upstreams' ? await withoutShownCredentials(client, accountRef, body) : body;
     const known = await readCoveredNames(client, [definition]);
     const subject = `the ${words[kind]} ${quoted(name)}`;
     refuseIssues(subject, checkDefinition(kind, name, definition, known, { secrets: deps.secrets }));
     const before = await readStored(client, kind, name);
     const parsed = parse(deps, kind, name, definition, before);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
-    await writeCredentials(deps, client, place, credentialsIn(definition));
+    await writeCredentials(deps, client, accountRef, credentialsIn(definition));
     if (kind === 'upstreams' && before !== undefined) {
       const scope = { database: client, vault: deps.vault, name, upstream: parsed as Upstream };
       refuseIssues(subject, await foreignSecretsOfUpstream(scope, before.definition as Upstream));
@@ -142,7 +142,7 @@ export async function deleteDefinition(
     }
     if (kind === 'upstreams') await noteDeletedAccounts(client, name, null);
     await removeStored(client, kind, name);
-    if (kind === 'upstreams') await forgetAgreedCredentials(client, placeOfUpstream(name));
+    if (kind === 'upstreams') await forgetAgreedCredentials(client, accountRefOfUpstream(name));
     await reviewDifferences(client, kind, name, undefined);
     extend(reach, kind, name, definition);
   });

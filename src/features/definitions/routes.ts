@@ -13,7 +13,7 @@ import type { Stored } from '../../engine/definitions/stored-definitions.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
-import { placeOfUpstream } from './change-definitions.ts';
+import { accountRefOfUpstream } from './change-definitions.ts';
 import {
   type DefinitionDependencies,
   deleteDefinition,
@@ -278,15 +278,15 @@ async function show(
   const cooldowns = await listCooldowns(deps, names);
   const paces = await listPaces(deps, names);
   const { obstacles, now } = await readUpstreamObstacles(deps.database, names);
-  const credentials = await showCredentials(deps.database, names.map(placeOfUpstream));
+  const credentials = await showCredentials(deps.database, names.map(accountRefOfUpstream));
   const hideId = await hideForeignIds(
     deps,
     tenant,
     cooldowns.map(({ jobId }) => jobId),
   );
-  return pausable.map((upstream, place) => ({
+  return pausable.map((upstream, index) => ({
     ...upstream,
-    credentials: credentials[place],
+    credentials: credentials[index],
     condition: upstreamCondition(obstacles, upstream.name, now),
     cooldowns: cooldowns
       .filter((cooldown) => cooldown.upstream === upstream.name)

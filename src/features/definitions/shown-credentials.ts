@@ -4,7 +4,7 @@ import type { Queryable } from '../../db/database.ts';
 import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
 import { aboutGivenCredentials, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
 import { credentialsSchema } from '../../engine/credentials/schema.ts';
-import type { Place } from '../../engine/credentials/vault.ts';
+import type { AccountRef } from '../../engine/credentials/vault.ts';
 import { definitionNamePattern } from '../../engine/definitions/definitions.ts';
 import { membersOf } from '../../engine/definitions/sound-fields.ts';
 import { keyIssue } from '../../engine/items/idempotency.ts';
@@ -41,12 +41,12 @@ export const putCredentialsSchema = z
   .optional()
   .describe(aboutGivenCredentials);
 
-/** In the order of `places`. */
+/** In the order of `accountRefs`. */
 export async function showCredentials(
   database: Queryable,
-  places: readonly Place[],
+  accountRefs: readonly AccountRef[],
 ): Promise<z.output<typeof shownCredentialsSchema>[]> {
-  return (await readCredentialStates(database, places)).map(
+  return (await readCredentialStates(database, accountRefs)).map(
     (state) =>
       state && {
         type: state.type,
@@ -58,18 +58,18 @@ export async function showCredentials(
 }
 
 /**
- * Removes `credentials` from an unchecked definition if a GET of this place has shown them. A copy from another place stays, and
+ * Removes `credentials` from an unchecked definition if a GET of this account or upstream has shown them. A copy from another stays, and
  * fails the check, because it has no values.
  */
 export async function withoutShownCredentials(
   database: Queryable,
-  place: Place,
+  accountRef: AccountRef,
   definition: unknown,
 ): Promise<unknown> {
   const { data: shown } = stateSchema.safeParse(membersOf(definition).credentials);
-  const { upstream, partitionKey } = place;
+  const { upstream, partitionKey } = accountRef;
   const isLegal = definitionNamePattern.test(upstream) && (partitionKey === '' || keyIssue(partitionKey) === null);
   if (shown === undefined || !isLegal) return definition;
-  const [stored] = await readCredentialStates(database, [place]);
+  const [stored] = await readCredentialStates(database, [accountRef]);
   return stored?.type === shown.type ? withoutCredentials(definition) : definition;
 }

@@ -1,6 +1,6 @@
 /**
  * Retries jobs at a person's request: failed, cancelled, expired and held jobs become ready, or scheduled before their
- * `run_at`. They get new budgets and keep their place in the order. The numbers of calls and the epoch continue.
+ * `run_at`. They get new budgets and keep their position in the order. The numbers of calls and the epoch continue.
  *
  * Invariants:
  * - A job leaves `done_jobs` or `parked_jobs` only under its row's lock, which excludes retention and other retries.
@@ -113,7 +113,7 @@ async function inDefinedGroups(
   if (jobs.length === 0) return [];
   const pairs = new Map(jobs.map(({ queue, upstream }) => [`${queue}/${upstream}`, { queue, upstream }]));
   const ids = await ensureLaneGroups(client, [...pairs.values()]);
-  const groups = new Map([...pairs.keys()].map((name, place) => [name, ids[place] ?? null]));
+  const groups = new Map([...pairs.keys()].map((name, index) => [name, ids[index] ?? null]));
   return jobs.flatMap((job) => {
     const { queue, upstream } = job;
     const groupId = groups.get(`${queue}/${upstream}`) ?? null;

@@ -25,29 +25,29 @@ export async function readWait(
   { queue, rateLimits }: JobDefinitions,
 ): Promise<WaitFacts | null> {
   const read = async (client: TransactionClient): Promise<WaitFacts | null> => {
-    const place = await readPlace(client, tenant, jobId);
-    if (place === null) return null;
+    const position = await readPosition(client, tenant, jobId);
+    if (position === null) return null;
     return {
-      ...place,
-      obstacles: (await readLaneObstacles(client, [place.laneId], { jobId, tenant })).obstacles,
-      ahead: await readAhead(client, place),
-      fifo: queue?.ordering === 'fifo' ? await readOrder(client, jobId, place) : null,
-      windows: await readWindows(client, place, rateLimits),
+      ...position,
+      obstacles: (await readLaneObstacles(client, [position.laneId], { jobId, tenant })).obstacles,
+      ahead: await readAhead(client, position),
+      fifo: queue?.ordering === 'fifo' ? await readOrder(client, jobId, position) : null,
+      windows: await readWindows(client, position, rateLimits),
     };
   };
   return inTransaction(database, read, { isolation: 'REPEATABLE READ, READ ONLY' });
 }
 
 /** The job, and where it waits. */
-interface Place extends Omit<WaitFacts, 'obstacles' | 'ahead' | 'fifo' | 'windows'> {
+interface JobPosition extends Omit<WaitFacts, 'obstacles' | 'ahead' | 'fifo' | 'windows'> {
   readonly laneId: number;
   readonly groupId: number | null;
   readonly rank: number;
   readonly seq: number;
 }
 
-async function readPlace(client: TransactionClient, tenant: string, jobId: string): Promise<Place | null> {
-  const [row] = await client.query<Omit<Place, 'state'> & { readonly state: StoredState }>(
+async function readPosition(client: TransactionClient, tenant: string, jobId: string): Promise<JobPosition | null> {
+  const [row] = await client.query<Omit<JobPosition, 'state'> & { readonly state: StoredState }>(
     `select ${fn}.clock_us() as "nowUs", job.batch_id as "batchId", ${stateOfRows} as state,
             coalesce(done.reason, parked.reason) as reason, job.queue, job.upstream, nullif(job.partition_key, '') as "partitionKey",
             job.cost, coalesce(job.costs, '{}') as costs, coalesce(${fn}.cost_factors(job.lane_id), '{}') as "costFactors",
@@ -60,12 +60,12 @@ async function readPlace(client: TransactionClient, tenant: string, jobId: strin
        left join sluice.lanes lane on lane.id = job.lane_id
       where job.tenant = $2`,
     [jobId, tenant],
-    'read-place',
+    'read-job-position',
   );
   return row === undefined || row.state === null ? null : { ...row, state: row.state };
 }
 
-async function readAhead(client: TransactionClient, { laneId, rank, seq }: Place): Promise<WaitFacts['ahead']> {
+async function readAhead(client: TransactionClient, { laneId, rank, seq }: JobPosition): Promise<WaitFacts['ahead']> {
   const [row] = await orm(client, 'read-ahead')
     .select({ count: count(), cost: sql<number>`coalesce(sum(${readyJobs.cost}), 0)::bigint` })
     .from(readyJobs)
@@ -74,12 +74,12 @@ async function readAhead(client: TransactionClient, { laneId, rank, seq }: Place
 }
 
 /**
- * A running job holds its lane, whatever its place. Otherwise, the job that was accepted first holds it, parked or ready.
+ * A running job holds its lane, whatever its position. Otherwise, the job that was accepted first holds it, parked or ready.
  */
 async function readOrder(
   client: TransactionClient,
   jobId: string,
-  { laneId, groupId, rank, seq }: Place,
+  { laneId, groupId, rank, seq }: JobPosition,
 ): Promise<WaitFacts['fifo']> {
   const [row] = await client.query<{ before: number; jobId: string | null; state: JobState; dueAtUs: number | null }>(
     `with before as materialized (
@@ -102,17 +102,17 @@ async function readOrder(
 
 async function readWindows(
   client: TransactionClient,
-  { partitionKey }: Place,
+  { partitionKey }: JobPosition,
   rateLimits: JobDefinitions['rateLimits'],
 ): Promise<WindowFacts[]> {
   const limits = [...rateLimits];
   const rows = await client.query<Omit<WindowFacts, 'partitionKey' | 'rule'> & { size: WindowSize | null }>(
     `select l.name, ${windowStateJson} as stored,
             (select ${windowSizeJson('r', '$3')} from sluice.rate_limits r where r.name = l.name) as size
-       from unnest($1::text[], $2::boolean[]) with ordinality l (name, by_partition, place)
+       from unnest($1::text[], $2::boolean[]) with ordinality l (name, by_partition, ordinal)
        left join sluice.rate_windows w
          on w.limit_name = l.name and w.partition_key = case when l.by_partition then $3 else '' end
-      order by l.place`,
+      order by l.ordinal`,
     [limits.map(([name]) => name), limits.map(([, rule]) => rule.by_partition), partitionKey ?? ''],
     'read-windows-over-job',
   );

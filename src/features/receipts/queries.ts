@@ -37,7 +37,7 @@ export async function readReceipts(
             coalesce(done.first_sent_at, running.first_sent_at, parked.first_sent_at, ready.first_sent_at,
                      receipt.first_sent_at) as first_sent_at,
             coalesce(done.ended_at, receipt.ended_at) as ended_at, substring(long.body for ${packedExcerptBytes}) as packed
-       from unnest($2::text[]) with ordinality u (key, place)
+       from unnest($2::text[]) with ordinality u (key, ordinal)
        left join lateral ${keyRow('$1', 'u.key')} k on true
        ${jobRows('k.job_id')}
        left join lateral (select * from sluice.receipts x where x.job_id = k.job_id offset 0) receipt on true
@@ -46,7 +46,7 @@ export async function readReceipts(
        left join lateral (select * from sluice.answers x
                            where x.job_id = k.job_id and x.number = coalesce(receipt.attempts, attempt.number)
                              and receipt.evidence is distinct from 'receipt' offset 0) long on true
-      order by u.place`,
+      order by u.ordinal`,
     // PostgreSQL refuses some texts that cannot be keys.
     [tenant, keys.map((key) => (keyIssue(key) === null ? key : null))],
     'read-receipts',

@@ -256,7 +256,8 @@ function readBody(item: SentItem, itemPointer: string, context: ItemContext, iss
   const { body_text: text, body_base64: base64 } = source;
   if (text === undefined && base64 === undefined) return 'body' in source ? { json: source.body } : null;
   const pointer = own ? itemPointer : '/defaults';
-  const blame = (place: string, message: string) => issues.push({ pointer: pointer + place, code: 'invalid', message });
+  const blame = (suffix: string, message: string) =>
+    issues.push({ pointer: pointer + suffix, code: 'invalid', message });
   const [first, second] = bodyFields.filter((field) => field in source);
   if (second !== undefined) blame('', `has both ${first} and ${second}; give one of them`);
   if (text !== undefined) {

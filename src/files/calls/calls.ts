@@ -63,7 +63,7 @@ export interface Calls {
   readonly items: () => AsyncIterable<string>;
   /** For rows: the same items, each with its label. */
   readonly labelledItems?: () => AsyncIterable<string>;
-  /** The place in the file, from 1. */
+  /** The position in the file, from 1. */
   readonly numberOf: (index: number) => number;
   /** As JSON text, so that a number stays a number. undefined: the file has no batch lines. */
   readonly customIdOf: (index: number) => string | undefined;

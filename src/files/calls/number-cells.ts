@@ -25,12 +25,12 @@ export function jsonNumber(cell: string, mark: DecimalMark): string | undefined 
 /** Finds the decimal mark of one column. */
 export class MarkFinder {
   /** The first cell that proves each mark, and the first that allows both. */
-  readonly #first: Partial<Record<DecimalMark | 'both', { readonly place: string; readonly cell: string }>> = {};
+  readonly #first: Partial<Record<DecimalMark | 'both', { readonly location: string; readonly cell: string }>> = {};
 
-  look(cell: string, place: string): void {
+  look(cell: string, location: string): void {
     const [withPoint, withComma] = [jsonNumber(cell, '.'), jsonNumber(cell, ',')];
     if (withPoint === withComma) return;
-    this.#first[withComma === undefined ? '.' : withPoint === undefined ? ',' : 'both'] ??= { place, cell };
+    this.#first[withComma === undefined ? '.' : withPoint === undefined ? ',' : 'both'] ??= { location, cell };
   }
 
   get mark(): DecimalMark {
@@ -41,10 +41,10 @@ export class MarkFinder {
   problem(column: string): string | null {
     const { '.': point, ',': comma, both } = this.#first;
     if (point !== undefined && comma !== undefined) {
-      return `column ${quoted(column)} has two decimal marks: ${quoted(point.cell)} in ${point.place} and ${quoted(comma.cell)} in ${comma.place}. Use one of them in all rows`;
+      return `column ${quoted(column)} has two decimal marks: ${quoted(point.cell)} in ${point.location} and ${quoted(comma.cell)} in ${comma.location}. Use one of them in all rows`;
     }
     if (both === undefined || point !== undefined || comma !== undefined) return null;
     const readings = `${jsonNumber(both.cell, '.')} with --decimal point, and ${jsonNumber(both.cell, ',')} with --decimal comma`;
-    return `${both.place}, column ${quoted(column)}: ${quoted(both.cell)} is ambiguous. It is ${readings}`;
+    return `${both.location}, column ${quoted(column)}: ${quoted(both.cell)} is ambiguous. It is ${readings}`;
   }
 }

@@ -1,8 +1,8 @@
 /**
  * The templates of a request: its path, headers and body.
  *
- * Invariant: a cell cannot leave its place. Templates are parsed before any cell is read, and each cell is encoded for its place.
- * A cell that its place cannot carry is a problem of its row.
+ * Invariant: a cell cannot leave its slot. Templates are parsed before any cell is read, and each cell is encoded for its slot.
+ * A cell that its slot cannot carry is a problem of its row.
  */
 import { quoted } from '../../system/errors.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';

@@ -17,8 +17,8 @@ const maxListed = 5;
 
 export function doubtLine({ rows, count, cause, remedy }: Doubt): string {
   const more = count > rows.length ? ` and ${count - rows.length} more` : '';
-  const place = rows.length === 0 ? '' : `${count === 1 ? 'row' : 'rows'} ${rows.join(', ')}${more}: `;
-  return `${place}${cause}. ${remedy}.`;
+  const location = rows.length === 0 ? '' : `${count === 1 ? 'row' : 'rows'} ${rows.join(', ')}${more}: `;
+  return `${location}${cause}. ${remedy}.`;
 }
 
 /** Collects the rows of one doubt. */

@@ -53,7 +53,7 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
   const unnamed = maker.sendsWholeRow ? own.unnamed.filter((at) => !isIn(maker.placeholders, at)) : [];
   const fillers = unnamed.map((at) => fillerOf(at, nameOf(at), jobs));
   const leftOut = unnamed.filter((_, at) => origin === 'same' && fillers[at] === 'add').map(nameOf);
-  const doubtful = unnamed.filter((at, place) => fillers[place] !== 'user' && !leftOut.includes(nameOf(at)));
+  const doubtful = unnamed.filter((at, index) => fillers[index] !== 'user' && !leftOut.includes(nameOf(at)));
   let settled = calls;
   if (leftOut.length > 0 || found?.sentWhole !== undefined) {
     const unsent = new Set([...(table.unsent ?? []), ...leftOut]);

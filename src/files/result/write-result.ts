@@ -31,7 +31,7 @@ export function writeResult(
       for await (const entry of entries) {
         const fresh = addedCells(entry, added);
         const row = (await rows?.next())?.value as Row | undefined;
-        const shown = row && fresh.map((_, place) => row.cells[at![place] ?? -1] ?? '');
+        const shown = row && fresh.map((_, index) => row.cells[at![index] ?? -1] ?? '');
         const next = shown === undefined ? fresh : updated(shown, fresh, entry.answer, input!.method);
         empty.look(entry.answer, (next ?? shown!).slice(usualColumns.length));
         yield next;

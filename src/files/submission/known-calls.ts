@@ -39,7 +39,7 @@ export class KnownCalls {
   readonly #calls: CallList;
   readonly #byFormerKey = new HashIndex();
   /** By row: a POST with its key cell whose job is deleted, so that its upstream and path are unknown. */
-  readonly #unplaced = new CallList();
+  readonly #withoutTarget = new CallList();
   /** By group of rows: when a call with another request last wrote to it, and the batch of that call. */
   readonly #writtenMs: Float64Array;
   readonly #writtenBy: Uint32Array;
@@ -76,7 +76,7 @@ export class KnownCalls {
   /** @param index the first row with its key */
   callOf(index: number): (StoredCall & KnownCall) | undefined {
     // Such a POST can be of any table with these key cells, so it counts only if this table was sent before.
-    const call = this.#calls.get(index) ?? (this.#oldestMs < Infinity ? this.#unplaced.get(index) : undefined);
+    const call = this.#calls.get(index) ?? (this.#oldestMs < Infinity ? this.#withoutTarget.get(index) : undefined);
     if (call === undefined) return undefined;
     const group = this.rows.group[index] ?? 0;
     // Rows with one URL were sent together, and in no order.
@@ -143,7 +143,7 @@ export class KnownCalls {
       }
     }
     if (rows.method !== 'POST') return;
-    if (index !== undefined && !isOfTable && mayHaveActed(call)) this.#unplaced.set(index, call);
+    if (index !== undefined && !isOfTable && mayHaveActed(call)) this.#withoutTarget.set(index, call);
     this.hasStrayPosts ||= index === undefined && isOfTable && mayHaveActed(call);
     if (isTable) this.strays.add(listed, key, call);
   }

@@ -47,15 +47,15 @@ export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Tabl
       const named = columnIndexes(header);
       const layout = {
         width: header.cells.length,
-        places: at.map((column) => named[column ?? -1]),
+        overwrites: at.map((column) => named[column ?? -1]),
         delimiter,
         isSpaced,
       };
-      const newNames = names.filter((_, place) => at[place] === undefined);
+      const newNames = names.filter((_, freshIndex) => at[freshIndex] === undefined);
       let held = text.bom ? '\ufeff' : '';
       for await (const record of records()) {
         const cells = isDataRow(record, header) ? await nextCells() : null;
-        if (record.number === header.number) held += withCells(record, newNames, { ...layout, places: [] });
+        if (record.number === header.number) held += withCells(record, newNames, { ...layout, overwrites: [] });
         else held += cells === null ? record.text : withCells(record, cells, layout);
         held += record.lineEnd;
         if (held.length < pieceBytes) continue;
@@ -78,14 +78,14 @@ interface Layout {
   /** The number of cells in the header. */
   readonly width: number;
   /** For each new cell, the index of the cell that it overwrites. undefined: it is added. */
-  readonly places: ReadonlyArray<number | undefined>;
+  readonly overwrites: ReadonlyArray<number | undefined>;
   readonly delimiter: string;
   readonly isSpaced: boolean;
 }
 
 /** Added cells start after `width` cells, also in a short row and in a row with blank cells beyond the header. */
 function withCells({ text, cells }: CsvRecord, fresh: readonly string[], layout: Layout): string {
-  const { width, places, delimiter, isSpaced } = layout;
+  const { width, overwrites, delimiter, isSpaced } = layout;
   if (fresh.length === 0) return text;
   let own = text + delimiter.repeat(Math.max(0, width - cells.length));
   for (let count = cells.length; count > width; count--) own = own.slice(0, own.lastIndexOf(delimiter));
@@ -94,14 +94,14 @@ function withCells({ text, cells }: CsvRecord, fresh: readonly string[], layout:
     const safe = addedCell(cell, delimiter, line);
     return isSpaced && line !== '' && !/^("|$)/.test(safe) ? ` ${safe}` : safe;
   };
-  if (places.length > 0) {
+  if (overwrites.length > 0) {
     own = writtenCells(own, layout).reduce((line, cell, index) => {
-      const place = places.indexOf(index);
-      return line + (index === 0 ? '' : delimiter) + (place === -1 ? cell : written(fresh[place]!, line));
+      const freshIndex = overwrites.indexOf(index);
+      return line + (index === 0 ? '' : delimiter) + (freshIndex === -1 ? cell : written(fresh[freshIndex]!, line));
     }, '');
   }
   return fresh.reduce(
-    (line, cell, at) => (places[at] === undefined ? line + delimiter + written(cell, line) : line),
+    (line, cell, at) => (overwrites[at] === undefined ? line + delimiter + written(cell, line) : line),
     own,
   );
 }

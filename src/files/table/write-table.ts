@@ -3,7 +3,7 @@ import { FileError } from '../file-error.ts';
 import { gzip } from '../gzip.ts';
 import { columnKey, type Table } from './table.ts';
 
-type Places = ReadonlyArray<number | undefined>;
+type ColumnIndexes = ReadonlyArray<number | undefined>;
 
 /**
  * @param addedCells one entry for each row of `table.rows()`, with one cell for each added column. null: the row stays as it is.
@@ -13,14 +13,14 @@ export function writeTable(
   table: Table,
   addedColumns: readonly string[],
   addedCells: AsyncIterable<readonly string[] | null>,
-  options: { readonly gzip?: boolean; readonly at?: Places | undefined } = {},
+  options: { readonly gzip?: boolean; readonly at?: ColumnIndexes | undefined } = {},
 ): AsyncIterable<Uint8Array> {
   const { at = [] } = options;
   const free = freeNames(
     table.columns,
-    addedColumns.filter((_, place) => at[place] === undefined),
+    addedColumns.filter((_, index) => at[index] === undefined),
   );
-  const names = addedColumns.map((_, place) => table.columns[at[place] ?? -1] ?? free.shift()!);
+  const names = addedColumns.map((_, index) => table.columns[at[index] ?? -1] ?? free.shift()!);
   const pieces = copy(table, names, addedCells, options.at);
   return options.gzip ? gzip(pieces) : pieces;
 }
@@ -40,7 +40,7 @@ async function* copy(
   table: Table,
   names: readonly string[],
   addedCells: AsyncIterable<readonly string[] | null>,
-  at: Places | undefined,
+  at: ColumnIndexes | undefined,
 ): AsyncGenerator<Uint8Array> {
   const entries = addedCells[Symbol.asyncIterator]();
   const mismatch = () =>

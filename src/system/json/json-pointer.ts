@@ -10,7 +10,7 @@ export const jsonPointerOrRootSchema = storableTextSchema
   .max(512)
   .regex(/^(?:\/(?:[^~/]|~[01])*)*$/, 'must be a JSON pointer such as /error/code, or "" for the whole body');
 
-/** undefined: there is nothing at this place. */
+/** undefined: there is nothing at this pointer. */
 export function valueAt(json: unknown, pointer: string): unknown {
   let value = json;
   for (const name of namesOf(pointer)) {

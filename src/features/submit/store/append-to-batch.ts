@@ -38,10 +38,10 @@ export type AppendedChunk =
 export async function appendToBatch(database: Database, chunk: ChunkToAppend): Promise<AppendedChunk> {
   const { batchId, tenant, correlationId, first, lines } = chunk;
   const items = await examineAhead(database, tenant, chunk.items);
-  const place = { batchId, tenant, correlationId, first, lines };
+  const position = { batchId, tenant, correlationId, first, lines };
   try {
     const stored = await inIntake(database, (client) =>
-      storeItems(client, place, items, async (verdicts, upstreams) => {
+      storeItems(client, position, items, async (verdicts, upstreams) => {
         const counts = countVerdicts(verdicts);
         const [row] = await client.query<{ cancelled: boolean; grown: boolean }>(
           growText,

@@ -62,10 +62,10 @@ export async function rulesOfItems(
   groupOf: ReadonlyArray<LaneGroup | undefined>,
 ): Promise<ReadonlyArray<LaneGroup | undefined>> {
   if (!groupOf.some((group) => group?.dependsOnAccounts)) return groupOf;
-  const places = groupOf.map(
+  const destinations = groupOf.map(
     (group, at) => group && { group, partitionKey: (items[at]!.job ?? items[at]!.terms)?.partitionKey },
   );
-  return withAccountRules(client, tenant, places);
+  return withAccountRules(client, tenant, destinations);
 }
 
 /** A group with the result of `createItemCheck` for it. */
@@ -83,8 +83,8 @@ export function checkItem(item: SubmittedItem, index: number, group: CheckingGro
   if (issue !== null) issues.push(issue);
   const job = item.job === null || costs === item.job.costs ? item.job : { ...item.job, costs };
   if (issues.length === 0) return job === item.job ? item : { ...item, job };
-  const placed = issues.map((issue) => ({ ...issue, pointer: `/items/${index}${issue.pointer}` }));
-  return { ...item, job, issues: [...item.issues, ...placed] };
+  const withPointers = issues.map((issue) => ({ ...issue, pointer: `/items/${index}${issue.pointer}` }));
+  return { ...item, job, issues: [...item.issues, ...withPointers] };
 }
 
 async function suggest(client: Queryable, unknown: readonly LaneGroup[]) {

@@ -48,8 +48,8 @@ export interface BatchRow {
   readonly issues: readonly Issue[];
 }
 
-/** The batch, and the place of the rows in it. */
-export interface RowsPlace {
+/** The batch, and the position of the rows in it. */
+export interface RowsPosition {
   readonly batchId: string;
   readonly tenant: string;
   readonly correlationId: string | null;
@@ -62,7 +62,7 @@ export interface RowsPlace {
 /** Inserts them in this order. Returns the ids of new jobs that are scheduled. */
 export async function insertBatchRows(
   client: TransactionClient,
-  batch: RowsPlace,
+  batch: RowsPosition,
   rows: readonly BatchRow[],
   { opensLanes }: { readonly opensLanes: boolean },
 ): Promise<ReadonlySet<string>> {
@@ -77,7 +77,7 @@ export async function insertBatchRows(
 
 /** What the values of the statement are read from. */
 interface Insert {
-  readonly batch: RowsPlace;
+  readonly batch: RowsPosition;
   readonly rows: readonly BatchRow[];
   /** For each row, the job that it creates; null: none. */
   readonly jobs: ReadonlyArray<RequestedJob | null>;
@@ -165,15 +165,15 @@ const itemArrays = {
 
 const ofJobs = Object.entries(jobColumns).map(([name, [sqlType, value, form = 'plain']]) => {
   const array = parameter(form === 'long' ? 'text[]' : `${sqlType}[]`, ({ jobs, rows }) =>
-    forms[form](jobs.map((job, place) => job && value(job, rows[place]!))),
+    forms[form](jobs.map((job, position) => job && value(job, rows[position]!))),
   );
   return { name, array, read: form === 'usuallyEqual' ? `coalesce(i.${name}, ${array}[1])` : `i.${name}::${sqlType}` };
 });
 
-/** The table `i`, with a column for each array, and `place`. In FROM, `unnest` would first copy each array into a table. */
+/** The table `i`, with a column for each array, and `ordinal`. In FROM, `unnest` would first copy each array into a table. */
 function unnest(arrays: Readonly<Record<string, string>>): string {
   const columns = Object.entries(arrays).map(([name, array]) => `unnest(${array}) as ${name}`);
-  return `(select ${columns.join(', ')}, generate_series(1, ${count}) as place) i`;
+  return `(select ${columns.join(', ')}, generate_series(1, ${count}) as ordinal) i`;
 }
 
 /**
@@ -188,7 +188,7 @@ const insertText = `
     insert into sluice.jobs (id, tenant, batch_id, correlation_id, seq, idempotency_key, key_source, run_at, created_at,
                              item_index, label, ${ofJobs.map(({ name }) => name).join(', ')})
     select i.job_id, ${tenant}, ${batchId}, ${correlationId}, nextval('sluice.job_seq'), i.key, ${keySource}, i.run_at, b.now,
-           case when ${isStream} then -1 else ${first} + i.place - 1 end, i.label, ${ofJobs.map(({ read }) => read).join(', ')}
+           case when ${isStream} then -1 else ${first} + i.ordinal - 1 end, i.label, ${ofJobs.map(({ read }) => read).join(', ')}
       from batch b
      cross join ${unnest({ ...rowArrays, ...Object.fromEntries(ofJobs.map(({ name, array }) => [name, array])) })}
      where i.verdict is null
@@ -205,7 +205,7 @@ const insertText = `
     returning job_id),
   stored_item as (
     insert into sluice.stored_items (batch_id, index, idempotency_key, key_source, verdict, job_id, job_state, errors, line, label)
-    select ${batchId}, ${first} + i.place - 1, i.key, ${keySource}, coalesce(i.verdict, 'accepted'), i.job_id,
+    select ${batchId}, ${first} + i.ordinal - 1, i.key, ${keySource}, coalesce(i.verdict, 'accepted'), i.job_id,
            case when i.job_id is null or i.verdict = 'conflict' then null
                 else nullif(coalesce(i.job_state, case when i.run_at > b.now then 'scheduled' else 'ready' end),
                             '${gone}') end,

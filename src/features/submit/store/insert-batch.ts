@@ -23,7 +23,7 @@ import { insertCallback } from './callback-rows.ts';
 import { checkItems } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
 import { examineAhead } from './examine-ahead.ts';
-import { type BatchRow, type BatchToInsert, insertBatchRows, type RowsPlace } from './insert-batch-rows.ts';
+import { type BatchRow, type BatchToInsert, insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
 import { withNamedJobs } from './named-jobs.ts';
 import { lockReplaced, replaceJobs } from './replace-jobs.ts';
 import { type TakenKeys, takeKeys } from './take-keys.ts';
@@ -71,9 +71,9 @@ export function inIntake<T>(database: Database, work: (client: TransactionClient
 async function insertAll(client: TransactionClient, batch: BatchToInsert): Promise<BatchVerdict> {
   const { tenant, correlationId, items, callback } = batch;
   const batchId = newId();
-  const place = { batchId, tenant, correlationId, first: 0, lines: null };
+  const position = { batchId, tenant, correlationId, first: 0, lines: null };
   let createdAt: Date | undefined;
-  const verdicts = await storeItems(client, place, items, async (decided, upstreams) => {
+  const verdicts = await storeItems(client, position, items, async (decided, upstreams) => {
     createdAt = await insertBatchRow(client, batchId, batch, decided, upstreams);
     if (callback !== null) await insertCallback(client, batchId, callback);
   });
@@ -88,11 +88,11 @@ async function insertAll(client: TransactionClient, batch: BatchToInsert): Promi
  */
 export async function storeItems(
   client: TransactionClient,
-  place: RowsPlace,
+  position: RowsPosition,
   submitted: readonly SubmittedItem[],
   writeBatchRow: (verdicts: readonly KeyVerdict[], upstreams: readonly string[]) => Promise<void>,
 ): Promise<ItemVerdict[]> {
-  const { tenant, first } = place;
+  const { tenant, first } = position;
   const { items: checked, groups } = await checkItems(
     client,
     tenant,
@@ -110,7 +110,7 @@ export async function storeItems(
   // If both fail, the error of the first statement arrives first.
   const [, scheduled] = await Promise.all([
     writeBatchRow(taken.verdicts, upstreamsOf(items, taken.verdicts)),
-    insertBatchRows(client, place, rows, { opensLanes: !replaces }),
+    insertBatchRows(client, position, rows, { opensLanes: !replaces }),
   ]);
   const held = replaces ? await replaceJobs(client, replacing, rows) : none;
   return rows.map((row, at) => toVerdict(row, first + at, { scheduled, held }));

@@ -7,9 +7,9 @@ import { readDocument } from '../support/documents.ts';
 
 const source = fileURLToPath(new URL('../../src/', import.meta.url));
 const page = readDocument('docs/reference/logs.md');
-/** Between marks of code; `…` stands for a part that varies. */
-const explained = [...page.matchAll(/^\| (.*?) \| \w+(?:, \w+)? \|/gm)].flatMap(([, cell = '']) =>
-  [...cell.matchAll(/`([^`]+)`/g)].map(([, line = '']) => line.split('…')[0] as string),
+/** Between marks of code, before the level in brackets; `…` stands for a part that varies. */
+const explained = [...page.matchAll(/^- (.*?) \(\w+(?:, \w+)?\)/gm)].flatMap(([, entry = '']) =>
+  [...entry.matchAll(/`([^`]+)`/g)].map(([, line = '']) => line.split('…')[0] as string),
 );
 /** Fastify's. */
 const ofFramework = 'Server listening at ';
@@ -29,7 +29,7 @@ function writtenLines(): string[] {
 t.test('every line that is explained is written, and every line that is written is explained', (t) => {
   const written = writtenLines();
   t.ok(written.length > 30 && written.includes('ready'), `${written.length} lines found in the source`);
-  t.ok(explained.length > 30, `${explained.length} lines found in the table`);
+  t.ok(explained.length > 30, `${explained.length} lines found on the page`);
   const words = page.replaceAll('`', '');
   t.same(
     written.filter((line) => !words.includes(line)),

@@ -2,7 +2,20 @@
  * `node --import tsx bench/suspects.ts FILE…`: how many successful responses are taken for suspect.
  * It reads the examples of 2xx JSON responses from OpenAPI documents (versions 2 and 3, JSON or YAML), and prints the marked ones
  * and their share. Equal examples count once.
+ *
+ * The figures in docs/internals/benchmarks.md come from these documents on GitHub:
+ * - Adyen/adyen-openapi at aa014f0: Checkout 71, Management 3, Balance Platform 2, Transfers 4
+ * - PagerDuty/api-schema at 91a06fb: REST
+ * - slackapi/slack-api-specs at bc08db4: Web API
+ * - square/connect-api-specification at 5733f66: `api.json`
+ * - twilio/twilio-oai at d50069b: all in `spec/json`
+ * - XeroAPI/Xero-OpenAPI at e952d0b: Accounting
+ * - intercom/Intercom-OpenAPI at 8889625: 2.14
+ * - plaid/plaid-openapi at 26f1a05: `2020-09-14.yml`
+ * - twilio/sendgrid-oai at dbe0e0d: all in `spec/json`
+ * - getsentry/sentry-api-schema at a589a26: the one with resolved references
  */
+// cspell:ignore Adyen sendgrid getsentry
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { findSuspect, mayBeSuspect } from '../src/engine/outcome/suspect.ts';

@@ -8,7 +8,7 @@ set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as
 declare
   v_unfinished int;
   v_items bigint := 0;
-  b record;
+  v_batch record;
 begin
   select count(*) into v_unfinished from (
     select 1 from (select 1 from sluice.ready_jobs union all select 1 from sluice.running_jobs
@@ -26,33 +26,33 @@ begin
       of_batch as materialized (
         select x.batch_id, bool_or(x.active) as active from behind x where x.batch_id = any (p_ids) group by x.batch_id)
       select a.id, o.batch_id is not null, coalesce(o.active, false)
-        from unnest(p_ids) with ordinality a (id, place) left join of_batch o on o.batch_id = a.id order by a.place;
+        from unnest(p_ids) with ordinality a (id, nth) left join of_batch o on o.batch_id = a.id order by a.nth;
     return;
   end if;
-  for b in
+  for v_batch in
     select a.id, x.accepted + x.duplicate as items, x.cancelled_at
-      from unnest(p_ids) with ordinality a (id, place) join sluice.batches x on x.id = a.id order by a.place
+      from unnest(p_ids) with ordinality a (id, nth) join sluice.batches x on x.id = a.id order by a.nth
   loop
-    id := b.id;
+    id := v_batch.id;
     -- The last job of a batch usually ends last. While it is active, the batch needs no search.
-    if exists (select from fn.ends_of_batch(b.id) e join sluice.jobs j on j.id = e.last_id
+    if exists (select from fn.ends_of_batch(v_batch.id) e join sluice.jobs j on j.id = e.last_id
                 where not exists (select from sluice.done_jobs d where d.job_id = j.id)
                   and not exists (select from sluice.parked_jobs p where p.job_id = j.id and p.state = 'held')) then
       select true, true into unfinished, own_active;
       return next;
       continue;
     end if;
-    exit when v_items > 0 and v_items + b.items > p_max_items;
-    v_items := v_items + b.items;
+    exit when v_items > 0 and v_items + v_batch.items > p_max_items;
+    v_items := v_items + v_batch.items;
     -- Retention removes a job only after its end.
     unfinished := exists (
       select 1 from sluice.batch_items i
-       where i.batch_id = b.id and i.index >= 0 and i.verdict in ('accepted', 'duplicate')
+       where i.batch_id = v_batch.id and i.index >= 0 and i.verdict in ('accepted', 'duplicate')
          and not exists (select 1 from sluice.done_jobs d where d.job_id = i.job_id)
          and exists (select 1 from sluice.jobs j where j.id = i.job_id));
     own_active := unfinished and exists (
       select 1 from sluice.jobs j
-       where j.batch_id = b.id and not exists (select 1 from sluice.done_jobs d where d.job_id = j.id)
+       where j.batch_id = v_batch.id and not exists (select 1 from sluice.done_jobs d where d.job_id = j.id)
          and not exists (select 1 from sluice.parked_jobs p where p.job_id = j.id and p.state = 'held'));
     return next;
   end loop;

@@ -13,39 +13,40 @@ set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_me
 set enable_bitmapscan = off set jit = off as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
-  c fn.claim_state := fn.new_claim(p_request, v_now);
+  v_claim fn.claim_state := fn.new_claim(p_request, v_now);
   began_ms float8 := date_part('epoch', v_now) * 1000;
   due int[];
 begin
-  if c.size is null then
-    return query select * from fn.about_claim(json_build_object('leaseLost', true, 'memory', c.memory));
+  if v_claim.size is null then
+    return query select * from fn.about_claim(json_build_object('leaseLost', true, 'memory', v_claim.memory));
     return;
   end if;
   if fn.has_new_origin() and fn.notice_restore(false) then
-    return query select * from fn.about_claim(json_build_object('memory', c.memory));
+    return query select * from fn.about_claim(json_build_object('memory', v_claim.memory));
     return;
   end if;
-  c.has_more := fn.move_due_jobs(v_now);
+  v_claim.has_more := fn.move_due_jobs(v_now);
   v_now := fn.at_us(fn.clock_us());
   due := array(select g.id from sluice.lane_groups g where g.opens_at <= v_now order by g.opens_at limit fn.max_groups());
-  if due <> '{}' then c := fn.offer_slots(c, due); end if;
+  if due <> '{}' then v_claim := fn.offer_slots(v_claim, due); end if;
   if cardinality(due) = fn.max_groups() then
-    c.has_more := fn.read_last(due, v_now) < cardinality(due) or c.has_more or c.leases <> '{}';
-    c.retry_at := least(c.retry_at, fn.recheck_at(v_now));
+    v_claim.has_more := fn.read_last(due, v_now) < cardinality(due) or v_claim.has_more or v_claim.leases <> '{}';
+    v_claim.retry_at := least(v_claim.retry_at, fn.recheck_at(v_now));
   end if;
 
-  if exists (select from unnest(c.leases) x where x.prefetched) then
-    insert into sluice.claims_ahead (id, worker_id) values (c.claim_id, c.worker_id);
+  if exists (select from unnest(v_claim.leases) x where x.prefetched) then
+    insert into sluice.claims_ahead (id, worker_id) values (v_claim.claim_id, v_claim.worker_id);
   end if;
-  return query select * from fn.leased_jobs(c.leases, c.used);
+  return query select * from fn.leased_jobs(v_claim.leases, v_claim.used);
   return query
     select * from fn.about_claim(json_build_object(
-      'more', c.has_more or c.bytes <= 0, 'short', c.needs_slots, 'busy', c.busy, 'nextInMs', fn.next_in_ms(c.retry_at, v_now),
+      'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy, 'nextInMs',
+          fn.next_in_ms(v_claim.retry_at, v_now),
       'tookMs', extract(epoch from clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
       'wantsToken', current_setting('sluice.wants_token', true) = 'on',
       'partitioned', array(select g.id from sluice.lane_groups g
-                            where g.id = any (array(select distinct x.group_id from unnest(c.leases) x)) and g.partition_limits <> '{}'),
-      'memory', c.memory, 'upstreams', fn.upstreams_of(c.leases)));
+                            where g.id = any (array(select distinct x.group_id from unnest(v_claim.leases) x)) and g.partition_limits <> '{}'),
+      'memory', v_claim.memory, 'upstreams', fn.upstreams_of(v_claim.leases)));
 end $$;
 
 -- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a contest.

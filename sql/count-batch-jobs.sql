@@ -54,38 +54,39 @@ end $$;
 
 -- own: the batch created the job; otherwise one of its items is a duplicate of the job. state null: the job is deleted.
 create function fn.count_batch_jobs(p_batch uuid)
-returns table (state text, n bigint, own boolean, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint) language plpgsql stable
+returns table (state text, job_count bigint, own boolean, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint) language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 #variable_conflict use_column
 declare
   k_large constant int := 20000;
-  b sluice.batches;
+  v_batch_row sluice.batches;
   ends record;
   v_left bigint;
-  c record;
+  v_counts record;
 begin
-  select * into b from sluice.batches x where x.id = p_batch;
+  select * into v_batch_row from sluice.batches x where x.id = p_batch;
   select * into ends from fn.ends_of_batch(p_batch);
-  v_left := b.accepted;
+  v_left := v_batch_row.accepted;
   own := true;
-  for c in
-    select * from fn.count_by_merge(p_batch, ends.first_id, ends.last_id) x where b.accepted >= k_large
+  for v_counts in
+    select * from fn.count_by_merge(p_batch, ends.first_id, ends.last_id) x where v_batch_row.accepted >= k_large
     union all
-    select * from fn.count_by_look_up(p_batch) x where b.accepted < k_large
+    select * from fn.count_by_look_up(p_batch) x where v_batch_row.accepted < k_large
     union all
     select 'running', count(*), null, 0, 0, 0
       from (select r.job_id from sluice.running_jobs r where r.job_id between ends.first_id and ends.last_id offset 0) r
      where (select j.batch_id from sluice.jobs j where j.id = r.job_id) = p_batch
   loop
-    continue when c.n = 0;
-    state := c.state; n := c.n; last_ended_at := c.last_ended_at; kept := c.kept; cut := c.cut; suspects := c.suspects;
-    v_left := v_left - n;
+    continue when v_counts.n = 0;
+    state := v_counts.state; job_count := v_counts.n; last_ended_at := v_counts.last_ended_at; kept := v_counts.kept;
+    cut := v_counts.cut; suspects := v_counts.suspects;
+    v_left := v_left - job_count;
     return next;
   end loop;
-  state := 'ready'; n := v_left; last_ended_at := null; kept := 0; cut := 0; suspects := 0;
-  if n > 0 then return next; end if;
+  state := 'ready'; job_count := v_left; last_ended_at := null; kept := 0; cut := 0; suspects := 0;
+  if job_count > 0 then return next; end if;
 
-  if b.duplicate = 0 then return; end if;
+  if v_batch_row.duplicate = 0 then return; end if;
   return query
     select s.state, count(*), false, max(s.ended_at),
            count(*) filter (where s.status is not null and s.answer_missing is distinct from 'none'),

@@ -87,7 +87,7 @@ begin
       from unnest(limits) k (name) where exists (select 1 from job j where j.costs ? k.name));
 end $$;
 
--- The number and the cost of the ready jobs of a lane, up to a place (null: to its end). Counts up to p_max jobs, and
+-- The number and the cost of the ready jobs of a lane, up to a position (null: to its end). Counts up to p_max jobs, and
 -- estimates the rest from their seq.
 create function fn.lane_work(p_lane bigint, p_rank int, p_seq bigint, p_max int, out n bigint, out cost bigint)
 language plpgsql stable

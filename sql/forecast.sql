@@ -61,7 +61,7 @@ begin
 end $$;
 
 -- The jobs of a lane for which its windows have room at p_then_us. `promised`: the cost that other lanes take, by window.
-create function fn.forecast_lane(g sluice.lane_groups, l sluice.lanes, p_then_us bigint, p_max_calls int, out calls int,
+create function fn.forecast_lane(p_group sluice.lane_groups, p_lane sluice.lanes, p_then_us bigint, p_max_calls int, out calls int,
   inout promised jsonb) language plpgsql as $$
 declare
   windows fn.held_window[] := '{}';
@@ -71,24 +71,25 @@ declare
   rule sluice.rate_limits;
   state sluice.rate_windows;
 begin
-  calls := (select count(*) from (select from sluice.ready_jobs r where r.lane_id = l.id order by r.rank, r.seq
-                                   limit least(p_max_calls, case when g.fifo then 1 end)) x);
-  foreach rule in array fn.rules_of(g.shared_limits || g.partition_limits) loop
+  calls := (select count(*) from (select from sluice.ready_jobs r where r.lane_id = p_lane.id order by r.rank, r.seq
+                                   limit least(p_max_calls, case when p_group.fifo then 1 end)) x);
+  foreach rule in array fn.rules_of(p_group.shared_limits || p_group.partition_limits) loop
     calls := least(calls, rule.max_in_flight);
     select * into state from sluice.rate_windows w
-     where w.limit_name = rule.name and w.partition_key = case when rule.by_partition then l.partition_key else '' end;
+     where w.limit_name = rule.name and w.partition_key = case when rule.by_partition then p_lane.partition_key else '' end;
     continue when not found;
-    held.rule := fn.sized(rule, l.partition_key);
+    held.rule := fn.sized(rule, p_lane.partition_key);
     held.state := fn.window_roll(state, held.rule, p_then_us);
     windows := windows || held;
     keys := keys || (state.limit_name || '/' || state.partition_key);
   end loop;
-  costs := coalesce(fn.next_costs(l.id, windows), '{}');
-  for i in 1 .. cardinality(costs) loop
-    continue when costs[i] = 0;
-    calls := least(calls, greatest(0, fn.window_room(windows[i].state, windows[i].rule) - coalesce((promised ->> keys[i])::bigint, 0)) / costs[i]);
+  costs := coalesce(fn.next_costs(p_lane.id, windows), '{}');
+  for nth in 1 .. cardinality(costs) loop
+    continue when costs[nth] = 0;
+    calls := least(calls, greatest(0, fn.window_room(windows[nth].state,
+        windows[nth].rule) - coalesce((promised ->> keys[nth])::bigint, 0)) / costs[nth]);
   end loop;
-  for i in 1 .. cardinality(costs) loop
-    promised := promised || jsonb_build_object(keys[i], coalesce((promised ->> keys[i])::bigint, 0) + calls * costs[i]);
+  for nth in 1 .. cardinality(costs) loop
+    promised := promised || jsonb_build_object(keys[nth], coalesce((promised ->> keys[nth])::bigint, 0) + calls * costs[nth]);
   end loop;
 end $$;

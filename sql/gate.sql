@@ -3,15 +3,18 @@
 -- depends on the cost of the job; saved-room.sql judges that.
 
 create function fn.open_gate() returns fn.gate language sql immutable as $$
-  select row(2147483647, null, null, null, null, false, null, false, false, null, false, null, null)::fn.gate
+  select fn.new_gate(calls => 2147483647, tracks_in_flight => false, probe_needs_other_job => false, probe_any_position => false,
+      busy => false)
 $$;
 
 create function fn.closed_gate(p_until timestamptz, p_by text, p_name text) returns fn.gate language sql immutable as $$
-  select row(0, null, p_until, p_by, p_name, false, null, false, false, null, false, null, null)::fn.gate
+  select fn.new_gate(calls => 0, opens_at => p_until, closed_by => p_by, closed_name => p_name, tracks_in_flight => false,
+      probe_needs_other_job => false, probe_any_position => false, busy => false)
 $$;
 
 create function fn.busy_gate() returns fn.gate language sql immutable as $$
-  select row(0, null, null, null, null, false, null, false, false, null, true, null, null)::fn.gate
+  select fn.new_gate(calls => 0, tracks_in_flight => false, probe_needs_other_job => false, probe_any_position => false,
+      busy => true)
 $$;
 
 -- A call must pass both gates. The reason is that of the gate that opens last.
@@ -55,15 +58,15 @@ $$;
 -- The group, with locks that keep its definitions and cooldowns unchanged until the commit, and with the gate of all its lanes.
 create function fn.hold_group(p_group int) returns fn.member language plpgsql as $$
 declare
-  m fn.member;
-  g sluice.lane_groups;
-  x record;
+  v_member fn.member;
+  v_group sluice.lane_groups;
+  v_found record;
   name text;
 begin
-  select * into g from sluice.lane_groups y where y.id = p_group;
-  if not found or not fn.try_share_upstream(g.upstream) then return m; end if;
-  foreach name in array g.shared_limits || g.partition_limits loop
-    if not fn.try_share_limit(name) then return m; end if;
+  select * into v_group from sluice.lane_groups y where y.id = p_group;
+  if not found or not fn.try_share_upstream(v_group.upstream) then return v_member; end if;
+  foreach name in array v_group.shared_limits || v_group.partition_limits loop
+    if not fn.try_share_limit(name) then return v_member; end if;
   end loop;
   -- Read again under the locks, because a change may have been committed before they were taken.
   select y as lane_group, q.definition as queue, fn.is_paused(u.definition) as is_paused,
@@ -73,26 +76,26 @@ begin
          y.partition_limits <> '{}'
            and (select a.partition_key from sluice.accounts a where a.limits is not null order by 1 limit 1) is not null as has_sizes,
          (select t.partition_key from sluice.tokens t where t.upstream = y.upstream order by 1 limit 1) is not null as has_tokens
-    into x from sluice.lane_groups y left join sluice.queues q on q.name = y.queue left join sluice.upstreams u on u.name = y.upstream
-   where y.id = p_group and y.shared_limits = g.shared_limits and y.partition_limits = g.partition_limits;
-  if not found then return m; end if;
-  g := x.lane_group;
-  m.lane_group := g;
-  m.weight := fn.weight_of(x.queue);
-  m.has_hosts := x.has_hosts;
-  m.has_targets := x.has_hosts or g.partition_limits <> '{}';
-  m.gate := case when fn.is_paused(x.queue) then fn.closed_gate('infinity', 'queue_paused', g.queue)
-                 when x.is_paused then fn.closed_gate('infinity', 'upstream_paused', g.upstream)
-                 else fn.judge_group(m, fn.at_us(fn.clock_us())) end;
-  m.partition_rules := fn.rules_of(g.partition_limits);
-  m.tracks_in_flight := g.fifo or g.counted or (m.gate).tracks_in_flight;
-  m.has_lane_gates := g.fifo or m.has_targets or x.has_tokens or (m.gate).probe_excludes is not null;
-  m.has_tokens := x.has_tokens;
-  m.may_close := false;
-  m.pace_mode := x.pace_mode;
-  m.is_paced := x.pace_mode is not null and (x.pace_mode = 'even' or not m.has_targets);
-  m.has_sizes := x.has_sizes;
-  return m;
+    into v_found from sluice.lane_groups y left join sluice.queues q on q.name = y.queue left join sluice.upstreams u on u.name = y.upstream
+   where y.id = p_group and y.shared_limits = v_group.shared_limits and y.partition_limits = v_group.partition_limits;
+  if not found then return v_member; end if;
+  v_group := v_found.lane_group;
+  v_member.lane_group := v_group;
+  v_member.weight := fn.weight_of(v_found.queue);
+  v_member.has_hosts := v_found.has_hosts;
+  v_member.has_targets := v_found.has_hosts or v_group.partition_limits <> '{}';
+  v_member.gate := case when fn.is_paused(v_found.queue) then fn.closed_gate('infinity', 'queue_paused', v_group.queue)
+                 when v_found.is_paused then fn.closed_gate('infinity', 'upstream_paused', v_group.upstream)
+                 else fn.judge_group(v_member, fn.at_us(fn.clock_us())) end;
+  v_member.partition_rules := fn.rules_of(v_group.partition_limits);
+  v_member.tracks_in_flight := v_group.fifo or v_group.counted or (v_member.gate).tracks_in_flight;
+  v_member.has_lane_gates := v_group.fifo or v_member.has_targets or v_found.has_tokens or (v_member.gate).probe_excludes is not null;
+  v_member.has_tokens := v_found.has_tokens;
+  v_member.may_close := false;
+  v_member.pace_mode := v_found.pace_mode;
+  v_member.is_paced := v_found.pace_mode is not null and (v_found.pace_mode = 'even' or not v_member.has_targets);
+  v_member.has_sizes := v_found.has_sizes;
+  return v_member;
 end $$;
 
 -- The rows of targets that all lanes of a group obey.
@@ -159,7 +162,8 @@ begin
     end if;
     if is_new then w := fn.window_empty(r, p_partition, fn.clock_us()); end if;
     -- The count of another algorithm is carried over once, so the result must be stored even if no job is admitted.
-    held := held || row(r, w, is_new, w.algorithm <> r.algorithm, null, 0, null, null, false, null, 0)::fn.held_window;
+    held := held || fn.new_held_window(rule => r, state => w, is_new => is_new, is_changed => w.algorithm <> r.algorithm,
+        saved => 0, has_woken => false, kept => 0);
   end loop;
   return held;
 end $$;
@@ -173,7 +177,7 @@ begin
   for i in 1 .. coalesce(cardinality(p_held), 0) loop
     r := p_held[i].rule;
     continue when r.max_in_flight is null;
-    p_held[i].places := r.max_in_flight - fn.in_flight(r.name, case when r.by_partition then (p_held[i].state).partition_key end);
+    p_held[i].calls_allowed := r.max_in_flight - fn.in_flight(r.name, case when r.by_partition then (p_held[i].state).partition_key end);
   end loop;
   return p_held;
 end $$;
@@ -225,7 +229,7 @@ create function fn.charge(h fn.held_window, p_now_us bigint, p_permit_ms float8,
 language plpgsql immutable as $$
 begin
   h.state := fn.window_charge(h.state, h.rule, p_now_us, p_permit_ms, p_cost);
-  h.places := h.places - p_calls;
+  h.calls_allowed := h.calls_allowed - p_calls;
   h.is_changed := true;
   return h;
 end $$;

@@ -17,7 +17,7 @@ declare
   w fn.waiter;
   running_s float8;
 begin
-  w.flow := row(g.id, l.tenant, p_weight, null, null, false, false, null)::fn.flow;
+  w.flow := fn.new_flow(group_id => g.id, tenant => l.tenant, weight => p_weight, is_active => false, was_served => false);
   w.lane_id := l.id;
   w.virtual_time := l.virtual_time;
   select p.next_at, 1 / p.per_second, p.upstream || '/' || p.partition_key into w.next_at, w.spacing_s, w.pace
@@ -81,45 +81,48 @@ end $$;
 
 -- The window with the room that lane l of flow f leaves to the waiters. It is the most that they would lack at any moment:
 -- what they can use until then, up to their lag, less the room that returns until then.
-create function fn.keep_room(h fn.held_window, f fn.flow, l sluice.lanes, p_unit bigint, p_now_us bigint) returns fn.held_window
+create function fn.keep_room(p_window fn.held_window, p_flow fn.flow, p_lane sluice.lanes, p_unit bigint, p_now_us bigint) returns fn.held_window
 language plpgsql stable as $$
 declare
-  capacity bigint := fn.turn_capacity(h.rule);
+  capacity bigint := fn.turn_capacity(p_window.rule);
   moments timestamptz[] := '{}';
   returned bigint[] := '{}';
   least_weight float8;
   cost bigint;
   step bigint;
 begin
-  h.kept := 0;
-  if h.waiters is null or coalesce((h.rule)."limit", 0) = 0 then return h; end if;
+  p_window.kept := 0;
+  if p_window.waiters is null or coalesce((p_window.rule)."limit", 0) = 0 then return p_window; end if;
   -- In small turns, because the lag grows with each.
-  h.budget := least(h.budget, capacity / 8);
-  select least(f.weight, min((w.flow).weight)), greatest(1, min(w.cost)) into least_weight, cost from unnest(h.waiters) w;
+  p_window.budget := least(p_window.budget, capacity / 8);
+  select least(p_flow.weight, min((w.flow).weight)), greatest(1, min(w.cost)) into least_weight, cost from unnest(p_window.waiters) w;
   step := cost;
-  while step <= least((h.state).used, capacity) loop
-    moments := moments || fn.opens_at(h.state, h.rule, p_now_us, least(capacity, fn.window_room(h.state, h.rule) + step));
+  while step <= least((p_window.state).used, capacity) loop
+    moments := moments || fn.opens_at(p_window.state, p_window.rule, p_now_us, least(capacity, fn.window_room(p_window.state,
+        p_window.rule) + step));
     returned := returned || step - cost;
     step := 2 * step;
   end loop;
-  moments := moments || fn.at_us(coalesce(fn.window_ends_us(h.state, h.rule, p_now_us), fn.full_window_ends_us(h.rule, p_now_us)));
-  returned := returned || (h.state).used;
+  moments := moments || fn.at_us(coalesce(fn.window_ends_us(p_window.state, p_window.rule, p_now_us),
+      fn.full_window_ends_us(p_window.rule, p_now_us)));
+  returned := returned || (p_window.state).used;
   with waiter as (
     -- Waiters of another tenant share the lag of that tenant, and waiters of another group the lag of that group.
-    select case when (w.flow).tenant <> f.tenant then (w.flow).tenant
-                when (w.flow).group_id <> f.group_id then ' ' || (w.flow).group_id else '  ' || w.lane_id end as rival,
-           capacity * case when (w.flow).tenant = f.tenant and (w.flow).group_id = f.group_id then (l.virtual_time - w.virtual_time) / p_unit
-                           else fn.lead_over((h.state).turns, f, w.flow) * (w.flow).weight / least_weight end as lag,
+    select case when (w.flow).tenant <> p_flow.tenant then (w.flow).tenant
+                when (w.flow).group_id <> p_flow.group_id then ' ' || (w.flow).group_id else '  ' || w.lane_id end as rival,
+           capacity * case when (w.flow).tenant = p_flow.tenant and (w.flow).group_id = p_flow.group_id then
+               (p_lane.virtual_time - w.virtual_time) / p_unit
+                           else fn.lead_over((p_window.state).turns, p_flow, w.flow) * (w.flow).weight / least_weight end as lag,
            w.next_at, w.spacing_s, w.cost::float8 / count(*) over (partition by coalesce(w.pace, w.lane_id::text)) as cost
-      from unnest(h.waiters) w),
+      from unnest(p_window.waiters) w),
   need as (
     select t.nth, t.returned,
            least(max(w.lag), sum(w.cost * greatest(0, ceil(date_part('epoch', t.at - w.next_at) / w.spacing_s)))) as room
       from waiter w cross join unnest(moments, returned) with ordinality t (at, returned, nth)
      where w.lag > 0 and t.at < 'infinity' group by t.nth, t.returned, w.rival)
-  select coalesce(greatest(0, max(x.lack)), 0) into h.kept
+  select coalesce(greatest(0, max(x.lack)), 0) into p_window.kept
     from (select ceil(sum(n.room) - 1e-6) - n.returned as lack from need n group by n.nth, n.returned) x;
-  return h;
+  return p_window;
 end $$;
 
 -- Records how long the calls of lanes take: each call of a FIFO lane, the first one of other lanes, and large changes of a slow

@@ -92,7 +92,7 @@ begin
   doubted as (
     delete from sluice.done_jobs d using v where d.job_id = any (array[v."jobId"]) and v."to" = 'held'
     returning d.job_id, d.epoch, d.calls, d.attempts_used, d.throttles, d.first_sent_at, v.status, v.message, v."laneId"),
-  placed as (
+  moved as (
     update sluice.jobs j set lane_id = d."laneId" from doubted d where j.id = any (array[d.job_id])
     returning j.lane_id, j.rank, j.seq, j.cost, d.*),
   held as (
@@ -100,7 +100,7 @@ begin
                                     first_sent_at, outcome_unknown, cause)
     select p.job_id, p.lane_id, p.rank, p.seq, 'held', 'outcome_unknown', p.cost, v_now, p.epoch, p.calls, p.attempts_used, p.throttles,
            p.first_sent_at, true, fn.cause(p.job_id, 'outcome_unknown', p.status, p.message)
-      from placed p),
+      from moved p),
   confirmed as (
     delete from sluice.parked_jobs p using v where p.job_id = any (array[v."jobId"]) and v."from" = 'held'
     returning p.job_id, p.lane_id, p.epoch, p.calls, p.attempts_used, p.throttles, p.first_sent_at, v.status, v.suspect, v.missing),

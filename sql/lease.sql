@@ -18,9 +18,11 @@ begin
            x.charges, p_tracks, case when x.nth > p_starts then p_claim end, x.epoch + 1, x.calls,
            x.attempts_used, x.throttles, x.first_sent_at, x.outcome_unknown, x.reconcile_failures
       from gone x)
-  select array_agg(row(x.job_id, p_group, x.epoch + 1, x.calls, x.attempts_used, x.throttles, x.first_sent_at, x.outcome_unknown,
-                       x.reconcile_failures, x.permit_ms, fn.wait_ms(x.eligible_at, p_now), x.settle_from, x.nth > p_starts, p_tracks,
-                       p_now, x.starts_at)::fn.leased order by x.nth)
+  select array_agg(fn.new_leased(job_id => x.job_id, group_id => p_group, epoch => x.epoch + 1, calls => x.calls,
+      attempts_used => x.attempts_used, throttles => x.throttles, first_sent_at => x.first_sent_at,
+      outcome_unknown => x.outcome_unknown, reconcile_failures => x.reconcile_failures, permit_ms => x.permit_ms,
+      slot_wait_ms => fn.wait_ms(x.eligible_at, p_now), settle_from => x.settle_from, prefetched => x.nth > p_starts,
+      counted => p_tracks, admitted_at => p_now, starts_at => x.starts_at) order by x.nth)
     into leases from gone x;
   return leases;
 end $$;

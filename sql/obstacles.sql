@@ -70,31 +70,32 @@ create function fn.pause_finding(p_kind text, p_name text, p_partition_key text,
 returns setof fn.finding language sql stable as $$
   select f.* from (select) one
     left join sluice.pauses p on p.kind = p_kind and p.name = p_name collate "C" and p.partition_key = coalesce(p_partition_key, '') collate "C"
-   cross join lateral fn.new_finding('paused', p_kind, p_name, p_partition_key, jsonb_build_object('by', p.by, 'reason', p.reason, 'is_zero', p_is_zero),
+   cross join lateral fn.new_finding('paused', p_kind, p_name, p_partition_key, jsonb_build_object('by', p.by, 'reason', p.reason,
+       'is_zero', p_is_zero),
                                  since => coalesce(p.at, p_at), variant => p_is_zero::text) f
 $$;
 
 -- Stops, tokens and order.
 create function fn.find_in_lanes(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
 declare
-  x record;
+  v_found record;
   ref fn.lane_ref;
   stop sluice.stops;
   token sluice.tokens;
   gate fn.gate;
 begin
-  for x in
+  for v_found in
     select l as ref, g as lane_group, s as stop,
            (select t.upstream from sluice.tokens t where t.upstream = l.upstream collate "C" order by 1 limit 1) is not null as has_tokens
       from unnest(p_lanes) l left join lateral fn.lanes_by_id(array[l.id]) lane on true
       left join sluice.lane_groups g on g.id = lane.group_id left join sluice.stops s on s.lane_id = l.id
      where l.upstream is not null
   loop
-    ref := x.ref;
-    stop := x.stop;
-    continue when stop.lane_id is null and not x.has_tokens and (x.lane_group).fifo is not true;
-    token := case when x.has_tokens then fn.token_of(ref.upstream, coalesce(ref.partition_key, ''), ref.tenant) end;
-    gate := case when stop.lane_id is null then fn.open_gate() else fn.judge_stop(x.lane_group, stop, p_now) end;
+    ref := v_found.ref;
+    stop := v_found.stop;
+    continue when stop.lane_id is null and not v_found.has_tokens and (v_found.lane_group).fifo is not true;
+    token := case when v_found.has_tokens then fn.token_of(ref.upstream, coalesce(ref.partition_key, ''), ref.tenant) end;
+    gate := case when stop.lane_id is null then fn.open_gate() else fn.judge_stop(v_found.lane_group, stop, p_now) end;
     if stop.lane_id is not null and (ref.job_id is null or not fn.passes_stop(stop, ref.job_id))
        or token.refused_at is not null and ref.tenant is not null then
       return query select * from fn.stop_finding(ref, stop, token, gate);
@@ -106,7 +107,7 @@ begin
         jsonb_build_object('failures', token.failures, 'error', fn.start_of(token.error, 200)),
         until => case when token.retry_at > p_now then token.retry_at end, variant => (token.failures > 0)::text, rank => - token.failures);
     end if;
-    if ref.queue is not null and (x.lane_group).fifo and (fn.judge_order(x.lane_group, ref.id, gate, p_now)).opens_at is not null then
+    if ref.queue is not null and (v_found.lane_group).fifo and (fn.judge_order(v_found.lane_group, ref.id, gate, p_now)).opens_at is not null then
       return query select * from fn.new_finding('order', 'queue', ref.queue, ref.partition_key);
     end if;
   end loop;
@@ -133,7 +134,8 @@ $$;
 -- The rows that these lanes obey, as fn.judge_targets reads them. account null: the row holds the whole upstream or limit.
 create function fn.targets_of(p_lanes fn.lane_ref[]) returns table (target sluice.targets, account text) language sql stable as $$
   select shown, k.account from (
-    select distinct k.*, case when k.partition_key = '' then null when k.kind = 'host' then l.partition_key else btrim(k.partition_key) end as account
+    select distinct k.*, case when k.partition_key = '' then null when k.kind = 'host' then
+        l.partition_key else btrim(k.partition_key) end as account
       from unnest(p_lanes) l
      cross join lateral fn.target_keys(l.upstream, l.scope, l.host, l.limits, array['', fn.partition_scope(l.partition_key)]) k) k
    cross join lateral fn.target(k.kind, k.name, k.partition_key) t cross join lateral fn.with_quota_wait(t) shown
@@ -144,7 +146,8 @@ $$;
 create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns setof fn.finding language sql stable as $$
   select f.* from fn.targets_of(p_lanes) x cross join lateral (select (x.target).*) t
    cross join lateral (
-     select case when t.reason = 'outage' and (t.until > p_now or t.ramp = 1) then 'outage' when t.until > p_now then 'cooldown' else 'probing' end as "is",
+     select case when t.reason = 'outage' and (t.until > p_now or t.ramp = 1) then 'outage' when t.until > p_now then
+         'cooldown' else 'probing' end as "is",
             case when t.until > p_now then 0 else coalesce(fn.probes_left(x.target), 2147483647) end as room
       where t.until > p_now or fn.limits_calls(x.target) offset 0) c
     left join lateral (
@@ -187,7 +190,8 @@ create function fn.find_unsent(p_lanes fn.lane_ref[], p_now timestamptz) returns
    cross join lateral (select y.upstream, y.partition_key from sluice.jobs y
                         where y.id = x.job_id and a.outcome = 'not_sent' and a.error is not null offset 0) j
     left join lateral fn.account(j.upstream, nullif(j.partition_key, '')) account on true
-   cross join lateral fn.new_finding('unsent', 'upstream', j.upstream, account.partition_key, jsonb_build_object('error', fn.start_of(a.error, 400)),
+   cross join lateral fn.new_finding('unsent', 'upstream', j.upstream, account.partition_key, jsonb_build_object('error',
+       fn.start_of(a.error, 400)),
                                  since => a.ended_at, job_id => a.job_id) f
    where exists (select from unnest(p_lanes) l
                   where l.upstream = j.upstream collate "C" and coalesce(l.partition_key = account.partition_key collate "C", true))

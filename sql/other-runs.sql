@@ -1,5 +1,5 @@
 -- A run without a service sends only its own calls. The waiting jobs of other runs are postponed by a hundred years, so a job keeps
--- its place, its ledger and its Retry-After until a run has it as an item again. No worker claims while jobs are postponed.
+-- its position, its ledger and its Retry-After until a run has it as an item again. No worker claims while jobs are postponed.
 
 create function fn.postponement() returns interval language sql immutable as $$
   select interval '876000 hours'

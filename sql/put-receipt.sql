@@ -11,62 +11,65 @@ declare
   k_max_looks constant int := 20;
   v_now timestamptz;
   v_job uuid;
-  b record;
-  r sluice.running_jobs;
-  j fn.waiting_job;
+  v_batch record;
+  v_running sluice.running_jobs;
+  v_waiting fn.waiting_job;
 begin
   select k.job_id into v_job from sluice.idempotency_keys k where k.tenant = p_tenant and k.key = p_key;
   if not found then return; end if;
-  for i in 1 .. k_max_looks loop
+  for nth in 1 .. k_max_looks loop
     return query select x.job_id, false, x.state from sluice.done_jobs x where x.job_id = v_job;
     if found then return; end if;
-    select x.upstream, x.key_age_from into b from sluice.jobs x where x.id = v_job;
+    select x.upstream, x.key_age_from into v_batch from sluice.jobs x where x.id = v_job;
     if not found then
       -- Retention deletes a job only after its end.
       return query select x.job_id, false, x.state from sluice.receipts x where x.job_id = v_job;
       return;
     end if;
-    j := (fn.take_waiting(array[v_job]))[1];
-    exit when j.job_id is not null;
-    delete from sluice.running_jobs x where x.job_id = v_job returning * into r;
+    v_waiting := (fn.take_waiting(array[v_job]))[1];
+    exit when v_waiting.job_id is not null;
+    delete from sluice.running_jobs x where x.job_id = v_job returning * into v_running;
     if found then
-      j := row(v_job, r.lane_id, r.rank, r.seq, r.cost, r.expires_at, r.epoch, r.calls, r.attempts_used, r.throttles, r.first_sent_at,
-               r.outcome_unknown, r.reconcile_failures);
+      v_waiting := fn.new_waiting_job(job_id => v_job, lane_id => v_running.lane_id, rank => v_running.rank, seq => v_running.seq,
+          cost => v_running.cost, expires_at => v_running.expires_at, epoch => v_running.epoch, calls => v_running.calls,
+          attempts_used => v_running.attempts_used, throttles => v_running.throttles, first_sent_at => v_running.first_sent_at,
+          outcome_unknown => v_running.outcome_unknown, reconcile_failures => v_running.reconcile_failures);
       exit;
     end if;
   end loop;
-  if j.job_id is null then
+  if v_waiting.job_id is null then
     raise exception 'the job % moved whenever it was looked for', v_job using errcode = 'serialization_failure';
   end if;
   v_now := fn.at_us(fn.clock_us());
 
   -- A reconcile call is not recorded as an attempt.
-  if r.job_id is not null and not exists (
+  if v_running.job_id is not null and not exists (
        select 1 from sluice.upstreams u
-        where u.name = b.upstream and jsonb_typeof(u.definition -> 'reconcile') = 'object'
-          and (j.outcome_unknown
-               or fn.key_age_start(j.first_sent_at, b.key_age_from) + make_interval(secs => (u.definition ->> 'key_ttl_s')::float8) < r.admitted_at)) then
-    j.calls := j.calls + 1;
+        where u.name = v_batch.upstream and jsonb_typeof(u.definition -> 'reconcile') = 'object'
+          and (v_waiting.outcome_unknown
+               or fn.key_age_start(v_waiting.first_sent_at, v_batch.key_age_from) + make_interval(secs => (u.definition ->>
+                   'key_ttl_s')::float8) < v_running.admitted_at)) then
+    v_waiting.calls := v_waiting.calls + 1;
     insert into sluice.attempts (job_id, number, epoch, worker_id, outcome, charged, started_at, ended_at, slot_wait_ms, error)
-    values (v_job, j.calls, j.epoch, r.worker_id, 'unknown', 'none', r.admitted_at, v_now,
-            fn.wait_ms(r.eligible_at, r.admitted_at),
+    values (v_job, v_waiting.calls, v_waiting.epoch, v_running.worker_id, 'unknown', 'none', v_running.admitted_at, v_now,
+            fn.wait_ms(v_running.eligible_at, v_running.admitted_at),
             'the receiver''s receipt ended the job before this call was answered');
     -- Only the worker knows the time of the send, so use the admission.
-    j.first_sent_at := coalesce(j.first_sent_at, r.admitted_at);
+    v_waiting.first_sent_at := coalesce(v_waiting.first_sent_at, v_running.admitted_at);
   end if;
   insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
                                 first_sent_at, outcome_unknown)
-  values (v_job, 'succeeded', null, 'receipt', p_status, v_now, j.epoch + 1, j.calls, j.attempts_used, j.throttles,
-          j.first_sent_at, false);
+  values (v_job, 'succeeded', null, 'receipt', p_status, v_now, v_waiting.epoch + 1, v_waiting.calls, v_waiting.attempts_used, v_waiting.throttles,
+          v_waiting.first_sent_at, false);
   insert into sluice.receipts (job_id, tenant, idempotency_key, state, evidence, attempts, status, excerpt, truncated, sha256,
                                note, first_sent_at, ended_at)
-  values (v_job, p_tenant, p_key, 'succeeded', 'receipt', j.calls, p_status, p_excerpt, p_truncated, p_sha256, p_note,
-          j.first_sent_at, v_now);
+  values (v_job, p_tenant, p_key, 'succeeded', 'receipt', v_waiting.calls, p_status, p_excerpt, p_truncated, p_sha256, p_note,
+          v_waiting.first_sent_at, v_now);
 
-  if r.counted then
-    perform fn.wake_rivals(array[r.lane_id]);
-  elsif r.job_id is null then
-    perform fn.wake_lanes_of(array[j]);
+  if v_running.counted then
+    perform fn.wake_rivals(array[v_running.lane_id]);
+  elsif v_running.job_id is null then
+    perform fn.wake_lanes_of(array[v_waiting]);
   end if;
   perform fn.tell_ended('succeeded', null, array[v_job]);
   return query select v_job, true, 'succeeded';

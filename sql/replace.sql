@@ -1,4 +1,4 @@
--- Replacing jobs: an item with `replaces` takes the place of an earlier job, and that job is never sent again.
+-- Replacing jobs: an item with `replaces` takes the position of an earlier job, and that job is never sent again.
 
 -- Locks the row that has the state of a job, so that the state stays as it is. state null: the job is gone. A running job
 -- is left to its worker.
@@ -51,25 +51,25 @@ declare
   unknown boolean;
   ended record;
 begin
-  for i in 1 .. cardinality(p_old) loop
+  for nth in 1 .. cardinality(p_old) loop
     -- A duplicate may stand for a job that was replaced itself.
-    continue when exists (select 1 from sluice.done_jobs d where d.job_id = p_new[i] and d.replaced_by is not null);
-    unknown := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[i] and p.reason = k_reason);
-    waiting := fn.take_waiting(array[p_old[i]]);
+    continue when exists (select 1 from sluice.done_jobs d where d.job_id = p_new[nth] and d.replaced_by is not null);
+    unknown := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[nth] and p.reason = k_reason);
+    waiting := fn.take_waiting(array[p_old[nth]]);
     if waiting <> '{}' then
       perform fn.end_jobs(waiting, 'cancelled', 'cancelled', fn.at_us(fn.clock_us()));
       cancelled := cancelled || waiting[1];
     end if;
-    update sluice.done_jobs d set dismissed_at = coalesce(d.dismissed_at, fn.at_us(fn.clock_us())), replaced_by = p_new[i]
-     where d.job_id = p_old[i] and d.state <> 'succeeded' returning d.outcome_unknown, d.reason into ended;
+    update sluice.done_jobs d set dismissed_at = coalesce(d.dismissed_at, fn.at_us(fn.clock_us())), replaced_by = p_new[nth]
+     where d.job_id = p_old[nth] and d.state <> 'succeeded' returning d.outcome_unknown, d.reason into ended;
     if not found then
-      raise exception 'the job % was started before it could be replaced', p_old[i] using errcode = 'serialization_failure';
+      raise exception 'the job % was started before it could be replaced', p_old[nth] using errcode = 'serialization_failure';
     end if;
     -- A refusal says that the call had no effect.
     if unknown or ended.outcome_unknown and ended.reason is distinct from 'rejected_by_upstream' then
-      waiting := fn.take_waiting(array[p_new[i]]);
+      waiting := fn.take_waiting(array[p_new[nth]]);
       perform fn.park(waiting, 'held', k_reason, null);
-      if waiting <> '{}' then held := held || p_new[i]; end if;
+      if waiting <> '{}' then held := held || p_new[nth]; end if;
     end if;
   end loop;
   perform fn.wake_lanes_of(cancelled);

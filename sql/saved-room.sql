@@ -19,30 +19,30 @@ declare
   k_saved_recheck constant interval := '250 milliseconds';
   v_now timestamptz := fn.at_us(p_now_us);
   wait fn.wait := row(fn.open_gate(), v_now, null, false);
-  h fn.held_window;
+  v_window fn.held_window;
   opens timestamptz;
   gate fn.gate;
   has_bucket boolean := false;
 begin
-  foreach h in array p_windows loop
-    has_bucket := has_bucket or (h.rule).scope = 'process';
+  foreach v_window in array p_windows loop
+    has_bucket := has_bucket or (v_window.rule).scope = 'process';
   end loop;
-  for i in 1 .. cardinality(p_windows) loop
-    h := p_windows[i];
-    opens := fn.opens_at(h.state, h.rule, p_now_us, p_costs[i]);
+  for nth in 1 .. cardinality(p_windows) loop
+    v_window := p_windows[nth];
+    opens := fn.opens_at(v_window.state, v_window.rule, p_now_us, p_costs[nth]);
     wait.starts_at := greatest(wait.starts_at, opens);
-    wait.needs_place := wait.needs_place or coalesce(h.places < 1, false);
-    gate := case when opens > v_now then fn.closed_gate(opens, 'window', (h.rule).name)
-                 when fn.free_room(h) < p_costs[i] then fn.closed_gate(v_now + k_saved_recheck, 'saved', (h.rule).name)
-                 when h.places < 1 then fn.closed_gate(fn.recheck_at(v_now), 'in_flight', (h.rule).name) end;
+    wait.needs_call_to_end := wait.needs_call_to_end or coalesce(v_window.calls_allowed < 1, false);
+    gate := case when opens > v_now then fn.closed_gate(opens, 'window', (v_window.rule).name)
+                 when fn.free_room(v_window) < p_costs[nth] then fn.closed_gate(v_now + k_saved_recheck, 'saved', (v_window.rule).name)
+                 when v_window.calls_allowed < 1 then fn.closed_gate(fn.recheck_at(v_now), 'in_flight', (v_window.rule).name) end;
     continue when gate.opens_at is null;
-    if gate.closed_by = 'saved' and h.kept > 0 then
-      gate.opens_at := least(gate.opens_at, fn.opens_at(h.state, h.rule, p_now_us, p_costs[i] + h.saved + h.kept));
+    if gate.closed_by = 'saved' and v_window.kept > 0 then
+      gate.opens_at := least(gate.opens_at, fn.opens_at(v_window.state, v_window.rule, p_now_us, p_costs[nth] + v_window.saved + v_window.kept));
     end if;
     -- Another worker may take this job, and the next one may cost less.
-    if (h.rule).scope = 'process' and p_costs[i] > 1 then gate.opens_at := least(gate.opens_at, v_now + k_saved_recheck); end if;
+    if (v_window.rule).scope = 'process' and p_costs[nth] > 1 then gate.opens_at := least(gate.opens_at, v_now + k_saved_recheck); end if;
     -- Each worker has its own turns in its buckets, so another worker may not save this room.
-    if (h.rule).scope = 'process' or gate.closed_by = 'saved' and has_bucket then wait.retry_at := greatest(wait.retry_at, gate.opens_at);
+    if (v_window.rule).scope = 'process' or gate.closed_by = 'saved' and has_bucket then wait.retry_at := greatest(wait.retry_at, gate.opens_at);
     else wait.gate := fn.both(wait.gate, gate); end if;
   end loop;
   return wait;
@@ -60,11 +60,11 @@ declare
   h fn.held_window;
 begin
   p_windows := fn.note_full(p_windows, p_costs, p_now_us);
-  if p_wait.starts_at = 'infinity' or p_wait.needs_place and not is_overdue then return p_windows; end if;
+  if p_wait.starts_at = 'infinity' or p_wait.needs_call_to_end and not is_overdue then return p_windows; end if;
   starts_us := fn.us_of(p_wait.starts_at);
   for i in 1 .. cardinality(p_windows) loop
     h := p_windows[i];
-    if is_overdue and p_wait.starts_at = v_now then h.places := h.places - 1; end if;
+    if is_overdue and p_wait.starts_at = v_now then h.calls_allowed := h.calls_allowed - 1; end if;
     if fn.still_counts(h, p_now_us, starts_us) then
       h.saved := greatest(h.saved, fn.window_room(h.state, h.rule) + p_costs[i]
                                    - fn.window_room(fn.window_roll(h.state, h.rule, starts_us), h.rule));
@@ -80,7 +80,7 @@ language plpgsql immutable as $$
 begin
   for i in 1 .. cardinality(p_windows) loop
     p_windows[i].saved := p_windows[i].saved + p_costs[i];
-    p_windows[i].places := p_windows[i].places - p_tickets;
+    p_windows[i].calls_allowed := p_windows[i].calls_allowed - p_tickets;
   end loop;
   return p_windows;
 end $$;
@@ -98,7 +98,7 @@ create function fn.note_full(p_windows fn.held_window[], p_costs bigint[], p_now
 language plpgsql immutable as $$
 begin
   for i in 1 .. cardinality(p_windows) loop
-    if fn.free_room(p_windows[i]) < p_costs[i] or p_windows[i].places < 1 then
+    if fn.free_room(p_windows[i]) < p_costs[i] or p_windows[i].calls_allowed < 1 then
       p_windows[i] := fn.mark_full(p_windows[i], fn.opens_at(p_windows[i].state, p_windows[i].rule, p_now_us, p_costs[i]));
     end if;
   end loop;
@@ -141,65 +141,68 @@ end $$;
 -- Siblings are lanes of other tenants or groups with the same partition key, and so with the same window. This saves room for
 -- the siblings whose turn is earlier than that of lane l, and wakes them. p_is_paced: the lane's partition has a pace, at which
 -- the siblings of the same upstream take turns too.
-create function fn.leave_room_to_siblings(h fn.held_window, p_own fn.held_window[], f fn.flow, l sluice.lanes, p_is_paced boolean,
+create function fn.leave_room_to_siblings(p_window fn.held_window, p_own fn.held_window[], p_flow fn.flow, p_lane sluice.lanes, p_is_paced boolean,
   p_now_us bigint) returns fn.held_window language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(p_now_us);
-  v_groups int[] := fn.groups_under(array[(h.rule).name::text]);
+  v_groups int[] := fn.groups_under(array[(p_window.rule).name::text]);
   own_pace text := case when p_is_paced then
-                     (select g.upstream || '/' || fn.partition_scope(l.partition_key) from sluice.lane_groups g where g.id = f.group_id) end;
-  s record;
-  w fn.waiter;
+                     (select g.upstream || '/' || fn.partition_scope(p_lane.partition_key) from sluice.lane_groups g where g.id =
+                         p_flow.group_id) end;
+  v_sibling record;
+  v_waiter fn.waiter;
   lead float8;
 begin
-  h.rivals := array[f];
-  for s in
+  p_window.rivals := array[p_flow];
+  for v_sibling in
     select x.lane, g.lane_group, x.id, x.group_id, g.partition_limits, x.closed_by, x.opens_at, g.closed_by as group_closed_by,
            g.opens_at as group_opens_at, coalesce(x.closed_name, g.closed_name) as waits_for,
            fn.weight_of((select q.definition from sluice.queues q where q.name = g.queue)) as weight
       from unnest(v_groups) u (id) cross join lateral (select y as lane_group, y.* from sluice.lane_groups y where y.id = u.id offset 0) g
-     cross join lateral (select y as lane, y.* from sluice.lanes y where y.group_id = g.id and y.partition_key = l.partition_key offset 0) x
-     where x.id <> l.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.holds_back(x.closed_by), true)
+     cross join lateral (select y as lane, y.* from sluice.lanes y where y.group_id = g.id and y.partition_key = p_lane.partition_key offset 0) x
+     where x.id <> p_lane.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.holds_back(x.closed_by), true)
        and coalesce(g.closed_by = any (fn.waits_for_room() || array['rest', 'pace']), true)
      limit fn.max_groups()
   loop
-    w := fn.waiter_of(s.lane_group, s.lane, s.weight, v_now);
-    w.cost := (fn.next_costs(s.id, array[h]))[1];
-    continue when w.cost is null or w.cost > fn.window_largest_cost(h.rule) or s.closed_by = 'fifo' and (w.next_at > v_now) is not true;
-    h.rivals := h.rivals || w.flow;
-    h.budget := fn.turn_capacity(h.rule) / 8;
+    v_waiter := fn.waiter_of(v_sibling.lane_group, v_sibling.lane, v_sibling.weight, v_now);
+    v_waiter.cost := (fn.next_costs(v_sibling.id, array[p_window]))[1];
+    continue when v_waiter.cost is null or v_waiter.cost > fn.window_largest_cost(p_window.rule) or v_sibling.closed_by = 'fifo'
+        and (v_waiter.next_at > v_now) is not true;
+    p_window.rivals := p_window.rivals || v_waiter.flow;
+    p_window.budget := fn.turn_capacity(p_window.rule) / 8;
     -- One order for all windows that the two share: the order of the widest ones. Otherwise, each could wait for the other in a
     -- different window, or three could wait for each other in a circle.
-    lead := (select sum(fn.lead_over((o.state).turns, f, w.flow))
+    lead := (select sum(fn.lead_over((o.state).turns, p_flow, v_waiter.flow))
                from unnest(p_own) o, cardinality(fn.groups_under(array[(o.rule).name::text])) width
-              where (o.rule).name = any (s.partition_limits) group by width order by width desc limit 1);
-    if w.pace = own_pace then
+              where (o.rule).name = any (v_sibling.partition_limits) group by width order by width desc limit 1);
+    if v_waiter.pace = own_pace then
       -- The next start is the sibling's, unless it lets the time pass.
-      continue when lead <= 0 or fn.recheck_at(w.next_at) <= v_now;
-      h.places := least(h.places, 1);
+      continue when lead <= 0 or fn.recheck_at(v_waiter.next_at) <= v_now;
+      p_window.calls_allowed := least(p_window.calls_allowed, 1);
     else
-      continue when ((h.state).full_until > v_now) is not true;
-      if w.next_at > v_now then h.waiters := h.waiters || w; end if;
-      continue when lead <= 0 or w.next_at > v_now;
+      continue when ((p_window.state).full_until > v_now) is not true;
+      if v_waiter.next_at > v_now then p_window.waiters := p_window.waiters || v_waiter; end if;
+      continue when lead <= 0 or v_waiter.next_at > v_now;
       -- Another window keeps the sibling waiting for longer than this one remembers.
-      continue when not fn.could_need(h, p_now_us, case when s.closed_by = 'window' then s.opens_at end,
-                                      case when s.group_closed_by = 'window' then s.group_opens_at end, w.cost);
+      continue when not fn.could_need(p_window, p_now_us, case when v_sibling.closed_by = 'window' then v_sibling.opens_at end,
+                                      case when v_sibling.group_closed_by = 'window' then v_sibling.group_opens_at end, v_waiter.cost);
       -- A sibling that another limit keeps waiting cannot catch up, so half of the room stays in use.
-      lead := least(lead, case when coalesce(s.waits_for, (h.rule).name) = (h.rule).name then 1 else 0.5 end);
-      h.saved := greatest(h.saved, w.cost, case when w.spacing_s is null then floor(lead * fn.turn_capacity(h.rule))::bigint end);
-      if w.spacing_s is not null then
-        w.next_at := v_now + w.spacing_s * interval '1 second';
-        h.waiters := h.waiters || w;
+      lead := least(lead, case when coalesce(v_sibling.waits_for, (p_window.rule).name) = (p_window.rule).name then 1 else 0.5 end);
+      p_window.saved := greatest(p_window.saved, v_waiter.cost, case when v_waiter.spacing_s is null then
+          floor(lead * fn.turn_capacity(p_window.rule))::bigint end);
+      if v_waiter.spacing_s is not null then
+        v_waiter.next_at := v_now + v_waiter.spacing_s * interval '1 second';
+        p_window.waiters := p_window.waiters || v_waiter;
       end if;
     end if;
-    h.places := h.places - 1;
-    if s.closed_by in ('saved', 'in_flight') and coalesce(h.places >= 0, true) and fn.try_lock_to_open(s.id) then
-      perform fn.reopen_lanes(array[s.id]);
-      perform fn.wake_groups(array[s.group_id]);
-      h.has_woken := true;
+    p_window.calls_allowed := p_window.calls_allowed - 1;
+    if v_sibling.closed_by in ('saved', 'in_flight') and coalesce(p_window.calls_allowed >= 0, true) and fn.try_lock_to_open(v_sibling.id) then
+      perform fn.reopen_lanes(array[v_sibling.id]);
+      perform fn.wake_groups(array[v_sibling.group_id]);
+      p_window.has_woken := true;
     end if;
   end loop;
-  return fn.keep_room(h, f, l, 1, p_now_us);
+  return fn.keep_room(p_window, p_flow, p_lane, 1, p_now_us);
 end $$;
 
 -- Whether a sibling that is closed until these times could miss room that is taken from this window now.

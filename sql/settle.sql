@@ -1,5 +1,5 @@
 -- The settle writes the outcomes of many calls at once. A row leaves running_jobs only if job, worker and epoch match, and
--- appears in exactly one other table in the same statement. A job that goes back keeps its place. If the worker has lost
+-- appears in exactly one other table in the same statement. A job that goes back keeps its position. If the worker has lost
 -- its lease on a job, its outcome is only recorded with the attempt, which is `unknown`.
 
 -- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must decide first:
@@ -95,9 +95,11 @@ begin
               case when o.verdict in ('throttled', 'unclear') then r.reconcile_failures + 1
                    when o.verdict is null then r.reconcile_failures else 0 end as reconcile_failures,
               case when coalesce(o.verdict, '') = 'absent' and not fn.has_moved(o.upstream, r.lane_id, r.admitted_at) then null
-                   else coalesce(r.first_sent_at, case when o.effect then r.admitted_at + coalesce(o.sent_after_ms, 0) * interval '1 millisecond' end)
+                   else coalesce(r.first_sent_at, case when o.effect then r.admitted_at + coalesce(o.sent_after_ms,
+                       0) * interval '1 millisecond' end)
                    end as first_sent_at,
-              case when coalesce(o.verdict, '') = 'absent' and fn.has_moved(o.upstream, r.lane_id, r.admitted_at) or o.outcome is null and o.verdict is null
+              case when coalesce(o.verdict, '') = 'absent' and fn.has_moved(o.upstream, r.lane_id, r.admitted_at) or o.outcome is null
+                  and o.verdict is null
                    then r.outcome_unknown else o.unknown end as outcome_unknown,
               r.charged as charges, o.costs, o.unused,
               r.admitted_at + o.sent_after_ms * interval '1 millisecond' as sent_at,
@@ -140,12 +142,15 @@ begin
   attempt as (
     insert into sluice.attempts (job_id, number, epoch, worker_id, outcome, charged, status, started_at, sent_at, ended_at, slot_wait_ms,
                                  retry_after_ms, retry_after_capped, rule, message, excerpt, truncated, sha256, error, costs, content_type, headers)
-    select j.job_id, j.calls, j.epoch, p_worker, j.outcome, j.charged, j.status, j.admitted_at, j.sent_at, j.ended_at, fn.wait_ms(j.eligible_at, j.admitted_at),
-           j.retry_after_ms::bigint, coalesce(j.capped, false), j.rule, j.message, j.excerpt, coalesce(j.truncated, false), decode(j.sha256, 'hex'), j.error,
+    select j.job_id, j.calls, j.epoch, p_worker, j.outcome, j.charged, j.status, j.admitted_at, j.sent_at, j.ended_at,
+        fn.wait_ms(j.eligible_at, j.admitted_at),
+           j.retry_after_ms::bigint, coalesce(j.capped, false), j.rule, j.message, j.excerpt, coalesce(j.truncated, false),
+               decode(j.sha256, 'hex'), j.error,
            j.costs, j.content_type, j.headers
       from job j where j.outcome is not null)
-  select coalesce(array_agg(row(j.job_id, j.lane_id, j.group_id, j.next, j.admitted_at, j.counted, j.cost, j.charges, j.costs,
-                                j.unused, j.sent_at, j.ended_at, j.status)::fn.ended), '{}')
+  select coalesce(array_agg(fn.new_ended(job_id => j.job_id, lane_id => j.lane_id, group_id => j.group_id, next => j.next,
+      admitted_at => j.admitted_at, tracked => j.counted, cost => j.cost, charges => j.charges, costs => j.costs,
+      unused => j.unused, sent_at => j.sent_at, ended_at => j.ended_at, status => j.status)), '{}')
     into ended from job j;
   return ended;
 end $$;
@@ -155,8 +160,8 @@ create function fn.store_bodies(p_worker uuid, p_outcomes fn.outcome[], p_bodies
 begin
   insert into sluice.answers (job_id, number, body)
   select a.job_id, a.number, b.body
-    from unnest(p_bodies) with ordinality b (body, place)
-    join unnest(p_outcomes) o on o.body = b.place
+    from unnest(p_bodies) with ordinality b (body, nth)
+    join unnest(p_outcomes) o on o.body = b.nth
     join sluice.attempts a on a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.worker_id = p_worker
       on conflict (job_id, number) do nothing;
 end $$;

@@ -3,7 +3,7 @@
 -- take all of them. Within an upstream, the same holds for one lane, and slow lanes leave the slots that fast ones need.
 
 -- Offers the free slots to these groups until no slot or no job is left. A share that a group leaves goes to the others.
-create function fn.offer_slots(c fn.claim_state, p_due int[]) returns fn.claim_state language plpgsql as $$
+create function fn.offer_slots(p_claim fn.claim_state, p_due int[]) returns fn.claim_state language plpgsql as $$
 declare
   contending int[] := p_due;
   is_first boolean := true;
@@ -13,31 +13,31 @@ declare
   starts int;
 begin
   loop
-    free_before := c.free;
-    finished_before := cardinality(c.finished);
-    for offer in select * from fn.slot_offers(c, contending) loop
-      continue when offer.id = any (c.finished);
-      exit when c.bytes <= 0 or c.lanes_left <= 0;
-      if not (is_first and offer.may_prefetch) then c.prefetch := c.prefetch - offer.id::text; end if;
-      starts := least(offer.starts, c.free);
-      continue when starts = 0 and fn.count_of(c.prefetch, offer.id) = 0 and not (is_first and c.live_slots > 0);
-      starts := fn.count_of(c.used, offer.id);
-      c := fn.run_contest(c, offer.id, least(offer.starts, c.free), cardinality(p_due) > 1);
-      starts := fn.count_of(c.used, offer.id) - starts;
+    free_before := p_claim.free;
+    finished_before := cardinality(p_claim.finished);
+    for offer in select * from fn.slot_offers(p_claim, contending) loop
+      continue when offer.id = any (p_claim.finished);
+      exit when p_claim.bytes <= 0 or p_claim.lanes_left <= 0;
+      if not (is_first and offer.may_prefetch) then p_claim.prefetch := p_claim.prefetch - offer.id::text; end if;
+      starts := least(offer.starts, p_claim.free);
+      continue when starts = 0 and fn.count_of(p_claim.prefetch, offer.id) = 0 and not (is_first and p_claim.live_slots > 0);
+      starts := fn.count_of(p_claim.used, offer.id);
+      p_claim := fn.run_contest(p_claim, offer.id, least(offer.starts, p_claim.free), cardinality(p_due) > 1);
+      starts := fn.count_of(p_claim.used, offer.id) - starts;
       if starts > 0 and cardinality(p_due) > 1 then
-        c.memory := jsonb_set(c.memory, '{slots}', fn.add_to_turns(c.memory -> 'slots', offer.id::text, p_due::text[],
+        p_claim.memory := jsonb_set(p_claim.memory, '{slots}', fn.add_to_turns(p_claim.memory -> 'slots', offer.id::text, p_due::text[],
                                                                    starts / offer.weight / fn.nominal_capacity()));
       end if;
     end loop;
-    if cardinality(c.finished) > finished_before then
-      contending := array(select x from unnest(contending) x where x <> all (c.finished));
+    if cardinality(p_claim.finished) > finished_before then
+      contending := array(select x from unnest(contending) x where x <> all (p_claim.finished));
     end if;
-    exit when contending = '{}' or c.free = 0 or c.free = free_before and cardinality(c.finished) = finished_before;
+    exit when contending = '{}' or p_claim.free = 0 or p_claim.free = free_before and cardinality(p_claim.finished) = finished_before;
     is_first := false;
   end loop;
-  c.needs_slots := c.needs_slots or contending <> '{}';
-  c.has_more := c.has_more or c.lanes_left <= 0;
-  return c;
+  p_claim.needs_slots := p_claim.needs_slots or contending <> '{}';
+  p_claim.has_more := p_claim.has_more or p_claim.lanes_left <= 0;
+  return p_claim;
 end $$;
 
 -- How many calls each of these groups may start. First each gets the whole slots of its share. A slot that remains goes to

@@ -58,7 +58,8 @@ begin
     select p.state, (count(*) * 100 / v_parked)::bigint from sluice.parked_jobs p tablesample system (v_parked) repeatable (1) group by p.state) x;
   select jsonb_object_agg(c.state, case when c.n < k_counted then c.n else greatest(c.n, (v_sampled->>c.state)::bigint) end)
     into v_counts from (
-    select s.state, (select count(*) from (select 1 from sluice.done_jobs d where d.state = s.state and d.state <> 'succeeded' limit k_counted) x) as n
+    select s.state, (select count(*) from (select 1 from sluice.done_jobs d where d.state = s.state
+        and d.state <> 'succeeded' limit k_counted) x) as n
       from unnest(array['failed', 'cancelled', 'expired']) s (state)
     union all
     select 'held', (select count(*) from (select 1 from sluice.parked_jobs p where p.state = 'held' and p.dismissed_at is null limit k_counted) x)
@@ -112,7 +113,7 @@ begin
       union all
       -- Claims make these jobs ready. Without claims, they are still here.
       (select p.lane_id, p.job_id, p.due_at from sluice.parked_jobs p where p.due_at <= p_now order by p.due_at limit 100)),
-    place as (
+    located as (
       select g.queue, g.upstream, h.job_id, h.since, coalesce(l.closed_by, g.closed_by) as closed_by,
              case when l.closed_by is null then least(l.opens_at, p_now) when l.closed_by = 'pace' then l.opens_at + k_overdue
                   else l.opens_at end as lane_opens,
@@ -124,7 +125,7 @@ begin
            min(greatest(p.since, p.lane_opens, p.group_opens)) filter (where greatest(p.lane_opens, p.group_opens) <= p_now),
            min(p.since) filter (where greatest(p.lane_opens, p.group_opens) > p_now and greatest(p.lane_opens, p.group_opens) < 'infinity'
                                   and p.closed_by in ('window', 'saved', 'pace', 'cooldown', 'probing', 'in_flight'))
-      from place p group by p.queue, p.upstream;
+      from located p group by p.queue, p.upstream;
 end $$;
 
 -- Without live calls, which use no slot of a worker.

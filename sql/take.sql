@@ -2,33 +2,34 @@
 --
 -- The next jobs of a lane are the first entries of its index. While another session keeps a transaction open, vacuum cannot
 -- remove the entries of jobs that were taken, and each search reads all of them. So after a search that read thousands of
--- dead entries, the lane gets a mark, and for up to two seconds claims begin there. Only jobs that return to a place before
+-- dead entries, the lane gets a mark, and for up to two seconds claims begin there. Only jobs that return to a position before
 -- the mark wait longer.
 --
 -- A ticket of another worker keeps its turn: it uses up room as if it were taken, but stays in its lane (tickets.sql).
 
 -- p_windows: all windows of the lane; p_marks: their fn.charge_marks. A lane takes its share of the jobs, or more while it is
 -- behind the next lane.
-create function fn.take(l sluice.lanes, p_gate fn.gate, p_windows fn.held_window[], a fn.allowance, p_marks text[], p_now timestamptz)
+create function fn.take(p_lane sluice.lanes, p_gate fn.gate, p_windows fn.held_window[], p_allowance fn.allowance, p_marks text[],
+    p_now timestamptz)
 returns fn.lane_result language plpgsql as $$
 declare
   -- So many tickets of other workers are read in addition. Their workers take them within milliseconds.
   k_max_left constant int := 64;
-  t fn.lane_result := fn.nothing_taken();
-  picks fn.picked_job[] := '{}';  -- PostgreSQL appends to a variable in place, but copies the whole array in a field of `t`
+  v_taken fn.lane_result := fn.nothing_taken();
+  picks fn.picked_job[] := '{}';  -- PostgreSQL appends to a variable in place, but copies the whole array in a field of `v_taken`
   windows int := cardinality(p_windows);
-  share int := ceil(a.jobs::float8 / a.lanes);
-  max_jobs int := least(a.jobs, p_gate.calls, share + coalesce(a.lead, 0));
+  share int := ceil(p_allowance.jobs::float8 / p_allowance.lanes);
+  max_jobs int := least(p_allowance.jobs, p_gate.calls, share + coalesce(p_allowance.lead, 0));
   calls_left bigint := p_gate.calls;  -- that the gate and `max_in_flight` allow, less the tickets that were left
   entries_before bigint := fn.entries_read();
   entries bigint;
-  marked boolean := coalesce(l.from_until > p_now, false);
-  at_rank int := case when marked then l.from_rank else -2147483648 end;
-  at_seq bigint := case when marked then l.from_seq else -1 end;
+  marked boolean := coalesce(p_lane.from_until > p_now, false);
+  at_rank int := case when marked then p_lane.from_rank else -2147483648 end;
+  at_seq bigint := case when marked then p_lane.from_seq else -1 end;
   found_jobs fn.candidate[];
-  j fn.candidate;
+  v_job fn.candidate;
   start fn.candidate;
-  h fn.held_window;
+  v_window fn.held_window;
   rooms bigint[] := '{}';
   budgets bigint[] := '{}';
   taken bigint[] := array_fill(0, array[windows]);
@@ -40,20 +41,20 @@ declare
   bytes bigint := 0;
   fits boolean;
 begin
-  foreach h in array p_windows loop
-    rooms := rooms || fn.free_room(h);
-    budgets := budgets || case when (h.rule).by_partition or a.lead is null then h.budget
-                               else least(h.budget, fn.turn_capacity(h.rule) / (4 * a.lanes)) end;
-    max_jobs := greatest(0, least(max_jobs, h.places, fn.free_room(h)));
-    calls_left := least(calls_left, h.places);
-    estimates := estimates or (h.rule).cost_from is not null;
-    if (h.rule).settle_from is not null then
-      settle_from := coalesce(settle_from, '{}') || jsonb_build_object((h.rule).name, (h.rule).settle_from);
+  foreach v_window in array p_windows loop
+    rooms := rooms || fn.free_room(v_window);
+    budgets := budgets || case when (v_window.rule).by_partition or p_allowance.lead is null then v_window.budget
+                               else least(v_window.budget, fn.turn_capacity(v_window.rule) / (4 * p_allowance.lanes)) end;
+    max_jobs := greatest(0, least(max_jobs, v_window.calls_allowed, fn.free_room(v_window)));
+    calls_left := least(calls_left, v_window.calls_allowed);
+    estimates := estimates or (v_window.rule).cost_from is not null;
+    if (v_window.rule).settle_from is not null then
+      settle_from := coalesce(settle_from, '{}') || jsonb_build_object((v_window.rule).name, (v_window.rule).settle_from);
     end if;
   end loop;
-  -- The try of a stopped lane excludes more jobs than such a place allows for.
+  -- The try of a stopped lane excludes more jobs than such a position allows for.
   if p_gate.probe_any_position and cardinality(p_gate.probe_excludes) = 1 then
-    start := fn.probe_place(l.id, p_gate.probe_excludes[1]);
+    start := fn.probe_position(p_lane.id, p_gate.probe_excludes[1]);
     if start.seq is not null then
       marked := true;
       at_rank := start.rank;
@@ -61,102 +62,105 @@ begin
     end if;
   end if;
   found_jobs := array(
-    select row(x.ctid, x.rank, x.seq, x.job_id, x.cost, coalesce(octet_length(b.body), 0), b.costs)::fn.candidate
+    select fn.new_candidate(at => x.ctid, rank => x.rank, seq => x.seq, job_id => x.job_id, cost => x.cost,
+        bytes => coalesce(octet_length(b.body), 0), costs => b.costs)
       from sluice.ready_jobs x cross join lateral (select y.body, y.costs from sluice.jobs y where y.id = x.job_id offset 0) b
-     where x.lane_id = l.id and (x.rank, x.seq) > (at_rank, at_seq) and (x.expires_at is null or x.expires_at > p_now)
+     where x.lane_id = p_lane.id and (x.rank, x.seq) > (at_rank, at_seq) and (x.expires_at is null or x.expires_at > p_now)
        and x.seq > coalesce(p_gate.after_seq, -1)
      order by x.rank, x.seq
-     limit max_jobs + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) + case when a.tickets is null then 0 else k_max_left end
+     limit max_jobs + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) + case when p_allowance.tickets is null then 0 else k_max_left end
        for update of x skip locked);
-  t.is_drained := not marked and p_gate.after_seq is null and cardinality(found_jobs) <= max_jobs;
+  v_taken.is_drained := not marked and p_gate.after_seq is null and cardinality(found_jobs) <= max_jobs;
   if p_gate.probe_excludes is not null and (p_gate.probe_needs_other_job or cardinality(found_jobs) > 1) then
-    t.is_drained := t.is_drained and not p_gate.probe_excludes && array(select x.job_id from unnest(found_jobs) x);
+    v_taken.is_drained := v_taken.is_drained and not p_gate.probe_excludes && array(select x.job_id from unnest(found_jobs) x);
     found_jobs := array(select x from unnest(found_jobs) x where x.job_id <> all (p_gate.probe_excludes));
   end if;
 
-  foreach j in array found_jobs loop
-    if estimates or j.cost is distinct from priced.cost or j.costs is distinct from priced.costs then
-      priced := j;
-      price := fn.price_of(j, p_windows, p_marks);
+  foreach v_job in array found_jobs loop
+    if estimates or v_job.cost is distinct from priced.cost or v_job.costs is distinct from priced.costs then
+      priced := v_job;
+      price := fn.price_of(v_job, p_windows, p_marks);
     end if;
     if price.is_too_large then
-      perform fn.end_jobs(fn.take_ready(array[j.job_id]), 'failed', 'cost_exceeds_limit', p_now);
+      perform fn.end_jobs(fn.take_ready(array[v_job.job_id]), 'failed', 'cost_exceeds_limit', p_now);
       continue;
     end if;
-    if a.tickets is not null and j.job_id <> all (a.tickets) then
-      t.is_drained := false;
+    if p_allowance.tickets is not null and v_job.job_id <> all (p_allowance.tickets) then
+      v_taken.is_drained := false;
       fits := cardinality(picks) < calls_left;
       -- Its worker has buckets of its own.
-      for i in 1 .. windows loop
-        fits := fits and ((p_windows[i].rule).scope = 'process' or taken[i] + price.costs[i] <= rooms[i]);
+      for nth in 1 .. windows loop
+        fits := fits and ((p_windows[nth].rule).scope = 'process' or taken[nth] + price.costs[nth] <= rooms[nth]);
       end loop;
       if not fits then
-        t.next_costs := price.costs;
+        v_taken.next_costs := price.costs;
         exit;
       end if;
-      t.left_costs := coalesce(t.left_costs, array_fill(0, array[windows]));
-      for i in 1 .. windows loop
-        continue when (p_windows[i].rule).scope = 'process';
-        rooms[i] := rooms[i] - price.costs[i];
-        t.left_costs[i] := t.left_costs[i] + price.costs[i];
+      v_taken.left_costs := coalesce(v_taken.left_costs, array_fill(0, array[windows]));
+      for nth in 1 .. windows loop
+        continue when (p_windows[nth].rule).scope = 'process';
+        rooms[nth] := rooms[nth] - price.costs[nth];
+        v_taken.left_costs[nth] := v_taken.left_costs[nth] + price.costs[nth];
       end loop;
-      t.left_tickets := t.left_tickets + 1;
+      v_taken.left_tickets := v_taken.left_tickets + 1;
       calls_left := calls_left - 1;
       max_jobs := least(max_jobs, calls_left);
       continue;
     end if;
     -- The first job may have any size, or it would never run.
-    fits := cardinality(picks) < max_jobs and (bytes = 0 or bytes + j.bytes <= a.bytes) and (cardinality(picks) < share or turn < a.lead);
-    for i in 1 .. windows loop
-      fits := fits and taken[i] + price.costs[i] <= rooms[i]
-              and (picks = '{}' or budgets[i] is null or taken[i] + price.costs[i] <= budgets[i]
-                   or turn < a.lead and taken[i] + price.costs[i] <= coalesce(p_windows[i].budget, rooms[i]));
+    fits := cardinality(picks) < max_jobs and (bytes = 0 or bytes + v_job.bytes <= p_allowance.bytes)
+        and (cardinality(picks) < share or turn < p_allowance.lead);
+    for nth in 1 .. windows loop
+      fits := fits and taken[nth] + price.costs[nth] <= rooms[nth]
+              and (picks = '{}' or budgets[nth] is null or taken[nth] + price.costs[nth] <= budgets[nth]
+                   or turn < p_allowance.lead and taken[nth] + price.costs[nth] <= coalesce(p_windows[nth].budget, rooms[nth]));
     end loop;
     if fits is not true then
       -- The memory of the claim is used up. Otherwise this job would be the first of the next turn.
-      if bytes > 0 and bytes + j.bytes > a.bytes then bytes := a.bytes; end if;
-      t.next_costs := price.costs;
-      t.is_drained := false;
+      if bytes > 0 and bytes + v_job.bytes > p_allowance.bytes then bytes := p_allowance.bytes; end if;
+      v_taken.next_costs := price.costs;
+      v_taken.is_drained := false;
       exit;
     end if;
-    for i in 1 .. windows loop
-      taken[i] := taken[i] + price.costs[i];
+    for nth in 1 .. windows loop
+      taken[nth] := taken[nth] + price.costs[nth];
     end loop;
-    picks := picks || row(j.at, p_gate.permit_ms, price.charges, settle_from, fn.paced_start(p_gate, cardinality(picks)))::fn.picked_job;
+    picks := picks || fn.new_picked_job(at => v_job.at, permit_ms => p_gate.permit_ms, charges => price.charges,
+        settle_from => settle_from, starts_at => fn.paced_start(p_gate, cardinality(picks)));
     turn := turn + price.turn;
-    bytes := bytes + j.bytes;
-    at_rank := j.rank;
-    at_seq := j.seq;
+    bytes := bytes + v_job.bytes;
+    at_rank := v_job.rank;
+    at_seq := v_job.seq;
   end loop;
-  t.picks := picks;
-  t.costs := taken;
-  t.turn := turn;
-  t.bytes := bytes;
-  t.tracks_in_flight := p_gate.tracks_in_flight;
+  v_taken.picks := picks;
+  v_taken.costs := taken;
+  v_taken.turn := turn;
+  v_taken.bytes := bytes;
+  v_taken.tracks_in_flight := p_gate.tracks_in_flight;
   entries := fn.entries_read() - entries_before;
-  if l.from_until > p_now and found_jobs = '{}' then
+  if p_lane.from_until > p_now and found_jobs = '{}' then
     -- No job is left behind the mark, so the next search starts at the front.
-    update sluice.lanes x set from_until = null where x.id = l.id;
+    update sluice.lanes x set from_until = null where x.id = p_lane.id;
   elsif entries > 5000 + 10 * cardinality(found_jobs) then
-    perform fn.mark_after(l, at_rank, at_seq, entries, p_now);
+    perform fn.mark_after(p_lane, at_rank, at_seq, entries, p_now);
   end if;
-  return t;
+  return v_taken;
 end $$;
 
--- A random place in the lane, with at least one job other than p_not behind it. null: there is no other job.
-create function fn.random_place(p_lane bigint, p_not uuid) returns fn.candidate language plpgsql as $$
+-- A random position in the lane, with at least one job other than p_not behind it. null: there is no other job.
+create function fn.random_position(p_lane bigint, p_not uuid) returns fn.candidate language plpgsql as $$
 declare
   first_job sluice.ready_jobs;
   last_job sluice.ready_jobs;
-  place fn.candidate;
+  v_position fn.candidate;
 begin
   select * into first_job from sluice.ready_jobs x where x.lane_id = p_lane and x.job_id is distinct from p_not
    order by x.rank, x.seq limit 1;
   select * into last_job from sluice.ready_jobs x where x.lane_id = p_lane and x.job_id is distinct from p_not
    order by x.rank desc, x.seq desc limit 1;
-  place.rank := first_job.rank + floor(random() * (last_job.rank - first_job.rank + 1));
-  place.seq := least(last_job.seq, first_job.seq + floor(random() * (last_job.seq - first_job.seq + 1))) - 1;
-  return place;
+  v_position.rank := first_job.rank + floor(random() * (last_job.rank - first_job.rank + 1));
+  v_position.seq := least(last_job.seq, first_job.seq + floor(random() * (last_job.seq - first_job.seq + 1))) - 1;
+  return v_position;
 end $$;
 
 -- How many entries of the index of ready jobs this transaction has read, including dead ones.

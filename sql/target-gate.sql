@@ -2,38 +2,40 @@
 
 -- The rows with these keys (fn.target_keys). A claim judges once what all lanes of a group share, and the rest for each lane.
 -- p_lane null: the group.
-create function fn.judge_targets(g sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz,
+create function fn.judge_targets(p_group sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz,
   p_lane bigint) returns fn.gate
 language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
-  t sluice.targets;
+  v_target sluice.targets;
 begin
-  for t in
-    select x.* from fn.target_keys(g.upstream, p_scope, p_host, g.shared_limits || g.partition_limits, array[p_limit_scope]) k
+  for v_target in
+    select x.* from fn.target_keys(p_group.upstream, p_scope, p_host, p_group.shared_limits || p_group.partition_limits, array[p_limit_scope]) k
      cross join lateral fn.target(k.kind, k.name, k.partition_key) x
   loop
-    if t.until > p_now then
-      gate := fn.both(gate, fn.closed_gate(t.until, 'cooldown', t.name));
+    if v_target.until > p_now then
+      gate := fn.both(gate, fn.closed_gate(v_target.until, 'cooldown', v_target.name));
       continue;
     end if;
-    if t.kind = 'upstream' and t.failed_job is not null and p_scope <> '' then gate := fn.both(gate, fn.yield_probe(g, p_scope, p_now)); end if;
-    continue when not fn.limits_calls(t) and t.pace_in_flight is null;
-    if p_lane is not null and t.ramp = 1 and t.kind <> 'host' and fn.recheck_at(t.until) > p_now and fn.leaves_probe(t, g.fifo, p_lane) then
-      gate := fn.both(gate, fn.closed_gate(fn.recheck_at(t.until), 'probing', t.name));
+    if v_target.kind = 'upstream' and v_target.failed_job is not null and p_scope <> '' then
+        gate := fn.both(gate, fn.yield_probe(p_group, p_scope, p_now)); end if;
+    continue when not fn.limits_calls(v_target) and v_target.pace_in_flight is null;
+    if p_lane is not null and v_target.ramp = 1 and v_target.kind <> 'host' and fn.recheck_at(v_target.until) > p_now
+        and fn.leaves_probe(v_target, p_group.fifo, p_lane) then
+      gate := fn.both(gate, fn.closed_gate(fn.recheck_at(v_target.until), 'probing', v_target.name));
       continue;
     end if;
     -- After a cooldown, near the end of the upstream's quota, or under its limit on concurrency, only a few calls may be in flight.
-    if not fn.try_lock_target(t.kind, t.name, t.partition_key) then return fn.busy_gate(); end if;
-    gate.calls := least(gate.calls, fn.probes_left(t));
+    if not fn.try_lock_target(v_target.kind, v_target.name, v_target.partition_key) then return fn.busy_gate(); end if;
+    gate.calls := least(gate.calls, fn.probes_left(v_target));
     gate.tracks_in_flight := true;
     -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one. After a
-    -- failed probe, fn.probe_place chooses the job, because the first jobs of the lane may all fail. FIFO keeps its order.
-    if t.ramp = 1 and t.job_id is not null and t.kind <> 'host' and not g.fifo then
-      gate.probe_excludes := array[t.job_id];
-      gate.probe_any_position := t.in_row > 1;
+    -- failed probe, fn.probe_position chooses the job, because the first jobs of the lane may all fail. FIFO keeps its order.
+    if v_target.ramp = 1 and v_target.job_id is not null and v_target.kind <> 'host' and not p_group.fifo then
+      gate.probe_excludes := array[v_target.job_id];
+      gate.probe_any_position := v_target.in_row > 1;
     end if;
-    if gate.calls < 1 then gate := fn.both(gate, fn.closed_gate(fn.recheck_target_at(t, p_now), 'probing', t.name)); end if;
+    if gate.calls < 1 then gate := fn.both(gate, fn.closed_gate(fn.recheck_target_at(v_target, p_now), 'probing', v_target.name)); end if;
   end loop;
   return gate;
 end $$;
@@ -99,26 +101,26 @@ begin
 end $$;
 
 -- Where a claim looks for the next probe. Jobs that have failed may always fail, so it prefers a job that was never called.
--- Bad jobs come in runs, so it tries the last job first. Then it searches from a random place, and from the head of the lane.
--- Without such a job, it returns the random place.
-create function fn.probe_place(p_lane bigint, p_not uuid) returns fn.candidate language plpgsql as $$
+-- Bad jobs come in runs, so it tries the last job first. Then it searches from a random position, and from the head of the lane.
+-- Without such a job, it returns the random position.
+create function fn.probe_position(p_lane bigint, p_not uuid) returns fn.candidate language plpgsql as $$
 declare
   -- Keeps the claim short in a long lane.
   k_max_read constant int := 1000;
-  place fn.candidate := fn.random_place(p_lane, p_not);
+  v_position fn.candidate := fn.random_position(p_lane, p_not);
   fresh sluice.ready_jobs;
 begin
   select * into fresh from (
     (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank desc, x.seq desc limit 1)
     union all
-    (select * from sluice.ready_jobs x where x.lane_id = p_lane and (x.rank, x.seq) > (place.rank, place.seq)
+    (select * from sluice.ready_jobs x where x.lane_id = p_lane and (x.rank, x.seq) > (v_position.rank, v_position.seq)
       order by x.rank, x.seq limit k_max_read)
     union all
     (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit k_max_read)) j
    where j.calls = 0 limit 1;
   if found then
-    place.rank := fresh.rank;
-    place.seq := fresh.seq - 1;
+    v_position.rank := fresh.rank;
+    v_position.seq := fresh.seq - 1;
   end if;
-  return place;
+  return v_position;
 end $$;

@@ -133,36 +133,38 @@ declare
   leases json[] := '{}';
   v_until timestamptz;
   v_next timestamptz;
-  t sluice.tokens;
-  u sluice.upstreams;
-  a sluice.accounts;
+  v_token sluice.tokens;
+  v_upstream_row sluice.upstreams;
+  v_account sluice.accounts;
 begin
-  for u in select x.* from fn.wanted_tokens() w join sluice.upstreams x on x.name = w.upstream where w.first_at <= v_now order by w.first_at loop
-    for i in 1 .. least(p_max - cardinality(leases), p_of_upstream - fn.count_at(p_busy, u.name)) loop
-      select * into t from sluice.tokens x where x.upstream = u.name and x.fetch_at <= v_now
+  for v_upstream_row in select x.* from fn.wanted_tokens() w join sluice.upstreams x on x.name = w.upstream where w.first_at <= v_now
+      order by w.first_at loop
+    for nth in 1 .. least(p_max - cardinality(leases), p_of_upstream - fn.count_at(p_busy, v_upstream_row.name)) loop
+      select * into v_token from sluice.tokens x where x.upstream = v_upstream_row.name and x.fetch_at <= v_now
        order by x.fetch_at limit 1 for no key update skip locked;
       exit when not found;
-      if t.lease_until is not null then
+      if v_token.lease_until is not null then
         -- The lease is over. If the database was away, its holder is still trying to write a rotated token, and gets time for that.
         update sluice.tokens x set lease_until = null, fetch_at = v_now + interval '2 seconds'
-         where x.upstream = t.upstream and x.partition_key = t.partition_key;
+         where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
         continue;
       end if;
-      select * into a from sluice.accounts x where x.upstream = t.upstream and x.partition_key = t.partition_key;
-      if not fn.is_oauth(a) then
-        update sluice.tokens x set fetch_at = null where x.upstream = t.upstream and x.partition_key = t.partition_key;
+      select * into v_account from sluice.accounts x where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
+      if not fn.is_oauth(v_account) then
+        update sluice.tokens x set fetch_at = null where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
         continue;
       end if;
-      v_until := v_now + (fn.token_timeout_ms(u) + 3000) * interval '1 millisecond';
+      v_until := v_now + (fn.token_timeout_ms(v_upstream_row) + 3000) * interval '1 millisecond';
       update sluice.tokens x set lease_id = p_lease, lease_until = v_until, fetch_at = v_until
-       where x.upstream = t.upstream and x.partition_key = t.partition_key;
+       where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
       leases := leases || json_build_object(
-        'id', p_lease, 'atUs', fn.us_of(v_now), 'timeoutMs', fn.token_timeout_ms(u), 'upstream', fn.stored_upstream(u),
-        'partitionKey', t.partition_key, 'credentials', encode(a.credentials, 'base64'), 'credentialsVersion', a.credentials_version,
-        'grants', encode(t.refresh_token, 'base64'), 'rotations', t.rotations, 'failures', t.failures, 'error', t.error,
-        'usableForMs', case when fn.is_usable(t, v_now)
-                            then (fn.us_of(least(t.usable_until, v_now + interval '1 day')) - fn.us_of(v_now)) / 1000 else 0 end);
-      p_busy := p_busy || jsonb_build_object(u.name, fn.count_at(p_busy, u.name) + 1);
+        'id', p_lease, 'atUs', fn.us_of(v_now), 'timeoutMs', fn.token_timeout_ms(v_upstream_row), 'upstream', fn.stored_upstream(v_upstream_row),
+        'partitionKey', v_token.partition_key, 'credentials', encode(v_account.credentials, 'base64'), 'credentialsVersion',
+            v_account.credentials_version,
+        'grants', encode(v_token.refresh_token, 'base64'), 'rotations', v_token.rotations, 'failures', v_token.failures, 'error', v_token.error,
+        'usableForMs', case when fn.is_usable(v_token, v_now)
+                            then (fn.us_of(least(v_token.usable_until, v_now + interval '1 day')) - fn.us_of(v_now)) / 1000 else 0 end);
+      p_busy := p_busy || jsonb_build_object(v_upstream_row.name, fn.count_at(p_busy, v_upstream_row.name) + 1);
     end loop;
   end loop;
   select min(w.first_at) into v_next from fn.wanted_tokens() w where fn.count_at(p_busy, w.upstream) < p_of_upstream;
@@ -175,48 +177,50 @@ $$;
 
 -- Writes how a fetch has ended: FetchEnd (src/engine/tokens/token-store.ts). Writing it twice is harmless. Returns whether a late
 -- refresh token has replaced one that the provider refused.
-create function fn.end_fetch(p jsonb) returns boolean language plpgsql
+create function fn.end_fetch(p_fields jsonb) returns boolean language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
-  v_began timestamptz := fn.at_us((p ->> 'atUs')::bigint);
-  v_rotated bytea := decode(p ->> 'newGrants', 'base64');
-  t sluice.tokens;
+  v_began timestamptz := fn.at_us((p_fields ->> 'atUs')::bigint);
+  v_rotated bytea := decode(p_fields ->> 'newGrants', 'base64');
+  v_token sluice.tokens;
   is_newest boolean;  -- no refresh token was stored since the lease began
 begin
-  select * into t from sluice.tokens x where x.upstream = p ->> 'upstream' and x.partition_key = p ->> 'partitionKey' for no key update;
+  select * into v_token from sluice.tokens x where x.upstream = p_fields ->> 'upstream'
+      and x.partition_key = p_fields ->> 'partitionKey' for no key update;
   if not found then return false; end if;
-  is_newest := t.rotations = (p ->> 'rotations')::int;
-  if t.lease_id is distinct from (p ->> 'id')::uuid then
+  is_newest := v_token.rotations = (p_fields ->> 'rotations')::int;
+  if v_token.lease_id is distinct from (p_fields ->> 'id')::uuid then
     if v_rotated is null or not is_newest then return false; end if;
     update sluice.tokens x set refresh_token = v_rotated, rotations = x.rotations + 1
-     where x.upstream = t.upstream and x.partition_key = t.partition_key;
-    return t.refused_at is not null and t.credentials_version = (p ->> 'credentialsVersion')::int;
+     where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
+    return v_token.refused_at is not null and v_token.credentials_version = (p_fields ->> 'credentialsVersion')::int;
   end if;
   -- Also after a PUT, which may have changed only the secret of the client.
-  if v_rotated is not null then select v_rotated, t.rotations + 1 into t.refresh_token, t.rotations; end if;
-  if t.credentials_version <> (p ->> 'credentialsVersion')::int or p ->> 'kind' = 'refused' and not is_newest then
+  if v_rotated is not null then select v_rotated, v_token.rotations + 1 into v_token.refresh_token, v_token.rotations; end if;
+  if v_token.credentials_version <> (p_fields ->> 'credentialsVersion')::int or p_fields ->> 'kind' = 'refused' and not is_newest then
     null;  -- the result says nothing about what is stored now
-  elsif p ->> 'kind' = 'success' then
-    t.version := t.version + 1;
-    t.fetched_at := v_now;
-    t.access_token := decode(p ->> 'accessToken', 'base64');
-    t.refresh_at := coalesce(v_began + (p ->> 'refreshAfterMs')::float8 * interval '1 millisecond', 'infinity');
-    t.usable_until := coalesce(v_began + (p ->> 'usableForMs')::float8 * interval '1 millisecond', 'infinity');
-    if t.trial_until = 'infinity' then t.trial_until := v_now + interval '1 minute'; end if;
-    select 0, null, null, null into t.failures, t.status, t.error, t.retry_at;
+  elsif p_fields ->> 'kind' = 'success' then
+    v_token.version := v_token.version + 1;
+    v_token.fetched_at := v_now;
+    v_token.access_token := decode(p_fields ->> 'accessToken', 'base64');
+    v_token.refresh_at := coalesce(v_began + (p_fields ->> 'refreshAfterMs')::float8 * interval '1 millisecond', 'infinity');
+    v_token.usable_until := coalesce(v_began + (p_fields ->> 'usableForMs')::float8 * interval '1 millisecond', 'infinity');
+    if v_token.trial_until = 'infinity' then v_token.trial_until := v_now + interval '1 minute'; end if;
+    select 0, null, null, null into v_token.failures, v_token.status, v_token.error, v_token.retry_at;
   else
-    select t.failures + 1, p ->> 'status', p ->> 'error', v_now + (p ->> 'delayMs')::float8 * interval '1 millisecond'
-      into t.failures, t.status, t.error, t.retry_at;
-    if p ->> 'kind' = 'refused' then select v_now, null into t.refused_at, t.access_token; end if;
+    select v_token.failures + 1, p_fields ->> 'status', p_fields ->> 'error', v_now + (p_fields ->> 'delayMs')::float8 * interval '1 millisecond'
+      into v_token.failures, v_token.status, v_token.error, v_token.retry_at;
+    if p_fields ->> 'kind' = 'refused' then select v_now, null into v_token.refused_at, v_token.access_token; end if;
   end if;
   -- The lanes ask again if they still need a token.
   update sluice.tokens x
-     set version = t.version, access_token = t.access_token, refresh_token = t.refresh_token, refresh_at = t.refresh_at,
-         usable_until = t.usable_until, trial_until = t.trial_until, failures = t.failures, status = t.status, error = t.error,
-         retry_at = t.retry_at, refused_at = t.refused_at, fetched_at = t.fetched_at, rotations = t.rotations,
+     set version = v_token.version, access_token = v_token.access_token, refresh_token = v_token.refresh_token, refresh_at = v_token.refresh_at,
+         usable_until = v_token.usable_until, trial_until = v_token.trial_until, failures = v_token.failures, status = v_token.status,
+             error = v_token.error,
+         retry_at = v_token.retry_at, refused_at = v_token.refused_at, fetched_at = v_token.fetched_at, rotations = v_token.rotations,
          fetch_at = null, lease_id = null, lease_until = null
-   where x.upstream = t.upstream and x.partition_key = t.partition_key;
-  perform fn.wake_token_lanes(t.upstream, t.partition_key);
+   where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
+  perform fn.wake_token_lanes(v_token.upstream, v_token.partition_key);
   return false;
 end $$;

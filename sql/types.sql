@@ -39,7 +39,7 @@ create type fn.waiter as (
 -- A rate limit and the state of one of its windows. Its row is locked, or it does not exist yet (is_new).
 create type fn.held_window as (
   rule sluice.rate_limits, state sluice.rate_windows, is_new boolean, is_changed boolean,
-  places bigint,          -- how many more calls may be in flight; null: any number
+  calls_allowed bigint,          -- how many more calls may be in flight; null: any number
   saved bigint,           -- room for jobs whose turn is earlier
   budget bigint,          -- the most that a turn takes, unless its first job costs more; null: no bound
   rivals fn.flow[],       -- for a partition key: the flows that compete for it
@@ -53,7 +53,7 @@ create type fn.wait as (
   gate fn.gate,
   starts_at timestamptz,  -- when all its windows have room
   retry_at timestamptz,   -- when the buckets of this worker have room; null: they have
-  needs_place boolean     -- it waits for a call in flight to end
+  needs_call_to_end boolean     -- it waits for a call in flight to end
 );
 
 -- A group in a contest. Its weight is null if it could not be locked.
@@ -181,7 +181,7 @@ create type fn.outcome as (
   costs jsonb,            -- what the call has cost, by rate limit, if the response says it
   content_type text,      -- of the response; null: application/json
   missing text,           -- `incomplete`: a part of the response is not stored; `none`: nothing is; null: everything is
-  body int,               -- the place of its body in the array of long bodies; null: the excerpt has the whole body
+  body int,               -- the index of its body in the array of long bodies; null: the excerpt has the whole body
   headers text,           -- of the response, as JSON
   suspect jsonb           -- of a success that looks like an error
 );
@@ -235,3 +235,20 @@ create type fn.finding as (
   rank float8,            -- the lowest gives its details to the gathered obstacle
   lane_id bigint
 );
+
+-- For each of these types, fn.new_TYPE makes a value from named fields, such as fn.new_gate(calls => 0). Other fields are null.
+-- PostgreSQL inlines these functions.
+do $$
+declare
+  v_type regtype;
+begin
+  foreach v_type in array array[
+    'fn.candidate', 'fn.contest', 'fn.ended', 'fn.flow', 'fn.flow_result', 'fn.gate', 'fn.held_window', 'fn.lane_result',
+    'fn.leased', 'fn.picked_job', 'fn.waiting_job']::regtype[]
+  loop
+    execute (select format('create function fn.%I(%s) returns %s language sql immutable as %L', 'new_' || t.typname,
+                           string_agg(format('%I %s default null', a.attname, a.atttypid::regtype), ', ' order by a.attnum), v_type,
+                           format('select row(%s)::%s', string_agg('$' || a.attnum, ', ' order by a.attnum), v_type))
+               from pg_type t join pg_attribute a on a.attrelid = t.typrelid where t.oid = v_type group by t.typname);
+  end loop;
+end $$;

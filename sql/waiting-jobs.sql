@@ -17,8 +17,9 @@ declare
 begin
   with gone as (
     delete from sluice.parked_jobs p where p.job_id = any (p_jobs) returning p.*)
-  select array_agg(row(g.job_id, g.lane_id, g.rank, g.seq, g.cost, g.expires_at, g.epoch, g.calls, g.attempts_used, g.throttles,
-                       g.first_sent_at, g.outcome_unknown, g.reconcile_failures)::fn.waiting_job)
+  select array_agg(fn.new_waiting_job(job_id => g.job_id, lane_id => g.lane_id, rank => g.rank, seq => g.seq, cost => g.cost,
+      expires_at => g.expires_at, epoch => g.epoch, calls => g.calls, attempts_used => g.attempts_used, throttles => g.throttles,
+      first_sent_at => g.first_sent_at, outcome_unknown => g.outcome_unknown, reconcile_failures => g.reconcile_failures))
     into taken from gone g;
   return coalesce(taken, '{}');
 end $$;
@@ -28,13 +29,14 @@ set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as
 declare
   taken fn.waiting_job[];
 begin
-  with place as materialized (
+  with located as materialized (
     select j.id, j.lane_id, j.rank, j.seq from sluice.jobs j where j.id = any (p_jobs) order by j.lane_id, j.rank, j.seq),
   gone as (
-    delete from sluice.ready_jobs r using place p
+    delete from sluice.ready_jobs r using located p
      where r.lane_id = any (array[p.lane_id]) and r.rank = p.rank and r.seq = p.seq and r.job_id = p.id returning r.*)
-  select array_agg(row(g.job_id, g.lane_id, g.rank, g.seq, g.cost, g.expires_at, g.epoch, g.calls, g.attempts_used, g.throttles,
-                       g.first_sent_at, g.outcome_unknown, g.reconcile_failures)::fn.waiting_job)
+  select array_agg(fn.new_waiting_job(job_id => g.job_id, lane_id => g.lane_id, rank => g.rank, seq => g.seq, cost => g.cost,
+      expires_at => g.expires_at, epoch => g.epoch, calls => g.calls, attempts_used => g.attempts_used, throttles => g.throttles,
+      first_sent_at => g.first_sent_at, outcome_unknown => g.outcome_unknown, reconcile_failures => g.reconcile_failures))
     into taken from gone g;
   return coalesce(taken, '{}');
 end $$;

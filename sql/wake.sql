@@ -22,7 +22,7 @@ begin
   perform fn.wake_groups(groups);
 end $$;
 
--- Calls of these lanes have freed room or a place in flight. Wakes the lanes and the groups that may have waited for it.
+-- Calls of these lanes have freed room or lowered the calls in flight. Wakes the lanes and the groups that may have waited for it.
 create function fn.wake_rivals(p_lanes bigint[]) returns void language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare

@@ -12,7 +12,7 @@ import { type EmbeddedPostgres, startEmbedded } from '../../src/db/embedded/embe
 import { linkLibraries } from '../../src/db/embedded/embedded-binaries.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { eventually } from '../support/eventually.ts';
-import { containing, strictly } from '../support/patterns.ts';
+import { containing } from '../support/patterns.ts';
 
 const isRoot = process.getuid?.() === 0;
 const logger = createLogger('silent');

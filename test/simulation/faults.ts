@@ -62,8 +62,8 @@ const faults: readonly Fault[] = [
   {
     name: 'a worker forgets its buckets',
     of: 'close_contest',
-    right: 'fn.keep_bucket(c.memory, h)',
-    wrong: 'c.memory',
+    right: 'fn.keep_bucket(p_claim.memory, v_window)',
+    wrong: 'p_claim.memory',
   },
   { name: 'a job overtakes a FIFO head that waits', of: 'judge_order', right: 'if found and', wrong: 'if false and' },
   {

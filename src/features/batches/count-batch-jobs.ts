@@ -30,7 +30,7 @@ export interface JobCount {
 /** In one snapshot. A state occurs at most twice: with and without `own`. */
 export function countBatchJobs(database: Database, batchId: string): Promise<JobCount[]> {
   return database.query<JobCount>(
-    `select c.state, c.n as jobs, c.own, c.last_ended_at as "lastEndedAt", c.kept, c.cut as incomplete, c.suspects
+    `select c.state, c.job_count as jobs, c.own, c.last_ended_at as "lastEndedAt", c.kept, c.cut as incomplete, c.suspects
        from ${fn}.count_batch_jobs($1::uuid) c`,
     [batchId],
     'count-batch-jobs',

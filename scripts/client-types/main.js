@@ -3,13 +3,19 @@
  * writes nothing and exits 1 if the file differs.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { generateApi } from 'swagger-typescript-api';
 
 const typesFile = new URL('../../src/client/api-types.ts', import.meta.url);
 
+/** Leaves out the null that means "not given": TypeScript has undefined for that, and programs that read an item rely on it. */
+function withoutAbsentNull(_name, value) {
+  if (!value?.anyOf?.[1]?.['x-not-given']) return value;
+  const { anyOf, ...rest } = value;
+  return { ...rest, ...anyOf[0] };
+}
+
 const { files } = await generateApi({
-  input: fileURLToPath(new URL('../../openapi/openapi.json', import.meta.url)),
+  spec: JSON.parse(readFileSync(new URL('../../openapi/openapi.json', import.meta.url), 'utf8'), withoutAbsentNull),
   output: false,
   silent: true,
   generateClient: false,

@@ -2,16 +2,32 @@
  * Builds the OpenAPI 3.1 document from the declarations of the routes. Adds only what all routes share: keys and general errors.
  * `main.ts` writes the document to `openapi/openapi.json`, which the service sends.
  */
+
 import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import type { FastifyInstance, FastifySchema, RouteOptions } from 'fastify';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { problemMediaType, problemSchema, problems } from '../../src/http/problem-details.ts';
 import type { ProblemCode } from '../../src/system/errors.ts';
+import { absentIfNull, mapFields } from '../../src/system/request/absent-members.ts';
 import { gatewayPaths } from './gateway.ts';
 import { webhooks } from './webhooks.ts';
 
+const firstCalls = [
+  '## Start with three calls',
+  '',
+  '1. **Submit** the calls that you want made: `POST /v1/batches`. The response has the `batch_id`.',
+  '   ```json',
+  '   {"items": [{"idempotency_key": "ord-1", "upstream": "my-api", "path": "/orders", "body": {"amount": 5}}]}',
+  '   ```',
+  '2. **Follow** the batch until it has a `completed_at`: `GET /v1/batches/{batch_id}`.',
+  '3. **Read** what the API answered: `GET /v1/batches/{batch_id}/answers`.',
+  '',
+  '`my-api` is an upstream: the address and the rate limit of an API. Define it once, in the dashboard or under **definitions** below.',
+].join('\n');
+
 const description =
+  `${firstCalls}\n\n## All operations\n\n` +
   'Push a batch of calls at a rate-limited API: every item gets its own verdict, accepted items are durable, and all ' +
   'replicas together never exceed the quota. Times are RFC 3339 in UTC with milliseconds. Errors are ' +
   '`application/problem+json` (RFC 9457). Unknown query parameters and unknown fields are errors, and so is a body ' +
@@ -58,7 +74,7 @@ export function describeRoutes(app: FastifyInstance): void {
     transformObject: (document) => {
       const described: Converted = jsonSchemaTransformObject(document);
       const paths = { ...described.paths, ...gatewayPaths };
-      return withOptionalBodies(withoutNoise(withoutUnused({ ...described, paths, webhooks })));
+      return withAbsentNulls(withOptionalBodies(withoutNoise(withoutUnused({ ...described, paths, webhooks }))));
     },
   });
 }
@@ -154,6 +170,23 @@ function withOptionalBodies(document: Converted): Converted {
   for (const { requestBody } of Object.values<Converted>(document.paths).flatMap(Object.values)) {
     const { anyOf = [] } = requestBody?.content['application/json']?.schema ?? {};
     if (anyOf.some(({ type }: Converted) => type === 'null')) requestBody.required = false;
+  }
+  return document;
+}
+
+/**
+ * Allows the null that means "not given". The service removes it before it applies the schema of an item. The mark lets
+ * scripts/client-types leave it out.
+ */
+function withAbsentNulls(document: Converted): Converted {
+  const orNull = ({ description, ...schema }: Converted) => ({
+    description,
+    anyOf: [schema, { type: 'null', description: 'Not given', 'x-not-given': true }],
+  });
+  const { BatchInput: batch, StreamLineInput: line } = document.components.schemas;
+  for (const { properties } of [line, batch.properties.defaults, batch.properties.items.items]) {
+    for (const name of mapFields) properties[name].additionalProperties = orNull(properties[name].additionalProperties);
+    for (const name of absentIfNull) if (name in properties) properties[name] = orNull(properties[name]);
   }
   return document;
 }

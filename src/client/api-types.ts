@@ -239,7 +239,7 @@ export interface AccountPatchInput {
 /** The answer to one item */
 export type AnswerLine =
   | {
-      /** Place of the item in the batch, from 0 */
+      /** Position of the item in the batch, from 0 */
       index: number;
       /** The key that identifies the call; null: none */
       idempotency_key: string | null;
@@ -1865,7 +1865,7 @@ export interface JobEvent {
    * @format uuid
    */
   job_id: string;
-  /** Place of its item in the batch, from 0; the first where it has several */
+  /** Position of its item in the batch, from 0; the first where it has several */
   index: number;
   /** The key that identifies the call; null: none */
   idempotency_key: string | null;

@@ -1,5 +1,7 @@
 /** The credentials of an upstream or an account, as a PUT gives them. The checks that need more than the shape are in `check-credentials.ts`. */
+
 import { z } from 'zod';
+import { rightForm } from '../../system/json/schema-issues.ts';
 import { maxFieldLength } from '../../system/request/request-rules.ts';
 
 const text = z.string().max(maxFieldLength);
@@ -28,51 +30,55 @@ const oauthFields = {
   scope: text.optional().describe('The scopes to ask for, separated by spaces'),
 };
 
+const kinds = [
+  z.strictObject({
+    type: z.literal('header').describe('A header with a fixed value'),
+    name: headerName.default('authorization').describe('The name of the header'),
+    value: filled.describe('Its whole value, such as `Bearer …`'),
+  }),
+  z.strictObject({
+    type: z.literal('bearer').describe('A fixed token in the Authorization header (RFC 6750)'),
+    token: filled.describe('The token, without `Bearer`'),
+  }),
+  z.strictObject({
+    type: z.literal('query').describe('A parameter of the URL with a fixed value'),
+    name: headerName.describe('The name of the parameter'),
+    value: filled.describe('Its value, not percent-encoded'),
+  }),
+  z.strictObject({
+    type: z.literal('basic').describe('HTTP Basic authentication (RFC 7617)'),
+    username: text.describe('The user name, without a colon'),
+    password: text.describe('The password; empty if the API takes its key as the user name'),
+  }),
+  z.strictObject({
+    type: z.literal('oauth2_client_credentials').describe('Sluice fetches access tokens with the secret of a client'),
+    ...oauthFields,
+    client_secret: filled.describe('The secret of the OAuth client'),
+  }),
+  z.strictObject({
+    type: z.literal('oauth2_refresh_token').describe('Sluice fetches access tokens with a refresh token'),
+    ...oauthFields,
+    client_secret: text.optional().describe('The secret of the OAuth client; a public client has none'),
+    refresh_token: filled.describe('The refresh token. If the provider rotates it, Sluice stores the new one'),
+  }),
+  z.strictObject({
+    type: z.literal('oauth2_jwt_bearer').describe('Sluice fetches access tokens with a signed assertion (RFC 7523)'),
+    ...oauthFields,
+    issuer: filled.describe('The claim `iss`: the address of a service account, or the id of a client'),
+    private_key: filled.describe('The RSA key that signs the assertion with RS256, as PEM without a passphrase'),
+    subject: filled.optional().describe('The claim `sub`: the user to act for'),
+    audience: filled.optional().describe('The claim `aud`. Default: `token_url`'),
+    client_id: filled.optional().describe('The id of the OAuth client, if the provider wants it beside the assertion'),
+    client_secret: filled.optional().describe('The secret of that client'),
+  }),
+] as const;
+
+const types = kinds.map(({ shape }) => shape.type.value).join(', ');
+
 export const credentialsSchema = z
-  .discriminatedUnion('type', [
-    z.strictObject({
-      type: z.literal('header').describe('A header with a fixed value'),
-      name: headerName.default('authorization').describe('The name of the header'),
-      value: filled.describe('Its whole value, such as `Bearer …`'),
-    }),
-    z.strictObject({
-      type: z.literal('bearer').describe('A fixed token in the Authorization header (RFC 6750)'),
-      token: filled.describe('The token, without `Bearer`'),
-    }),
-    z.strictObject({
-      type: z.literal('query').describe('A parameter of the URL with a fixed value'),
-      name: headerName.describe('The name of the parameter'),
-      value: filled.describe('Its value, not percent-encoded'),
-    }),
-    z.strictObject({
-      type: z.literal('basic').describe('HTTP Basic authentication (RFC 7617)'),
-      username: text.describe('The user name, without a colon'),
-      password: text.describe('The password; empty if the API takes its key as the user name'),
-    }),
-    z.strictObject({
-      type: z.literal('oauth2_client_credentials').describe('Sluice fetches access tokens with the secret of a client'),
-      ...oauthFields,
-      client_secret: filled.describe('The secret of the OAuth client'),
-    }),
-    z.strictObject({
-      type: z.literal('oauth2_refresh_token').describe('Sluice fetches access tokens with a refresh token'),
-      ...oauthFields,
-      client_secret: text.optional().describe('The secret of the OAuth client; a public client has none'),
-      refresh_token: filled.describe('The refresh token. If the provider rotates it, Sluice stores the new one'),
-    }),
-    z.strictObject({
-      type: z.literal('oauth2_jwt_bearer').describe('Sluice fetches access tokens with a signed assertion (RFC 7523)'),
-      ...oauthFields,
-      issuer: filled.describe('The claim `iss`: the address of a service account, or the id of a client'),
-      private_key: filled.describe('The RSA key that signs the assertion with RS256, as PEM without a passphrase'),
-      subject: filled.optional().describe('The claim `sub`: the user to act for'),
-      audience: filled.optional().describe('The claim `aud`. Default: `token_url`'),
-      client_id: filled
-        .optional()
-        .describe('The id of the OAuth client, if the provider wants it beside the assertion'),
-      client_secret: filled.optional().describe('The secret of that client'),
-    }),
-  ])
+  .discriminatedUnion('type', kinds, {
+    error: rightForm(`{"type": "bearer", "token": "…"}, and the types are ${types}`),
+  })
   .describe('Stored encrypted, and never returned. Any text can be a secret: `${NAME}`');
 
 export type Credentials = z.output<typeof credentialsSchema>;

@@ -8,7 +8,7 @@ import { jobState, suspectSchema } from '../../http/schemas.ts';
 export const answerLineSchema = z
   .union([
     z.object({
-      index: z.number().int().describe('Place of the item in the batch, from 0'),
+      index: z.number().int().describe('Position of the item in the batch, from 0'),
       idempotency_key: z.string().nullable().describe('The key that identifies the call; null: none'),
       job_id: z.uuid().describe('Id of the job'),
       state: jobState.nullable().describe('State of the job as it is now; null: it was deleted'),

@@ -14,7 +14,7 @@ declare module 'fastify' {
 export const jobEventSchema = z
   .object({
     job_id: z.uuid().describe('Id of the job'),
-    index: z.number().int().describe('Place of its item in the batch, from 0; the first where it has several'),
+    index: z.number().int().describe('Position of its item in the batch, from 0; the first where it has several'),
     idempotency_key: z.string().nullable().describe('The key that identifies the call; null: none'),
     state: jobState.describe('`succeeded`, `failed`, `cancelled` or `expired`; or `held`, which a person decides'),
     reason: z.string().nullable().describe('The reason for the state; null: none'),

@@ -1,23 +1,30 @@
 /** The callback that a batch asks for, and the bodies that Sluice sends. */
+
 import { z } from 'zod';
 import { callbackEvents } from '../../engine/callback.ts';
 import { definitionName } from '../../engine/definitions/definitions.ts';
 import { count, sample } from '../../http/schemas.ts';
+import { rightForm } from '../../system/json/schema-issues.ts';
 import { maxFieldLength } from '../../system/request/request-rules.ts';
 import { batchProgressSchema } from '../batches/schemas.ts';
 
-export const callbackSchema = z.strictObject({
-  upstream: definitionName.describe('The upstream to call'),
-  path: z.string().max(maxFieldLength).describe('Starts with `/`, appended to the base URL of the upstream'),
-  events: z
-    .array(z.enum(callbackEvents))
-    .min(1)
-    .max(callbackEvents.length)
-    .optional()
-    .describe(
-      '`ended`: the batch is completed or cancelled. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`',
-    ),
-});
+export const callbackSchema = z.strictObject(
+  {
+    upstream: definitionName.describe('The upstream to call'),
+    path: z.string().max(maxFieldLength).describe('Starts with `/`, appended to the base URL of the upstream'),
+    events: z
+      .array(z.enum(callbackEvents))
+      .min(1)
+      .max(callbackEvents.length)
+      .optional()
+      .describe(
+        '`ended`: the batch is completed or cancelled. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`',
+      ),
+  },
+  {
+    error: rightForm('{"upstream": "my-app", "path": "/done"}, where the upstream has the address of your application'),
+  },
+);
 
 const { batch_id, status, created_at, completed_at, correlation_id, counts, jobs } = batchProgressSchema.shape;
 const batch = { batch_id, status, created_at, completed_at, correlation_id, counts, jobs };

@@ -11,6 +11,7 @@ import { base64Rule, isBase64 } from '../../engine/outbound/request-body/base64.
 import type { Issue } from '../../system/errors.ts';
 import type { WrittenJson } from '../../system/json/json-reader.ts';
 import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
+import { parsedForm, withoutAbsent } from '../../system/request/absent-members.ts';
 import { hasLabel } from '../../system/request/item-label.ts';
 import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
 
@@ -61,8 +62,11 @@ function checkItem(
   if (isPlain(sent)) return checkSound(sent, written, pointer, context);
   const crowded = crowdedMember(sent, pointer);
   if (crowded !== null) return { key: null, keySource: null, job: null, issues: [crowded] };
-  const { value: item, issues } = checkShape(itemSchema, sent, pointer);
-  return issues === undefined ? checkSound(item, written, pointer, context) : misshapen(sent, pointer, context, issues);
+  const given = withoutAbsent(sent, parsedForm);
+  const { value: item, issues } = checkShape(itemSchema, given, pointer);
+  return issues === undefined
+    ? checkSound(item, written, pointer, context)
+    : misshapen(given, pointer, context, issues);
 }
 
 /** An item whose shape is right. */

@@ -7,10 +7,12 @@
 import { isUtf8 } from 'node:buffer';
 import { type RequestFingerprint, requestFingerprint } from '../../engine/items/idempotency.ts';
 import { defaultQueue, maxItems, type Submission, type SubmittedItem } from '../../engine/items/submission.ts';
+import { invalidJsonProblem } from '../../http/invalid-json.ts';
 import { batchLimits, limitProblem } from '../../http/json-limits.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/json-reader.ts';
 import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
+import { parsedForm, withoutAbsent } from '../../system/request/absent-members.ts';
 import { batchWithoutLabels } from '../../system/request/item-label.ts';
 import { readCallback } from './read-callback.ts';
 import { crowdedMember, type ItemContext, prototypeIssue, readItem } from './read-item.ts';
@@ -144,7 +146,9 @@ export function textOf(bytes: Uint8Array): string {
 function checkEnvelope(value: unknown): ReturnType<typeof checkShape<typeof envelopeSchema>> {
   const defaults = typeof value === 'object' && value !== null && 'defaults' in value ? value.defaults : null;
   const crowded = crowdedMember(value, '') ?? crowdedMember(defaults, '/defaults');
-  return crowded === null ? checkShape(envelopeSchema, value) : { issues: [crowded] };
+  if (crowded !== null) return { issues: [crowded] };
+  const given = withoutAbsent(defaults, parsedForm);
+  return checkShape(envelopeSchema, given === defaults ? value : { ...(value as object), defaults: given });
 }
 
 function parse(text: string): unknown {
@@ -153,12 +157,7 @@ function parse(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    // The parser's message may quote the body; its position says enough.
-    const position = /at position \d+/.exec((error as Error).message)?.[0];
-    throw new ProblemError(
-      'malformed_json',
-      `the body is not valid JSON${position === undefined ? '' : `, ${position}`}`,
-    );
+    throw invalidJsonProblem(text) ?? error;
   }
 }
 

@@ -1,10 +1,11 @@
 /**
  * A file of items. The service judges each line, so nothing is checked here. Lines in UTF-8 are sent byte for byte, and their
  * hash is the hash of the file, so that an interrupted submission continues under its key. Labels are no part of the hash.
+ * A file that has null for members that are not given is sent and hashed without them.
  */
 import type { Bytes } from '../bytes.ts';
 import { FileError } from '../file-error.ts';
-import { itemFields, type Members, membersOf, objectText } from '../json/json-object.ts';
+import { itemFields, type Members, membersOf, objectText, withoutAbsentMembers } from '../json/json-object.ts';
 import { envelopeFields, type JsonFile } from '../json/open-json.ts';
 import type { CallOptions, Calls } from './calls.ts';
 import { Digest, digestOfAll } from './digest.ts';
@@ -21,34 +22,39 @@ export async function planItems(
   const headers = constantHeaders(options.headers);
   const { fields, defaults } = readEnvelope(file.envelope ?? new Map());
   const isPlain = file.isPlain && headers.size === 0;
-  const itemOf = (text: string): string => {
+  const itemOf = (written: string): string => {
+    const text = withoutAbsentMembers(written);
     const members = fields.size + headers.size === 0 ? undefined : membersOf(text);
     // A line end within a string is invalid. A tab is invalid there too, but is white space everywhere else.
     return members === undefined ? text.replace(/[\r\n]/g, '\t') : completed(members, fields, headers);
   };
   const [numbers, digest] = [new NumberList(), new Digest()];
   let hasLabels = false;
+  let hasAbsent = false;
   for await (const records of file.records()) {
     signal?.throwIfAborted();
     for (const { line, text } of records) {
       numbers.push(line);
-      if (isPlain) hasLabels ||= withoutLabel(text) !== text;
-      else digest.add(`${withoutLabel(itemOf(text))}\n`);
+      if (isPlain) {
+        hasLabels ||= withoutLabel(text) !== text;
+        hasAbsent ||= withoutAbsentMembers(text) !== text;
+      } else digest.add(`${withoutLabel(itemOf(text))}\n`);
     }
   }
   const items = async function* () {
     for await (const records of file.records()) for (const { text } of records) yield itemOf(text);
   };
-  if (hasLabels) for await (const text of items()) digest.add(`${withoutLabel(text)}\n`);
+  const isVerbatim = isPlain && !hasAbsent;
+  if (hasLabels || hasAbsent) for await (const text of items()) digest.add(`${withoutLabel(text)}\n`);
   return {
     kind: 'items',
     total: file.total,
     distinct: file.total,
     defaults,
     doubts: [],
-    sha256: isPlain && !hasLabels ? await digestOfAll(bytes.read(), signal) : digest.hex(),
+    sha256: isVerbatim && !hasLabels ? await digestOfAll(bytes.read(), signal) : digest.hex(),
     unit: 'line',
-    lines: isPlain ? () => bytes.read() : items,
+    lines: isVerbatim ? () => bytes.read() : items,
     items,
     numberOf: (index) => numbers.at(index),
     customIdOf: () => undefined,
@@ -58,7 +64,7 @@ export async function planItems(
 /** A stream has no `defaults` for every field, so `fields` go into each item. */
 function readEnvelope(envelope: Members): { readonly fields: Members; readonly defaults: Calls['defaults'] } {
   if (envelope.has('callback')) throw new FileError('a batch with a callback can only be sent with POST /v1/batches');
-  const given = membersOf(envelope.get('defaults') ?? '{}');
+  const given = membersOf(withoutAbsentMembers(envelope.get('defaults') ?? '{}'));
   if (given === undefined) throw new FileError('the defaults of the batch are not an object');
   const unknown =
     [...envelope.keys()].find((name) => !envelopeFields.includes(name)) ??

@@ -1,6 +1,8 @@
 /** Reads the members of a JSON object as they were written, and tells items from other objects. */
+
 import { JsonReader } from '../../system/json/json-reader.ts';
 import { exceededLimit } from '../../system/json/json-source.ts';
+import { withoutAbsent } from '../../system/request/absent-members.ts';
 
 /** The values are JSON texts without white space. They keep their digits, and their members keep their order. */
 export type Members = ReadonlyMap<string, string>;
@@ -37,6 +39,11 @@ export function objectProblem(text: string): string {
 
 export function objectText(members: Iterable<readonly [name: string, json: string]>): string {
   return `{${Array.from(members, ([name, json]) => `${JSON.stringify(name)}:${json}`).join(',')}}`;
+}
+
+/** An item, or the defaults of a batch, without the members whose null means "not given". */
+export function withoutAbsentMembers(text: string): string {
+  return text.includes('null') ? withoutAbsent(text, { nil: 'null', membersOf, objectOf: objectText }) : text;
 }
 
 /** Other objects hardly have these members. An item with one of them is an item even if another member is misspelt. */

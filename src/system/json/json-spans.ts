@@ -31,6 +31,13 @@ export function jsonAt(json: Buffer, pointers: readonly string[]): Array<Buffer 
   });
 }
 
+/** The index of the character or token at which a text stops being JSON, or nests too deeply; null: it is JSON. */
+export function syntaxErrorIn(text: string): number | null {
+  const bytes = Buffer.from(text);
+  const scanner = new Scanner(bytes);
+  return scanner.document(new Map()) === null ? bytes.toString('utf8', 0, scanner.offset).length : null;
+}
+
 function treeOf(paths: readonly string[][]): Wanted {
   const root: Wanted = new Map();
   for (const path of paths) {
@@ -59,8 +66,14 @@ class Scanner {
     this.#text = bytes.toString('latin1');
   }
 
+  /** The number of bytes that were read. */
+  get offset(): number {
+    return this.#at;
+  }
+
   document(wanted: Wanted): Span | null {
     const span = this.#value(wanted, 0);
+    if (span === null) return null;
     this.#skipBlanks();
     return this.#at === this.#text.length ? span : null;
   }

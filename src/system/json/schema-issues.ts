@@ -60,14 +60,22 @@ function inWords({ pointer = '', code, message }: Issue): string {
   return predicate.test(message) ? `${shown} ${message}` : `${shown}: ${message}`;
 }
 
+const formStart = 'the form is an object such as ';
+
+/** The `error` of a schema for an object. Its message shows the right form where the value or one of its names is wrong. */
+export function rightForm(example: string): string {
+  return formStart + example;
+}
+
 function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix: string): Issue[] {
   const pointer = jsonPointer(zodIssue.path, prefix);
+  const form = zodIssue.message.startsWith(formStart) ? `; ${zodIssue.message}` : '';
   if (zodIssue.code === 'unrecognized_keys') {
     const fields = fieldsAt(schema, zodIssue.path);
     return zodIssue.keys.slice(0, maxIssues).map((key, at) => ({
       pointer: jsonPointer([key], pointer),
       code: 'unknown_field',
-      message: `there is no field ${quoted(key)}${at < maxSuggestions ? didYouMean(key, fields) : ''}`,
+      message: `there is no field ${quoted(key)}${(at < maxSuggestions && didYouMean(key, fields)) || (at === 0 ? form : '')}`,
     }));
   }
   if (zodIssue.code === 'invalid_key') {
@@ -77,8 +85,8 @@ function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix:
   }
   const absent = zodIssue.path.length > 0 && valueAt(input, zodIssue.path) === undefined;
   const issue = absent
-    ? { code: 'required', message: 'is required' }
-    : { code: 'invalid', message: messageOf(zodIssue) };
+    ? { code: 'required', message: `is required${form}` }
+    : { code: 'invalid', message: form === '' ? messageOf(zodIssue) : `is not valid${form}` };
   return [pointer === '' ? issue : { pointer, ...issue }];
 }
 

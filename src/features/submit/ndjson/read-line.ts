@@ -2,6 +2,7 @@
  * Parses one line of a stream into an item. Every error, including invalid JSON, rejects only that item. Errors point
  * to `/items/n`, where n counts non-blank lines from 0.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { requestFingerprint } from '../../../engine/items/idempotency.ts';
@@ -9,6 +10,7 @@ import { maxNesting, maxValues, type SubmittedItem } from '../../../engine/items
 import type { Issue } from '../../../system/errors.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../../system/json/json-reader.ts';
 import { exceededLimit } from '../../../system/json/json-source.ts';
+import { syntaxErrorIn } from '../../../system/json/json-spans.ts';
 import { itemWithoutLabel } from '../../../system/request/item-label.ts';
 import type { StreamLine } from '../line-chunks.ts';
 import { type ItemContext, prototypeIssue, readItem } from '../read-item.ts';
@@ -52,7 +54,9 @@ export function readLine(raw: RawLine, index: number, context: LineContext): Str
     return rejectedLine(asBytes(), 'line_too_long', `the line has more than ${maxValues} arrays, objects and members`);
   }
   const parsed = parse(text);
-  if (parsed === undefined) return rejectedLine(asBytes(), 'malformed_json', 'the line is not valid JSON');
+  if (parsed === undefined) {
+    return rejectedLine(asBytes(), 'malformed_json', `the line is not valid JSON, at position ${syntaxErrorIn(text)}`);
+  }
   const body = writtenMember(new JsonReader(text), 'body', parsed.value);
   const losesDigits = body !== undefined && body.rounding !== 'none';
   const compared = itemWithoutLabel({ text, value: parsed.value });

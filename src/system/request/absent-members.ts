@@ -1,0 +1,44 @@
+/**
+ * Which null in an item, or in the defaults of a batch, means "not given". Python and Go write it for a member without a value.
+ * In the other fields, null has a meaning of its own: a body that is `null`, or "none" instead of the default.
+ */
+
+export const absentIfNull: ReadonlySet<string> = new Set([
+  ...['upstream', 'method', 'path', 'headers', 'body_text', 'body_base64'],
+  ...['queue', 'priority', 'cost', 'costs', 'duplicate_of'],
+]);
+
+/** Fields that map names to values. A name whose value is null is not given. */
+export const mapFields: readonly string[] = ['headers', 'costs'];
+
+type Member<Value> = readonly [name: string, value: Value];
+
+/** How values are held: parsed, or as JSON text. */
+export interface ValueForm<Value> {
+  readonly nil: Value;
+  /** undefined: the value is not an object. */
+  membersOf(value: Value): Iterable<Member<Value>> | undefined;
+  objectOf(members: ReadonlyArray<Member<Value>>): Value;
+}
+
+export const parsedForm: ValueForm<unknown> = {
+  nil: null,
+  membersOf: (value) =>
+    typeof value === 'object' && value && !Array.isArray(value) ? Object.entries(value) : undefined,
+  objectOf: Object.fromEntries,
+};
+
+/** Returns the same value if it has no such member, or is not an object. */
+export function withoutAbsent<Value>(item: Value, { nil, membersOf, objectOf }: ValueForm<Value>): Value {
+  const members = [...(membersOf(item) ?? [])];
+  // An item has one body, so `body: null` beside another one is not a body.
+  const hasOtherBody = members.some(([name, value]) => ['body_text', 'body_base64'].includes(name) && value !== nil);
+  const kept = members.flatMap((member): Array<Member<Value>> => {
+    const [name, value] = member;
+    if (value === nil) return absentIfNull.has(name) || (name === 'body' && hasOtherBody) ? [] : [member];
+    const inner = mapFields.includes(name) ? [...(membersOf(value) ?? [])] : [];
+    const given = inner.filter(([, each]) => each !== nil);
+    return [given.length === inner.length ? member : [name, objectOf(given)]];
+  });
+  return members.every((member, index) => member === kept[index]) ? item : objectOf(kept);
+}

@@ -10,6 +10,12 @@ t.test('a text must be complete, at every depth', async (t) => {
   }
 });
 
+t.test('a text may be long', async (t) => {
+  const text = '😀'.repeat(100_000);
+  t.match(text, strictly(text));
+  t.notMatch(`${text}.`, strictly(text));
+});
+
 t.test('a list must have its length', async (t) => {
   t.match({ jobs: [] }, strictly({ jobs: [] }));
   for (const jobs of [[1], null, undefined]) t.notMatch({ jobs }, strictly({ jobs: [] }));

@@ -5,7 +5,7 @@
 
 /** Texts and lists in the pattern must be complete. Objects may have more members. */
 export function strictly(pattern: unknown): unknown {
-  if (typeof pattern === 'string') return new RegExp(`^${escaped(pattern)}$`);
+  if (typeof pattern === 'string') return asPattern(pattern, (found) => found === pattern);
   if (Array.isArray(pattern)) return { ...pattern.map(strictly), length: pattern.length };
   if (pattern?.constructor !== Object) return pattern;
   return Object.fromEntries(Object.entries(pattern).map(([name, value]) => [name, strictly(value)]));
@@ -13,9 +13,10 @@ export function strictly(pattern: unknown): unknown {
 
 export function containing(text: string | RegExp): RegExp {
   if (text === '') throw new Error('every text contains the empty text');
-  return typeof text === 'string' ? new RegExp(escaped(text)) : text;
+  return typeof text === 'string' ? asPattern(text, (found) => found.includes(text)) : text;
 }
 
-function escaped(text: string): string {
-  return text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+/** A long text is too large for a regular expression, so the expression only shows its beginning in a report. */
+function asPattern(text: string, test: (found: string) => boolean): RegExp {
+  return Object.assign(new RegExp(text.slice(0, 1_000).replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&')), { test });
 }

@@ -1,15 +1,28 @@
-/** Every command of docs/guides/batches.md works, and every answer is as shown. */
+/** Every command of docs/guides/batches.md and docs/guides/spreadsheet.md works, and every answer is as shown. */
 import t from 'tap';
 import { createTestDatabase } from '../support/database.ts';
-import { fences, readDocument } from '../support/documents.ts';
+import { fences, readDocument, section } from '../support/documents.ts';
 import { longLease, startService } from '../support/service.ts';
 import { differences, type Ids, parseShown } from '../support/shown-answer.ts';
 import { WalkThrough } from '../support/walk-through.ts';
 
-t.test('the tutorial', async (t) => {
+t.test('the guides', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env: longLease }));
-  t.ok((await reader.run(fences(readDocument('docs/guides/batches.md')))) >= 10, 'answers were compared');
+  const service = await startService(t, { databaseUrl: connectionString, env: longLease });
+
+  await t.test('batches', async (t) => {
+    const reader = await WalkThrough.start(t, service);
+    t.equal(await reader.run(fences(readDocument('docs/guides/batches.md'))), 8, 'answers were compared');
+  });
+
+  await t.test('a spreadsheet', async (t) => {
+    const reader = await WalkThrough.start(t, service);
+    const page = readDocument('docs/guides/spreadsheet.md');
+    t.equal(await reader.run(fences(page.slice(0, page.indexOf('## Correct rows')))), 3, 'outputs were compared');
+    const result = await reader.readFile('result.csv');
+    await reader.writeFile('result.csv', result.replace('alan.example.com', 'alan@example.com'));
+    t.equal(await reader.run(fences(section(page, '## Correct rows'))), 1);
+  });
 });
 
 t.test('the comparison finds a wrong field, a missing field, an exchanged id and a shorter list', (t) => {

@@ -2,15 +2,19 @@
  * Runs the fenced blocks of a document in order against a real service, as a reader would, and compares every answer with
  * the one that is shown. Fails at a command that it does not know, so that no command goes untested.
  *
- * - `sh`: `curl`, `cat` with a here-document, `npx sluice`, `node FILE`, variables, and the start of the practice API
- * - `js`: is stored under the name in its first line
+ * - `sh`: `curl`, `cat` with a here-document, `npx sluice`, `node FILE`, `python3 FILE`, variables, and the start of the
+ *   practice API
+ * - `js`, `python`: is stored under the name in its first line
  * - `json`: the answer to the last `curl`; a GET is repeated until the answer matches
- * - `text`: the output of the last program
+ * - `text`: the output of each program or `curl` in the last `sh` block
+ * - `csv`: the file that the last `--out` names
  */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import type { UpstreamOptions } from '../../src/simulator/upstream.ts';
 import { builtFile } from './built.ts';
@@ -25,8 +29,8 @@ import { useUpstream } from './upstream.ts';
 const patienceMs = 20_000;
 /** Written only if a program takes longer than two seconds. */
 const progressLine = /^ {2}\d+(\/\d+)?( .*)?\n/gm;
-/** Commands that start or stop what the test starts and stops itself. */
-const ignored: ReadonlySet<string> = new Set(['npm', 'kill']);
+/** Commands that install, start or stop what the test provides itself. */
+const ignored: ReadonlySet<string> = new Set(['git', 'cd', 'npm', 'kill']);
 
 export class WalkThrough {
   readonly #t: Test;
@@ -38,7 +42,8 @@ export class WalkThrough {
   #upstreamUrl = 'http://127.0.0.1:4000';
   #request: CurlRequest | undefined;
   #answer: unknown;
-  #output = '';
+  #outputs: string[] = [];
+  #outFile = '';
 
   private constructor(t: Test, service: Service, folder: string) {
     this.#t = t;
@@ -49,6 +54,8 @@ export class WalkThrough {
   static async start(t: Test, service: Service): Promise<WalkThrough> {
     const folder = await mkdtemp(join(tmpdir(), 'sluice-docs-'));
     t.teardown(() => rm(folder, { recursive: true, force: true }));
+    // As root, the embedded PostgreSQL runs under another account, which must reach its data here.
+    await chmod(folder, 0o755);
     return new WalkThrough(t, service, folder);
   }
 
@@ -57,10 +64,12 @@ export class WalkThrough {
     let compared = 0;
     for (const { language, text } of blocks) {
       if (language === 'sh') await this.#runShell(text);
-      else if (language === 'js') await this.#writeFile(/^\/\/ (\S+)\n/.exec(text)?.[1] ?? 'first.mjs', text);
-      else {
+      else if (language === 'js' || language === 'python') {
+        await this.writeFile(/^(?:\/\/|#) (\S+)\n/.exec(text)?.[1] ?? 'first.mjs', text);
+      } else {
         if (language === 'json') await this.#compareAnswer(text);
-        else this.#t.match(sortedLines(this.#output), patternOf(sortedLines(text)));
+        else if (language === 'csv') this.#t.equal(await this.readFile(this.#outFile), text);
+        else this.#compareOutputs(text);
         compared += 1;
       }
     }
@@ -68,16 +77,19 @@ export class WalkThrough {
   }
 
   async #runShell(text: string): Promise<void> {
+    this.#outputs = [];
     for (const { words: unfilled, comment, input } of shellCommands(text)) {
       const words = unfilled.map((word) => this.#here(word(this.#variables)));
       const [program = '', ...rest] = words;
       const assigned = /^(\w+)=/.exec(program)?.[1];
       if (assigned !== undefined) this.#variables.set(assigned, textAt(this.#answer, comment));
-      else if (program === 'cat' && input !== null) await this.#writeFile(rest[1]!, input);
+      else if (program === 'cat' && input !== null) await this.writeFile(rest[1]!, input);
       else if (program === 'curl') await this.#send(curlRequest(words, this.#files));
       else if (program === 'node' && rest[0] === 'dist/simulator/main.js') await this.#startUpstream(rest[1]!);
       else if (program === 'node') await this.#runProgram(rest);
+      else if (program === 'python3') this.#outputs.push(await this.python(rest));
       else if (program === 'npx' && rest[0] === 'sluice') {
+        if (rest.includes('--out')) this.#outFile = rest[rest.indexOf('--out') + 1]!;
         await this.#runProgram([builtFile('main.js'), ...rest.slice(1)]);
       } else if (!ignored.has(program)) throw new Error(`unknown command in the document: ${words.join(' ')}`);
     }
@@ -96,11 +108,21 @@ export class WalkThrough {
     this.#upstreamUrl = (await useUpstream(this.#t, options)).url;
   }
 
-  async #writeFile(name: string, text: string): Promise<void> {
+  async writeFile(name: string, text: string): Promise<void> {
     const client = pathToFileURL(builtFile('client/index.js'));
     const here = this.#here(text).replace("'sluice/client'", `'${client}'`);
     this.#files.set(name, here);
     await writeFile(join(this.#folder, name), here);
+  }
+
+  readFile(name: string): Promise<string> {
+    return readFile(join(this.#folder, name), 'utf8');
+  }
+
+  /** Gives what Python prints, and rejects if it fails. It gets no proxy variables. */
+  async python(args: readonly string[]): Promise<string> {
+    const options = { cwd: this.#folder, env: { PATH: process.env.PATH }, timeout: 60_000 };
+    return (await promisify(execFile)('python3', args, options)).stdout;
   }
 
   async #send(request: CurlRequest): Promise<void> {
@@ -109,7 +131,13 @@ export class WalkThrough {
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${url} answered ${response.status}: ${text}`);
     this.#request = request;
-    this.#answer = JSON.parse(text);
+    if (response.headers.get('content-type')?.includes('ndjson')) this.#outputs.push(text);
+    else this.#answer = JSON.parse(text);
+  }
+
+  #compareOutputs(text: string): void {
+    if (this.#outputs.length === 0) throw new Error('the document shows an output that no command has printed');
+    for (const output of this.#outputs) this.#t.match(sortedLines(output), patternOf(sortedLines(this.#here(text))));
   }
 
   async #compareAnswer(text: string): Promise<void> {
@@ -130,7 +158,7 @@ export class WalkThrough {
       cwd: this.#folder,
       env: { SLUICE_URL: this.#service.url },
     }).ended;
-    this.#output = (stderr + stdout).replaceAll(progressLine, '');
+    this.#outputs.push((stderr + stdout).replaceAll(progressLine, ''));
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Three replicas, 50 live callers and a batch share one limit. One nginx is the API, and its log is the judge. Another nginx spreads
- * the callers over the replicas, with the settings of docs/guides/live-calls.md.
+ * the callers over the replicas, with the settings of docs/reference/live-calls.md.
  */
 import { inPercent, inWords, percentile } from '../../../bench/figures.ts';
 import { fullestInterval } from '../../../src/simulator/fullest-interval.ts';
@@ -50,7 +50,9 @@ export async function sharedLimit(scene: Scene): Promise<void> {
 }
 
 async function startLoadBalancer(scene: Scene, { replicas }: Fleet): Promise<string> {
-  const settings = fences(readDocument('docs/guides/live-calls.md')).find(({ language }) => language === 'nginx')!.text;
+  const settings = fences(readDocument('docs/reference/live-calls.md')).find(
+    ({ language }) => language === 'nginx',
+  )!.text;
   const servers = replicas.map(({ url }) => `server ${new URL(url).host};`).join(' ');
   const { port } = await startNginx(
     scene,

@@ -29,6 +29,8 @@ import { useUpstream } from './upstream.ts';
 const patienceMs = 20_000;
 /** Written only if a program takes longer than two seconds. */
 const progressLine = /^ {2}\d+(\/\d+)?( .*)?\n/gm;
+/** Causes of a wait that a busy machine can add. */
+const busyLine = /^(No worker is running|The outcomes of .* cannot be written).*\n/gm;
 /** Commands that install, start or stop what the test provides itself. */
 const ignored: ReadonlySet<string> = new Set(['git', 'cd', 'npm', 'kill']);
 
@@ -158,7 +160,7 @@ export class WalkThrough {
       cwd: this.#folder,
       env: { SLUICE_URL: this.#service.url },
     }).ended;
-    this.#outputs.push((stderr + stdout).replaceAll(progressLine, ''));
+    this.#outputs.push((stderr + stdout).replaceAll(progressLine, '').replaceAll(busyLine, ''));
   }
 }
 

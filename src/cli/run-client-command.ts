@@ -3,7 +3,6 @@
  * command explains the exit codes.
  */
 
-import { constants } from 'node:os';
 import type { Command, CommanderError } from 'commander';
 import { SluiceClient, SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { ConfigError, loadClientConfig } from '../config.ts';
@@ -83,10 +82,13 @@ export async function runClientCommand(
   }
 }
 
+/** 128 plus the number of SIGPIPE, which Windows does not define. */
+const brokenPipeCode = 141;
+
 /** A reader such as `head` closes the pipe when it has enough. The exit code is the usual one for this. */
 function endWithReader(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EPIPE') throw error;
-  process.exit(128 + constants.signals.SIGPIPE);
+  process.exit(brokenPipeCode);
 }
 
 const interrupted: Failure = { exitCode: exitCodes.interrupted, code: 'interrupted', lines: ['interrupted'] };

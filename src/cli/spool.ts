@@ -1,5 +1,6 @@
 /** Copies a pipe to a temporary file, so that it can be read again. The file has no name, so it ends with the process. */
-import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Bytes, pieceBytes } from '../files/bytes.ts';
@@ -8,10 +9,11 @@ import { type Bytes, pieceBytes } from '../files/bytes.ts';
 const openFiles: unknown[] = [];
 
 async function namelessFile(): Promise<FileHandle> {
-  const folder = await mkdtemp(join(tmpdir(), 'sluice-'));
-  const file = await open(join(folder, 'input'), 'wx+', 0o600);
+  // Without a folder of its own, which Windows would not remove while the file is open.
+  const path = join(tmpdir(), `sluice-${randomUUID()}`);
+  const file = await open(path, 'wx+', 0o600);
   openFiles.push(file);
-  await rm(folder, { recursive: true });
+  await unlink(path);
   return file;
 }
 

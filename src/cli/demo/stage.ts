@@ -44,7 +44,7 @@ export class Stage {
     this.#tearDowns.push(async () => {
       await database.stop();
       // This may be a link to another folder, if the user of PostgreSQL cannot enter this one.
-      await rm(await realpath(join(home, 'postgres')), { recursive: true, force: true });
+      await rm(await realpath(join(home, 'postgres')), { recursive: true, force: true, maxRetries: 10 });
     });
     return database.connectionString;
   }

@@ -15,7 +15,7 @@ import { openaiForm, plainForm } from '../answer-form.ts';
 import { shortMessage } from '../failure-lines.ts';
 import { UsageError } from '../run-client-command.ts';
 import type { SentCalls } from './plan-pipe.ts';
-import { asWriteError, checkWritable, isPlainFile, replaceFile, statOf } from './replace-file.ts';
+import { asWriteError, checkWritable, isPlainFile, isSameFile, replaceFile, statOf } from './replace-file.ts';
 import { checkReplaceable, replaceInput } from './replace-input.ts';
 
 export interface Output {
@@ -47,9 +47,9 @@ const formatsByEnding: Readonly<Record<string, keyof typeof formatNames>> = {
  * @param isResult whether the input has Sluice's own columns
  */
 export async function checkOutput(file: string, out: string, isResult: boolean): Promise<boolean> {
-  const [input, output] = [await statOf(file), await statOf(out)];
+  const output = await statOf(out);
   if (output?.isDirectory()) throw new UsageError(`cannot write ${out}: it is a directory`);
-  const isInput = output?.isFile() === true && input?.dev === output.dev && input.ino === output.ino;
+  const isInput = output?.isFile() === true && (await isSameFile(file, out));
   if (isInput && !isResult) {
     throw new UsageError(`${out} is the input, so it is not a file of answers. Give another name for --out`);
   }

@@ -19,7 +19,7 @@ import { keyedItems } from './keyed-items.ts';
 import type { RunOptions } from './options.ts';
 import type { Output } from './output.ts';
 import { ownKeysChooser } from './own-keys.ts';
-import { statOf } from './replace-file.ts';
+import { isSameFile, statOf } from './replace-file.ts';
 import type { Connection, Target } from './target.ts';
 
 export interface Planning {
@@ -130,8 +130,7 @@ function hasRules({ rule, expect }: RunOptions): boolean {
 
 /** A file that is no result of this command shows nothing. */
 async function* succeededIn(out: string, { file, target, options, signal }: Planning) {
-  const [input, output] = [await statOf(file), await statOf(out)];
-  if (!output?.isFile() || (input?.dev === output.dev && input.ino === output.ino)) return;
+  if (!(await statOf(out))?.isFile() || (await isSameFile(file, out))) return;
   const result = await openCalls(out, readOptions(options, target), signal).catch((error: unknown) => {
     if (!(error instanceof UsageError)) throw error;
   });

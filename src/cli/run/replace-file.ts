@@ -16,6 +16,14 @@ export function statOf(path: string): Promise<Stats | undefined> {
   return stat(path).catch(() => undefined);
 }
 
+/** Whether both names lead to one file. The ids of files on Windows have more digits than a number keeps. */
+export async function isSameFile(first: string, second: string): Promise<boolean> {
+  const [one, other] = await Promise.all(
+    [first, second].map((path) => stat(path, { bigint: true }).catch(() => undefined)),
+  );
+  return one !== undefined && one.dev === other?.dev && one.ino === other.ino;
+}
+
 /** Whether this is a file or a free name, and not a pipe, a terminal or a name for stdout. */
 export async function isPlainFile(path: string): Promise<boolean> {
   return !/^\/dev\/(?!shm\/)/.test(path) && (await statOf(path))?.isFile() !== false;

@@ -211,7 +211,10 @@ function only(name: string, pattern: RegExp, exceptions: Readonly<Record<string,
   });
 }
 
-only('the environment is read in one place', /\bprocess\.env\b/, { 'src/config.ts': 'checks it as a whole' });
+only('the environment is read in one place', /\bprocess\.env\b/, {
+  'src/config.ts': 'checks it as a whole',
+  'src/db/embedded/embedded-account.ts': 'finds the folder of Windows, which is no setting',
+});
 
 only(
   'all output goes through the module that makes control characters visible',

@@ -60,7 +60,7 @@ t.test('a server that asks for a weaker method, or for none, gets no password', 
 t.test('PostgreSQL with TLS accepts the binding', async (t) => {
   const server = await useOwnPostgres(t);
   const { cert, key } = createAuthority().issue('127.0.0.1');
-  const data = join(server.place.folder, 'data');
+  const data = join(server.setup.folder, 'data');
   const { uid, gid } = await stat(data);
   for (const [name, text] of Object.entries({ 'server.crt': cert, 'server.key': key })) {
     await writeFile(join(data, name), text, { mode: 0o600 });

@@ -12,7 +12,7 @@ import { prepareBinaries } from '../../src/db/embedded/embedded-binaries.ts';
 import { createServerFolder } from '../../src/db/embedded/embedded-folder.ts';
 import {
   type RunningServer,
-  type ServerPlace,
+  type ServerSetup,
   startServer,
   stopServer,
 } from '../../src/db/embedded/embedded-server.ts';
@@ -25,7 +25,7 @@ import { makeServerHome } from './server-home.ts';
 export interface OwnPostgres {
   /** The same after each start. */
   readonly connectionString: string;
-  readonly place: ServerPlace;
+  readonly setup: ServerSetup;
   /** Waits until it takes connections; after a crash it recovers first. */
   start(): Promise<void>;
   /**
@@ -53,13 +53,13 @@ export async function useOwnPostgres(t: Scope, settings: Readonly<Record<string,
   const binaries = await prepareBinaries(account, home, createLogger('silent'));
   const folder = join(home, 'postgres');
   await createServerFolder(folder, { account, binaries });
-  const place = { folder, account, binaries, clock: systemClock, settings: { ...fastSettings, ...settings } };
-  return startOwnPostgres(t, place);
+  const setup = { folder, account, binaries, clock: systemClock, settings: { ...fastSettings, ...settings } };
+  return startOwnPostgres(t, setup);
 }
 
 /** Starts the server of a folder that is there; `port`: where it must listen. Stopped when the test ends. */
-export async function startOwnPostgres(t: Scope, place: ServerPlace, port?: number): Promise<OwnPostgres> {
-  let server: RunningServer | undefined = await startServer(place, port);
+export async function startOwnPostgres(t: Scope, setup: ServerSetup, port?: number): Promise<OwnPostgres> {
+  let server: RunningServer | undefined = await startServer(setup, port);
   const { connectionString, port: itsPort } = server;
   let frozen: readonly number[] = [];
   const thaw = () => {
@@ -102,13 +102,13 @@ export async function startOwnPostgres(t: Scope, place: ServerPlace, port?: numb
   t.teardown(async () => {
     process.off('exit', atExit);
     thaw();
-    if (server !== undefined) await stopServer(server, place);
+    if (server !== undefined) await stopServer(server, setup);
   });
   return {
     connectionString,
-    place,
+    setup,
     async start() {
-      server = await startServer(place, itsPort);
+      server = await startServer(setup, itsPort);
     },
     async stop(how) {
       const { pid } = server!;
@@ -151,21 +151,21 @@ export async function useStandby(
   primary: OwnPostgres,
   { synchronous }: { readonly synchronous: boolean },
 ): Promise<OwnPostgres> {
-  const { place } = primary;
+  const { setup } = primary;
   await primary.stop('fast');
-  const home = await makeServerHome(place.account);
+  const home = await makeServerHome(setup.account);
   t.teardown(() => rm(home, { recursive: true, force: true }));
   const folder = join(home, 'postgres');
   // Owners too: the data is its user's alone.
-  await promisify(execFile)('cp', ['-a', place.folder, folder]);
+  await promisify(execFile)('cp', ['-a', setup.folder, folder]);
   await writeFile(join(folder, 'data', 'standby.signal'), '');
   await primary.start();
   const { hostname, port, username, password } = new URL(primary.connectionString);
   const standby = await startOwnPostgres(t, {
-    ...place,
+    ...setup,
     folder,
     settings: {
-      ...place.settings,
+      ...setup.settings,
       primary_conninfo: `host=${hostname} port=${port} user=${username} password=${password} application_name=standby`,
     },
   });

@@ -42,7 +42,7 @@ async function keepOwnServer(): Promise<void> {
   try {
     const binaries = await prepareBinaries(account, home, logger);
     await createServerFolder(join(home, 'postgres'), { account, binaries });
-    const place = {
+    const setup = {
       folder: join(home, 'postgres'),
       account,
       binaries,
@@ -57,12 +57,12 @@ async function keepOwnServer(): Promise<void> {
         autovacuum: 'off',
       },
     };
-    const server = await startServer(place);
+    const server = await startServer(setup);
     try {
       await speedUpLogin(server.connectionString);
       await lendTemplate(server.connectionString);
     } finally {
-      await stopServer(server, place);
+      await stopServer(server, setup);
     }
   } finally {
     await rm(home, { recursive: true, force: true });

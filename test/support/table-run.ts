@@ -1,11 +1,12 @@
 /** `sluice run` without a service, in a folder of its own, against an API in this process. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock as clock } from '../../src/system/clock.ts';
+import { databaseProcessesIn } from './database-processes.ts';
 import { listen } from './listen.ts';
 import { type Ended, inherited } from './program.ts';
 import type { Scope } from './scope.ts';
@@ -50,11 +51,7 @@ export async function tableRun(t: Scope, program: string, respond = respondWithI
     request.resume().on('end', () => respond(id, response.setHeader('content-type', 'application/json'), request));
   });
   const origin = `http://127.0.0.1:${await listen(t, server)}`;
-  const databaseProcesses = () =>
-    execFileSync('ps', ['-A', '-ww', '-o', 'pid=,args='], { encoding: 'utf8' })
-      .split('\n')
-      .filter((line) => line.includes(join(folder, '.sluice')))
-      .map((line) => Number.parseInt(line, 10));
+  const databaseProcesses = () => databaseProcessesIn(join(folder, '.sluice'));
   t.teardown(() => {
     for (const pid of databaseProcesses()) process.kill(pid, 'SIGQUIT');
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 });

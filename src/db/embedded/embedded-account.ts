@@ -5,6 +5,7 @@
  */
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { EmbeddedError } from './embedded-error.ts';
 
@@ -28,7 +29,10 @@ export async function findAccount(dataFolder: string): Promise<Account> {
 
 /** What a process needs to run as `account`, from a folder that everybody may enter and without our environment. */
 export function spawnOptions(account: Account): SpawnOptions {
-  return { ...account.ids, cwd: '/', env: { PATH: process.platform === 'win32' ? '' : '/usr/bin:/bin', LC_ALL: 'C' } };
+  if (process.platform !== 'win32') return { ...account.ids, cwd: '/', env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' } };
+  // initdb and pg_ctl start the server through cmd.exe. Node adds the variables that every program needs, such as SystemRoot.
+  const system = join(process.env.SystemRoot ?? 'C:\\Windows', 'System32');
+  return { cwd: system, env: { PATH: system, COMSPEC: join(system, 'cmd.exe'), LC_ALL: 'C' }, windowsHide: true };
 }
 
 /** Whether `account` may enter the folder. */

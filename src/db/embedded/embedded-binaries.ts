@@ -16,6 +16,8 @@ import { EmbeddedError } from './embedded-error.ts';
 export interface Binaries {
   readonly initdb: string;
   readonly postgres: string;
+  /** `pg_ctl` */
+  readonly control: string;
 }
 
 /** Under root, holds programs and data whose usual folder the `postgres` user cannot enter. */
@@ -29,6 +31,12 @@ export async function prepareBinaries(account: Account, spareFolder: string, log
   const { native, version } = await findNative();
   const ready = (await linkLibraries(native)) && (await makeExecutable(native));
   if (ready && (await canRun(account, native))) return programsIn(native);
+  // There it runs as the current user and needs no links, so a copy would not help.
+  if (process.platform === 'win32') {
+    throw new EmbeddedError(
+      `the PostgreSQL programs in ${native} do not start; install the Microsoft Visual C++ Redistributable (x64), or set DATABASE_URL to use another PostgreSQL`,
+    );
+  }
 
   const keeper = account.ids === undefined ? spareFolder : await ownFolder();
   const copy = join(keeper, `postgresql-${version}`);
@@ -79,8 +87,8 @@ async function findNative(): Promise<{ native: string; version: string }> {
 }
 
 function programsIn(native: string): Binaries {
-  const ending = process.platform === 'win32' ? '.exe' : '';
-  return { initdb: join(native, 'bin', `initdb${ending}`), postgres: join(native, 'bin', `postgres${ending}`) };
+  const program = (name: string) => join(native, 'bin', process.platform === 'win32' ? `${name}.exe` : name);
+  return { initdb: program('initdb'), postgres: program('postgres'), control: program('pg_ctl') };
 }
 
 /** Makes the links that an npm package cannot hold; false where the folder is not ours to write. */
@@ -100,6 +108,7 @@ export async function linkLibraries(native: string): Promise<boolean> {
 }
 
 async function makeExecutable(native: string): Promise<boolean> {
+  if (process.platform === 'win32') return true;
   return unlessForbidden(async () => {
     for (const program of Object.values(programsIn(native))) {
       const { mode } = await stat(program);

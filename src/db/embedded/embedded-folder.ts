@@ -5,16 +5,20 @@
 
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { chmod, chown, mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { systemClock } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { type Account, exitOf, spawnOptions } from './embedded-account.ts';
 import type { Binaries } from './embedded-binaries.ts';
 import { EmbeddedError } from './embedded-error.ts';
-import { isAlive } from './embedded-pid-file.ts';
+import { isAlive } from './embedded-process.ts';
 
 /** The server's superuser and only user. */
 export const userName = 'sluice';
+const maxRenameTries = 100;
+const renamePauseMs = 100;
 
 /**
  * Makes the server's folder at `path`. If `elsewhere` is given it is made there, and `path` becomes a link to it.
@@ -32,10 +36,22 @@ export async function createServerFolder(
   try {
     await chmod(draft, 0o755);
     await initialise(draft, account, binaries);
-    await (elsewhere === undefined ? rename(draft, path) : symlink(draft, path));
+    await (elsewhere === undefined ? renameDraft(draft, path) : symlink(draft, path));
   } catch (error) {
     await rm(draft, { recursive: true, force: true });
-    if (!['ENOTEMPTY', 'EEXIST'].includes(codeOf(error))) throw error;
+    if (!existsSync(path)) throw error;
+  }
+}
+
+/** Windows refuses with EPERM if the name is taken, and also while a virus scanner still reads one of the new files. */
+async function renameDraft(draft: string, path: string): Promise<void> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await rename(draft, path);
+    } catch (error) {
+      if (!['EPERM', 'EBUSY'].includes(codeOf(error)) || existsSync(path) || tries >= maxRenameTries) throw error;
+      await systemClock.sleep(renamePauseMs);
+    }
   }
 }
 

@@ -4,16 +4,16 @@
  */
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { codeOf } from '../../system/error-code.ts';
+import { type Installation, isAlive, isServer } from './embedded-process.ts';
 
 /** The server that runs on this folder by its pid file; undefined: none, or the file is stale. */
-export async function readPostmaster(folder: string): Promise<{ pid: number; port: number } | undefined> {
-  const text = await readFile(pidFile(folder), 'utf8').catch(() => '');
+export async function readPostmaster(installation: Installation): Promise<{ pid: number; port: number } | undefined> {
+  const text = await readFile(pidFile(installation.folder), 'utf8').catch(() => '');
   const lines = text.split('\n');
   const pid = Number(lines[0]);
   const port = Number(lines[3]);
   if (!Number.isInteger(pid) || pid <= 0 || !Number.isInteger(port) || port <= 0) return undefined;
-  return isAlive(pid) && (await isServerOf(pid, folder)) ? { pid, port } : undefined;
+  return isAlive(pid) && (await isServer(installation, pid)) ? { pid, port } : undefined;
 }
 
 /** The file is empty while a server starts, or after a power cut. */
@@ -27,31 +27,15 @@ export async function hasEmptyPidFile(folder: string): Promise<boolean> {
  * same small number. PostgreSQL accepts the pid of its parent, so this writes our own pid into the file. The other lines stay:
  * PostgreSQL needs them to find sessions of the dead server that still write to the data.
  */
-export async function disownReusedPid(folder: string): Promise<void> {
-  const file = pidFile(folder);
+export async function disownReusedPid(installation: Installation): Promise<void> {
+  // There, PostgreSQL itself tells its processes from others.
+  if (process.platform === 'win32') return;
+  const file = pidFile(installation.folder);
   const text = await readFile(file, 'utf8').catch(() => '');
   const [first = '', ...rest] = text.split('\n');
   const pid = Number(first);
-  if (!Number.isInteger(pid) || pid <= 0 || !isAlive(pid) || (await isServerOf(pid, folder))) return;
+  if (!Number.isInteger(pid) || pid <= 0 || !isAlive(pid) || (await isServer(installation, pid))) return;
   await writeFile(file, [process.pid, ...rest].join('\n'));
-}
-
-/** Whether there is a process of this number, of whatever kind. */
-export function isAlive(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch (error) {
-    return codeOf(error) === 'EPERM';
-  }
-}
-
-/** Whether the live process `pid` is a PostgreSQL on this folder, and not another process that reuses the pid. */
-async function isServerOf(pid: number, folder: string): Promise<boolean> {
-  const commandLine = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => undefined);
-  // Not Linux: believe the file, as PostgreSQL itself does.
-  if (commandLine === undefined) return process.platform !== 'linux';
-  return commandLine.split('\0').includes(join(folder, 'data'));
 }
 
 export function pidFile(folder: string): string {

@@ -5,19 +5,17 @@
  * a kill -9 of ours, and the next start finds it by `postmaster.pid`. It listens on loopback only, with a random password.
  */
 
-import { spawn } from 'node:child_process';
-import { open, readFile, rm, stat } from 'node:fs/promises';
+import { readFile, rm, stat, truncate } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
 import type { Clock } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
-import { type Account, exitOf, spawnOptions } from './embedded-account.ts';
-import type { Binaries } from './embedded-binaries.ts';
 import { EmbeddedError } from './embedded-error.ts';
 import { userName } from './embedded-folder.ts';
 import { disownReusedPid, hasEmptyPidFile, pidFile, readPostmaster } from './embedded-pid-file.ts';
+import { type Installation, launchServer, logFile, signalServer } from './embedded-process.ts';
 
 const databaseName = 'postgres';
 /** The server writes warnings and errors only; past this size its log starts anew with the next start. */
@@ -32,11 +30,7 @@ const emptyPidFileMs = 1_000;
 /** A fast shutdown ends with a checkpoint. After this time, an immediate shutdown follows, and the next start runs a recovery. */
 const stopTimeoutMs = 20_000;
 
-export interface ServerPlace {
-  /** The folder, by its real path: the server knows it by this name. */
-  readonly folder: string;
-  readonly account: Account;
-  readonly binaries: Binaries;
+export interface ServerSetup extends Installation {
   readonly clock: Clock;
   /** Server settings beside our own. */
   readonly settings?: Readonly<Record<string, string>>;
@@ -54,14 +48,14 @@ export interface RunningServer {
  * Returns the server of this folder, ready for connections: the one that runs, or a new one on a free port (on `port`,
  * if that is given). Throws with the last lines of the server's log where it does not start, and when `signal` aborts.
  */
-export async function startServer(place: ServerPlace, port?: number, signal?: AbortSignal): Promise<RunningServer> {
-  const { folder, clock } = place;
+export async function startServer(setup: ServerSetup, port?: number, signal?: AbortSignal): Promise<RunningServer> {
+  const { folder, clock } = setup;
   const password = await readPassword(folder);
   const end = clock.monotonicMs() + startTimeoutMs;
   let reason = 'it is busy';
   let emptySinceMs: number | undefined;
   while (clock.monotonicMs() < end && !signal?.aborted) {
-    const running = await readPostmaster(folder);
+    const running = await readPostmaster(setup);
     if (running !== undefined) {
       const connectionString = addressOf(running.port, password);
       if (await accepts(connectionString)) return { ...running, connectionString, found: true };
@@ -75,7 +69,7 @@ export async function startServer(place: ServerPlace, port?: number, signal?: Ab
       await clock.sleep(pollMs);
       continue;
     }
-    const started = await spawnServer(place, port ?? (await freePort()), password, end);
+    const started = await spawnServer(setup, port ?? (await freePort()), password, end);
     if (typeof started === 'object') return started;
     reason = started;
     await clock.sleep(retryMs, signal);
@@ -85,7 +79,7 @@ export async function startServer(place: ServerPlace, port?: number, signal?: Ab
 
 /** Log lines that mean "try again": somebody else starts it, took the port, or its killed predecessor is still ending. */
 const temporaryErrors =
-  /lock file "postmaster\.pid"|could not bind|pre-existing shared memory block|is another postmaster/;
+  /lock file "postmaster\.pid"|could not bind|pre-existing shared memory block|is another postmaster|could not open log file/;
 
 /** An eighth of the memory, from PostgreSQL's default of 128 MB to 512 MB, because other programs run on the same machine. */
 function sharedBuffersMb(): number {
@@ -96,14 +90,14 @@ function sharedBuffersMb(): number {
 
 /** Spawns a server and waits until it is ready. After a temporary failure, returns the reason as a string. */
 async function spawnServer(
-  place: ServerPlace,
+  setup: ServerSetup,
   port: number,
   password: string,
   endMs: number,
 ): Promise<RunningServer | string> {
-  const { folder, account, binaries, clock } = place;
-  await disownReusedPid(folder);
-  const { log, from } = await openLog(folder, account);
+  const { folder, clock } = setup;
+  await disownReusedPid(setup);
+  const logStart = await trimLog(folder);
   const settings = {
     listen_addresses: '127.0.0.1',
     port: String(port),
@@ -116,58 +110,42 @@ async function spawnServer(
     shared_buffers: `${sharedBuffersMb()}MB`,
     // With the default of 1 GB a busy queue has a checkpoint each minute, and after each of them every page goes to the log whole.
     max_wal_size: '2GB',
-    ...place.settings,
+    ...setup.settings,
   };
-  const child = spawn(
-    binaries.postgres,
-    ['-D', join(folder, 'data'), ...Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`])],
-    { ...spawnOptions(account), stdio: ['ignore', log.fd, log.fd], detached: true },
-  );
-  // Listen before the first await, because a server with invalid settings exits within milliseconds.
-  const end = exitOf(child);
-  let exited = false;
-  const onExit = () => {
-    exited = true;
+  const { failure } = await launchServer(setup, settings);
+  let failed = false;
+  const onFailure = () => {
+    failed = true;
   };
-  end.then(onExit, onExit);
-  child.unref();
-  await log.close();
+  failure.then(onFailure, onFailure);
   const connectionString = addressOf(port, password);
-  while (!exited && clock.monotonicMs() < endMs) {
-    if (child.pid !== undefined && (await accepts(connectionString)) && !exited) {
-      return { pid: child.pid, port, connectionString, found: false };
-    }
+  while (!failed && clock.monotonicMs() < endMs) {
+    const running = (await accepts(connectionString)) ? await readPostmaster(setup) : undefined;
+    if (running !== undefined && !failed) return { pid: running.pid, port, connectionString, found: false };
     await clock.sleep(pollMs);
   }
-  if (!exited) return 'it is still starting';
-  const code = await end;
-  const said = (await readFile(join(folder, 'server.log'), 'utf8')).slice(from).trim();
-  if (temporaryErrors.test(said)) return said;
-  throw new EmbeddedError(`PostgreSQL in ${folder} ended with ${code} as it started: ${said}`);
+  if (!failed) return 'it is still starting';
+  const ending = await failure;
+  const log = await readFile(logFile(folder)).catch(() => Buffer.alloc(0));
+  const said = `ended with ${ending} as it started: ${log.subarray(logStart).toString().trim()}`;
+  if (temporaryErrors.test(said) || (await readPostmaster(setup)) !== undefined) return `it ${said}`;
+  throw new EmbeddedError(`PostgreSQL in ${folder} ${said}`);
 }
 
 /**
  * Stops the server with a fast shutdown, which cuts sessions and makes a checkpoint. Waits until its pid file is gone, which the
  * server removes last. The pid itself can seem alive for ever if no process reaps it.
  */
-export async function stopServer(server: RunningServer, { folder, clock }: ServerPlace): Promise<void> {
-  signalServer(server.pid, 'SIGINT');
+export async function stopServer(server: RunningServer, setup: ServerSetup): Promise<void> {
+  const { clock } = setup;
+  signalServer(setup, server.pid, 'SIGINT');
   const end = clock.monotonicMs() + stopTimeoutMs;
-  while ((await readPostmaster(folder))?.pid === server.pid) {
+  while ((await readPostmaster(setup))?.pid === server.pid) {
     if (clock.monotonicMs() > end) {
-      signalServer(server.pid, 'SIGQUIT');
+      signalServer(setup, server.pid, 'SIGQUIT');
       return;
     }
     await clock.sleep(pollMs);
-  }
-}
-
-/** Signals the server without waiting, so it also works in an `exit` listener. */
-export function signalServer(pid: number, signal: 'SIGINT' | 'SIGQUIT'): void {
-  try {
-    process.kill(pid, signal);
-  } catch {
-    // Gone already.
   }
 }
 
@@ -195,13 +173,15 @@ async function readPassword(folder: string): Promise<string> {
   }
 }
 
-async function openLog(folder: string, account: Account) {
-  const path = join(folder, 'server.log');
-  const { size } = await stat(path).catch(() => ({ size: 0 }));
-  const log = await open(path, size > maxLogBytes ? 'w' : 'a', 0o600);
-  // So that the account's user can start it too, another time.
-  if (account.ids !== undefined) await log.chown(account.ids.uid, account.ids.gid);
-  return { log, from: (await log.stat()).size };
+/** Returns the size of the log, which is where the lines of the next start begin. */
+async function trimLog(folder: string): Promise<number> {
+  const { size } = await stat(logFile(folder)).catch(() => ({ size: 0 }));
+  if (size <= maxLogBytes) return size;
+  return truncate(logFile(folder)).then(
+    () => 0,
+    // On Windows, a server that is just ending still locks it.
+    () => size,
+  );
 }
 
 /** Finds a free port. If another process takes it first, the start fails and is retried. */

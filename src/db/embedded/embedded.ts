@@ -15,7 +15,8 @@ import { type Account, canEnter, findAccount } from './embedded-account.ts';
 import { ownFolder, prepareBinaries } from './embedded-binaries.ts';
 import { EmbeddedError } from './embedded-error.ts';
 import { createServerFolder } from './embedded-folder.ts';
-import { type RunningServer, type ServerPlace, signalServer, startServer, stopServer } from './embedded-server.ts';
+import { signalServer } from './embedded-process.ts';
+import { type RunningServer, type ServerSetup, startServer, stopServer } from './embedded-server.ts';
 
 /** Any fixed number; in the embedded server only. */
 const ownerLock = 7305002;
@@ -63,17 +64,17 @@ export async function startEmbedded({
   clock?: Clock;
 }): Promise<EmbeddedPostgres> {
   const home = resolve(dataDir);
-  const place = await findPlace(home, logger, clock);
-  const { server, lock } = await own(place, home);
+  const setup = await prepareSetup(home, logger, clock);
+  const { server, lock } = await own(setup, home);
   logger.info(
-    { folder: place.folder, port: server.port, user: place.account.name, found: server.found },
+    { folder: setup.folder, port: server.port, user: setup.account.name, found: server.found },
     'PostgreSQL runs',
   );
-  return new OwnedServer(place, home, logger, server, lock);
+  return new OwnedServer(setup, home, logger, server, lock);
 }
 
 /** The server's folder, made if need be, and the user and programs to run it with. */
-async function findPlace(home: string, logger: Logger, clock: Clock): Promise<ServerPlace> {
+async function prepareSetup(home: string, logger: Logger, clock: Clock): Promise<ServerSetup> {
   await mkdir(home, { recursive: true, mode: 0o755 });
   const path = join(home, 'postgres');
   await dropDanglingLink(path, logger);
@@ -122,13 +123,13 @@ interface Owned {
 }
 
 /** A server that is ours. `port`: where it must listen if it has to be started, since others know the address. */
-async function own(place: ServerPlace, home: string, port?: number, signal?: AbortSignal): Promise<Owned> {
+async function own(setup: ServerSetup, home: string, port?: number, signal?: AbortSignal): Promise<Owned> {
   for (let tries = 1; ; tries++) {
-    const server = await startServer(place, port, signal);
+    const server = await startServer(setup, port, signal);
     const lock = await tryLock(server);
     if (lock !== undefined) return { server, lock };
     if (tries >= lockTries) throw new EmbeddedInUseError(home, await readAddress(home));
-    await place.clock.sleep(lockPauseMs);
+    await setup.clock.sleep(lockPauseMs);
   }
 }
 
@@ -164,7 +165,7 @@ async function readAddress(home: string): Promise<string | undefined> {
 
 class OwnedServer implements EmbeddedPostgres {
   readonly connectionString: string;
-  readonly #place: ServerPlace;
+  readonly #setup: ServerSetup;
   readonly #home: string;
   readonly #logger: Logger;
   /** Undefined while the server is gone, or somebody else's. */
@@ -173,8 +174,8 @@ class OwnedServer implements EmbeddedPostgres {
   #recovery: Promise<void> | undefined;
   #hasCopy = false;
 
-  constructor(place: ServerPlace, home: string, logger: Logger, server: RunningServer, lock: pg.Client) {
-    this.#place = place;
+  constructor(setup: ServerSetup, home: string, logger: Logger, server: RunningServer, lock: pg.Client) {
+    this.#setup = setup;
     this.#home = home;
     this.#logger = logger;
     this.connectionString = server.connectionString;
@@ -208,14 +209,14 @@ class OwnedServer implements EmbeddedPostgres {
     await rm(join(this.#home, 'address'), { force: true });
     if (this.#hasCopy) await dropCopy(owned.lock).catch(() => undefined);
     // The lock ends with the server, so no other process can own it in between.
-    await stopServer(owned.server, this.#place);
+    await stopServer(owned.server, this.#setup);
     await owned.lock.end().catch(() => undefined);
     this.#logger.info('PostgreSQL stopped');
   }
 
   /** The process ends without having called `stop`, by an uncaught error: at least do not leave the server behind. */
   readonly #atExit = () => {
-    if (this.#owned !== undefined) signalServer(this.#owned.server.pid, 'SIGINT');
+    if (this.#owned !== undefined) signalServer(this.#setup, this.#owned.server.pid, 'SIGINT');
   };
 
   #hold(owned: Owned): void {
@@ -232,12 +233,12 @@ class OwnedServer implements EmbeddedPostgres {
     this.#logger.error('the embedded PostgreSQL went away; bringing it back');
     while (!this.#stopping.signal.aborted) {
       try {
-        this.#hold(await own(this.#place, this.#home, port, this.#stopping.signal));
+        this.#hold(await own(this.#setup, this.#home, port, this.#stopping.signal));
         this.#logger.info({ port }, 'the embedded PostgreSQL is back');
         return;
       } catch (err) {
         this.#logger.error({ err }, 'the embedded PostgreSQL cannot be brought back yet');
-        await this.#place.clock.sleep(recoveryPauseMs, this.#stopping.signal);
+        await this.#setup.clock.sleep(recoveryPauseMs, this.#stopping.signal);
       }
     }
   }

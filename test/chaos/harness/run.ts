@@ -205,7 +205,7 @@ async function setTheStage(
 ): Promise<Stage> {
   const { folder, scope, limit, onProblem, sayAt, deaths } = context;
   const postgres = await useOwnPostgres(scope, postgresSettings);
-  const serverLog = join(postgres.place.folder, 'server.log');
+  const serverLog = join(postgres.setup.folder, 'server.log');
   scope.teardown(() => copyFile(serverLog, join(folder, 'logs', 'postgres.log')));
   const proxy = await startTcpProxy(scope, postgres.connectionString);
   const upstream = await useUpstreamProcess(scope, {

@@ -5,15 +5,17 @@ COPY package.json package-lock.json ./
 # Scripts would build, and the sources are not here yet.
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY tsconfig.json tsconfig.build.json ./
-COPY scripts/build.js scripts/
+COPY scripts/build.js scripts/notices.js scripts/
+COPY third-party third-party
 COPY src src
 COPY sql sql
 RUN npm run build
+RUN npm ci --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund
 
-# The build contains the packages that it uses, so the image needs no node_modules.
 FROM node:22-bookworm-slim
 WORKDIR /app
 ENV NODE_ENV=production HOST=0.0.0.0 PORT=3000
+COPY --from=build /app/node_modules node_modules
 COPY --from=build /app/dist dist
 COPY package.json LICENSE ./
 COPY drizzle drizzle

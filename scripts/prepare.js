@@ -1,6 +1,7 @@
 /**
  * npm runs this after `npm ci`, before `npm pack`, and when it installs from a git URL. It builds the program or fails, so no
- * package is without one. Only a server that installs with `--omit=dev` keeps the build that it has.
+ * package is without one. A server that installs with `--omit=dev` keeps the build that it has. So does `npx sluice` in a clone,
+ * for which npm runs this too.
  */
 import { execSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -9,11 +10,11 @@ const { npm_command: command, npm_config_omit: omitted = '', NODE_ENV } = proces
 const isPacking = command === 'pack' || command === 'publish';
 const isServer = !isPacking && (omitted.includes('dev') || NODE_ENV === 'production');
 const hasCompiler = existsSync('node_modules/typescript');
+const isBuilt = existsSync('dist/main.js');
 
 if (!hasCompiler && isServer) {
-  if (!existsSync('dist/main.js'))
-    process.stderr.write('dist is missing. Run `npm ci` without --omit=dev to build it.\n');
-} else {
+  if (!isBuilt) process.stderr.write('dist is missing. Run `npm ci` without --omit=dev to build it.\n');
+} else if (command !== 'exec' || !isBuilt) {
   if (!hasCompiler) {
     // npm passes its options on to this command, so the options that would install elsewhere or nothing are turned off.
     const options =

@@ -15,11 +15,16 @@ t.test('the name leads to what is built from the client, with its types, and bot
   t.equal(types, program.replace(/\.js$/, '.d.ts'));
   t.ok(existsSync(new URL(program.replace('./dist/', 'src/').replace(/\.js$/, '.ts'), root)));
   t.ok(existsSync(new URL(bin.sluice!.replace('dist/', 'src/').replace(/\.js$/, '.ts'), root)));
-  // What the program reads beside its own code.
+  // What the program reads beside its own code, and what the README links to.
   t.same([...files].sort(), [
     '!dist/**/*.map',
     '!drizzle/meta/*_snapshot.json',
+    'CHANGELOG.md',
+    'CONTRIBUTING.md',
+    'SECURITY.md',
+    'deploy',
     'dist',
+    'docs',
     'drizzle',
     'openapi',
     'presets',

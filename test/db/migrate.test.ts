@@ -11,7 +11,7 @@ import { grantsFor } from '../../src/db/grants.ts';
 import { dropUnusedFunctions, migrate } from '../../src/db/migrate.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { createLogger, type Logger } from '../../src/system/logger.ts';
-import { builtFile } from '../support/built.ts';
+import { buildModule } from '../support/built.ts';
 import { createEmptyDatabase } from '../support/database.ts';
 import { eventually } from '../support/eventually.ts';
 import { strictly } from '../support/patterns.ts';
@@ -279,7 +279,7 @@ t.test('a server that is not there is unavailable', async (t) => {
 t.test('a change in any file of functions gives them a new schema', async (t) => {
   const folder = t.testdir();
   const copy = join(folder, 'dist/db/functions.mjs');
-  cpSync(builtFile('db/functions.js'), copy);
+  buildModule('db/functions.ts', copy);
   cpSync('sql', join(folder, 'sql'), { recursive: true });
   const files = readdirSync('sql').filter((name) => name.endsWith('.sql'));
   const schemas = new Set([fn]);

@@ -5,6 +5,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { buildSync } from 'esbuild';
 import type * as Replica from '../../src/cli/demo/replica.ts';
 import type * as UpstreamProcess from '../../src/simulator/upstream-process.ts';
 
@@ -16,6 +17,11 @@ export function builtFile(path: string): string {
   if (!checked) refuseOldBuild();
   checked = true;
   return join(root, 'dist', path);
+}
+
+/** Writes a module of src, with all that it imports, into a file that Node loads by itself. The build has no file for each module. */
+export function buildModule(path: string, outfile: string): void {
+  buildSync({ entryPoints: [join(root, 'src', path)], outfile, bundle: true, platform: 'node', format: 'esm' });
 }
 
 /** Starts the built program as a service. */

@@ -1,6 +1,5 @@
 /** Signs the assertion that `oauth2_jwt_bearer` trades for a token (RFC 7523, 2.1 and 3). No message repeats a part of the key. */
 import { createPrivateKey, type KeyObject, randomUUID } from 'node:crypto';
-import { SignJWT } from 'jose';
 import type { NotSent } from '../credentials/fill-secrets.ts';
 import type { JwtCredentials } from '../credentials/schema.ts';
 
@@ -17,6 +16,8 @@ export async function signAssertion(credentials: JwtCredentials, nowWallMs: numb
   const iat = Math.floor(nowWallMs / 1000);
   // Google reads the scope from the assertion, and the standard reads it from the request.
   const claims = { iss: issuer, aud: audience, ...(subject && { sub: subject }), ...(scope && { scope }) };
+  // Few processes sign, so the start does not wait for this package.
+  const { SignJWT } = await import('jose/jwt/sign');
   return new SignJWT({ ...claims, iat, exp: iat + lifeSeconds, jti: randomUUID() })
     .setProtectedHeader({ alg: 'RS256', typ: 'JWT' })
     .sign(key);

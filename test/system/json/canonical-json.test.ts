@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import fc from 'fast-check';
 import t from 'tap';
 import { canonicalJson } from '../../../src/system/json/canonical-json.ts';
-import { builtFile } from '../../support/built.ts';
+import { buildModule } from '../../support/built.ts';
 
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 
@@ -39,7 +39,9 @@ t.test('members sort by code units whatever the locale (antonio-ivanovski/spliit
   // A control: the order of a locale differs, so this input can tell the two apart.
   t.not([...names].sort((a, b) => a.localeCompare(b)).join(), [...names].sort().join());
 
-  const module = pathToFileURL(builtFile('system/json/canonical-json.js')).href;
+  const file = `${t.testdir()}/canonical-json.mjs`;
+  buildModule('system/json/canonical-json.ts', file);
+  const module = pathToFileURL(file).href;
   const script = `import { canonicalJson } from ${JSON.stringify(module)};
     process.stdout.write(canonicalJson(${JSON.stringify(Object.fromEntries(names.map((name) => [name, 0])))}))`;
   for (const LANG of ['C', 'sv_SE.UTF-8', 'tr_TR.UTF-8']) {

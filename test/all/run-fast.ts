@@ -1,9 +1,9 @@
-/** The tests of `npm test` that need no database and start no process, found by their imports. */
+/** The tests of `npm test` that need no database or build and start no process, found by their imports. */
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { filesOfNpmTest, runFiles } from './run-part.ts';
 
-const slowImports = ['test/support/database.ts', 'node:child_process'];
+const slowImports = ['test/support/database.ts', 'test/support/built.ts', 'node:child_process'];
 const parts = 2;
 
 /** A part of `npm run test:fast`. `part` counts from 1. */

@@ -1,6 +1,8 @@
 /** Tells people what a file is when it is not text, and how to save it as a table. */
+
 import { startsWith } from './bytes.ts';
 import { FileError } from './file-error.ts';
+import { option, sentence } from './sentence.ts';
 
 export const zipSignature = 'PK\x03\x04';
 export const saveAsTable = 'Save it as .xlsx or CSV.';
@@ -31,6 +33,8 @@ export function refuseKnownBinary(head: Uint8Array): void {
 export function refuseUnknownBinary(head: string): void {
   const controls = head.match(/[^\t\n\r -\uffff]/g)?.length ?? 0;
   if (controls > 4 && controls > head.length / 20) {
-    throw new FileError(`the file is binary, not text. ${saveAsTable} If it is text, name its --encoding.`);
+    throw new FileError(
+      sentence`the file is binary, not text. ${saveAsTable} If it is text, name its ${option('--encoding')}.`,
+    );
   }
 }

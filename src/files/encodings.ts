@@ -1,5 +1,7 @@
 /** Decoders and encoders for UTF-8, UTF-16 and the encodings with one byte for each character. TextDecoder names them. */
+
 import { excerpt, FileError } from './file-error.ts';
+import { option, sentence } from './sentence.ts';
 
 const multiByte = /^(gb|big5|euc-|iso-2022|shift_jis)/;
 
@@ -10,9 +12,9 @@ export function encodingNamed(label: string): string {
   try {
     name = new TextDecoder(label.replace(/^utf16/i, 'utf-16')).encoding;
   } catch (error) {
-    throw new FileError(`--encoding ${excerpt(label)} is unknown. ${advice}`, { cause: error });
+    throw new FileError(sentence`${option('--encoding')} ${excerpt(label)} is unknown. ${advice}`, { cause: error });
   }
-  if (multiByte.test(name)) throw new FileError(`--encoding ${name} is not supported. ${advice}`);
+  if (multiByte.test(name)) throw new FileError(sentence`${option('--encoding')} ${name} is not supported. ${advice}`);
   return name;
 }
 

@@ -2,9 +2,11 @@
  * Recognises a file by its content: a table, or one of the JSON forms. Almost any text can be read as a table, also the error
  * message of the program that should have written the file. So a file that is named as JSON must plainly be a table to count as one.
  */
+
 import type { Bytes } from './bytes.ts';
 import { excerpt, FileError } from './file-error.ts';
 import { type JsonFile, openJson } from './json/open-json.ts';
+import { option, sentence } from './sentence.ts';
 import { isWorkbook, openTable } from './table/open-table.ts';
 import type { Table, TableOptions } from './table/table.ts';
 import { openText } from './text.ts';
@@ -44,7 +46,7 @@ export async function openFile(bytes: Bytes, options: OpenOptions = {}, signal?:
 function refuseMessage({ columns, headerRow }: Table): void {
   if (columns.length > 1 || !messageLine.test(columns[0]!.slice(0, 1_000))) return;
   throw new FileError(
-    `row ${headerRow} looks like an error message: ${excerpt(columns[0]!)}. If it is the name of a column, say so with --header-row ${headerRow}.`,
+    sentence`row ${headerRow} looks like an error message: ${excerpt(columns[0]!)}. If it is the name of a column, say so with ${option('--header-row')} ${headerRow}.`,
   );
 }
 

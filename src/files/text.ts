@@ -3,11 +3,13 @@
  * between UTF-8 and Windows-1252, wherever they are. So no pass over the whole file delays the first row, or the refusal of a
  * line that is too long. Later bytes that contradict the decision are an error.
  */
+
 import { refuseKnownBinary, refuseUnknownBinary } from './binary-forms.ts';
 import { type Bytes, firstBytes, joinBytes, startsWith } from './bytes.ts';
 import { decoderFor, encodingNamed } from './encodings.ts';
 import { excerpt, FileError } from './file-error.ts';
 import { gunzip, isGzip } from './gzip.ts';
+import { option, sentence } from './sentence.ts';
 
 export interface TextOptions {
   /** A label of TextDecoder. A byte order mark in the file overrides it. */
@@ -127,14 +129,13 @@ function checkWestern(text: string): void {
   const mixed = misreadUtf8.exec(text);
   if (mixed !== null) {
     throw new FileError(
-      `the file mixes UTF-8 with another encoding, near ${around(mixed)}. Save it as UTF-8, or name its --encoding.`,
+      sentence`the file mixes UTF-8 with another encoding, near ${around(mixed)}. Save it as UTF-8, or name its ${option('--encoding')}.`,
     );
   }
   const foreign = notWestern.exec(text);
   if (foreign !== null) {
     throw new FileError(
-      `the file is not UTF-8, and as Windows-1252 it reads ${around(foreign)}. ` +
-        'Name its --encoding, such as windows-1252, windows-1250, windows-1251 or macintosh, or save it as UTF-8.',
+      sentence`the file is not UTF-8, and as Windows-1252 it reads ${around(foreign)}. Name its ${option('--encoding')}, such as windows-1252, windows-1250, windows-1251 or macintosh, or save it as UTF-8.`,
     );
   }
 }
@@ -156,8 +157,10 @@ async function invalidBytes(
       break;
     }
   }
-  const advice = isMarked ? 'Save it again as UTF-8.' : 'Save it as UTF-8, or name its --encoding.';
+  const advice = isMarked
+    ? 'Save it again as UTF-8.'
+    : sentence`Save it as UTF-8, or name its ${option('--encoding')}.`;
   return new FileError(
-    `line ${line} is not valid ${encoding.toUpperCase()}: the file is damaged or mixes encodings. ${advice}`,
+    sentence`line ${line} is not valid ${encoding.toUpperCase()}: the file is damaged or mixes encodings. ${advice}`,
   );
 }

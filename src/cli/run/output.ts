@@ -1,4 +1,5 @@
 /** The file of `--out`: a table is written once at the end, and lines are written as they arrive. */
+
 import { open } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -7,6 +8,7 @@ import type { AddedColumn } from '../../files/result/added-cells.ts';
 import type { EntryText } from '../../files/result/entries.ts';
 import type { ResultInput } from '../../files/result/own-columns.ts';
 import { writeResult } from '../../files/result/write-result.ts';
+import { textOf } from '../../files/sentence.ts';
 import { withoutSuffixes } from '../../files/submission/item-keys.ts';
 import type { Table } from '../../files/table/table.ts';
 import { isTerminal, visible } from '../../system/terminal.ts';
@@ -99,7 +101,7 @@ function tableOutput(out: string, table: Table, added: readonly AddedColumn[], s
           throw asWriteError(out, error);
         });
       }
-      for (const line of [...empty.lines(shortMessage), ...(table.copyWarnings ?? [])]) say(line);
+      for (const line of [...empty.lines(shortMessage), ...(table.copyWarnings ?? [])]) say(textOf(line));
     },
     close: async () => undefined,
   };

@@ -1,8 +1,10 @@
 /** The plan of a run on the command line: what it needs to know of the files, its lines on stderr, and `--dry-run`. */
+
 import { type LineDefaults, SluiceError } from '../../client/index.ts';
 import { patiently } from '../../client/patience.ts';
 import type { Calls } from '../../files/calls/calls.ts';
 import { prepareCalls } from '../../files/calls/prepare-calls.ts';
+import { textOf } from '../../files/sentence.ts';
 import { dryRunLines } from '../../files/submission/dry-run.ts';
 import { type Plan, type PlanOptions, planSubmission } from '../../files/submission/plan-submission.ts';
 import { planLine } from '../../files/submission/plan-summary.ts';
@@ -143,6 +145,6 @@ async function* succeededIn(out: string, { file, target, options, signal }: Plan
 async function confirm({ calls, options, view, signal }: Planning, plan: Plan): Promise<void> {
   // The service judges items only when they are submitted, so only rows have a count of calls.
   const first = hasRows(calls) ? [planLine(plan.summary)] : [];
-  for (const line of [...(calls.result?.notes ?? []), ...first, ...plan.notes]) view.say(line);
+  for (const line of [...(calls.result?.notes ?? []), ...first, ...plan.notes]) view.say(textOf(line));
   await confirmDoubts([...calls.doubts, ...plan.doubts], options, view.say, signal);
 }

@@ -22,7 +22,7 @@ export function DownloadTable({ batch }: { readonly batch: { readonly batch_id: 
       const { table, name, notes } = await inWorker('download', { batchId, file }, onStep);
       save(table, name);
       const early = ['completed', 'cancelled'].includes(batch.status) ? [] : ['Some rows have no answer yet.'];
-      return [`Saved ${name}.`, ...early, ...notes.flatMap((note) => inPageWords(note).lines)].join(' ');
+      return [`Saved ${name}.`, ...early, ...inPageWords(notes).lines].join(' ');
     } finally {
       share.value = undefined;
     }

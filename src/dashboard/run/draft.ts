@@ -1,6 +1,8 @@
 /** The table that the visitor prepares, and the work on it. It outlives the page, so an upload goes on while they look elsewhere. */
+
 import { signal } from '@preact/signals';
 import type { Doubt } from '../../files/doubts/doubt.ts';
+import { FileError } from '../../files/file-error.ts';
 import { needsKey } from '../api.ts';
 import { inWorker } from './in-worker.ts';
 import { inPageWords, type Worded } from './option-words.ts';
@@ -116,7 +118,8 @@ async function work<T extends Task>(task: T, doing: string, use: (result: Return
   } catch (error) {
     if (signal.aborted) return;
     if (task === 'glance') glance.value = undefined;
-    failure.value = { ...inPageWords((error as Error).message), task };
+    const sentences = error instanceof FileError ? error.sentences : [(error as Error).message];
+    failure.value = { ...inPageWords(sentences), task };
   }
   working.value = undefined;
 }

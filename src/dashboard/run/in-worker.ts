@@ -1,4 +1,5 @@
 /** Runs each task in a worker of its own, so that the page stays responsive and can end a task at any moment. */
+import { FileError } from '../../files/file-error.ts';
 import { apiKey, baseUrl, needsKey } from '../api.ts';
 import type { Order, Report, Step, Tasks } from './tasks.ts';
 
@@ -16,7 +17,7 @@ export function inWorker<Name extends keyof Tasks>(
       if ('step' in data) return onStep(data.step);
       if ('result' in data) return resolve(data.result as ReturnType<Tasks[Name]>);
       if (data.status === 401) needsKey.value = true;
-      reject(new Error(data.failure));
+      reject(data.sentences ? new FileError(data.sentences) : new Error(data.failure));
     };
     worker.postMessage({ name, input, baseUrl, apiKey: apiKey.value } satisfies Order<Name>);
   }).finally(() => worker.terminate());

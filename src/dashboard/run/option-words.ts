@@ -1,4 +1,5 @@
 /** The reader's messages name options of the command line. The page has a control for each, and names that instead. */
+import { type FormOption, type Part, partsOf, type Sentence } from '../../files/sentence.ts';
 import type { Settings } from './tasks.ts';
 
 export const labels = {
@@ -32,28 +33,23 @@ export const choices = {
   ],
 } as const;
 
-const controls = new Map<string, keyof Settings>([
-  ['--path', 'path'],
-  ['--body', 'body'],
-  ['--add', 'add'],
-  ['--header', 'headers'],
-  ['--delimiter', 'delimiter'],
-  ['--sheet', 'sheet'],
-  ['--encoding', 'encoding'],
-  ['--header-row', 'headerRow'],
-  ['--decimal', 'decimal'],
-  ['--key-column', 'keyColumn'],
-  ['--merge-equal', 'mergeEqual'],
-  ['--rows', 'rows'],
-  ['--columns', 'columns'],
-  ['--upstream', 'upstream'],
-  ['--partition-key', 'account'],
-]);
-
-const onlyInTerminal = ['--again', '--retry', '--retry-held', '--held-done'];
-
-/** A text of the user, which stays as it is, or an option. */
-const quotedOrOption = /"(?:[^"\\\n]|\\.)*"|--[a-z]+(?:-[a-z]+)*/g;
+const controls: Readonly<Record<FormOption, keyof Settings>> = {
+  '--path': 'path',
+  '--body': 'body',
+  '--add': 'add',
+  '--header': 'headers',
+  '--delimiter': 'delimiter',
+  '--sheet': 'sheet',
+  '--encoding': 'encoding',
+  '--header-row': 'headerRow',
+  '--decimal': 'decimal',
+  '--key-column': 'keyColumn',
+  '--merge-equal': 'mergeEqual',
+  '--rows': 'rows',
+  '--columns': 'columns',
+  '--upstream': 'upstream',
+  '--partition-key': 'account',
+};
 
 export interface Worded {
   readonly lines: readonly string[];
@@ -61,17 +57,16 @@ export interface Worded {
   readonly controls: ReadonlyArray<keyof Settings>;
 }
 
-export function inPageWords(message: string): Worded {
+export function inPageWords(sentences: readonly Sentence[]): Worded {
   const named = new Set<keyof Settings>();
-  const text = message
-    .replace(/\badd (?=--(again|held-done|retry))/g, 'use ')
-    .replace(/With --to, give the secret a header without cells\. With a service, put/, 'Put')
-    .replace(quotedOrOption, (found) => {
-      const control = controls.get(found);
-      if (control === undefined) return onlyInTerminal.includes(found) ? `"sluice run ${found}"` : found;
-      named.add(control);
-      return `“${labels[control]}”`;
-    });
-  const lines = text.split('\n').map((line) => line.charAt(0).toUpperCase() + line.slice(1));
+  const wordsOf = (part: Part): string => {
+    if (typeof part === 'string') return part;
+    if ('page' in part) return part.page;
+    named.add(controls[part.option]);
+    return `“${labels[controls[part.option]]}”`;
+  };
+  const lines = sentences
+    .flatMap((each) => partsOf(each).map(wordsOf).join('').split('\n'))
+    .map((line) => line.charAt(0).toUpperCase() + line.slice(1));
   return { lines, controls: [...named] };
 }

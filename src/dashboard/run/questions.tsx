@@ -1,6 +1,6 @@
 /** The doubts of a preview, as questions. A choice changes the plan, so it makes a new preview. Any other doubt needs a tick. */
 import type { Doubt } from '../../files/doubts/doubt.ts';
-import { doubtLine } from '../../files/doubts/doubt.ts';
+import { doubtLine, doubtSentence } from '../../files/doubts/doubt.ts';
 import { Shape } from '../state.tsx';
 import { accepted, change, check, isSending } from './draft.ts';
 import { choices, inPageWords } from './option-words.ts';
@@ -19,7 +19,7 @@ function Question({ doubt }: { readonly doubt: Doubt }) {
   const { name = '', values = [] } = doubt.option ?? {};
   const offered =
     name === 'rows' || name === 'columns' ? choices[name].filter(([value]) => values.includes(value)) : [];
-  const [text] = inPageWords(doubtLine(offered.length === 0 ? doubt : { ...doubt, remedy: 'Choose one' })).lines;
+  const [text] = inPageWords([doubtSentence(offered.length === 0 ? doubt : { ...doubt, remedy: 'Choose one' })]).lines;
   const settle = (value: string) => {
     change({ [name]: value });
     void check();

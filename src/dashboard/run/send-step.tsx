@@ -1,6 +1,8 @@
 /** The last step: what would be sent, the upload, and what it did. */
+
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import { textOf } from '../../files/sentence.ts';
 import { counted, duration } from '../format.ts';
 import { Failure } from '../notice.tsx';
 import { FailureGroups } from '../pages/failure-groups.tsx';
@@ -24,7 +26,7 @@ export function SendStep({ plan, calls, notes, doubts, requests, seconds }: Prev
         {!isSending() && 'This preview has sent nothing.'}
       </p>
       {notes.map((note) => (
-        <p key={note}>{inPageWords(note).lines.join(' ')}</p>
+        <p key={textOf(note)}>{inPageWords([note]).lines.join(' ')}</p>
       ))}
       <Questions doubts={doubts} />
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}

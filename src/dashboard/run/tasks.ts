@@ -1,7 +1,9 @@
 /** What the page asks of its worker, and what it gets back. Types only, so that the page does not load the table reader. */
+
 import type { BatchFile } from '../../client/api-types.ts';
 import type { LineDefaults } from '../../client/index.ts';
 import type { Doubt } from '../../files/doubts/doubt.ts';
+import type { Sentence } from '../../files/sentence.ts';
 import type { Dialect, Row } from '../../files/table/table.ts';
 
 /** The form, as it was typed. An empty text leaves the choice to the reader. */
@@ -46,7 +48,7 @@ export interface Preview {
   /** Without those that the service will refuse. */
   readonly calls: number;
   /** Such as the rows that are not sent, with the reason. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Sentence[];
   readonly doubts: readonly Doubt[];
   /** The first that will be sent. */
   readonly requests: readonly string[];
@@ -72,7 +74,7 @@ export interface Tasks {
   download(from: { readonly batchId: string; readonly file: BatchFile }): {
     readonly table: Blob;
     readonly name: string;
-    readonly notes: readonly string[];
+    readonly notes: readonly Sentence[];
   };
 }
 
@@ -92,4 +94,4 @@ export interface Order<Name extends keyof Tasks = keyof Tasks> {
 export type Report =
   | { readonly step: Step }
   | { readonly result: unknown }
-  | { readonly failure: string; readonly status?: number };
+  | { readonly failure: string; readonly sentences: readonly Sentence[] | undefined; readonly status?: number };

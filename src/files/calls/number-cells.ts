@@ -2,7 +2,9 @@
  * Turns numbers as people write them into JSON numbers with the same digits. `1,234` can mean two numbers, so the decimal mark
  * is decided for a whole column, from the cells that allow only one reading.
  */
+
 import { quoted } from '../../system/errors.ts';
+import { option, type Sentence, sentence } from '../sentence.ts';
 
 export type DecimalMark = '.' | ',';
 
@@ -38,13 +40,13 @@ export class MarkFinder {
   }
 
   /** Why the column has no clear mark; null: it has one, or needs none. */
-  problem(column: string): string | null {
+  problem(column: string): Sentence | null {
     const { '.': point, ',': comma, both } = this.#first;
     if (point !== undefined && comma !== undefined) {
       return `column ${quoted(column)} has two decimal marks: ${quoted(point.cell)} in ${point.location} and ${quoted(comma.cell)} in ${comma.location}. Use one of them in all rows`;
     }
     if (both === undefined || point !== undefined || comma !== undefined) return null;
-    const readings = `${jsonNumber(both.cell, '.')} with --decimal point, and ${jsonNumber(both.cell, ',')} with --decimal comma`;
-    return `${both.location}, column ${quoted(column)}: ${quoted(both.cell)} is ambiguous. It is ${readings}`;
+    const readings = sentence`${jsonNumber(both.cell, '.')} with ${option('--decimal')} point, and ${jsonNumber(both.cell, ',')} with ${option('--decimal')} comma`;
+    return sentence`${both.location}, column ${quoted(column)}: ${quoted(both.cell)} is ambiguous. It is ${readings}`;
   }
 }

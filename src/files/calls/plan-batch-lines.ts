@@ -2,12 +2,14 @@
  * Converts the batch lines of OpenAI (`custom_id`, `method`, `url`, `body`), of providers that omit `method` and `url`, and of
  * Anthropic (`params`) to items. Files often reuse a `custom_id` for another request, so a key also has a digest of the request.
  */
+
 import { quoted } from '../../system/errors.ts';
 import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 import type { Bytes } from '../bytes.ts';
 import { type Members, membersOf, objectProblem, objectText } from '../json/json-object.ts';
 import type { JsonFile } from '../json/open-json.ts';
+import { option, sentence } from '../sentence.ts';
 import { type CallOptions, type Calls, destinationOf } from './calls.ts';
 import { Digest, digestOf, digestOfAll } from './digest.ts';
 import { FirstIndexes } from './first-indexes.ts';
@@ -53,7 +55,7 @@ export async function planBatchLines(
         digest.add(`${itemOf(read, destination, headers)}\n`);
       } catch (error) {
         if (!(error instanceof RowProblem)) throw error;
-        problems.add(`line ${line} ${error.message}`);
+        problems.add(sentence`line ${line} ${error.sentence}`);
       }
     }
   }
@@ -88,7 +90,8 @@ function readLine(text: string, options: CallOptions): BatchLine {
   const url = members.get('url')?.startsWith('"') ? members.get('url') : undefined;
   const given = options.path ?? (url === undefined ? options.defaultPath : undefined);
   const path = given === undefined ? url : JSON.stringify(given);
-  if (path === undefined) throw new RowProblem('has no url. Give the path with --path, or in the URL of --to');
+  if (path === undefined)
+    throw new RowProblem(sentence`has no url. Give the path with ${option('--path')}, or in the URL of --to`);
   const body = members.get('body') ?? members.get('params');
   return {
     id: isText ? (JSON.parse(customId) as string) : customId,

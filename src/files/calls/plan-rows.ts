@@ -1,5 +1,7 @@
 /** Checks all rows before any is sent: each must make a request that the service accepts, and no POST may occur twice. */
+
 import { quoted } from '../../system/errors.ts';
+import { option, type Sentence, sentence, textOf } from '../sentence.ts';
 import type { CallOptions, Calls } from './calls.ts';
 import { isExactNumber } from './cell-values.ts';
 import { Digest } from './digest.ts';
@@ -25,16 +27,16 @@ export async function planRows(
   const [keys, keyCells] = [new FirstIndexes(), new FirstIndexes()];
 
   /** Why the row cannot be sent beside an earlier one; null: it can. */
-  const clashOf = ({ key, keyCell }: RowItem, number: number): string | null => {
+  const clashOf = ({ key, keyCell }: RowItem, number: number): Sentence | null => {
     const equal = keys.add(key, number);
     const sameCell = keyCell === undefined ? undefined : keyCells.add(keyCell, number);
     if (equal !== undefined && (maker.method !== 'POST' || options.mergeEqual)) return null;
     if (sameCell !== undefined) {
-      const merge = equal === undefined ? '' : ', or --merge-equal sends one call for both';
-      return `${unit} ${sameCell} and ${unit} ${number} both have ${quoted(keyCell!)} in column ${quoted(options.keyColumn!)}. --key-column needs another value in each row${merge}`;
+      const merge = equal === undefined ? '' : sentence`, or ${option('--merge-equal')} sends one call for both`;
+      return sentence`${unit} ${sameCell} and ${unit} ${number} both have ${quoted(keyCell!)} in column ${quoted(options.keyColumn!)}. ${option('--key-column')} needs another value in each row${merge}`;
     }
     if (equal === undefined) return null;
-    return `${unit} ${equal} and ${unit} ${number} make the same POST. To send both, name a column that differs with --key-column. To send one call, use --merge-equal`;
+    return sentence`${unit} ${equal} and ${unit} ${number} make the same POST. To send both, name a column that differs with ${option('--key-column')}. To send one call, use ${option('--merge-equal')}`;
   };
 
   for await (const row of source.rows()) {
@@ -48,7 +50,7 @@ export async function planRows(
     } catch (error) {
       if (!(error instanceof RowProblem)) throw error;
       problems.add(
-        `${unit} ${row.number}${error.column === undefined ? '' : `, column ${quoted(error.column)}`}: ${error.message}`,
+        sentence`${unit} ${row.number}${error.column === undefined ? '' : `, column ${quoted(error.column)}`}: ${error.sentence}`,
       );
     }
   }
@@ -98,9 +100,9 @@ async function decimalMarks(
     }
   }
   const problems = new Problems();
-  for (const problem of new Set(finders.map(([{ column }, finder]) => finder.problem(column)))) {
-    if (problem !== null) problems.add(problem);
-  }
+  const found = finders.flatMap(([{ column }, finder]) => finder.problem(column) ?? []);
+  // Several placeholders can name one column.
+  for (const problem of new Map(found.map((each) => [textOf(each), each])).values()) problems.add(problem);
   problems.throwIfAny();
   return new Map(finders.map(([placeholder, finder]) => [placeholder, given ?? finder.mark]));
 }

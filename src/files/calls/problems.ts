@@ -1,24 +1,28 @@
 /** Collects what is wrong with the rows of a file, so that one check reports several problems. */
+
 import { FileError } from '../file-error.ts';
+import { type Sentence, textOf } from '../sentence.ts';
 
 /** The number of problems to list. Further ones are counted. */
 const maxListed = 10;
 
 /** A problem with one row. The message does not name the row. */
 export class RowProblem extends Error {
+  readonly sentence: Sentence;
   readonly column: string | undefined;
 
-  constructor(message: string, column?: string) {
-    super(message);
+  constructor(message: Sentence, column?: string) {
+    super(textOf(message));
+    this.sentence = message;
     this.column = column;
   }
 }
 
 export class Problems {
-  readonly #listed: string[] = [];
+  readonly #listed: Sentence[] = [];
   #count = 0;
 
-  add(message: string): void {
+  add(message: Sentence): void {
     if (this.#count++ < maxListed) this.#listed.push(message);
   }
 

@@ -4,12 +4,14 @@
  * Invariant: a cell cannot leave its slot. Templates are parsed before any cell is read, and each cell is encoded for its slot.
  * A cell that its slot cannot carry is a problem of its row.
  */
+
 import { quoted } from '../../system/errors.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 import { hasParentSegment } from '../../system/request/path-segments.ts';
 import { headerIssue, maxFieldLength, pathProblem, secretPattern } from '../../system/request/request-rules.ts';
 import { FileError } from '../file-error.ts';
 import { jsonProblem, type Members } from '../json/json-object.ts';
+import { option, sentence, wording } from '../sentence.ts';
 import { RowProblem } from './problems.ts';
 import { type Placeholder, parseTemplate, placeholdersOf, type Template } from './template.ts';
 
@@ -71,13 +73,14 @@ export function parseHeaders(headers: readonly string[]): HeaderTemplate[] {
   return headers
     .map((header) => {
       const [, name, text] = /^\s*([^:\s]+)\s*:(.*)$/s.exec(header) ?? [];
-      if (name === undefined || text === undefined) throw new FileError("--header must have the form 'Name: value'");
+      if (name === undefined || text === undefined)
+        throw new FileError(sentence`${option('--header')} must have the form 'Name: value'`);
       const where = `the header ${quoted(name)}`;
       const [secret] = text.match(secretPattern) ?? [];
       if (secret !== undefined) {
+        const put = wording('With --to, give the secret a header without cells. With a service, put', 'Put');
         throw new FileError(
-          `${where} has the secret ${secret}, but this header would be stored with each call. ` +
-            "With --to, give the secret a header without cells. With a service, put it into the upstream's headers",
+          sentence`${where} has the secret ${secret}, but this header would be stored with each call. ${put} it into the upstream's headers`,
         );
       }
       const value = parseTemplate(text.trim(), where);
@@ -124,23 +127,27 @@ export function parseBody(body: string): BodyTemplate {
   const problem = jsonProblem(body);
   if (problem !== null) {
     throw new FileError(
-      `--body ${problem}. A placeholder needs quotes, also with a type: {"amount": "{amount:number}"}`,
+      sentence`${option('--body')} ${problem}. A placeholder needs quotes, also with a type: {"amount": "{amount:number}"}`,
     );
   }
   // The odd pieces are the contents of strings.
   const pieces = new JsonReader(body).written().text.split(/"((?:[^"\\]+|\\.)*)"/);
   return pieces.map((piece, at) => {
     if (at % 2 === 0) return piece;
-    const template = parseTemplate(piece, '--body').map((part) =>
+    const template = parseTemplate(piece, option('--body')).map((part) =>
       typeof part === 'string' ? part : { ...part, column: unescaped(part.column) },
     );
     const [first] = placeholdersOf(template);
     if (first !== undefined && pieces[at + 1]!.startsWith(':')) {
-      throw new FileError(`--body has {${first.column}} in the name of a member. A cell can only be a value`);
+      throw new FileError(
+        sentence`${option('--body')} has {${first.column}} in the name of a member. A cell can only be a value`,
+      );
     }
     // With the content type of a form, a string is sent as it is, and a cell could add a field.
     if (first !== undefined && pieces[0] === '' && template.length > 1) {
-      throw new FileError('--body is a single text with placeholders. Write an object, also for a form');
+      throw new FileError(
+        sentence`${option('--body')} is a single text with placeholders. Write an object, also for a form`,
+      );
     }
     return template;
   });

@@ -2,11 +2,13 @@
  * Makes the item of one row, and its key. The key comes from the destination, the method, the path, the body, the cells in the
  * headers, and the key column. It does not depend on the position of the row, the order of the columns, or any other option.
  */
+
 import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
 import { exceededLimit } from '../../system/json/json-source.ts';
 import { FileError } from '../file-error.ts';
 import { jsonLimits } from '../json/json-object.ts';
 import { maxItemBytes } from '../json/split-json.ts';
+import { option, sentence } from '../sentence.ts';
 import { columnKey } from '../table/table.ts';
 import { type CallOptions, destinationOf } from './calls.ts';
 import { cellJson, cellText } from './cell-values.ts';
@@ -57,7 +59,8 @@ export class RowItems {
   /** Throws a FileError for a template that is wrong. */
   constructor(options: CallOptions) {
     const { method = 'POST', defaultPath, path = defaultPath, headers = [], body, keyColumn } = options;
-    if (path === undefined) throw new FileError("its rows need a path, such as --path '/customers/{id}'");
+    if (path === undefined)
+      throw new FileError(sentence`its rows need a path, such as ${option('--path')} '/customers/{id}'`);
     this.method = method;
     this.sendsWholeRow = body === undefined && method !== 'GET' && method !== 'DELETE';
     this.#destination = destinationOf(options);
@@ -90,7 +93,7 @@ export class RowItems {
     for (const [, name] of literals.flatMap((literal) => [...literal.matchAll(/\{([^{}]+)\}/g)])) {
       if (!columns.some((column) => columnKey(column) === columnKey(name!))) continue;
       throw new FileError(
-        `{{${name}}} would be sent as the text {${name}}. For the cell, write {${name}}. For the text, write the brace as %7B in a path, or as \\u007b in --body`,
+        sentence`{{${name}}} would be sent as the text {${name}}. For the cell, write {${name}}. For the text, write the brace as %7B in a path, or as \\u007b in ${option('--body')}`,
       );
     }
   }
@@ -107,7 +110,10 @@ export class RowItems {
     const body = this.sendsWholeRow ? row.wholeBody() : this.#body && fillBody(this.#body, values);
     const keyCell = this.#keyColumn && values.text(this.#keyColumn).trim();
     if (keyCell === '')
-      throw new RowProblem('is empty, but --key-column needs a value in each row', this.#keyColumn!.column);
+      throw new RowProblem(
+        sentence`is empty, but ${option('--key-column')} needs a value in each row`,
+        this.#keyColumn!.column,
+      );
 
     const call = JSON.stringify({
       method,

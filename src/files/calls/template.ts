@@ -1,6 +1,8 @@
 /** Parses a text with placeholders: `{column}` or `{column:type}`. `{{` and `}}` are literal braces. */
+
 import { quoted } from '../../system/errors.ts';
 import { FileError } from '../file-error.ts';
+import { type Sentence, sentence } from '../sentence.ts';
 
 export type CellType = 'text' | 'number' | 'boolean' | 'json';
 
@@ -15,12 +17,12 @@ export interface Placeholder {
 export type Template = ReadonlyArray<string | Placeholder>;
 
 /** @param where the option that has the text, for errors */
-export function parseTemplate(text: string, where: string): Template {
+export function parseTemplate(text: string, where: Sentence): Template {
   const parts: Array<string | Placeholder> = [];
   let literal = '';
   for (const [token, inner] of text.matchAll(/\{\{|\}\}|\{([^{}]*)\}|[{}]|[^{}]+/g)) {
     if (token === '{' || token === '}' || inner?.trim() === '') {
-      const message = `${where} has ${quoted(token)}, which is no placeholder. Write {column} for a cell, and {{ or }} for a brace`;
+      const message = sentence`${where} has ${quoted(token)}, which is no placeholder. Write {column} for a cell, and {{ or }} for a brace`;
       throw new FileError(message);
     }
     if (inner === undefined) {

@@ -1,4 +1,5 @@
 /** A doubt is something that makes the calls differ from what the owner of the table probably means. */
+import { type Sentence, sentence, textOf } from '../sentence.ts';
 
 export interface Doubt {
   /** The numbers of the first few rows. */
@@ -6,19 +7,23 @@ export interface Doubt {
   /** The number of all its rows. */
   readonly count: number;
   /** Follows the rows and a colon. It has no full stop. */
-  readonly cause: string;
+  readonly cause: Sentence;
   /** What settles it, as a sentence without a full stop. */
-  readonly remedy: string;
+  readonly remedy: Sentence;
   /** The option that settles it, without its dashes. */
   readonly option?: { readonly name: string; readonly values: string[] };
 }
 
 const maxListed = 5;
 
-export function doubtLine({ rows, count, cause, remedy }: Doubt): string {
+export function doubtLine(doubt: Doubt): string {
+  return textOf(doubtSentence(doubt));
+}
+
+export function doubtSentence({ rows, count, cause, remedy }: Doubt): Sentence {
   const more = count > rows.length ? ` and ${count - rows.length} more` : '';
   const location = rows.length === 0 ? '' : `${count === 1 ? 'row' : 'rows'} ${rows.join(', ')}${more}: `;
-  return `${location}${cause}. ${remedy}.`;
+  return sentence`${location}${cause}. ${remedy}.`;
 }
 
 /** Collects the rows of one doubt. */

@@ -1,5 +1,7 @@
 /** Finds what a spreadsheet has done to rows without its user's notice: it has hidden them, failed to compute a cell, or rounded an id. */
+
 import { excerpt } from '../file-error.ts';
+import { option, sentence } from '../sentence.ts';
 import type { Row } from '../table/table.ts';
 import { type Doubt, DoubtfulRows } from './doubt.ts';
 
@@ -57,14 +59,14 @@ export class RowDoubts {
   doubts(isHiddenSettled: boolean): Doubt[] {
     const hidden = this.#hidden.doubts({
       cause: 'hidden, for example by a filter, but sent like the other rows',
-      remedy: 'Say which rows you mean, with --rows visible or --rows all',
+      remedy: sentence`Say which rows you mean, with ${option('--rows')} visible or ${option('--rows')} all`,
       option: { name: 'rows', values: ['visible', 'all'] },
     });
     return [
       ...(isHiddenSettled ? [] : hidden),
       ...this.#errors.rows.doubts({
         cause: `a call uses an error value of a spreadsheet, such as ${this.#errors.example}`,
-        remedy: 'Correct or clear the cell, or leave its column out with --body',
+        remedy: sentence`Correct or clear the cell, or leave its column out with ${option('--body')}`,
       }),
       ...this.#rounded.rows.doubts({
         cause: `a call uses an id that a spreadsheet has probably rounded, such as ${this.#rounded.example}`,

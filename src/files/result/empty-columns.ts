@@ -1,4 +1,5 @@
 /** Finds the columns of `--add` that no successful answer fills, which usually means a wrong pointer. */
+import { option, type Sentence, sentence } from '../sentence.ts';
 import type { AddedColumn } from './added-cells.ts';
 import type { Entry } from './entries.ts';
 
@@ -18,7 +19,7 @@ export class EmptyColumns {
   }
 
   /** They name members and no values, which may be secrets. */
-  lines(shortened: (names: string) => string): string[] {
+  lines(shortened: (names: string) => string): Sentence[] {
     if (this.#example === undefined) return [];
     const { body, headers } = this.#example;
     const members = typeof body === 'object' && body !== null ? Object.keys(body).map((name) => `/${name}`) : [];
@@ -27,7 +28,7 @@ export class EmptyColumns {
       .map((column) => {
         const names = 'path' in column ? members : Object.keys(headers).map((name) => `header:${name}`);
         const found = names.length === 0 ? '' : ` The first answer has ${shortened(names.join(', '))}.`;
-        return `The column "${column.name}" is empty in every row.${found} A run with another --add sends nothing twice.`;
+        return sentence`The column "${column.name}" is empty in every row.${found} A run with another ${option('--add')} sends nothing twice.`;
       });
   }
 }

@@ -3,8 +3,10 @@
  * empty or Sluice's states, and the columns of `--add` after them. A table that went to several paths has several such groups.
  * No call sends any of them, whichever run wrote them, so the key of a row stays the same in each result.
  */
+
 import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
 import { excerpt } from '../file-error.ts';
+import type { Sentence } from '../sentence.ts';
 import { columnKey, isBlank, type Row, type Table } from '../table/table.ts';
 import { usualColumns } from './added-cells.ts';
 
@@ -31,7 +33,7 @@ export interface ResultInput extends OwnColumns {
   /** Whether the output updates the last group. Otherwise it adds a new one. */
   readonly isUpdated: boolean;
   /** Lines for the user. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Sentence[];
 }
 
 /** The first is an empty cell. */

@@ -1,4 +1,5 @@
 /** Completes the calls of a result that is used as input, with what the service knows about the runs that wrote it. */
+
 import { type SluiceClient, SluiceError } from '../../client/index.ts';
 import type { CallTable } from '../calls/call-table.ts';
 import type { Calls } from '../calls/calls.ts';
@@ -6,8 +7,9 @@ import { planCallTable, resultInput } from '../calls/plan-table.ts';
 import { RowProblem } from '../calls/problems.ts';
 import { RowItems } from '../calls/row-items.ts';
 import { tableRows } from '../calls/row-sources.ts';
-import { type Doubt, doubtLine } from '../doubts/doubt.ts';
+import { type Doubt, doubtSentence } from '../doubts/doubt.ts';
 import { excerpt, FileError } from '../file-error.ts';
+import { addOption, option, type Sentence, sentence } from '../sentence.ts';
 import { inLookups } from '../submission/receipts.ts';
 import { columnKey, type Table } from '../table/table.ts';
 import { firstOf, type JobSearch, matchedJobs } from './matched-jobs.ts';
@@ -63,7 +65,8 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
   const notes = [
     ...originNotes(result, excerpt(nameOf(own.start))),
     ...leftOut.map(
-      (name) => `The column ${excerpt(name)} came from an earlier --add. It is not sent, and stays as it is.`,
+      (name) =>
+        sentence`The column ${excerpt(name)} came from an earlier ${option('--add')}. It is not sent, and stays as it is.`,
     ),
   ];
   const { shownState, ...rest } = settled;
@@ -91,8 +94,8 @@ async function refuseChangedResult({ table, options, resultDoubt }: Calls, { cli
     const receipts = keys.length === 0 ? [] : await client.lookUpReceipts(keys, { signal });
     if (!receipts.some(({ state }) => ['succeeded', 'held', 'running'].includes(state))) continue;
     throw new FileError([
-      doubtLine(resultDoubt),
-      'Nothing was sent, because these POSTs were made before without those columns. To send all rows anew, add --again',
+      doubtSentence(resultDoubt),
+      sentence`Nothing was sent, because these POSTs were made before without those columns. To send all rows anew, ${addOption('--again')}`,
     ]);
   }
 }
@@ -151,20 +154,22 @@ async function* keysOf(table: CallTable, maker: RowItems) {
   }
 }
 
-function originNotes({ origin, isUpdated }: ResultInput, first: string): string[] {
+function originNotes({ origin, isUpdated }: ResultInput, first: string): Sentence[] {
   const columns = `The columns from ${first} on`;
   if (origin === 'same') return [];
   if (origin === 'other') return [`${columns} are of another method or path. They stay, and new columns are added.`];
   const why = `${columns} are of a run whose calls are not known here`;
   if (!isUpdated) return [`${why}. They stay, and new columns are added.`];
-  return [`${why}. A row that they show as succeeded or held is not sent. If that run had another path, add --again.`];
+  return [
+    sentence`${why}. A row that they show as succeeded or held is not sent. If that run had another path, ${addOption('--again')}.`,
+  ];
 }
 
 function columnDoubt({ columns, headerRow }: Table, at: number): Doubt {
   return {
     rows: [headerRow],
     count: 1,
-    cause: `column ${excerpt(columns[at]!)} is sent as yours, but an earlier --add may have written it`,
-    remedy: 'Name it with --add again, or choose the columns with --body. If it is yours, move it before the state',
+    cause: sentence`column ${excerpt(columns[at]!)} is sent as yours, but an earlier ${option('--add')} may have written it`,
+    remedy: sentence`Name it with ${option('--add')} again, or choose the columns with ${option('--body')}. If it is yours, move it before the state`,
   };
 }

@@ -2,18 +2,19 @@
  * Rows for which a plan makes no call and has no answer. A batch needs one item for each row, so such a row becomes an item that every
  * release rejects. The cause is in its key, so that anyone who reads the batch later can write the entry of the row.
  */
+import { addOption, option, type Sentence, sentence, terminalOption, textOf } from '../sentence.ts';
 import type { NotSent } from './decide-row.ts';
 
 interface Words {
   /** In the output. */
   readonly state: 'rejected' | 'held';
   readonly isEdit?: true;
-  readonly cause: string;
-  readonly remedy: string;
+  readonly cause: Sentence;
+  readonly remedy: Sentence;
 }
 
-const alone = 'To send it anyway, run a table with only such rows, with --again. That makes a second POST';
-const check = 'Check that at the API, and then add --held-done or --retry-held';
+const alone = sentence`To send it anyway, run a table with only such rows, with ${terminalOption('--again')}. That makes a second POST`;
+const check = sentence`Check that at the API, and then ${addOption('--held-done')} or ${terminalOption('--retry-held')}`;
 
 export const notSentWords: Readonly<Record<NotSent, Words>> = {
   edited: { state: 'rejected', isEdit: true, cause: 'the call before the edit has succeeded', remedy: alone },
@@ -27,10 +28,13 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   reshaped: {
     state: 'rejected',
     cause: 'an earlier POST differs only by gained or lost columns',
-    remedy:
-      'If these are the same rows, keep --columns same in the command; their new cells are not sent. If they are new, add --columns new, or --again for rows that a result shows as succeeded',
+    remedy: sentence`If these are the same rows, keep ${option('--columns')} same in the command; their new cells are not sent. If they are new, add ${option('--columns')} new, or ${terminalOption('--again')} for rows that a result shows as succeeded`,
   },
-  rekeyed: { state: 'rejected', cause: 'the same POST was sent with another --key-column', remedy: alone },
+  rekeyed: {
+    state: 'rejected',
+    cause: sentence`the same POST was sent with another ${option('--key-column')}`,
+    remedy: alone,
+  },
   shown: {
     state: 'rejected',
     cause: 'the table shows that the POST has succeeded, maybe before an edit',
@@ -57,5 +61,5 @@ export function plannedEntry(key: string | null): PlannedEntry | undefined {
   if (!Object.hasOwn(notSentWords, why)) return undefined;
   const { state, cause } = notSentWords[why as NotSent];
   const reason = state === 'held' ? 'replaced_outcome_unknown' : 'cannot_replace';
-  return { state, reason, message: `not sent, because ${cause}` };
+  return { state, reason, message: `not sent, because ${textOf(cause)}` };
 }

@@ -2,11 +2,13 @@
  * Compares the calls of a file with what the service already has, and writes nothing to it. `decideRow` says what happens to each
  * row. This turns its decisions into one item for each row, and into the steps that follow the submission.
  */
+
 import type { Lines } from '../../client/index.ts';
 import { quoted } from '../../system/errors.ts';
 import type { Calls } from '../calls/calls.ts';
 import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
 import { FileError } from '../file-error.ts';
+import { addOption, option, type Sentence, sentence, terminalOption } from '../sentence.ts';
 import type { StoredCall } from './call-list.ts';
 import { noSteps, type Steps } from './carry-out.ts';
 import { type Decision, decideRow, mayHaveActed, type RowFacts, type Wishes } from './decide-row.ts';
@@ -36,7 +38,7 @@ export interface Plan {
   readonly idempotencyKey: string | undefined;
   readonly summary: PlanSummary;
   /** For people, below `planLine`. */
-  readonly notes: readonly string[];
+  readonly notes: readonly Sentence[];
   readonly doubts: readonly Doubt[];
   /** For `carryOut`. */
   readonly steps: Steps;
@@ -182,20 +184,26 @@ function lineOf({ text, key, hasOtherKey, replaces: given }: OwnItem, { call, de
 
 function otherKeyColumn(calls: Calls, { strays }: KnownCalls): FileError {
   const { index, column } = strays.rekeyed!;
-  const how = column === undefined ? 'without --key-column' : `with --key-column ${quoted(column)}`;
+  const how =
+    column === undefined
+      ? sentence`without ${option('--key-column')}`
+      : sentence`with ${option('--key-column')} ${quoted(column)}`;
   return new FileError([
-    `row ${calls.numberOf(index)} was sent before, ${how}. Do the same now, so that no row is sent twice`,
-    'Nothing was sent. To send all rows anew, add --again',
+    sentence`row ${calls.numberOf(index)} was sent before, ${how}. Do the same now, so that no row is sent twice`,
+    sentence`Nothing was sent. To send all rows anew, ${addOption('--again')}`,
   ]);
 }
 
-function otherNotes(known: KnownCalls, { unfinishedAgain }: PlanOptions, conflicts: number): string[] {
+function otherNotes(known: KnownCalls, { unfinishedAgain }: PlanOptions, conflicts: number): Sentence[] {
   const notes = [
-    unfinishedAgain !== undefined && 'An earlier run with --again did not finish. This run continues it.',
+    unfinishedAgain !== undefined &&
+      sentence`An earlier run with ${terminalOption('--again')} did not finish. This run continues it.`,
     known.isEarlierRelease &&
       'The service is of an earlier release. The comparison reads all jobs of the upstream, and cannot see an edit of a row whose job is deleted.',
-    conflicts > 0 && `Calls that were made with another --header count as conflicts: ${conflicts}.`,
-    conflicts > 0 && 'The earlier --header shows their answers. --retry sends the failed ones with this one.',
+    conflicts > 0 &&
+      sentence`Calls that were made with another ${option('--header')} count as conflicts: ${conflicts}.`,
+    conflicts > 0 &&
+      sentence`The earlier ${option('--header')} shows their answers. ${terminalOption('--retry')} sends the failed ones with this one.`,
   ];
   return notes.filter((note) => note !== false);
 }
@@ -243,7 +251,6 @@ async function unknownAtOut(
   }
   const cause =
     'the result at --out shows a POST as succeeded, but its call is not known here, so this run can repeat it and overwrites its answer';
-  const remedy =
-    'Run the command in the folder of the first run, or use that result as the input. To send the rows anew, add --again';
+  const remedy = sentence`Run the command in the folder of the first run, or use that result as the input. To send the rows anew, ${addOption('--again')}`;
   return unknown.doubts({ cause, remedy });
 }

@@ -1,5 +1,7 @@
 /** A plan in numbers and in words. */
+
 import type { Calls } from '../calls/calls.ts';
+import { type Sentence, sentence, terminalOption } from '../sentence.ts';
 import type { Decision, Kind, KnownCall, NotSent } from './decide-row.ts';
 import { notSentWords } from './not-sent.ts';
 
@@ -86,9 +88,9 @@ export function planLine({ unit, rows, kinds, calls }: PlanSummary): string {
 }
 
 /** The lines below `planLine`: why its calls are not simply the changed and new rows. */
-export function planNotes(summary: PlanSummary): string[] {
-  const line = (group: RowCount, one: string, many: string, rest = '') =>
-    group.count === 0 ? [] : [`${rowWords(summary.unit, group)} ${group.count === 1 ? one : many}${rest}`];
+export function planNotes(summary: PlanSummary): Sentence[] {
+  const line = (group: RowCount, one: string, many: string, rest: Sentence = '') =>
+    group.count === 0 ? [] : [sentence`${rowWords(summary.unit, group)} ${group.count === 1 ? one : many}${rest}`];
   return [
     ...line(summary.waiting, 'still waits', 'still wait', ' to be sent'),
     ...line(summary.resent, 'is', 'are', ' sent again'),
@@ -97,12 +99,12 @@ export function planNotes(summary: PlanSummary): string[] {
       summary.kept,
       'has',
       'have',
-      ' no known call, but the table shows a success. Only --again sends such a row',
+      sentence` no known call, but the table shows a success. Only ${terminalOption('--again')} sends such a row`,
     ),
     ...Object.entries(summary.notSent).flatMap(([why, group]) => {
       const { isEdit, cause, remedy } = notSentWords[why as NotSent];
       const [one, many] = isEdit ? ['was edited and is', 'were edited and are'] : ['is', 'are'];
-      return line(group, one, many, ` not sent, because ${cause}. ${remedy}`);
+      return line(group, one, many, sentence` not sent, because ${cause}. ${remedy}`);
     }),
   ];
 }

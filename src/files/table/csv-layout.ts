@@ -1,7 +1,9 @@
 /** Finds the separator and the header of a CSV file: it reads the beginning with each separator and compares the results. */
+
 import { saveAsTable } from '../binary-forms.ts';
 import { rowCounter } from '../expansion.ts';
 import { excerpt, FileError } from '../file-error.ts';
+import { option, sentence } from '../sentence.ts';
 import { mebi } from '../size-limits.ts';
 import type { Text } from '../text.ts';
 import { type CsvRecord, csvRecords } from './csv-records.ts';
@@ -50,7 +52,7 @@ export async function csvLayout(text: Text, fileBytes: number, options: TableOpt
   const header = certainRow(findHeader(sample, options), options, 'the file');
   // A record with a bad quote may have swallowed the real header.
   const invalid = sample.find(({ number, issue }) => issue !== undefined && number <= header.number);
-  if (invalid !== undefined) throw new FileError(`row ${invalid.number} ${invalid.issue}`);
+  if (invalid !== undefined) throw new FileError(sentence`row ${invalid.number} ${invalid.issue}`);
   const spaced = isSpaced(sample.slice(sample.indexOf(header)), delimiter);
   return { delimiter, firstNumber, header: spaced ? withoutSpaces(header, delimiter) : header, isSpaced: spaced };
 }
@@ -67,7 +69,9 @@ async function headOf(text: Text): Promise<string> {
 function delimiterNamed(name: string): string {
   const delimiter = Object.hasOwn(delimiterNames, name) ? delimiterNames[name]! : name;
   if (/^[^"\r\n\ufeff]$/.test(delimiter)) return delimiter;
-  throw new FileError(`--delimiter must be one character or "tab", and no quote or line end; it is ${excerpt(name)}`);
+  throw new FileError(
+    sentence`${option('--delimiter')} must be one character or "tab", and no quote or line end; it is ${excerpt(name)}`,
+  );
 }
 
 async function bestDelimiter(head: string, options: TableOptions): Promise<string> {
@@ -77,7 +81,9 @@ async function bestDelimiter(head: string, options: TableOptions): Promise<strin
   const [best, second] = readings.sort(compare) as [Reading, Reading?];
   if (second !== undefined && compare(best, second) === 0 && (best.header?.row.cells.length ?? 0) > 1) {
     const [one, other] = [best, second].map(({ delimiter }) => (delimiter === '\t' ? 'tab' : `'${delimiter}'`));
-    throw new FileError(`the separator may be ${one} or ${other}. Say which, for example with --delimiter ${other}.`);
+    throw new FileError(
+      sentence`the separator may be ${one} or ${other}. Say which, for example with ${option('--delimiter')} ${other}.`,
+    );
   }
   return best.delimiter;
 }

@@ -1,6 +1,8 @@
 /** Splits CSV text into records with Papa Parse. Each record keeps its own text and line end, so that it can be written again. */
+
 import Papa from 'papaparse';
 import { FileError } from '../file-error.ts';
+import { option, type Sentence, sentence } from '../sentence.ts';
 import { maxColumns, maxEmptyLines, maxRowCharacters, tooLong } from '../size-limits.ts';
 import type { Row } from './table.ts';
 
@@ -10,13 +12,12 @@ export interface CsvRecord extends Row {
   /** Empty in a last line that has none. */
   readonly lineEnd: string;
   /** What is wrong with its quotes. */
-  readonly issue: string | undefined;
+  readonly issue: Sentence | undefined;
 }
 
 type Parsed = Papa.ParseResult<string[]>;
 
-const quoteAdvice =
-  'Put the whole cell in quotes and double each quote within it, or name the separator with --delimiter.';
+const quoteAdvice = sentence`Put the whole cell in quotes and double each quote within it, or name the separator with ${option('--delimiter')}.`;
 
 /** @param firstNumber 0 if the first line is Excel's `sep=`, which a spreadsheet does not show */
 export async function* csvRecords(
@@ -74,8 +75,8 @@ function parse(text: string, delimiter: string, isLast: boolean): Parsed[] {
   return results;
 }
 
-function issueOf(error: Papa.ParseError | undefined, cells: readonly string[]): string | undefined {
-  if (error?.code === 'MissingQuotes') return `opens a quote that is never closed. ${quoteAdvice}`;
-  if (error !== undefined) return `has a stray quote, or a quote that is not closed. ${quoteAdvice}`;
+function issueOf(error: Papa.ParseError | undefined, cells: readonly string[]): Sentence | undefined {
+  if (error?.code === 'MissingQuotes') return sentence`opens a quote that is never closed. ${quoteAdvice}`;
+  if (error !== undefined) return sentence`has a stray quote, or a quote that is not closed. ${quoteAdvice}`;
   return cells.length > maxColumns ? `has more than the limit of ${maxColumns} cells.` : undefined;
 }

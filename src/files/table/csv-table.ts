@@ -1,9 +1,11 @@
 /** A table in a CSV file. Its copy repeats the text of each record, so the user's cells, quotes and line ends stay as they are. */
+
 import { csvCell } from '../../system/csv-cell.ts';
 import { type Bytes, pieceBytes } from '../bytes.ts';
 import { encoderFor } from '../encodings.ts';
 import { isLargeHeader, rowCounter } from '../expansion.ts';
 import { excerpt, FileError } from '../file-error.ts';
+import { option, sentence } from '../sentence.ts';
 import { openText } from '../text.ts';
 import { csvLayout, delimiters } from './csv-layout.ts';
 import { type CsvRecord, csvRecords } from './csv-records.ts';
@@ -28,13 +30,12 @@ export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Tabl
   async function* records(): AsyncGenerator<CsvRecord> {
     for await (const read of csvRecords(text.chunks(), delimiter, firstNumber)) {
       const record = isSpaced ? withoutSpaces(read, delimiter) : read;
-      if (record.issue !== undefined) throw new FileError(`row ${record.number} ${record.issue}`);
+      if (record.issue !== undefined) throw new FileError(sentence`row ${record.number} ${record.issue}`);
       if (record.number > header.number) checkSplit(record, header.cells.length);
       yield record;
     }
   }
-  const advice =
-    ' If a cell contains the separator, put the cell in quotes, or name the real separator with --delimiter.';
+  const advice = sentence` If a cell contains the separator, put the cell in quotes, or name the real separator with ${option('--delimiter')}.`;
   return {
     ...namedColumns(header, records, advice),
     get dialect() {

@@ -2,7 +2,9 @@
  * Finds the header among the first rows of a file. The columns that the templates name are the best evidence. Otherwise, a row
  * is skipped as a title only if the rows below it plainly form a wider table, because a skipped row of data would be lost.
  */
+
 import { FileError } from '../file-error.ts';
+import { option, sentence } from '../sentence.ts';
 import { columnKey, isBlank, isEmptyRow, type Row, type TableOptions } from './table.ts';
 
 export interface Header<R extends Row> {
@@ -73,18 +75,22 @@ export function findHeader<R extends Row>(
 /** The row of a header that is beyond doubt. */
 export function certainRow<R extends Row>(header: Header<R> | undefined, { headerRow }: TableOptions, what: string): R {
   if (header === undefined) {
-    throw new FileError(headerRow === undefined ? `${what} is empty` : `--header-row ${headerRow} names an empty row`);
+    throw new FileError(
+      headerRow === undefined
+        ? `${what} is empty`
+        : sentence`${option('--header-row')} ${headerRow} names an empty row`,
+    );
   }
   if (header.mayBeData) {
     const { number } = header.row;
     throw new FileError(
-      `row ${number} looks like data. Add a row with the names of the columns, or if it has the names, say so with --header-row ${number}.`,
+      sentence`row ${number} looks like data. Add a row with the names of the columns, or if it has the names, say so with ${option('--header-row')} ${number}.`,
     );
   }
   if (header.rival === undefined) return header.row;
   const [one, other] = [header.row.number, header.rival.number];
   throw new FileError(
-    `the header may be row ${one} or row ${other}. Say which, for example with --header-row ${other}.`,
+    sentence`the header may be row ${one} or row ${other}. Say which, for example with ${option('--header-row')} ${other}.`,
   );
 }
 

@@ -1,5 +1,7 @@
 /** Turns the rows of a file into the rows of a table. A cell that has no column is an error, so that none is dropped silently. */
+
 import { excerpt, FileError } from '../file-error.ts';
+import { option, type Sentence, sentence } from '../sentence.ts';
 import { maxCellCharacters, tooLong } from '../size-limits.ts';
 import { checkFirstRow, checkLastRow } from './stray-rows.ts';
 import { columnKey, columnLetters, isBlank, isEmptyRow, type Row, type Table } from './table.ts';
@@ -8,7 +10,7 @@ import { columnKey, columnLetters, isBlank, isEmptyRow, type Row, type Table } f
 export function namedColumns(
   header: Row,
   fileRows: () => AsyncIterable<Row>,
-  advice = '',
+  advice: Sentence = '',
 ): Pick<Table, 'columns' | 'headerRow' | 'rows'> {
   const names = header.cells.map((name) => name.trim());
   const indexes = columnIndexes(header);
@@ -24,8 +26,7 @@ export function namedColumns(
       // pandas and R write their row labels into a first column without a name.
       if (names[index] || index === 0 || isBlank(cell)) continue;
       throw new FileError(
-        `row ${number} has a cell in column ${columnLetters(index)}, ${excerpt(cell)}, but the header in row ${header.number} ` +
-          `has no name there. Name the column, or choose another header with --header-row.${advice}`,
+        sentence`row ${number} has a cell in column ${columnLetters(index)}, ${excerpt(cell)}, but the header in row ${header.number} has no name there. Name the column, or choose another header with ${option('--header-row')}.${advice}`,
       );
     }
     // Where two files were joined, the second byte order mark keeps the quotes of its cell from being read as quotes.
@@ -75,8 +76,7 @@ function checkDistinct(header: Row, keys: readonly string[]): void {
     const earlier = seen.get(key);
     if (key !== '' && earlier !== undefined) {
       throw new FileError(
-        `row ${header.number}: the columns ${columnLetters(earlier)} and ${columnLetters(index)} are both named ` +
-          `${excerpt(header.cells[index]!.trim())}. Rename one, or choose another header with --header-row.`,
+        sentence`row ${header.number}: the columns ${columnLetters(earlier)} and ${columnLetters(index)} are both named ${excerpt(header.cells[index]!.trim())}. Rename one, or choose another header with ${option('--header-row')}.`,
       );
     }
     seen.set(key, index);

@@ -1,7 +1,9 @@
 /** Asks the service how long the calls of a plan take, and whether it would refuse some. It stores nothing. */
+
 import type { Calls } from '../../../files/calls/calls.ts';
 import { FileError } from '../../../files/file-error.ts';
 import { refusedEntry } from '../../../files/result/entries.ts';
+import { option, sentence } from '../../../files/sentence.ts';
 import { type Forecast, forecastOf } from '../../../files/submission/dry-run.ts';
 import type { Upload } from '../tasks.ts';
 import { lineDefaults } from './options.ts';
@@ -9,8 +11,8 @@ import type { Context } from './steps.ts';
 
 /** These errors concern every row, and a control settles them. */
 const optionOfError = new Map([
-  ['unknown_upstream', '--upstream'],
-  ['unknown_account', '--partition-key'],
+  ['unknown_upstream', option('--upstream')],
+  ['unknown_account', option('--partition-key')],
 ]);
 
 /** Throws a FileError if the service does not know the upstream or the account. */
@@ -28,8 +30,8 @@ export async function forecast(
   const item = await itemAt(sending, first);
   const { items } = await client.dryRun(`{"defaults":${JSON.stringify(defaults)},"items":[${item}]}`);
   const { reason, message } = refusedEntry(items[0]!).answer;
-  const option = optionOfError.get(reason ?? '');
-  if (option !== undefined) throw new FileError(`${option}: ${items[0]!.errors![0]!.message}`);
+  const control = optionOfError.get(reason ?? '');
+  if (control !== undefined) throw new FileError(sentence`${control}: ${items[0]!.errors![0]!.message}`);
   const count = `${found.mayRejectMore ? 'at least ' : ''}${found.rejected!.reduce((sum, each) => sum + each, 0)}`;
   return {
     ...found,

@@ -1,5 +1,7 @@
 /** The worker that reads and writes tables for the dashboard, with the code of the command line. It does one task. */
+
 import { SluiceClient, SluiceError } from '../../../client/index.ts';
+import { FileError } from '../../../files/file-error.ts';
 import { problemText } from '../../problem-text.ts';
 import type { Order, Report } from '../tasks.ts';
 import { download } from './download.ts';
@@ -22,6 +24,7 @@ addEventListener('message', async ({ data: { name, input, baseUrl, apiKey } }: M
   } catch (error) {
     const isUnreadable = ['NotReadableError', 'NotFoundError'].includes((error as Error).name);
     const failure = isUnreadable ? 'The file has changed or is gone. Choose it again.' : problemText(error as Error);
-    report({ failure, ...(error instanceof SluiceError && { status: error.status }) });
+    const sentences = error instanceof FileError ? error.sentences : undefined;
+    report({ failure, sentences, ...(error instanceof SluiceError && { status: error.status }) });
   }
 });

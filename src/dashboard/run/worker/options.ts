@@ -1,14 +1,17 @@
 /** Turns the form into the options of the command line. Each function throws a FileError for a field that is wrong. */
+
 import type { LineDefaults } from '../../../client/index.ts';
 import type { PlanOptions } from '../../../files/calls/plan-calls.ts';
 import { FileError } from '../../../files/file-error.ts';
 import { type AddedColumn, addedColumn } from '../../../files/result/added-cells.ts';
+import { option, sentence } from '../../../files/sentence.ts';
 import type { TableOptions } from '../../../files/table/table.ts';
 import { quoted } from '../../../system/errors.ts';
 import type { Settings } from '../tasks.ts';
 
 export function tableOptions({ sheet, delimiter, encoding, headerRow }: Settings): TableOptions {
-  if (!/^([1-9]\d{0,8})?$/.test(headerRow.trim())) throw new FileError('--header-row must be a whole number from 1');
+  if (!/^([1-9]\d{0,8})?$/.test(headerRow.trim()))
+    throw new FileError(sentence`${option('--header-row')} must be a whole number from 1`);
   return {
     sheet: sheet || undefined,
     delimiter: delimiter || undefined,
@@ -45,7 +48,9 @@ export function addedColumns(lines: readonly string[]): AddedColumn[] {
     try {
       added.push(addedColumn(line, added));
     } catch (cause) {
-      throw new FileError(`--add has ${quoted(line)}. ${(cause as SyntaxError).message}`, { cause });
+      throw new FileError(sentence`${option('--add')} has ${quoted(line)}. ${(cause as SyntaxError).message}`, {
+        cause,
+      });
     }
   }
   return added;

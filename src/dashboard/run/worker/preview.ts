@@ -1,4 +1,5 @@
 /** Everything before a row is sent: reads the table, checks all rows, and compares them with what the service has. */
+
 import { blobBytes } from '../../../files/bytes.ts';
 import type { Calls } from '../../../files/calls/calls.ts';
 import { planCalls } from '../../../files/calls/plan-calls.ts';
@@ -6,6 +7,7 @@ import { prepareCalls } from '../../../files/calls/prepare-calls.ts';
 import type { Doubt } from '../../../files/doubts/doubt.ts';
 import { FileError } from '../../../files/file-error.ts';
 import { openFile } from '../../../files/open-file.ts';
+import { textOf } from '../../../files/sentence.ts';
 import { callsWithout, firstRequestLines } from '../../../files/submission/dry-run.ts';
 import { notSentWords } from '../../../files/submission/not-sent.ts';
 import { planSubmission } from '../../../files/submission/plan-submission.ts';
@@ -34,7 +36,7 @@ export async function preview(upload: Upload, context: Context): Promise<Preview
   const { seconds, rejected, notes } = await forecast(sending, upload, context);
   const asked = columnDoubts(plan.summary);
   // The question says the same.
-  const planNotes = plan.notes.filter((note) => !asked.some(({ remedy }) => note.endsWith(remedy)));
+  const planNotes = plan.notes.filter((note) => !asked.some(({ remedy }) => textOf(note).endsWith(textOf(remedy))));
   return {
     glance: await glanceAt(table),
     plan: planLine(plan.summary),

@@ -1,5 +1,7 @@
 /** The Excel tables on a sheet (ECMA-376 part 1, 18.5). They say which rows below a header are no data: totals, and other tables. */
+
 import { FileError } from '../../file-error.ts';
+import { option, sentence } from '../../sentence.ts';
 import { columnKey, isBlank, type Row, type TableOptions } from '../table.ts';
 import type { Part } from './archive.ts';
 import { type Range, rangeOf } from './ranges.ts';
@@ -93,7 +95,7 @@ async function refuseRivals(below: readonly ExcelTable[], header: Row, wanted: R
     });
     if (missing.size > 0) continue;
     throw new FileError(
-      `the sheet has a table in row ${header.number} and another in row ${top}. Say which, for example with --header-row ${header.number}.`,
+      sentence`the sheet has a table in row ${header.number} and another in row ${top}. Say which, for example with ${option('--header-row')} ${header.number}.`,
     );
   }
 }

@@ -1,5 +1,7 @@
 /** A column can be missing because it is misspelt, or because it is on another sheet. Only a look at the other sheets tells which. */
+
 import { excerpt, FileError } from '../../file-error.ts';
+import { sentence } from '../../sentence.ts';
 import { findHeader, type Header, sampleOf } from '../find-header.ts';
 import { columnKey, isBlank, type Row, type TableOptions } from '../table.ts';
 import { sheetRows } from './sheet-rows.ts';
@@ -29,7 +31,7 @@ export async function refuseWrongSheet(sheet: Sheet, found: Header<Row>, options
   const { column } = better[0]!;
   const names = found.row.cells.filter((cell) => !isBlank(cell)).map((cell) => excerpt(cell.trim()));
   throw new FileError([
-    `the sheet ${excerpt(sheet.name)} has no column ${excerpt(column)}.${sheetAdvice(better.filter((each) => each.column === column))}`,
+    sentence`the sheet ${excerpt(sheet.name)} has no column ${excerpt(column)}.${sheetAdvice(better.filter((each) => each.column === column))}`,
     `the columns in row ${found.row.number} are ${names.slice(0, maxNames).join(', ')}${names.length > maxNames ? ', …' : ''}`,
   ]);
 }

@@ -1,6 +1,8 @@
 /** Finds a sheet in a workbook, and what its cells refer to. Parts are found through their relationships, not by usual names. */
+
 import { saveAsTable } from '../../binary-forms.ts';
 import { excerpt, FileError } from '../../file-error.ts';
+import { option, type Sentence, sentence } from '../../sentence.ts';
 import { maxHeldBytes, mebi, tooMany } from '../../size-limits.ts';
 import { columnKey } from '../table.ts';
 import { damaged, maxParts, type Part } from './archive.ts';
@@ -69,7 +71,7 @@ export async function openSheet(parts: readonly Part[], wanted: string | undefin
       : (sheets.find(({ name }) => columnKey(name) === columnKey(wanted)) ?? sheets[Number(wanted) - 1]);
   if (sheet === undefined) {
     const missing = wanted === undefined ? 'no visible sheet' : `no sheet ${excerpt(wanted)}`;
-    throw new FileError(`the workbook has ${missing}.${sheetAdvice(sheets)}`);
+    throw new FileError(sentence`the workbook has ${missing}.${sheetAdvice(sheets)}`);
   }
   if (sheet.part === undefined) throw damaged(`the sheet ${excerpt(sheet.name)} is missing`);
   const partOf = (wantedType: string, maxBytes: number) => {
@@ -94,9 +96,9 @@ export async function openSheet(parts: readonly Part[], wanted: string | undefin
   };
 }
 
-export function sheetAdvice(sheets: ReadonlyArray<{ readonly name: string }>): string {
+export function sheetAdvice(sheets: ReadonlyArray<{ readonly name: string }>): Sentence {
   const names = sheets.slice(0, 20).map(({ name }) => excerpt(name));
-  return names.length === 0 ? '' : ` Choose a sheet with --sheet: ${names.join(', ')}.`;
+  return names.length === 0 ? '' : sentence` Choose a sheet with ${option('--sheet')}: ${names.join(', ')}.`;
 }
 
 /** @param source the name of a part, or empty for the archive itself */

@@ -1,6 +1,8 @@
 /** A table in a sheet of an .xlsx workbook. Its copy has all parts of the workbook, so styles, formulas and other sheets stay. */
+
 import type { Bytes } from '../../bytes.ts';
 import { excerpt, FileError } from '../../file-error.ts';
+import { sentence } from '../../sentence.ts';
 import { certainRow, findHeader, sampleOf } from '../find-header.ts';
 import { namedColumns } from '../named-columns.ts';
 import type { Table, TableOptions } from '../table.ts';
@@ -55,7 +57,7 @@ async function headerOf(sheet: Sheet, tables: readonly ExcelTable[], options: Ta
   const sample = await sampleOf(sheetRows(sheet), options);
   const found = findHeader(sample, options);
   if (found === undefined && options.headerRow === undefined) {
-    throw new FileError(`the sheet ${excerpt(sheet.name)} is empty.${sheetAdvice(sheet.others)}`);
+    throw new FileError(sentence`the sheet ${excerpt(sheet.name)} is empty.${sheetAdvice(sheet.others)}`);
   }
   if (found !== undefined) await refuseWrongSheet(sheet, found, options);
   // An Excel table settles a doubt about the header.

@@ -105,12 +105,12 @@ t.test('a wrong callback gets the right form', async (t) => {
 });
 
 t.test('a wrong type of credentials gets the right form, without the value', async (t) => {
-  for (const credentials of ['s3cret', { type: 'api_key', token: 's3cret' }, { token: 's3cret' }]) {
+  for (const credentials of ['hidden-value', { type: 'api_key', token: 'hidden-value' }, { token: 'hidden-value' }]) {
     const [issue] = givenCredentialsIssues({ credentials }, {}, {} as never);
     t.match(
       issue?.message,
       /\{"type": "bearer", "token": "…"\}.* header, bearer, query, basic, oauth2_client_credentials/,
     );
-    t.notMatch(issue?.message, /s3cret/);
+    t.notMatch(issue?.message, /hidden-value/);
   }
 });

@@ -236,7 +236,7 @@ create type fn.finding as (
   lane_id bigint
 );
 
--- For each of these types, fn.new_TYPE makes a value from named fields, such as fn.new_gate(calls => 0). Other fields are null.
+-- For each of these types, a function makes a value from named fields, such as fn.new_gate(calls => 0). Other fields are null.
 -- PostgreSQL inlines these functions.
 do $$
 declare

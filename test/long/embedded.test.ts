@@ -140,10 +140,13 @@ t.test('one start after the other on the same folder', async (t) => {
     t.pass('stopping twice is no fault');
   });
 
-  t.test('an empty postmaster.pid, as a power cut leaves it, is no obstacle', async (t) => {
-    await writeFile(join(dataDir, 'postgres', 'data', 'postmaster.pid'), '');
-    const third = await start(t, dataDir);
-    t.same(await query(third.connectionString, 'SELECT n FROM kept'), [{ n: 42 }]);
+  t.test('an empty or zeroed postmaster.pid, as a power cut leaves it, is no obstacle', async (t) => {
+    for (const size of [0, 90]) {
+      await writeFile(join(dataDir, 'postgres', 'data', 'postmaster.pid'), Buffer.alloc(size));
+      const third = await start(t, dataDir);
+      t.same(await query(third.connectionString, 'SELECT n FROM kept'), [{ n: 42 }]);
+      await third.stop();
+    }
   });
 });
 

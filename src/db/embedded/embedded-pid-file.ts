@@ -2,7 +2,7 @@
  * Reads `postmaster.pid` and detects a stale file. A killed server leaves the file behind, and another process may
  * reuse its pid.
  */
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Installation, isAlive, isServer } from './embedded-process.ts';
 
@@ -16,10 +16,10 @@ export async function readPostmaster(installation: Installation): Promise<{ pid:
   return isAlive(pid) && (await isServer(installation, pid)) ? { pid, port } : undefined;
 }
 
-/** The file is empty while a server starts, or after a power cut. */
+/** The file is empty while a server starts, or after a power cut, which can also leave it full of zero bytes. */
 export async function hasEmptyPidFile(folder: string): Promise<boolean> {
-  const found = await stat(pidFile(folder)).catch(() => undefined);
-  return found?.size === 0;
+  const bytes = await readFile(pidFile(folder)).catch(() => undefined);
+  return bytes?.every((byte) => byte === 0) ?? false;
 }
 
 /**

@@ -35,6 +35,11 @@ export function spawnOptions(account: Account): SpawnOptions {
   return { cwd: system, env: { PATH: system, COMSPEC: join(system, 'cmd.exe'), LC_ALL: 'C' }, windowsHide: true };
 }
 
+/** On Windows, a folder that every user may add to and whose path does not hold the user's name. */
+export function programDataFolder(): string {
+  return process.env.ProgramData ?? 'C:\\ProgramData';
+}
+
 /** Whether `account` may enter the folder. */
 export async function canEnter(account: Account, folder: string): Promise<boolean> {
   if (account.ids === undefined) return true;

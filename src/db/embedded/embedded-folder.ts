@@ -6,11 +6,11 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { chmod, chown, mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, copyFile, mkdir, mkdtemp, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { systemClock } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
-import { type Account, exitOf, spawnOptions } from './embedded-account.ts';
+import { type Account, exitOf, programDataFolder, spawnOptions } from './embedded-account.ts';
 import type { Binaries } from './embedded-binaries.ts';
 import { EmbeddedError } from './embedded-error.ts';
 import { isAlive } from './embedded-process.ts';
@@ -35,7 +35,7 @@ export async function createServerFolder(
   await mkdir(draft, { recursive: true });
   try {
     await chmod(draft, 0o755);
-    await initialise(draft, account, binaries);
+    await withTemplates(binaries, (args) => initialise(draft, account, binaries, args));
     await (elsewhere === undefined ? renameDraft(draft, path) : symlink(draft, path));
   } catch (error) {
     await rm(draft, { recursive: true, force: true });
@@ -66,7 +66,30 @@ async function removeAbandonedDrafts(path: string): Promise<void> {
   }
 }
 
-async function initialise(folder: string, account: Account, binaries: Binaries): Promise<void> {
+/**
+ * initdb writes the path of its templates into SQL. On Windows that path is not in UTF-8, so a letter outside ASCII, as in the
+ * name of a user, makes it fail. Then `run` gets the arguments that lead initdb to a copy.
+ */
+async function withTemplates(binaries: Binaries, run: (args: readonly string[]) => Promise<void>): Promise<void> {
+  if (process.platform !== 'win32' || !/\P{ASCII}/u.test(binaries.initdb)) return run([]);
+  const templates = join(binaries.initdb, '..', '..', 'share');
+  const copy = await mkdtemp(join(programDataFolder(), 'sluice-'));
+  try {
+    for (const entry of await readdir(templates, { withFileTypes: true })) {
+      if (entry.isFile()) await copyFile(join(templates, entry.name), join(copy, entry.name));
+    }
+    await run(['-L', copy]);
+  } finally {
+    await rm(copy, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
+async function initialise(
+  folder: string,
+  account: Account,
+  binaries: Binaries,
+  args: readonly string[],
+): Promise<void> {
   const data = join(folder, 'data');
   await mkdir(data, { mode: 0o700 });
   const password = randomBytes(24).toString('base64url');
@@ -89,6 +112,7 @@ async function initialise(folder: string, account: Account, binaries: Binaries):
       '--locale=C',
       '--locale-provider=builtin',
       '--builtin-locale=C.UTF-8',
+      ...args,
     ],
     { ...spawnOptions(account), stdio: ['ignore', 'ignore', 'pipe'] },
   );

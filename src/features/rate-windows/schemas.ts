@@ -29,7 +29,9 @@ export const rateWindowSchema = z
         'exhausted: no room now; cooling: it, or every upstream it covers, is closed until a time; probing: the rate is coming back after that; paused: by an operator, or limit 0',
       ),
     condition: conditionSchema,
-    algorithm: z.enum(algorithmNames).describe('How starts are counted. docs/reference/limits.md compares the algorithms'),
+    algorithm: z
+      .enum(algorithmNames)
+      .describe('How starts are counted. docs/reference/limits.md compares the algorithms'),
     capacity: z.number().int().nullable().describe('The limit, or the size of the bucket; null: no start limit'),
     per: z.number().int().describe('Seconds'),
     used: z.number().int().describe('Cost that counts now'),

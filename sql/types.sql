@@ -238,6 +238,7 @@ create type fn.finding as (
 
 -- For each of these types, a function makes a value from named fields, such as fn.new_gate(calls => 0). Other fields are null.
 -- PostgreSQL inlines these functions.
+-- cspell:ignore regtype typname attname atttypid attnum attrelid typrelid
 do $$
 declare
   v_type regtype;

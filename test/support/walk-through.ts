@@ -31,8 +31,8 @@ const patienceMs = 20_000;
 const progressLine = /^ {2}\d+(\/\d+)?( .*)?\n/gm;
 /** Causes of a wait that a busy machine can add. */
 const busyLine = /^(No worker is running|The outcomes of .* cannot be written).*\n/gm;
-/** Commands that install, start or stop what the test provides itself. */
-const ignored: ReadonlySet<string> = new Set(['git', 'cd', 'npm', 'kill']);
+/** Commands that install, start or stop what the test provides itself, or that wait. */
+const ignored: ReadonlySet<string> = new Set(['git', 'cd', 'npm', 'kill', 'sleep']);
 
 export class WalkThrough {
   readonly #t: Test;

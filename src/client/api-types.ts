@@ -2520,7 +2520,9 @@ export interface Problem {
   state?: string;
   /** Only for live calls: `code` and `detail` again, where the SDKs of other APIs look for them */
   error?: {
+    /** As `code` */
     code: string;
+    /** As `detail` */
     message: string;
   };
 }

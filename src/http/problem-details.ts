@@ -87,7 +87,7 @@ export const problemSchema = z
         'With a 409: the state of the job or batch that prevents the action. With `upstream_unavailable`: `stopped`, `paused` or `unreachable`',
       ),
     error: z
-      .object({ code: z.string(), message: z.string() })
+      .object({ code: z.string().describe('As `code`'), message: z.string().describe('As `detail`') })
       .optional()
       .describe('Only for live calls: `code` and `detail` again, where the SDKs of other APIs look for them'),
   })

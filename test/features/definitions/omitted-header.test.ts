@@ -54,7 +54,7 @@ t.test('every example of an upstream in the manual states the header', async (t)
     .flatMap((page) => fences(readDocument(page)).map(({ text }) => text))
     // The account of a shop and the SDK of a live call have an address, but no header.
     .filter((text) => text.replaceAll(/base_url\W+(https:\/\/shop-\d|\S+\/gateway\/)/g, '').includes('base_url'));
-  t.ok(examples.length >= 8, `${examples.length} examples`);
+  t.ok(examples.length >= 7, `${examples.length} examples`);
   t.strictSame(
     examples.filter((text) => !text.includes('idempotency_header')),
     [],

@@ -10,8 +10,10 @@ import pg from 'pg';
 import t, { type Test } from 'tap';
 import { type EmbeddedPostgres, startEmbedded } from '../../src/db/embedded/embedded.ts';
 import { linkLibraries } from '../../src/db/embedded/embedded-binaries.ts';
+import { startServer } from '../../src/db/embedded/embedded-server.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { eventually } from '../support/eventually.ts';
+import { useOwnPostgres } from '../support/own-postgres.ts';
 import { containing } from '../support/patterns.ts';
 
 const isRoot = process.getuid?.() === 0;
@@ -301,4 +303,18 @@ t.test('library links that are missing are made', async (t) => {
   t.equal(readlinkSync(join(native, 'lib', 'libx.so')), 'libx.so.5.18', 'relative, so the folder can be moved');
   await truncate(join(native, 'lib', 'libx.so.5.18'));
   t.equal(await linkLibraries(native), true, 'a second time does no harm');
+});
+
+t.test('a server starts although its command line does not name its folder, as without /proc', async (t) => {
+  const own = await useOwnPostgres(t);
+  await own.stop('fast');
+  const { folder, binaries } = own.setup;
+  const postgres = join(folder, 'disguised');
+  const script = `#!/bin/sh\ncd "$2" && shift 2 && exec '${binaries.postgres}' -D . "$@"\n`;
+  await writeFile(postgres, script);
+  await chmod(postgres, 0o755);
+  const server = await startServer({ ...own.setup, binaries: { ...binaries, postgres } });
+  t.equal(server.pid, Number.parseInt(readFileSync(join(folder, 'data', 'postmaster.pid'), 'utf8'), 10));
+  signal(server.pid, 'SIGQUIT');
+  await eventually('the server to be gone', () => !isAlive(server.pid));
 });

@@ -6,14 +6,25 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Installation, isAlive, isServer } from './embedded-process.ts';
 
+interface Postmaster {
+  readonly pid: number;
+  readonly port: number;
+}
+
 /** The server that runs on this folder by its pid file; undefined: none, or the file is stale. */
-export async function readPostmaster(installation: Installation): Promise<{ pid: number; port: number } | undefined> {
-  const text = await readFile(pidFile(installation.folder), 'utf8').catch(() => '');
+export async function readPostmaster(installation: Installation): Promise<Postmaster | undefined> {
+  const named = await readPidFile(installation.folder);
+  return named !== undefined && isAlive(named.pid) && (await isServer(installation, named.pid)) ? named : undefined;
+}
+
+/** What the file says, although it may be stale. undefined: it is missing or incomplete. */
+export async function readPidFile(folder: string): Promise<Postmaster | undefined> {
+  const text = await readFile(pidFile(folder), 'utf8').catch(() => '');
   const lines = text.split('\n');
   const pid = Number(lines[0]);
   const port = Number(lines[3]);
   if (!Number.isInteger(pid) || pid <= 0 || !Number.isInteger(port) || port <= 0) return undefined;
-  return isAlive(pid) && (await isServer(installation, pid)) ? { pid, port } : undefined;
+  return { pid, port };
 }
 
 /** The file is empty while a server starts, or after a power cut, which can also leave it full of zero bytes. */

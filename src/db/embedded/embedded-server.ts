@@ -14,7 +14,7 @@ import type { Clock } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { EmbeddedError } from './embedded-error.ts';
 import { userName } from './embedded-folder.ts';
-import { disownReusedPid, hasEmptyPidFile, pidFile, readPostmaster } from './embedded-pid-file.ts';
+import { disownReusedPid, hasEmptyPidFile, pidFile, readPidFile, readPostmaster } from './embedded-pid-file.ts';
 import { type Installation, launchServer, logFile, signalServer } from './embedded-process.ts';
 
 const databaseName = 'postgres';
@@ -120,7 +120,8 @@ async function spawnServer(
   failure.then(onFailure, onFailure);
   const connectionString = addressOf(port, password);
   while (!failed && clock.monotonicMs() < endMs) {
-    const running = (await accepts(connectionString)) ? await readPostmaster(setup) : undefined;
+    // A server that accepts this folder's password has written the file.
+    const running = (await accepts(connectionString)) ? await readPidFile(folder) : undefined;
     if (running !== undefined && !failed) return { pid: running.pid, port, connectionString, found: false };
     await clock.sleep(pollMs);
   }

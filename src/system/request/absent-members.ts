@@ -28,17 +28,24 @@ export const parsedForm: ValueForm<unknown> = {
   objectOf: Object.fromEntries,
 };
 
-/** Returns the same value if it has no such member, or is not an object. */
+/** Returns the same value if it has no such member, or is not an object. Every item passes here, and few have a null. */
 export function withoutAbsent<Value>(item: Value, { nil, membersOf, objectOf }: ValueForm<Value>): Value {
   const members = [...(membersOf(item) ?? [])];
-  // An item has one body, so `body: null` beside another one is not a body.
-  const hasOtherBody = members.some(([name, value]) => ['body_text', 'body_base64'].includes(name) && value !== nil);
-  const kept = members.flatMap((member): Array<Member<Value>> => {
+  let isChanged = false;
+  const kept: Array<Member<Value>> = [];
+  for (const member of members) {
     const [name, value] = member;
-    if (value === nil) return absentIfNull.has(name) || (name === 'body' && hasOtherBody) ? [] : [member];
     const inner = mapFields.includes(name) ? [...(membersOf(value) ?? [])] : [];
-    const given = inner.filter(([, each]) => each !== nil);
-    return [given.length === inner.length ? member : [name, objectOf(given)]];
-  });
-  return members.every((member, index) => member === kept[index]) ? item : objectOf(kept);
+    if (value === nil && (absentIfNull.has(name) || (name === 'body' && hasOtherBody(members, nil)))) isChanged = true;
+    else if (inner.some(([, each]) => each === nil)) {
+      isChanged = true;
+      kept.push([name, objectOf(inner.filter(([, each]) => each !== nil))]);
+    } else kept.push(member);
+  }
+  return isChanged ? objectOf(kept) : item;
+}
+
+/** An item has one body, so `body: null` beside another one is not a body. */
+function hasOtherBody<Value>(members: ReadonlyArray<Member<Value>>, nil: Value): boolean {
+  return members.some(([name, value]) => (name === 'body_text' || name === 'body_base64') && value !== nil);
 }

@@ -57,14 +57,16 @@ $$;
 -- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
 create function fn.new_claim(p jsonb, p_now timestamptz) returns fn.claim_state language plpgsql as $$
 declare
+  -- For one claim. The gateway bounds the calls that are open, so every ticket may start.
+  k_max_tickets constant int := 2048;
   c fn.claim_state;
 begin
   c.worker_id := p ->> 'workerId';
   c.claim_id := p ->> 'claimId';
   c.permit_ms := p ->> 'permitMs';
   c.free := p ->> 'slots';
-  c.live_slots := coalesce((p ->> 'liveSlots')::int, 0);
   c.tickets := coalesce(translate(p ->> 'tickets', '[]', '{}'), '{}');
+  c.live_slots := case when c.tickets = '{}' then 0 else k_max_tickets end;
   c.used := p -> 'used';
   c.prefetch := p -> 'prefetch';
   c.prefetching := p -> 'prefetching';

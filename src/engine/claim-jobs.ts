@@ -24,14 +24,8 @@ export interface ClaimRequest {
   readonly bytes?: number;
   /** A function, because most requests are only made to see whether the worker can take anything. */
   readonly shares?: () => Shares;
-  /** undefined: no live call of this worker can start. */
-  readonly live?: () => TicketDemand;
-}
-
-/** The live calls that wait in this worker (`live/tickets.ts`). */
-export interface TicketDemand {
-  readonly tickets: readonly string[];
-  readonly liveSlots: number;
+  /** Of the live calls that wait in this worker (`live/tickets.ts`). undefined: there are none. */
+  readonly tickets?: () => readonly string[];
 }
 
 /** How the targets of upstreams use the slots of a worker (`worker/slot-shares.ts`). */
@@ -163,7 +157,7 @@ function requestJson(request: ClaimRequest, claimId: string): string {
     used: byGroup('slots'),
     prefetch: byGroup('prefetch'),
     ...request.shares?.(),
-    ...request.live?.(),
+    tickets: request.tickets?.(),
   });
 }
 

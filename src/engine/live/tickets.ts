@@ -10,7 +10,6 @@ import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import type { TicketDemand } from '../claim-jobs.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob } from '../job.ts';
 import { returnUnstarted, type SettleRow } from '../settle-row.ts';
@@ -29,8 +28,6 @@ const firstCheckMs = 25;
 const longestCheckPauseMs = 1_000;
 /** The obstacles of each lane take some milliseconds to read. */
 const maxChecked = 50;
-/** The gateway bounds the calls that are open, so every ticket may start. */
-const maxPerClaim = 2_048;
 /** A call that may not wait still needs the time of a claim, unless an obstacle is known. */
 const shortestWaitMs = 1_000;
 
@@ -122,8 +119,8 @@ export class Tickets implements LiveCalls {
     return this.#posted.size > 0;
   }
 
-  demand(): TicketDemand {
-    return { liveSlots: maxPerClaim, tickets: [...this.#posted] };
+  get postedIds(): string[] {
+    return [...this.#posted];
   }
 
   /** A claim has brought this ticket. `ended` must follow. */

@@ -160,7 +160,7 @@ export class ClaimLoop {
     if (claim.busy) return busyMs * (0.5 + Math.random());
     const inMs = claim.nextInMs;
     const pollsMs = this.#recheck === null ? pollMs * (0.8 + 0.4 * Math.random()) : recheckMs;
-    if (inMs === null || (request.slots === 0 && request.live === undefined)) return pollsMs;
+    if (inMs === null || (request.slots === 0 && request.tickets === undefined)) return pollsMs;
     // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.
     const onTheWayMs = clock.monotonicMs() - started.startedAtMs - claim.tookMs;
     return Math.min(Math.max(0.5, inMs - onTheWayMs), pollsMs);

@@ -332,7 +332,7 @@ export class WorkerPool {
     const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
     const stopped = this.#responses.stoppedLanesSince(startedAtMs);
     for (const job of jobs) if (stopped.has(job.laneId)) this.#settler.add(returnUnstarted(job));
-    const held = jobs
+    const admitted = jobs
       .filter(({ laneId }) => !stopped.has(laneId))
       .map((job): Held => {
         const upstream = upstreams.get(job.upstream);
@@ -351,13 +351,13 @@ export class WorkerPool {
             upstream !== undefined && !isTicket(job) && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
         };
       });
-    for (const each of held)
-      if (isTicket(each.job)) this.#callLive(each);
-      else this.#hold(each);
+    for (const each of admitted) if (isTicket(each.job)) void this.#callLive(each);
+    const held = admitted.filter(({ job }) => !isTicket(job));
+    for (const each of held) this.#hold(each);
     const prefetched = held.filter(({ job }) => job.prefetched);
     this.#slots.addFirst(held.filter(({ job, isUnsafe }) => !job.prefetched && isUnsafe));
     this.#slots.add(
-      held.filter(({ job, isUnsafe }) => !job.prefetched && !isUnsafe && !isTicket(job)),
+      held.filter(({ job, isUnsafe }) => !job.prefetched && !isUnsafe),
       prefetched,
     );
     if (prefetchId !== null) void this.#releasePrefetched(prefetchId, prefetched);
@@ -433,7 +433,7 @@ export class WorkerPool {
   #withTickets(request: ClaimRequest | null): ClaimRequest | null {
     if (!this.#tickets.wantsClaim || this.#settler.unwritten >= maxUnwritten) return request;
     const noJobs = { workerId: this.workerId, slots: 0, permitMs: this.#pace.permitMs, memory: this.#claimMemory };
-    return { ...(request ?? noJobs), live: () => this.#tickets.demand() };
+    return { ...(request ?? noJobs), tickets: () => this.#tickets.postedIds };
   }
 
   /** Jobs that wait for a slot, or whose call is in progress. */

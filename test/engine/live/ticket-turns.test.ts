@@ -23,8 +23,7 @@ async function setup(t: Test, limit: object, upstream: object = {}) {
   await store.setClock(nowUs);
   const other = await newWorker(database);
   const claim = async (workerId: string, slots: number, tickets: readonly string[] = []) => {
-    const live = tickets.length === 0 ? {} : { live: () => ({ tickets, liveSlots: 100 }) };
-    return (await claimJobs(database, { workerId, slots, ...live })).jobs;
+    return (await claimJobs(database, { workerId, slots, tickets: () => tickets })).jobs;
   };
   return {
     store,

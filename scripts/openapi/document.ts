@@ -7,10 +7,11 @@ import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import type { FastifyInstance, FastifySchema, RouteOptions } from 'fastify';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { problemMediaType, problemSchema, problems } from '../../src/http/problem-details.ts';
+import { problemSchema } from '../../src/http/problem-details.ts';
 import type { ProblemCode } from '../../src/system/errors.ts';
 import { absentIfNull, mapFields } from '../../src/system/request/absent-members.ts';
 import { gatewayPaths } from './gateway.ts';
+import { problemResponses } from './problem-responses.ts';
 import { webhooks } from './webhooks.ts';
 
 const firstCalls = [
@@ -119,18 +120,11 @@ function errorResponses({ method, url, config }: RouteOptions, own: readonly Pro
     ...own,
     'shutting_down',
   ]);
-  const texts: Record<string, string[]> = {
-    '4xx': ['Refused for another reason'],
-    '5xx': ['Temporarily unavailable (503, possibly with Retry-After), or an internal error'],
+  const ranges = {
+    '4xx': 'Refused for another reason',
+    '5xx': 'Temporarily unavailable (503, possibly with Retry-After), or an internal error',
   };
-  for (const code of codes) {
-    const { status, title } = problems[code];
-    texts[status] = [...(texts[status] ?? []), `${title} (\`${code}\`)`];
-  }
-  const content = { [problemMediaType]: { schema: problemSchema } };
-  return Object.fromEntries(
-    Object.entries(texts).map(([status, each]) => [status, { description: each.join('. '), content }]),
-  );
+  return problemResponses(codes, ranges, problemSchema);
 }
 
 /** Each named schema has one form for requests and one for responses. Keeps those in use, sorted by name. */

@@ -1,7 +1,7 @@
 /** The operations of the gateway. Its one route takes every method and any bytes, so no schema of the route describes them. */
 import { optionHeaders } from '../../src/features/gateway/call-options.ts';
-import { problemMediaType, problems } from '../../src/http/problem-details.ts';
 import type { ProblemCode } from '../../src/system/errors.ts';
+import { problemResponses } from './problem-responses.ts';
 
 const description =
   'Makes one call while the caller waits, under the limits and with the credentials of the upstream. The upstream needs ' +
@@ -57,16 +57,10 @@ export const gatewayPaths = {
 };
 
 function operation(method: string): object {
-  const texts: Record<string, string[]> = {
-    '4XX': ['Refused for another reason, or the response of the upstream'],
-    '5XX': ['An internal error, or the response of the upstream'],
+  const ranges = {
+    '4XX': 'Refused for another reason, or the response of the upstream',
+    '5XX': 'An internal error, or the response of the upstream',
   };
-  for (const code of errors) {
-    const { status, title } = problems[code];
-    texts[status] = [...(texts[status] ?? []), `${title} (\`${code}\`)`];
-  }
-  const content = { [problemMediaType]: { schema: { $ref: '#/components/schemas/Problem' } } };
-  const refusals = Object.entries(texts).map(([status, each]) => [status, { description: each.join('. '), content }]);
   return {
     operationId: `live${method}`,
     summary: `Make a live ${method.toUpperCase()} call`,
@@ -77,7 +71,7 @@ function operation(method: string): object {
     ...(method.startsWith('P') && { requestBody: { required: false, content: anyBytes } }),
     responses: {
       '2XX': { description: 'The response of the upstream', content: anyBytes },
-      ...Object.fromEntries(refusals),
+      ...problemResponses(errors, ranges, { $ref: '#/components/schemas/Problem' }),
     },
   };
 }

@@ -21,7 +21,7 @@ export interface ComposedTestService {
   readonly log: readonly string[];
 }
 
-const adminKey = 'admin-key-of-the-composed-service';
+export const adminKey = 'admin-key-of-the-composed-service';
 
 export async function useComposedService(
   t: Test,

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import t from 'tap';
-import { useComposedService } from '../../support/composed-service.ts';
+import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { eventually } from '../../support/eventually.ts';
 import { encryptionEnv } from '../../support/oauth-accounts.ts';
 import { OAuthProvider } from '../../support/oauth-provider.ts';
@@ -88,6 +88,21 @@ t.test('one service, and an upstream for each test', async (t) => {
       t.strictSame(await statusesOf('fine', 'fine', 'fine', 'fine'), [401, 401, 401, 200]);
     },
   );
+
+  t.test('live calls count in the audit and the metrics, and are in no list', async (t) => {
+    const api = await startRecordingApi(t);
+    await client.putUpstream('counted', api.url, definition);
+    await client.putRateLimit('counted', { limit: 10, per: 3600, upstreams: ['counted'] });
+    for (const path of ['a', 'b', 'c']) await (await call(`counted/${path}`)).text();
+    await eventually('all outcomes are written', async () => (await count('running_jobs')) === 0);
+    const audit = await client.call<{ max_starts: number }>('GET', '/admin/rate-windows/counted/audit');
+    t.strictSame([audit.max_starts, api.seen.length], [3, 3]);
+    const metrics = await fetch(`${url}/metrics`, { headers: { authorization: `Bearer ${adminKey}` } });
+    t.match(await metrics.text(), /^sluice_attempts_total\{upstream="counted",outcome="success"\} 3$/m);
+    for (const list of ['/v1/batches', '/v1/jobs']) {
+      t.strictSame((await client.call<{ items: unknown[] }>('GET', list)).items, [], list);
+    }
+  });
 
   t.test('no body of a live call is in the database or the log', async (t) => {
     t.strictSame(await makePrivateCalls(t, client, key), privateStatuses);

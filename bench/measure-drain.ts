@@ -1,5 +1,5 @@
 /**
- * One drain of a running service with its costs, for the profile and the acceptance runs.
+ * One drain of a running service with its costs, for the profile and the loads.
  * The rate is taken from the database's own stamps: from the first admission to the last written outcome.
  */
 import type { UpstreamProcess } from '../src/simulator/upstream-process.ts';

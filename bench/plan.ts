@@ -41,6 +41,7 @@ export function readPlan(): Plan {
       `parts (${parts.join(', ')}) and contenders (${ids.join(', ')})`,
       among([...parts, ...ids]),
     )
+    .addHelpText('after', '\n`npm run bench -- load --help` lists the measurements of Sluice under other loads.')
     .parse();
   const { quick, only = [], ...given } = command.opts<Flags>();
   const sizes = { ...(quick ? quickSizes : fullSizes), ...given };

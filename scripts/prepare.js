@@ -23,7 +23,7 @@ if (!hasCompiler && isServer) {
     execSync(`npm ci ${options} --prefix . --no-audit --no-fund`, { stdio: ['ignore', process.stderr, 'inherit'] });
   }
   await import('./build.js');
-  // tap builds its plugins without the TypeScript plugin, which does not work with TypeScript 7; tsx loads the tests instead. tap
-  // would do this by itself at the first test, but that test would fail. npm sets the variable in the clone of a git URL.
+  // tap builds its plugins without the TypeScript plugin, which does not work with TypeScript 7; tsx loads the tests instead.
+  // npm sets the variable in the clone of a git URL.
   if (!isPacking && process.env._PACOTE_NO_PREPARE_ === undefined) execSync('tap build');
 }

@@ -12,11 +12,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
-    strategy:
-      fail-fast: false
-      matrix:
-        part: ['', slow]
+    timeout-minutes: 50
     # As root on Debian, .ci/run installs the programs that it needs. Tests kill processes, and `--init` reaps their children.
     container:
       image: node:20-bookworm
@@ -27,7 +23,29 @@ jobs:
           # The upgrade rehearsal builds the previous release from the history.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run ${{ matrix.part }}
+      - run: .ci/run
+
+  # The tests with a database, on the oldest version that Sluice accepts.
+  oldest-postgres:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    services:
+      postgres:
+        image: postgres:14
+        env:
+          POSTGRES_PASSWORD: tests
+        ports: ['5432:5432']
+        options: --health-cmd "pg_isready -h 127.0.0.1" --health-interval 2s --health-retries 30
+    env:
+      TEST_DATABASE_URL: postgres://postgres:tests@127.0.0.1:5432/postgres
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npm ci --no-audit --no-fund
+      - run: psql "$TEST_DATABASE_URL" -c 'alter system set autovacuum = off' -c 'alter system set fsync = off' -c 'select pg_reload_conf()'
+      - run: npm run test:file -- --jobs=2 test/smoke test/integration
 
   # What users install. The development packages never reach them.
   audit:
@@ -55,11 +73,11 @@ jobs:
           node-version: 22
       - run: npm ci --no-audit --no-fund
       - run: npm run demo
-      - run: node test/package/run-table.js
+      - run: node test/e2e/package/run-table.js
 
   tarball:
     if: github.ref_type == 'tag'
-    needs: [check, audit]
+    needs: [check, oldest-postgres, audit]
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
@@ -71,7 +89,7 @@ jobs:
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
       - run: npm ci --no-audit --no-fund
       - run: npm pack
-      - run: node test/package/check.js --git sluice-*.tgz
+      - run: node test/e2e/package/check.js --git sluice-*.tgz
       - uses: actions/upload-artifact@v4
         with:
           name: sluice-${{ github.ref_name }}

@@ -4,9 +4,9 @@
  */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Limiter, parseLog } from '../../test/real/limiter.ts';
-import { startRealServer } from '../../test/real/real-server.ts';
 import type { Scope } from '../../test/support/scope.ts';
+import { type Limiter, parseLog } from '../../test/system/real/limiter.ts';
+import { startRealServer } from '../../test/system/real/real-server.ts';
 
 // The application writes the log, because gunicorn logs only whole seconds.
 const application = (perSecond: number) => `

@@ -1,15 +1,15 @@
 /** The servers of the comparison: real rate limiters with their quotas, and servers whose refusals ignore the rate. */
 import { createHash } from 'node:crypto';
 import { systemClock as clock } from '../../src/system/clock.ts';
-import type { Limiter, LoggingServer } from '../../test/real/limiter.ts';
-import { startExpress, startFastify, startNodeServer } from '../../test/real/node-limiters.ts';
+import type { Scope } from '../../test/support/scope.ts';
+import type { Limiter, LoggingServer } from '../../test/system/real/limiter.ts';
+import { startExpress, startFastify, startNodeServer } from '../../test/system/real/node-limiters.ts';
 import {
   startHaproxy,
   startLoggingNginx,
   startNginxLimitConn,
   startNginxLimitReq,
-} from '../../test/real/proxy-limiters.ts';
-import type { Scope } from '../../test/support/scope.ts';
+} from '../../test/system/real/proxy-limiters.ts';
 import { authority, makeDistant } from './distant.ts';
 import { startDjango } from './django.ts';
 import { startTraefik } from './traefik.ts';

@@ -1,5 +1,5 @@
 /** A server's log as counts for each second, and the figures that the criteria use. */
-import type { LoggedCall } from '../../test/real/limiter.ts';
+import type { LoggedCall } from '../../test/system/real/limiter.ts';
 
 /** Second 0 begins with the first call. */
 export interface Trace {

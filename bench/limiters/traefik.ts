@@ -1,10 +1,10 @@
 /** Traefik with one limiting middleware before a backend, as a process with its own access log. */
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Limiter, LoggedCall } from '../../test/real/limiter.ts';
-import { startRealServer } from '../../test/real/real-server.ts';
 import { eventually } from '../../test/support/eventually.ts';
 import type { Scope } from '../../test/support/scope.ts';
+import type { Limiter, LoggedCall } from '../../test/system/real/limiter.ts';
+import { startRealServer } from '../../test/system/real/real-server.ts';
 
 /** What Traefik's own service `noop@internal` responds. */
 const readyStatus = 418;

@@ -1,6 +1,6 @@
 /**
  * The quota that the API behind each preset enforces, and a load that uses it up. They run in the time of a test
- * (test/presets/quotas.test.ts) and in real time (test/acceptance/apis.ts). `strict-api.ts` judges the requests themselves.
+ * (test/system/simulation/preset-quotas.test.ts). `strict-api.ts` judges the requests themselves.
  */
 import { findPreset } from '../../src/features/definitions/presets.ts';
 import type { ApiCall, ApiJob, ApiQuota } from './simulated-api.ts';

@@ -7,10 +7,10 @@ import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { Snapshots } from '../../src/features/overview/snapshots.ts';
 import { type AppDependencies, buildApp } from '../../src/http/app.ts';
 import { systemClock } from '../../src/system/clock.ts';
-import { createLogger } from '../../src/system/logger.ts';
 import { MemoryBudget } from '../../src/system/memory-budget.ts';
 import { Metrics } from '../../src/system/metrics.ts';
 import './built-threads.ts';
+import { testLogger } from './log.ts';
 
 export interface TestApp {
   readonly app: ReturnType<typeof buildApp>;
@@ -26,7 +26,7 @@ export async function createTestApp(
   overrides: Partial<AppDependencies> = {},
 ): Promise<TestApp> {
   let text = '';
-  const logger = createLogger('debug', {
+  const logger = testLogger('debug', {
     write: (line) => {
       text += line;
     },
@@ -67,7 +67,7 @@ export function unreachableDatabase(t: Test): Database {
   const database = openDatabase({
     connectionString: 'postgres://nobody@127.0.0.1:1/none',
     max: 1,
-    logger: createLogger('silent'),
+    logger: testLogger(),
   });
   t.teardown(() => database.close());
   return database;

@@ -1,7 +1,5 @@
-/**
- * The built program, for tests that start it as users do; from the sources it would compile at each start. A build that is
- * older than the sources is refused, so that no test passes on yesterday's build.
- */
+/** The built program, for tests that start it as users do; from the sources it would compile at each start. */
+import { execFileSync } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -10,12 +8,9 @@ import type * as Replica from '../../src/cli/demo/replica.ts';
 import type * as UpstreamProcess from '../../src/simulator/upstream-process.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-let checked = false;
 
 /** The full path of a file of the build, such as `main.js`. */
 export function builtFile(path: string): string {
-  if (!checked) refuseOldBuild();
-  checked = true;
   return join(root, 'dist', path);
 }
 
@@ -37,15 +32,12 @@ async function importBuilt(path: string): Promise<unknown> {
   return import(pathToFileURL(builtFile(path)).href);
 }
 
-function refuseOldBuild(): void {
-  const newer = sourceNewerThanBuild();
-  if (newer !== undefined) throw new Error(`dist is older than src/${newer}: run \`npm run build\``);
-}
-
-/** undefined: the build is up to date. */
-export function sourceNewerThanBuild(): string | undefined {
-  const builtAt = statSync(join(root, 'dist', 'main.js'), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  return readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).find(
-    (path) => /\.(tsx?|css|html)$/.test(path) && statSync(join(root, 'src', path)).mtimeMs > builtAt,
-  );
+/** A folder counts too, because its time changes when a file in it is deleted. */
+export function buildIfStale(): void {
+  const changedAt = (path: string) => statSync(join(root, path), { throwIfNoEntry: false })?.ctimeMs ?? 0;
+  const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).map((path) => `src/${path}`);
+  const inputs = [...sources, 'src', 'scripts/build.js', 'package.json', 'package-lock.json', 'tsconfig.build.json'];
+  // The build writes this file last.
+  if (Math.max(...inputs.map(changedAt)) < changedAt('dist/THIRD-PARTY-NOTICES.txt')) return;
+  execFileSync(process.execPath, [join(root, 'scripts', 'build.js')], { stdio: 'inherit' });
 }

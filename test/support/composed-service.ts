@@ -4,10 +4,10 @@ import type { Test } from 'tap';
 import { startService } from '../../src/compose.ts';
 import { loadConfig } from '../../src/config.ts';
 import type { Database } from '../../src/db/database.ts';
-import { createLogger } from '../../src/system/logger.ts';
 import './built-threads.ts';
 import { TestClient } from './client.ts';
 import { createTestDatabase } from './database.ts';
+import { testLogger } from './log.ts';
 import { longLease } from './service.ts';
 
 export interface ComposedTestService {
@@ -45,7 +45,7 @@ export async function useComposedService(
     ...env,
   });
   const log: string[] = [];
-  const logger = createLogger('debug', { write: (line) => void log.push(line) });
+  const logger = testLogger('debug', { write: (line) => void log.push(line) });
   const service = (await startService(config, logger, new AbortController().signal))!;
   t.teardown(() => service.stop());
   const client = new TestClient(service.address, adminKey);

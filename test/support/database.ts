@@ -1,32 +1,21 @@
 /**
- * A real PostgreSQL for tests: one server per test run, shared by all test processes, and a fresh migrated database for
- * whoever asks. The first to ask starts the server (see `postgres-keeper.ts`), which goes when the runner does.
+ * Gives a test a migrated database with no rows of another test. A new database and its first statements cost more than most
+ * tests, so a process keeps its databases and their connections, and only restores the rows.
  */
-import { spawn } from 'node:child_process';
-import { chmod, mkdir, open, readFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { randomBytes } from 'node:crypto';
 import pg from 'pg';
 import type { Test } from 'tap';
-import { type Database, openDatabase } from '../../src/db/database.ts';
-import { systemClock } from '../../src/system/clock.ts';
+import { type Database, openDatabase, withoutTurns } from '../../src/db/database.ts';
 import { type FaultPoints, noFaultPoints } from '../../src/system/fault-points.ts';
-import { createLogger } from '../../src/system/logger.ts';
-import { assertInvariants, type Invariant } from './invariants.ts';
+import { eventually } from './eventually.ts';
+import { assertInvariants, findBroken, type Invariant } from './invariants.ts';
+import { testLogger } from './log.ts';
+import { serverOfThisRun } from './test-server.ts';
 
 export interface TestDatabase {
   readonly connectionString: string;
   readonly database: Database;
 }
-
-/** tap starts each file in a child of its own; a file run by node alone is its own run. */
-const runnerPid = process.env.TAP_CHILD_ID === undefined ? process.pid : process.ppid;
-const stateFolder = join(tmpdir(), `sluice-tests-${runnerPid}`);
-const pollMs = 20;
-const startTimeoutMs = 120_000;
-
-let databases = 0;
 
 export interface TestDatabaseOptions {
   /** The size of the pool of `database`. */
@@ -34,135 +23,98 @@ export interface TestDatabaseOptions {
   /** Invariants that the test breaks on purpose, or that do not apply to what it makes; `all`: none is looked at. */
   readonly breaks?: readonly Invariant[] | 'all';
   readonly faultPoints?: FaultPoints;
+  /** A database that no other test uses before or after, for tests of plans, statistics or the pool itself. */
+  readonly fresh?: boolean;
 }
 
-/**
- * A fresh database with all migrations. When `t` ends, the pool of `database` is closed, the test fails if the store is left
- * in a state that must not be (`invariants.ts`), and the database is dropped (whatever is still connected is cut then).
- */
+const spares = new Set<TestDatabase>();
+
+/** When `t` ends, it fails if the database is in a state that must not be (`invariants.ts`). */
 export async function createTestDatabase(t: Test, options: TestDatabaseOptions = {}): Promise<TestDatabase> {
-  const { max = 10, breaks = [], faultPoints = noFaultPoints } = options;
-  const { connectionString, drop } = await copyTemplate('sluice_template');
-  const logger = createLogger('silent');
-  const database = openDatabase({ connectionString, max, logger, applicationName: 'test', faultPoints });
+  const { max = 10, breaks = [], faultPoints = noFaultPoints, fresh = false } = options;
+  const server = serverOfThisRun();
+  const own = [...spares].find(({ database }) => !fresh && database.max === max) ?? (await openCopy(server, max));
+  const { connectionString, database } = own;
+  spares.delete(own);
+  // What a test leaves running must not reach the next test.
+  let connect = database.connect;
+  // A pool remembers why it has lost a connection, for example a full disk.
+  let isSpent = fresh;
+  const spend = () => {
+    isSpent = true;
+  };
+  database.pool.on('remove', spend);
   t.teardown(async () => {
+    database.pool.off('remove', spend);
+    connect = () => Promise.reject(new Error('the test of this database has ended'));
+    if (!isSpent && (await isReusable(database, breaks).catch(() => false))) {
+      await database.query('select reuse.restore_rows()');
+      spares.add(own);
+      return;
+    }
     await database.close();
     try {
       if (breaks !== 'all' && t.passing()) await assertInvariants(connectionString, breaks);
     } finally {
-      await drop();
+      await dropDatabase(server, connectionString);
     }
   });
-  return { connectionString, database };
+  return { connectionString, database: withoutTurns({ ...database, faultPoints, connect: () => connect() }) };
 }
 
-/** A fresh database with nothing in it, dropped when `t` ends. */
+/** A database with nothing in it, dropped when `t` ends. */
 export async function createEmptyDatabase(t: Test): Promise<{ connectionString: string }> {
-  const { connectionString, drop } = await copyTemplate('template0');
-  t.teardown(drop);
+  const server = serverOfThisRun();
+  const connectionString = await copyDatabase(server, 'template0');
+  t.teardown(() => dropDatabase(server, connectionString));
   return { connectionString };
 }
 
-async function copyTemplate(template: string): Promise<{ connectionString: string; drop(): Promise<void> }> {
-  const server = await serverOfThisRun();
-  databases += 1;
-  const name = `test_${process.pid}_${databases}`;
-  await asAdmin(server, async (admin) => {
-    // From version 15 on, the default strategy takes three times as long.
-    const { rows } = await admin.query<{ server_version_num: string }>('SHOW server_version_num');
-    const strategy = Number(rows[0]!.server_version_num) >= 150_000 ? 'STRATEGY FILE_COPY' : '';
-    await admin.query(`CREATE DATABASE ${name} TEMPLATE ${template} ${strategy}`);
-  });
-  const url = new URL(server);
-  url.pathname = `/${name}`;
-  return { connectionString: url.href, drop: () => dropDatabase(server, name) };
+async function openCopy(server: string, max: number): Promise<TestDatabase> {
+  const connectionString = await copyDatabase(server, 'sluice_template');
+  const database = openDatabase({ connectionString, max, logger: testLogger(), applicationName: 'test' });
+  Object.assign(database.pool.options, { allowExitOnIdle: true, idleTimeoutMillis: 0 });
+  return { connectionString, database };
 }
 
-/** The address of the run's server as its superuser, for what a test must do to it from outside. */
-export async function serverOfThisRun(): Promise<string> {
-  if (await claimStart()) await startKeeper();
-  const end = systemClock.monotonicMs() + startTimeoutMs;
-  while (systemClock.monotonicMs() < end) {
-    const ready = await readFile(join(stateFolder, 'ready'), 'utf8').catch(() => undefined);
-    if (ready !== undefined) return ready;
-    const failed = await readFile(join(stateFolder, 'failed'), 'utf8').catch(() => undefined);
-    if (failed !== undefined) throw new Error(`the PostgreSQL for tests did not start: ${failed}`);
-    await systemClock.sleep(pollMs);
-  }
-  throw new Error(`the PostgreSQL for tests did not start in time; ${stateFolder}/log says why. Remove that folder`);
-}
-
-/** True for the first process of this run that asks for `name`. */
-export async function takeOnceInThisRun(name: string): Promise<boolean> {
-  // Throws if the folder was left by an earlier run, because its server is gone.
-  await asAdmin(await serverOfThisRun(), (admin) => admin.query('SELECT'));
-  return makeFolder(join(stateFolder, encodeURIComponent(name)));
-}
-
-/** False if it exists. */
-async function makeFolder(path: string): Promise<boolean> {
-  try {
-    await mkdir(path);
-    return true;
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'EEXIST') return false;
-    throw error;
-  }
-}
-
-/** True for the one process of this run that shall start the server. */
-async function claimStart(): Promise<boolean> {
-  if (!(await makeFolder(stateFolder))) return false;
-  // As root the server runs as another user, which must pass through here.
-  await chmod(stateFolder, 0o755);
-  return true;
-}
-
-async function startKeeper(): Promise<void> {
-  const { TEST_DATABASE_URL, TEST_SERVICE_URL } = process.env;
-  const log = await open(join(stateFolder, 'log'), 'a', 0o600);
-  const keeper = fileURLToPath(new URL('postgres-keeper.ts', import.meta.url));
-  const child = spawn(
-    process.execPath,
-    ['--import', import.meta.resolve('tsx'), keeper, stateFolder, String(runnerPid)],
-    // A clean environment: tap's settings for coverage are for tests alone.
-    {
-      env: { PATH: process.env.PATH, TMPDIR: tmpdir(), TEST_DATABASE_URL, TEST_SERVICE_URL },
-      cwd: '/',
-      detached: true,
-      stdio: ['ignore', log.fd, log.fd],
-    },
-  );
-  child.unref();
-  await log.close();
-}
-
-/** How long sessions that are just closing get; one that is open cannot be waited for. */
-const closingMs = 50;
-
-/**
- * Cuts the sessions of the database, and drops it in the background. A DROP waits for every session of the server, and one
- * that another test has frozen in the middle of its login answers only after that test.
- */
-async function dropDatabase(server: string, name: string): Promise<void> {
-  await asAdmin(server, async (admin) => {
-    const end = systemClock.monotonicMs() + closingMs;
-    const isUsed = async () =>
-      (await admin.query('SELECT FROM pg_stat_activity WHERE datname = $1 LIMIT 1', [name])).rowCount === 1;
-    while (systemClock.monotonicMs() < end && (await isUsed())) await systemClock.sleep(2);
-    await admin.query('SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1', [name]);
-  });
-  droppers ??= openAdminPool(server, 1);
-  void droppers.query(`DROP DATABASE ${name} WITH (FORCE)`);
+/** Resets its sessions. Returns false, or throws, if the database is still in use, breaks an invariant, or differs in more than its rows. */
+async function isReusable({ pool, query }: Database, breaks: readonly Invariant[] | 'all'): Promise<boolean> {
+  const sessions = 'select from pg_stat_activity where datname = current_database()';
+  const isUnused = async () => (await query(sessions, [], 'sessions')).length === pool.idleCount;
+  await eventually('sessions end', async () => pool.idleCount === pool.totalCount && (await isUnused()), 100);
+  const reset = 'reset all; unlisten *; discard sequences; select pg_advisory_unlock_all()';
+  await Promise.all(Array.from({ length: pool.idleCount }, () => pool.query(reset)));
+  if ((await query('select where reuse.is_restorable()')).length === 0) return false;
+  return breaks === 'all' || (await findBroken(pool, breaks)).length === 0;
 }
 
 let admins: pg.Pool | undefined;
 /** A pool of its own, so that drops that wait leave connections for other work. */
 let droppers: pg.Pool | undefined;
 
-async function asAdmin(server: string, work: (admin: pg.Pool) => Promise<unknown>): Promise<void> {
+async function copyDatabase(server: string, template: string): Promise<string> {
+  const name = `test_${randomBytes(6).toString('hex')}`;
   admins ??= openAdminPool(server, 10);
-  await work(admins);
+  // From version 15 on, the default strategy takes three times as long.
+  const { rows } = await admins.query<{ server_version_num: string }>('SHOW server_version_num');
+  const strategy = Number(rows[0]!.server_version_num) >= 150_000 ? 'STRATEGY FILE_COPY' : '';
+  await admins.query(`CREATE DATABASE ${name} TEMPLATE ${template} ${strategy}`);
+  return Object.assign(new URL(server), { pathname: `/${name}` }).href;
+}
+
+/**
+ * Cuts the sessions of the database, and drops it in the background. A DROP waits for every session of the server, and one
+ * that another test has frozen in the middle of its login answers only after that test.
+ */
+async function dropDatabase(server: string, connectionString: string): Promise<void> {
+  const name = new URL(connectionString).pathname.slice(1);
+  const isUnused = async () =>
+    !(await admins!.query('SELECT FROM pg_stat_activity WHERE datname = $1', [name])).rowCount;
+  await eventually('closing sessions end', isUnused, 50).catch(() =>
+    admins!.query('SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1', [name]),
+  );
+  droppers ??= openAdminPool(server, 1);
+  void droppers.query(`DROP DATABASE ${name} WITH (FORCE)`).catch(() => undefined);
 }
 
 function openAdminPool(connectionString: string, max: number): pg.Pool {

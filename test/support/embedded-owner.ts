@@ -4,7 +4,7 @@
  * an uncaught error on SIGUSR2.
  */
 import { startEmbedded } from '../../src/db/embedded/embedded.ts';
-import { createLogger } from '../../src/system/logger.ts';
+import { testLogger } from './log.ts';
 
 const [dataDir = '', url] = process.argv.slice(2);
 const keepAlive = setInterval(() => undefined, 60_000);
@@ -12,7 +12,7 @@ process.on('SIGUSR2', () => {
   throw new Error('as told');
 });
 try {
-  const embedded = await startEmbedded({ dataDir, logger: createLogger('silent') });
+  const embedded = await startEmbedded({ dataDir, logger: testLogger() });
   if (url !== undefined) await embedded.announce(url);
   process.once('SIGTERM', async () => {
     await embedded.stop();

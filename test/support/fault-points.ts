@@ -1,7 +1,7 @@
 /** Fault points for what runs in the test's own process; a kill would end the test. */
 import { systemClock } from '../../src/system/clock.ts';
 import { armFaultPoints, type FaultPoint, type FaultPoints, parseFaultPlan } from '../../src/system/fault-points.ts';
-import { createLogger } from '../../src/system/logger.ts';
+import { testLogger } from './log.ts';
 
 export interface CountedFaultPoints extends FaultPoints {
   /** How often each point was passed. */
@@ -12,7 +12,7 @@ export interface CountedFaultPoints extends FaultPoints {
 export function faultPointsOf(text: string): CountedFaultPoints {
   const plan = parseFaultPlan(text);
   if (typeof plan === 'string') throw new Error(plan);
-  const armed = armFaultPoints(plan, { clock: systemClock, logger: createLogger('silent') });
+  const armed = armFaultPoints(plan, { clock: systemClock, logger: testLogger() });
   const passed = new Map<FaultPoint, number>();
   return {
     pass(point) {

@@ -1,7 +1,7 @@
 /**
  * Tests on a PostgreSQL of your choice, which another version, other settings or a connection pooler makes different:
  * `TEST_DATABASE_URL` is the URL of a superuser on a server that only this run uses. `TEST_SERVICE_URL`: how service processes
- * reach it, as another role or through a pooler. Both are for runs by hand; CI uses the embedded server.
+ * reach it, as another role or through a pooler.
  */
 export const givenServer = process.env.TEST_DATABASE_URL;
 const asSeenByServices = process.env.TEST_SERVICE_URL;

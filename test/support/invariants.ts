@@ -1,6 +1,6 @@
 /**
  * What holds in every committed state of the store, whatever has been killed: one query that lists what is broken. Asked of
- * every test's database before it is dropped (`createTestDatabase`), and by the chaos tests whenever they want to know.
+ * every test's database when the test ends (`createTestDatabase`), and by the chaos tests whenever they want to know.
  */
 import pg from 'pg';
 import { fn } from '../../src/db/functions.ts';
@@ -156,7 +156,7 @@ broken (rule, subject, detail) as (
   select 'idle_in_transaction', a.pid::text, format('%s: %s', a.application_name, a.query) from pg_stat_activity a
    where a.datname = current_database() and a.state like 'idle in transaction%' and a.pid <> pg_backend_pid())
 select b.rule, count(*)::int as count, min(b.subject) as subject, (array_agg(b.detail order by b.subject))[1] as detail
-  from broken b where b.rule <> all ($1::text[]) group by b.rule order by b.rule`;
+  from broken b group by b.rule order by b.rule`;
 
 /** The server ends the transaction of a client that fell silent after 15 s (`src/db/database.ts`); until then it looks idle. */
 const settlingMs = 20_000;
@@ -188,8 +188,13 @@ export async function brokenInvariants(
 }
 
 /** The same once, as this session sees it: what its own transaction has changed too. */
-export async function findBroken(client: pg.Client, except: readonly Invariant[] = []): Promise<BrokenInvariant[]> {
-  return (await client.query<BrokenInvariant>(query, [except])).rows;
+export async function findBroken(
+  client: pg.Client | pg.Pool,
+  except: readonly Invariant[] = [],
+): Promise<BrokenInvariant[]> {
+  return (await client.query<BrokenInvariant>({ text: query, name: 'invariants' })).rows.filter(
+    ({ rule }) => !except.includes(rule),
+  );
 }
 
 /** Throws an error that tells of each broken rule. */

@@ -17,8 +17,8 @@ import {
   stopServer,
 } from '../../src/db/embedded/embedded-server.ts';
 import { systemClock } from '../../src/system/clock.ts';
-import { createLogger } from '../../src/system/logger.ts';
 import { eventually } from './eventually.ts';
+import { testLogger } from './log.ts';
 import type { Scope } from './scope.ts';
 import { makeServerHome } from './server-home.ts';
 
@@ -50,7 +50,7 @@ export async function useOwnPostgres(t: Scope, settings: Readonly<Record<string,
   const account = await findAccount('/nowhere');
   const home = await makeServerHome(account);
   t.teardown(() => rm(home, { recursive: true, force: true }));
-  const binaries = await prepareBinaries(account, home, createLogger('silent'));
+  const binaries = await prepareBinaries(account, home, testLogger());
   const folder = join(home, 'postgres');
   await createServerFolder(folder, { account, binaries });
   const setup = { folder, account, binaries, clock: systemClock, settings: { ...fastSettings, ...settings } };

@@ -1,5 +1,5 @@
 /**
- * Reads the tables in test/presets/cases: responses that users of each preset's API meet, and what each must do to its job.
+ * Reads the tables in test/unit/presets/cases: responses that users of each preset's API meet, and what each must do to its job.
  * `judgeCase` gives a case to the engine's decision, without a database or a server.
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { decideSettlement, type Settlement } from '../../src/engine/outcome/sett
 import { findPreset } from '../../src/features/definitions/presets.ts';
 import { claimedJob } from './claimed-job.ts';
 
-const folder = new URL('../presets/cases/', import.meta.url);
+const folder = new URL('../unit/presets/cases/', import.meta.url);
 
 const caseSchema = z.strictObject({
   when: z.string().min(1),

@@ -1,8 +1,9 @@
 /** The built program as a process: what it says, and how it ends. Killed when its test ends. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import type { Test } from 'tap';
 import { builtFile } from './built.ts';
+import { checkLogLine } from './log.ts';
+import type { Scope } from './scope.ts';
 
 export interface Ended {
   readonly code: number | null;
@@ -19,7 +20,7 @@ export interface RunningProgram {
 
 /** Runs `sluice` with these arguments. */
 export function startProgram(
-  t: Test,
+  t: Scope,
   args: readonly string[],
   options: { readonly cwd?: string; readonly env?: Readonly<Record<string, string>> } = {},
 ): RunningProgram {
@@ -28,7 +29,7 @@ export function startProgram(
 
 /** Runs Node with these arguments. */
 export function startNode(
-  t: Test,
+  t: Scope,
   args: readonly string[],
   { cwd, env }: { readonly cwd?: string; readonly env?: Readonly<Record<string, string>> } = {},
 ): RunningProgram {
@@ -40,7 +41,10 @@ export function startNode(
   child.stderr.on('data', (piece: Buffer) => {
     stderr += piece;
   });
-  const ended = once(child, 'close').then(([code]) => ({ code, stdout, stderr }));
+  const ended = once(child, 'close').then(([code]) => {
+    for (const line of `${stdout}\n${stderr}`.split('\n')) checkLogLine(line);
+    return { code, stdout, stderr };
+  });
   t.teardown(async () => {
     child.kill('SIGKILL');
     await ended;

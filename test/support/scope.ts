@@ -33,3 +33,11 @@ export class OwnScope implements Scope {
     }
   }
 }
+
+/** Runs a program in a scope that also ends at Ctrl-C. */
+export async function inScope(work: (scope: Scope) => Promise<void>): Promise<void> {
+  const scope = new OwnScope();
+  const close = () => scope.close(console.error);
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => close().then(() => process.exit(1)));
+  await work(scope).finally(close);
+}

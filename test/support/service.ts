@@ -13,6 +13,7 @@ import { systemClock } from '../../src/system/clock.ts';
 import { startReplica } from './built.ts';
 import { TestClient } from './client.ts';
 import { serviceUrl } from './given-server.ts';
+import { checkLogLine } from './log.ts';
 import { inherited } from './program.ts';
 
 /** A line of a log: JSON, or text from somewhere below it. */
@@ -64,15 +65,13 @@ export async function startService(t: Test, options: ServiceOptions): Promise<Se
     cwd: folder,
     readyWithinMs,
     onLine(line) {
+      checkLogLine(line);
       lines.push(parseLine(line));
       for (const watch of watchers) watch();
     },
   });
-  t.teardown(async () => {
-    // In order, where it still runs: only then does it leave its measures for the coverage.
-    await replica.stop();
-    if (!t.passing()) t.comment(`service ${replica.url}\n${errorsOf(lines)}`);
-  });
+  // In order, where it still runs: only then does it leave its measures for the coverage.
+  t.teardown(() => replica.stop());
   return {
     ...replica,
     client: new TestClient(replica.url, options.env?.SLUICE_ADMIN_KEY),
@@ -110,12 +109,6 @@ function parseLine(line: string): LogLine {
   } catch {
     return { msg: line };
   }
-}
-
-/** What it logged as errors, for whoever reads a failed test. */
-function errorsOf(lines: readonly LogLine[]): string {
-  const errors = lines.filter(({ level }) => level === undefined || level >= 50);
-  return lastLines(errors) || 'logged no error';
 }
 
 function lastLines(lines: readonly LogLine[]): string {

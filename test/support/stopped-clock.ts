@@ -11,14 +11,10 @@ const aheadMs = 600_000;
 
 /** The pool of `database` must have only one connection. */
 export async function stopClock(database: Database): Promise<StoppedClock> {
-  const [row] = await database.query<{ name: string }>('select current_database() as name');
   let nowMs = Date.now();
   const pass = async (ms: number) => {
     nowMs += ms;
-    const setting = `set sluice.now_us = '${nowMs * 1_000}'`;
-    // For a later connection, and for the open one.
-    await database.query(`alter database ${row!.name} ${setting}`);
-    await database.query(setting);
+    await database.query(`set sluice.now_us = '${nowMs * 1_000}'`);
   };
   await pass(aheadMs);
   return { nowMs: () => nowMs, pass };

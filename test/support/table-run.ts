@@ -1,6 +1,5 @@
 /** `sluice run` without a service, in a folder of its own, against an API in this process. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import type { ChildProcess } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -8,7 +7,7 @@ import { join } from 'node:path';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { databaseProcessesIn } from './database-processes.ts';
 import { listen } from './listen.ts';
-import { type Ended, inherited } from './program.ts';
+import { type Ended, startNode } from './program.ts';
 import type { Scope } from './scope.ts';
 
 export interface Call {
@@ -84,13 +83,5 @@ export async function tableRun(t: Scope, program: string, respond = respondWithI
 
 /** Runs Node with these arguments. */
 export function startIn(t: Scope, cwd: string, args: readonly string[], env: Readonly<Record<string, string>> = {}) {
-  const child = spawn(process.execPath, args, { cwd, env: { ...inherited(), ...env } });
-  const said = { stdout: '', stderr: '' };
-  for (const stream of ['stdout', 'stderr'] as const) {
-    child[stream].on('data', (piece: Buffer) => {
-      said[stream] += piece;
-    });
-  }
-  t.teardown(() => child.kill('SIGKILL'));
-  return { child, ended: once(child, 'close').then(([code]): Ended => ({ code, ...said })) };
+  return startNode(t, args, { cwd, env });
 }

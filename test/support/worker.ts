@@ -10,9 +10,10 @@ import { WorkerPool } from '../../src/engine/worker/worker-pool.ts';
 import { createChores } from '../../src/features/chores.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../src/system/fault-points.ts';
-import { createLogger, type Logger } from '../../src/system/logger.ts';
+import type { Logger } from '../../src/system/logger.ts';
 import { MemoryBudget } from '../../src/system/memory-budget.ts';
 import { Metrics } from '../../src/system/metrics.ts';
+import { testLogger } from './log.ts';
 import type { Scope } from './scope.ts';
 
 export const chores = createChores({ retentionDays: 30, keyRetentionDays: 7 });
@@ -43,7 +44,7 @@ export async function startWorker(t: Scope, options: WorkerOptions): Promise<Wor
   const { connectionString, concurrency = 8, leaseSeconds = 30, around = (sender: Sender) => sender } = options;
   const { faultPoints = noFaultPoints, readSecret = () => undefined } = options;
   const { memory = new MemoryBudget(256 * 1_048_576, systemClock) } = options;
-  const { logger = createLogger('silent'), metrics = new Metrics(), trace } = options;
+  const { logger = testLogger(), metrics = new Metrics(), trace } = options;
   const journal = new WorkJournal({ metrics, logger, clock: systemClock });
   const database = openDatabase({
     connectionString,

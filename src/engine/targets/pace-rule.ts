@@ -7,7 +7,7 @@
  * 4. `pace-noise.ts` tests whether slowing down helps. If it does not, the pace ends, and tolerates the refusals.
  * 5. If refusals depend on the calls in flight, `pace-concurrency.ts` limits those instead.
  *
- * test/simulation/pace-rule.test.ts runs the rule against models of rate limiters.
+ * test/system/simulation/pace-rule.test.ts runs the rule against models of rate limiters.
  */
 import { countOverlap, limitInFlight, lowerInFlight, raiseInFlight, startOverlap } from './pace-concurrency.ts';
 import {

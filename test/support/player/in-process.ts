@@ -57,7 +57,7 @@ export async function usePlayer(t: Test, coverage: Coverage): Promise<(scenario:
       return output;
     };
     try {
-      await play(scenario, api, { folder, hasService: true, run }, coverage);
+      await play(scenario, api, { folder, run }, coverage);
     } finally {
       // Another API may get the same port.
       api.beginRun(null);

@@ -31,7 +31,6 @@ export interface RunEnd {
 export class Judge {
   readonly #scenario: Scenario;
   readonly #api: ModelApi;
-  readonly #hasService: boolean;
   readonly #effects: Cells[] = [];
   /** The rows of the runs that were killed since the last one that finished. A service goes on with their calls. */
   #abandoned: Cells[] = [];
@@ -44,10 +43,9 @@ export class Judge {
   /** The rows of all killed runs. Each may have had a call that never reached the API. */
   readonly #interrupted: Cells[] = [];
 
-  constructor(scenario: Scenario, api: ModelApi, hasService: boolean) {
+  constructor(scenario: Scenario, api: ModelApi) {
     this.#scenario = scenario;
     this.#api = api;
-    this.#hasService = hasService;
   }
 
   /** What a careful user finds at the API about a held row. A PUT or PATCH that is in doubt can safely be sent again. */
@@ -86,7 +84,7 @@ export class Judge {
   #checkCall(call: ApiCall, rows: readonly Cells[]): void {
     const { cells } = call;
     const id = cells.id!;
-    const allowed = [...rows, ...(this.#hasService ? this.#abandoned : [])];
+    const allowed = [...rows, ...this.#abandoned];
     assert.ok(has(allowed, cells), `a call has cells that no row has: ${JSON.stringify(cells)}`);
     if (call.wasAnswered) this.#unanswered.delete(id);
     else this.#unanswered.set(id, call);

@@ -17,7 +17,6 @@ export interface Output {
 /** A way to start `sluice run`. */
 export interface Runner {
   readonly folder: string;
-  readonly hasService: boolean;
   /** Adds the options that name the API. Resolves when no more calls can arrive. */
   run(args: readonly string[], killed: AbortSignal): Promise<Output>;
 }
@@ -61,7 +60,7 @@ class Player {
     this.#api = api;
     this.#runner = runner;
     this.#coverage = coverage;
-    this.#judge = new Judge(scenario, api, runner.hasService);
+    this.#judge = new Judge(scenario, api);
   }
 
   async play(step: Step): Promise<void> {

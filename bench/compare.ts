@@ -1,0 +1,58 @@
+/**
+ * `npm run bench`: Sluice beside other job queues, in rounds. Each contender runs once in each round, so that runs can be
+ * compared in pairs. Prints Markdown tables to stdout and the progress to stderr, and writes all figures to bench/results.
+ * The npm script starts the benchmark with the Node of `peers`, and every process of the run inherits that Node.
+ */
+import { latencyOf, ratesOf } from './contender.ts';
+import { inWords, percentile } from './figures.ts';
+import { readPlan } from './plan.ts';
+import { type Measured, report } from './report.ts';
+import { describeMachine, load, writeResults } from './results.ts';
+import { measureRunCommand } from './run-command.ts';
+import { onStage } from './stage.ts';
+
+/** A run that takes longer is stuck. */
+const longestMinutes = 60;
+
+const { runs, jobs, latencyJobs, rated, timed, hasRunCommand } = readPlan();
+
+await onStage(longestMinutes, async (stage) => {
+  const { database } = await stage.createEmptyDatabase('machine');
+  const machine = await describeMachine(database);
+  const measured: Measured = {
+    rated: rated.map((contender) => ({ contender, runs: [] })),
+    timed: timed.map((contender) => ({ contender, runs: [] })),
+    commandRuns: [],
+  };
+  let path = '';
+  for (let round = 0; round < runs; round += 1) {
+    const progress = (id: string, text: string) =>
+      console.error(`${Math.round(process.uptime())} s, round ${round + 1} of ${runs}, ${id}: ${text}`);
+    for (const { contender, runs } of inOrderOf(round, measured.rated)) {
+      const rates = await ratesOf(stage, contender, jobs);
+      runs.push(rates);
+      const stored = contender.kind === 'floor' ? '' : `, ${inWords(rates.intake.perSecond)} items/s`;
+      progress(contender.id, `${inWords(rates.drain.perSecond)} calls/s${stored}`);
+    }
+    if (hasRunCommand) {
+      const run = await measureRunCommand(stage, jobs);
+      measured.commandRuns.push(run);
+      progress('run', `${inWords(run.perSecond)} calls/s, ${inWords(run.seconds)} s in all`);
+    }
+    for (const { contender, runs } of inOrderOf(round, measured.timed)) {
+      const took = await latencyOf(stage, contender, latencyJobs);
+      runs.push(took);
+      progress(contender.id, `${inWords(percentile(took, 50))} ms`);
+    }
+    // The finished rounds are not lost if a later round fails.
+    path = await writeResults('bench', { machine, loadAtEnd: load(), ...measured });
+  }
+  console.log(report(measured, machine, runs));
+  console.error(`\nAll figures are in ${path}`);
+});
+
+/** Every second round runs backwards, and the order rotates after two rounds. No contender always follows the same one. */
+function inOrderOf<T>(round: number, all: readonly T[]): T[] {
+  const rotated = all.map((_, i) => all[(i + Math.floor(round / 2)) % all.length]!);
+  return round % 2 === 0 ? rotated : rotated.reverse();
+}

@@ -1,0 +1,73 @@
+/**
+ * `npm run bench -- load NAME` measures speed, memory or the share of a quota under one kind of load. It prints each goal with
+ * its figure, and exits with 1 if a goal is missed. The figures depend on the machine, so CI runs none of these loads.
+ */
+import { resolve } from 'node:path';
+import { Argument, Command } from 'commander';
+import { buildRelease, previousVersion } from '../../test/support/releases/previous-version.ts';
+import { wholeNumber } from '../plan.ts';
+import { load } from '../results.ts';
+import { onStage } from '../stage.ts';
+import { attack } from './attack.ts';
+import { callRate } from './call-rate.ts';
+import { distantDatabase } from './distant-database.ts';
+import { liveLatency } from './live-latency.ts';
+import { liveLimit } from './live-limit.ts';
+import { liveMemory } from './live-memory.ts';
+import { manyAccounts } from './many-accounts.ts';
+import { overload } from './overload.ts';
+import { runGrowth } from './run-growth.ts';
+import { runPace } from './run-pace.ts';
+import { type Options, Scene } from './scene.ts';
+import { smallHeap } from './small-heap.ts';
+import { speed } from './speed.ts';
+import { tableUpload } from './table-upload.ts';
+import { troubledAccounts } from './troubled-accounts.ts';
+
+const loads: Record<string, [measure: (scene: Scene, options: Options) => Promise<void>, summary: string]> = {
+  speed: [speed, 'intake, calls and latency, beside the previous release'],
+  'call-rate': [callRate, 'calls with and without idempotency keys, beside the previous release'],
+  'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
+  overload: [overload, 'calls under a rate limit while large batches arrive'],
+  attack: [attack, "a tenant's waits while another tenant floods the service"],
+  'small-heap': [smallHeap, 'large requests and responses in a heap of 512 MB'],
+  'many-accounts': [manyAccounts, 'time and memory with 100,000 accounts'],
+  'troubled-accounts': [troubledAccounts, 'calls of healthy accounts beside failing accounts'],
+  'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
+  'live-memory': [liveMemory, 'memory for a long response to a slow reader'],
+  'live-limit': [liveLimit, 'live calls and a batch under one limit; needs nginx'],
+  'run-growth': [runGrowth, 'time and memory of `sluice run` with ten times the rows'],
+  'run-pace': [runPace, '`sluice run` beside p-throttle'],
+  'table-upload': [tableUpload, '100,000 rows in the dashboard; needs chromium'],
+};
+/** A run that takes longer is stuck. */
+const longestMinutes = 60;
+
+const list = Object.entries(loads).map(([name, [, summary]]) => `  ${name.padEnd(19)}${summary}`);
+const command = new Command('npm run bench -- load')
+  .addArgument(new Argument('<name>').choices(Object.keys(loads)))
+  .option('--dist <path>', 'the dist folder of another build to measure')
+  .option('--previous <path>', 'a built checkout to compare with (default: the previous release)')
+  .option('--slots <number>', 'slots of each replica', wholeNumber(1))
+  .option('--runs <number>', 'rounds of speed, call-rate and live-latency', wholeNumber(1), 3)
+  .option('--jobs <number>', 'jobs of call-rate; rows of the smaller table of run-growth', wholeNumber(1), 20_000)
+  .option('--keys <number>', 'accounts of troubled-accounts', wholeNumber(1), 5_000)
+  .option('--waiting <number>', 'jobs that wait in other lanes during speed', wholeNumber(1), 200_000)
+  .option('--pinned <seconds>', 'how long speed leaves a transaction open', wholeNumber(0), 180)
+  .option('--minutes <number>', 'length of attack', wholeNumber(1), 3)
+  .addHelpText('after', `\nLoads:\n${list.join('\n')}`)
+  .showHelpAfterError()
+  .parse(process.argv.slice(3), { from: 'user' });
+const { dist, previous, ...sizes } = command.opts<Omit<Options, 'previous'> & { dist?: string; previous?: string }>();
+const name = command.args[0]!;
+const [measure] = loads[name]!;
+
+await onStage(longestMinutes + sizes.minutes, async (stage) => {
+  if (dist !== undefined) stage.dist = resolve(dist);
+  const scene = new Scene(stage);
+  console.log(`${name}, ${stage.dist}, load ${load()}`);
+  await measure(scene, { ...sizes, previous: () => resolve(previous ?? buildRelease(scene, previousVersion)) });
+  process.exitCode = scene.failed ? 1 : 0;
+});
+// A client may still be sending a batch to a service that is gone.
+process.exit();

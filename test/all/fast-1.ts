@@ -1,3 +1,0 @@
-import { runFastPart } from './run-fast.ts';
-
-await runFastPart(1);

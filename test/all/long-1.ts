@@ -1,3 +1,0 @@
-import { longFiles, runFiles } from './run-part.ts';
-
-await runFiles(longFiles);

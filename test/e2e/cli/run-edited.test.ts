@@ -1,0 +1,206 @@
+/** A table that is edited and run again, with a worker and an API on loopback: what the plan says, and what is sent. */
+import { existsSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import t, { type Test } from 'tap';
+import { keyedItems } from '../../../src/cli/run/keyed-items.ts';
+import type { RunOptions } from '../../../src/cli/run/options.ts';
+import { runFile } from '../../../src/cli/run.ts';
+import { SluiceClient } from '../../../src/client/index.ts';
+import { fn } from '../../../src/db/functions.ts';
+import { planTable } from '../../../src/files/calls/plan-table.ts';
+import { planSubmission } from '../../../src/files/submission/plan-submission.ts';
+import type { Row, Table } from '../../../src/files/table/table.ts';
+import { useIntake } from '../../support/intake.ts';
+import { listen } from '../../support/listen.ts';
+import { startWorker } from '../../support/worker.ts';
+
+const intake = await useIntake(t);
+const url = await intake.app.app.listen({ port: 0, host: '127.0.0.1' });
+t.teardown(() => intake.app.app.server.closeAllConnections());
+const worker = await startWorker(t, { ...intake, awake: true });
+const client = new SluiceClient({ baseUrl: url });
+let upstreams = 0;
+
+/** The API refuses a body with `bad`, and gives no answer to one with `lost`. */
+async function setup(t: Test, common: RunOptions = {}) {
+  const calls: string[] = [];
+  const server = createServer(async (request, response) => {
+    const body = await text(request);
+    const number = calls.push(`${request.method} ${request.url} ${body}`);
+    if (body.includes('lost')) request.socket.destroy();
+    else response.writeHead(body.includes('bad') ? 422 : 200).end(`{"number":${number}}`);
+  });
+  const base_url = `http://127.0.0.1:${await listen(t, server)}`;
+  async function newUpstream() {
+    const name = `again${upstreams++}`;
+    await intake.putUpstream(name, { base_url, allow_private_addresses: true, on_unknown: 'hold' });
+    return name;
+  }
+  const upstream = await newUpstream();
+  const folder = t.testdir();
+  const out = join(folder, 'out.csv');
+  async function run(content: string, more: RunOptions = {}, name = 'in.csv') {
+    await writeFile(join(folder, name), content);
+    const [said, before] = [[] as string[], calls.length];
+    const view = { show: () => worker.wake(), end() {}, say: (line: string) => void said.push(line) };
+    const options = { url, upstream, path: '/c', out, ...common, ...more };
+    const { exitCode, result } = await runFile(join(folder, name), options, view, new AbortController().signal);
+    const output = existsSync(out) ? await readFile(out, 'utf8') : '';
+    const states = output.match(/(?<=,)(succeeded|failed|held|rejected)(?=,)/g) ?? [];
+    return { exitCode, result, said, output, states, sent: calls.slice(before).sort() };
+  }
+  /** As retention does after 7 days, or with `jobs` if jobs are kept for less time than keys. */
+  async function expire(what: 'keys' | 'jobs') {
+    const { database } = intake;
+    const batches = await database.query<{ id: string }>('select id from sluice.batches where $1 = any (upstreams)', [
+      upstream,
+    ]);
+    const call = (name: string, more = '') =>
+      database.query(`select ${fn}.${name}($1, 0, 99, 'infinity'${more})`, [batches.map(({ id }) => id)]);
+    await call(what === 'keys' ? 'expire_keys' : 'retire_batches');
+    if (what === 'jobs') await call('delete_items', ", '-infinity'");
+  }
+  return { run, upstream, newUpstream, expire };
+}
+
+const patch = { method: 'PATCH', path: '/c/{id}' } as const;
+
+t.test('a new column sends only the corrected POSTs, until --columns says what the other rows are', async (t) => {
+  const { run } = await setup(t);
+  await run('name,mail\nAda,a\nBo,bad\nCy,c\n');
+  const table = 'name,mail,Note\nAda,a,x\nBo,b,\nCy,c,\n';
+  const second = await run(table);
+  t.same(second.sent, ['POST /c {"name":"Bo","mail":"b","Note":""}']);
+  t.same([second.exitCode, second.states], [1, ['rejected', 'succeeded', 'rejected']]);
+  t.equal(second.said[0], '3 rows: 0 unchanged, 2 changed, 1 new; 1 call');
+  t.match(second.said[1], /^rows 2, 4 are not sent, .* gained or lost columns.*--columns same/);
+  t.same((await run(second.output, { out: join(t.testdirName, 'other.csv') }, 'result.csv')).sent, []);
+  t.same((await run('name\nAda\nBo\n')).sent, [], 'a lost column');
+  const same = await run(table, { columns: 'same' });
+  t.same([same.exitCode, same.sent], [0, []]);
+  t.match(same.result.at(-1), /add --again/);
+  t.notMatch((await run(table)).result.at(-1), /--again/, 'beside rows that are not sent, it would repeat all POSTs');
+  t.equal((await run('name,city\nAda,Rome\n', {}, 'other-name.csv')).sent.length, 1);
+  t.equal((await run(table, { columns: 'new' })).sent.length, 2);
+});
+
+t.test('a value that returns to an earlier one is sent, and a dry run shows only that row', async (t) => {
+  for (const keys of [{}, { keyColumn: 'id' }]) {
+    const { run } = await setup(t, { ...patch, ...keys });
+    const table = (tier: string) => `id,tier\n1,plain\n2,${tier}\n`;
+    await run(table('gold'));
+    await run(table('silver'));
+    const dry = await run(table('gold'), { dryRun: true });
+    t.same([dry.said, dry.sent], [['2 rows: 1 unchanged, 1 changed, 0 new; 1 call'], []]);
+    t.match(dry.result.join('\n'), /^row 3: PATCH \/c\/2 .*\n.*gold.*\n1 call; /);
+    const third = await run(table('gold'));
+    t.same([third.exitCode, third.sent], [0, ['PATCH /c/2 {"tier":"gold"}']]);
+    t.same((await run(table('gold'))).sent, []);
+  }
+});
+
+t.test('a row is sent again only if a later call to its URL may have overwritten it', async (t) => {
+  const { run, upstream } = await setup(t, patch);
+  const table = 'id,tier\n1,a\n2,a\n3,a\n4,a\n5,a\n6,a\n';
+  await run(table);
+  await run('id,city\n1,Rome\n', {}, 'cities.csv');
+  await run('id\n2\n', { method: 'DELETE' }, 'gone.csv');
+  await run('id,tier\n3,lost\n4,bad\n', { method: 'PUT' }, 'whole.csv');
+  const item = {
+    idempotency_key: 'by-a-program',
+    upstream,
+    method: 'PATCH',
+    path: '/c/5',
+    body: { tier: 'b' },
+  } as const;
+  const { batch_id } = await client.submitBatch({ items: [item] });
+  worker.wake();
+  await client.waitForEnd(batch_id);
+  t.same(
+    (await run(table)).sent,
+    [2, 3, 5].map((id) => `PATCH /c/${id} {"tier":"a"}`),
+  );
+  t.same((await run(table)).sent, []);
+  t.same((await run('id,city\n1,Rome\n', {}, 'cities.csv')).sent, []);
+});
+
+t.test('rows with one URL do not overwrite each other', async (t) => {
+  const { run } = await setup(t, { method: 'PUT' });
+  await run('id,tier\n1,a\n2,a\n3,a\n');
+  t.same((await run('id,tier\n1,a\n2,a\n3,b\n')).sent, ['PUT /c {"id":"3","tier":"b"}']);
+  t.same((await run('id,tier\n1,a\n2,a\n3,b\n')).sent, []);
+});
+
+t.test('--held-done and --retry-held settle held rows, also by their numbers', async (t) => {
+  const { run } = await setup(t, patch);
+  const table = (last: string) => `id,say\n1,lost\n2,lost\n3,${last}\n`;
+  await run(table('lost'));
+  const some = await run(table('fine'), { heldDone: [2, 9] });
+  t.same([some.exitCode, some.states, some.sent], [5, ['succeeded', 'held', 'held'], []]);
+  t.ok(some.said.includes('row 9 is not held'));
+  const retried = await run(table('fine'), { retryHeld: [4] });
+  t.same([retried.states, retried.sent], [['succeeded', 'held', 'succeeded'], ['PATCH /c/3 {"say":"fine"}']]);
+  for (const options of [{ heldDone: true }, {}]) {
+    const { exitCode, sent } = await run(table('fine'), options);
+    t.same([exitCode, sent], [0, []]);
+  }
+});
+
+t.test('a result with POSTs that are not known here is a doubt at --out, and is kept as the input', async (t) => {
+  const { run, newUpstream } = await setup(t);
+  const table = 'name\nAda\nBo\n';
+  const { output } = await run(table);
+  const upstream = await newUpstream();
+  await t.rejects(run(table, { upstream, strict: true }), /--strict|not known here/);
+  const kept = await run(`${output}Cy,,,\n`, { upstream, out: join(t.testdirName, 'out.csv'), strict: true });
+  t.same([kept.exitCode, kept.sent], [0, ['POST /c {"name":"Cy"}']]);
+  t.equal(kept.output, `${output}Cy,succeeded,200,\n`);
+  const warned = await run(table, { upstream });
+  t.match(warned.said.join('\n'), /2, 3.*--out shows a POST as succeeded/);
+  t.equal(warned.sent.length, 2);
+});
+
+t.test('a call counts as long as its job or its key is kept', async (t) => {
+  for (const gone of ['keys', 'jobs'] as const) {
+    const { run, expire } = await setup(t, { keyColumn: 'id' });
+    await run(`id,say\n${gone}1,a\n${gone}2,a\n`);
+    await expire(gone);
+    const { sent, states } = await run(`id,say\n${gone}1,a\n${gone}2,b\n${gone}3,a\n`);
+    t.same(sent, [`POST /c {"id":"${gone}3","say":"a"}`], gone);
+    t.same(states.slice(-2), ['rejected', 'succeeded']);
+    if (gone === 'keys') t.equal(states[0], 'succeeded');
+  }
+});
+
+t.test('a row whose cell an earlier release read as another text keeps its call', async (t) => {
+  const { run, upstream } = await setup(t);
+  await run('lap\n1899-12-31\n');
+  async function* rows(): AsyncGenerator<Row> {
+    yield { number: 2, cells: ['01:30'], formerCells: ['1899-12-31'] };
+  }
+  const sheet = { columns: ['lap'], headerRow: 1, dialect: { kind: 'xlsx', sheet: 'Laps' }, rows } as unknown as Table;
+  const calls = await planTable(sheet, { scope: upstream, path: '/c' });
+  const [defaults, { signal }] = [{ upstream }, new AbortController()];
+  const own = { items: () => keyedItems(calls.items(), defaults), changed: 'none' } as const;
+  const { summary, lines } = await planSubmission({ client, calls, defaults, signal }, own, { path: '/c' });
+  const { counts, jobs } = await client.submitLines(lines, { defaults }).end();
+  t.same([summary.calls, counts.duplicate, jobs.succeeded], [0, 1, 1]);
+});
+
+t.test('a service without the list of calls gives the same plan, and the run says that it is slower', async (t) => {
+  const realFetch = globalThis.fetch;
+  globalThis.fetch = (address, init) => realFetch(String(address).replace('/v1/calls', '/v1/missing'), init);
+  t.teardown(() => {
+    globalThis.fetch = realFetch;
+  });
+  const { run } = await setup(t);
+  await run('name\nAda\n');
+  const { said, sent } = await run('name,Note\nAda,x\n');
+  t.same([said[0], sent], ['1 row: 0 unchanged, 1 changed, 0 new; 0 calls', []]);
+  t.match(said[1], /earlier release/);
+  for (const tier of ['gold', 'silver', 'gold']) t.equal((await run(`id,tier\n1,${tier}\n`, patch)).sent.length, 1);
+  t.same((await run('id,tier\n1,gold\n', patch)).sent, []);
+});

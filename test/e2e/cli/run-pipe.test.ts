@@ -1,0 +1,70 @@
+/** Lines from an open pipe outlast a broken connection to the service. */
+import { execFileSync } from 'node:child_process';
+import { open, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { runFile } from '../../../src/cli/run.ts';
+import { SluiceClient } from '../../../src/client/index.ts';
+import { claimJobs } from '../../../src/engine/claim-jobs.ts';
+import { settleJobs } from '../../../src/engine/settle-jobs.ts';
+import { systemClock } from '../../../src/system/clock.ts';
+import { newWorker, settleRow } from '../../support/claims.ts';
+import { eventually } from '../../support/eventually.ts';
+import { defaults, useIntake } from '../../support/intake.ts';
+import { strictly } from '../../support/patterns.ts';
+
+async function setup(t: Test) {
+  const intake = await useIntake(t);
+  const url = await intake.app.app.listen({ port: 0, host: '127.0.0.1' });
+  const cut = () => intake.app.app.server.closeAllConnections();
+  t.teardown(cut);
+  return { intake, url, cut };
+}
+
+t.test('run continues its batch, and each line has one job and one answer', async (t) => {
+  const { intake, url, cut } = await setup(t);
+  const folder = t.testdir();
+  const [pipe, out] = [join(folder, 'pipe'), join(folder, 'out')];
+  execFileSync('mkfifo', [pipe]);
+  const view = { show() {}, end() {}, say() {} };
+  const running = runFile(pipe, { ...defaults, url, out }, view, new AbortController().signal);
+  running.catch(() => undefined);
+  const writer = await open(pipe, 'w');
+  t.teardown(() => writer.close());
+  const stored = (count: number) =>
+    Promise.race([running, eventually('the lines are stored', async () => (await intake.count('jobs')) === count)]);
+  await writer.write('{"idempotency_key":"a"}\n{"idempotency_');
+  await stored(1);
+  cut();
+  await writer.write('key":"b"}\n');
+  await stored(2);
+  cut();
+  await writer.write('{"idempotency_key":"c"}');
+  await writer.close();
+  await stored(3);
+  const workerId = await newWorker(intake.database);
+  const { jobs } = await claimJobs(intake.database, { workerId, slots: 3 });
+  await settleJobs(
+    intake.database,
+    workerId,
+    jobs.map((job) => settleRow(job)),
+  );
+  t.match(await running, strictly({ exitCode: 0 }));
+  const answers = (await readFile(out, 'utf8')).trim().split('\n');
+  t.same(answers.map((line) => JSON.parse(line).idempotency_key).sort(), ['a', 'b', 'c']);
+  t.equal(await intake.count('batches'), 1);
+});
+
+t.test('a stream that waits for its next line has new patience for each outage', async (t) => {
+  const { url, cut } = await setup(t);
+  let opened = 0;
+  async function* lines() {
+    yield { idempotency_key: 'a' };
+    if (++opened === 3) return;
+    await systemClock.sleep(1_500);
+    cut();
+    await new Promise(() => undefined);
+  }
+  const submission = new SluiceClient({ baseUrl: url }).submitLines(lines, { defaults, patienceMs: 1_000 });
+  t.equal((await submission.end()).counts.accepted, 1);
+});

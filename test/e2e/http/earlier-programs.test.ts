@@ -1,0 +1,175 @@
+/** What programs that were written against earlier releases send and expect. */
+import t, { type Test } from 'tap';
+import type { BatchProgress } from '../../../src/client/index.ts';
+import { applyConfigFile } from '../../../src/features/definitions/apply-config-file.ts';
+import { numberedItems, waitFor } from '../../support/client.ts';
+import { createTestDatabase } from '../../support/database.ts';
+import { definitionDependencies } from '../../support/definitions.ts';
+import { testLogger } from '../../support/log.ts';
+import { strictly } from '../../support/patterns.ts';
+import { startProgram } from '../../support/program.ts';
+import { longLease, startService } from '../../support/service.ts';
+import { useUpstream } from '../../support/upstream.ts';
+
+type Definition = Record<string, unknown>;
+
+async function setup(t: Test) {
+  const { database, connectionString } = await createTestDatabase(t);
+  const service = await startService(t, { databaseUrl: connectionString, env: longLease });
+  const rules = [200, 401, 403, 429].map((status) => ({ path: `/${status}`, answer: { status } }));
+  const upstream = await useUpstream(t, { rules });
+  const { client } = service;
+  let batches = 0;
+  const submit = (name: string, status: number) =>
+    client.submit(
+      name,
+      numberedItems(`b${++batches}`, 5).map((item) => ({ ...item, path: `/${status}` })),
+    );
+  /** The batch when it has ended or is stopped. */
+  const outcomeOf = async (name: string, status: number) =>
+    client.waitForBatch(
+      (await submit(name, status)).batch_id,
+      20_000,
+      (batch) => batch.status === 'completed' || (batch.held_by !== null && batch.jobs.running === 0),
+    );
+  return { database, service, client, url: upstream.url, submit, outcomeOf };
+}
+
+const waiting = { jobs: { ready: 5, failed: 0 }, held_by: { status: 403 } };
+
+t.test('a fuse decides which statuses stop a lane', async (t) => {
+  const { database, client, url, outcomeOf } = await setup(t);
+  const fuse = { statuses: [401, 403] };
+
+  await t.test('in a PUT', async (t) => {
+    await client.putUpstream('put', url, { fuse });
+    t.match(await outcomeOf('put', 403), strictly(waiting));
+  });
+
+  await t.test('in the config file', async (t) => {
+    const upstreams = { file: { base_url: url, allow_private_addresses: true, fuse } };
+    await applyConfigFile(definitionDependencies(database), { upstreams });
+    t.match(await outcomeOf('file', 403), strictly(waiting));
+  });
+
+  await t.test('a 401 that it leaves out fails the job', async (t) => {
+    await client.putUpstream('none', url, { fuse: { statuses: [] } });
+    t.match(await outcomeOf('none', 401), strictly({ status: 'completed', jobs: { failed: 5 } }));
+  });
+
+  await t.test('successes and rules come first', async (t) => {
+    const rules = [{ status: 403, then: 'fail' }];
+    await client.putUpstream('first', url, { fuse: { statuses: [200, 403] }, rules, success_statuses: [200, 401] });
+    t.match(await outcomeOf('first', 200), strictly({ jobs: { succeeded: 5 } }));
+    t.match(await outcomeOf('first', 401), strictly({ jobs: { succeeded: 5 } }));
+    t.match(await outcomeOf('first', 403), strictly({ jobs: { failed: 5 } }));
+  });
+
+  await t.test('a 429 stays a throttle', async (t) => {
+    await client.putUpstream('slow', url, { fuse: { statuses: [429] }, retry: { max_throttles: 0 }, cooldown_s: 0.1 });
+    t.match(await outcomeOf('slow', 429), strictly({ jobs: { failed: 5 }, held_by: null }));
+  });
+
+  await t.test('GET returns it, and a PUT of the result changes only what the program changed', async (t) => {
+    const path = '/admin/upstreams/again';
+    const read = () => client.call<Definition>('GET', path);
+    await client.putUpstream('again', url, { fuse });
+    await client.call('PUT', path, { body: await read() });
+    const shown = await read();
+    t.strictSame([shown.fuse, shown.rules], [fuse, []]);
+    await client.call('PUT', path, { body: { ...shown, fuse: {} } });
+    t.strictSame((await read()).fuse, { statuses: [401] });
+    t.match(await outcomeOf('again', 403), strictly({ jobs: { failed: 5 } }));
+  });
+});
+
+t.test('a limit without `per` keeps the stored period or gets one second, with a warning', async (t) => {
+  const { database, service, client } = await setup(t);
+  const limit = { limit: 5, queues: ['default'] };
+  const put = (name: string, body: object) => client.call<Definition>('PUT', `/admin/rate-limits/${name}`, { body });
+  await put('stored', { ...limit, per: 60 });
+  t.match(await put('stored', { ...limit, limit: 0 }), strictly({ limit: 0, per: 60 }));
+  t.match(await put('stored', limit), strictly({ limit: 5, per: 60 }));
+  t.match(await put('new', limit), strictly({ limit: 5, per: 1 }));
+  await service.waitForLine(({ rate_limit }) => rate_limit === 'new');
+  const warned = service.lines.filter(({ level, rate_limit }) => level === 40 && rate_limit !== undefined);
+  t.strictSame(
+    warned.map(({ rate_limit, per }) => [rate_limit, per]),
+    [
+      ['stored', 60],
+      ['new', 1],
+    ],
+  );
+
+  const lines: string[] = [];
+  const logger = testLogger('warn', { write: (line) => void lines.push(line) });
+  const file = { revision: 1, rate_limits: { stored: { ...limit, limit: 7 }, filed: limit } };
+  await applyConfigFile({ ...definitionDependencies(database), logger }, file);
+  t.match(await client.call('GET', '/admin/rate-limits/stored'), strictly({ limit: 7, per: 60 }));
+  t.match(await client.call('GET', '/admin/rate-limits/filed'), strictly({ per: 1 }));
+  t.equal(lines.length, 2);
+
+  const cwd = t.testdir({ 'sluice.json': JSON.stringify(file) });
+  const checked = await startProgram(t, ['check', 'sluice.json'], { cwd }).ended;
+  t.match(checked, strictly({ code: 0, stderr: /\/rate_limits\/filed\/per warning/ }));
+});
+
+t.test('an event counts the jobs as held once all that remain wait in stopped lanes', async (t) => {
+  const { client, url } = await setup(t);
+  await client.putUpstream('api', url);
+  await client.putUpstream('later', url, { paused: true });
+  const { batch_id } = await client.submit('api', [
+    ...numberedItems('refused', 5).map((item) => ({ ...item, path: '/401' })),
+    { idempotency_key: 'other', upstream: 'later', path: '/200' },
+  ]);
+  await waitFor(
+    () => client.batch(batch_id),
+    ({ held_by, jobs }) => held_by !== null && jobs.running === 0,
+    20_000,
+  );
+  let last: BatchProgress | undefined;
+  for await (const event of client.events(batch_id, { signal: AbortSignal.timeout(20_000) })) {
+    if (event.type === 'job') continue;
+    if (last === undefined) await client.call('POST', '/admin/upstreams/later/resume');
+    // The condition on which the first `sluice submit --wait` ends.
+    const { held, scheduled, ready, running } = event.data.jobs;
+    if (held > 0 && scheduled + ready + running === 0) {
+      t.match(
+        event,
+        strictly({ type: 'stopped', data: { jobs: { held: 5, succeeded: 1 }, held_by: { status: 401 } } }),
+      );
+      break;
+    }
+    last = event.data;
+  }
+  t.match(last, strictly({ jobs: { ready: 5, held: 0, succeeded: 1 } }), '`progress` has the states of the jobs');
+});
+
+t.test('a later batch with another token does not show the stop that it passes', async (t) => {
+  const { client, url } = await setup(t);
+  await client.putUpstream('api', url);
+  const items = (prefix: string, path: string) =>
+    numberedItems(prefix, 3).map((item) => ({ ...item, path, headers: { authorization: prefix } }));
+  const refused = await client.submit('api', items('old', '/401'));
+  await client.waitForBatch(refused.batch_id, 20_000, ({ held_by, jobs }) => held_by !== null && jobs.running === 0);
+  await client.call('POST', '/admin/upstreams/api/pause');
+  const later = await client.submit('api', items('new', '/200'));
+  t.match(await client.batch(later.batch_id), strictly({ jobs: { ready: 3 }, held_by: null }));
+  t.match(await client.batch(refused.batch_id), strictly({ held_by: { status: 401 } }));
+});
+
+t.test('the reference is also at /docs/ and /docs/json, without a key', async (t) => {
+  const { connectionString } = await createTestDatabase(t);
+  const env = { SLUICE_ADMIN_KEY: 'admin-key-of-this-test' };
+  const { url } = await startService(t, { databaseUrl: connectionString, env });
+  const text = async (path: string | URL) => {
+    const response = await fetch(new URL(path, url), { redirect: 'manual' });
+    t.equal(response.status, 200, String(path));
+    return response.text();
+  };
+  t.equal(await text('/docs/json'), await text('/openapi.json'));
+  const page = await text('/docs/');
+  const base = new URL(/<base href="(.*?)">/.exec(page)?.[1] ?? '', `${url}/docs/`);
+  for (const [, file] of page.matchAll(/src="(.*?)"/g)) await text(new URL(file!, base));
+  await text(new URL('openapi.json', base));
+});

@@ -1,0 +1,19 @@
+/** The examples of the README, docs/reference/cli.md, docs/reference/client.md and docs/guides/live-calls.md work in this order on one service. */
+import t from 'tap';
+import { createTestDatabase } from '../../support/database.ts';
+import { fences, readDocument, section } from '../../support/documents.ts';
+import { longLease, startService } from '../../support/service.ts';
+import { WalkThrough } from '../../support/walk-through.ts';
+
+t.test('the examples', async (t) => {
+  const { connectionString } = await createTestDatabase(t);
+  const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env: longLease }));
+  for (const [path, heading] of [
+    ['README.md', '## Example: from a file of calls to their responses'],
+    ['docs/reference/cli.md', '## Submit a file'],
+    ['docs/reference/client.md', '## Example'],
+    ['docs/guides/live-calls.md', '## Try it'],
+  ] as const) {
+    t.ok((await reader.run(fences(section(readDocument(path), heading)))) > 0, path);
+  }
+});

@@ -1,0 +1,85 @@
+/**
+ * Changes of limits while jobs wait, and a restart in the middle of a window, with real processes. Windows are far longer than
+ * the tests: on a busy machine a short one would pass while a process starts.
+ */
+import t from 'tap';
+import { numberedItems } from '../../support/client.ts';
+import { addUpstream, startFleet, waitForLog } from '../../support/fleet.ts';
+import { strictly } from '../../support/patterns.ts';
+import { crash, startService } from '../../support/service.ts';
+import type { UpstreamProcess } from '../../support/upstream.ts';
+
+// A worker that loses its lease also loses its permits, and these tests count every permit.
+const env = { SLUICE_LEASE_SECONDS: '60' };
+const { client, services, database, upstream: marker } = await startFleet(t, { replicas: 2, env });
+const hour = 3600;
+
+/**
+ * Whether the number of calls stays while other work is claimed and done: jobs of another upstream, submitted now one after
+ * the other, that no limit covers. Nothing is waited for but them.
+ */
+async function stays(upstream: UpstreamProcess, count: number): Promise<boolean> {
+  for (let i = 0; i < 5; i += 1) {
+    const batch = await client.submit('api', [{ idempotency_key: `marker-${await marker.count()}` }]);
+    await client.waitForBatch(batch.batch_id, 20_000);
+    if ((await upstream.count()) !== count) return false;
+  }
+  return true;
+}
+
+t.test('limit 0 holds, a raise is used at once, a lowering stops at once; all of it in two replicas', async (t) => {
+  const upstream = await addUpstream(t, client, 'changed');
+  const putLimit = (limit: number, by = client) =>
+    by.putRateLimit('changed', { limit, per: hour, upstreams: ['changed'] });
+  await putLimit(0);
+  const batch = await client.submit('changed', numberedItems('changed', 120));
+  t.ok(await stays(upstream, 0), 'limit 0: nothing starts');
+
+  await putLimit(40);
+  await waitForLog(upstream, ({ requests }) => requests.length >= 40);
+  t.ok(await stays(upstream, 40), 'and no more than 40');
+
+  await putLimit(5, services[1]!.client);
+  t.ok(await stays(upstream, 40), 'lowered under what is used: nothing starts');
+  const window = await client.call<{ remaining: number; state: string }>('GET', '/admin/rate-windows/changed');
+  t.match(window, strictly({ remaining: 0, state: 'exhausted' }));
+
+  await putLimit(100);
+  await waitForLog(upstream, ({ requests }) => requests.length >= 100);
+  t.ok(await stays(upstream, 100), 'raised: the difference, at once');
+
+  await client.call('POST', '/admin/rate-windows/changed/reset');
+  await client.waitForBatch(batch.batch_id, 20_000);
+  t.same((await upstream.log()).doubles(), []);
+});
+
+t.test('a pause by hand holds everything under the limit, until it is resumed', async (t) => {
+  const upstream = await addUpstream(t, client, 'paused', { perSecond: 1000 });
+  await client.call('POST', '/admin/rate-windows/paused/pause');
+  const batch = await client.submit('paused', numberedItems('paused', 5));
+  t.ok(await stays(upstream, 0));
+  await client.call('POST', '/admin/rate-windows/paused/resume');
+  await client.waitForBatch(batch.batch_id, 20_000);
+});
+
+t.test('jobs that wait for a window start by themselves when it opens', async (t) => {
+  const upstream = await addUpstream(t, client, 'full', { perSecond: 10 });
+  const batch = await client.submit('full', numberedItems('full', 20));
+  await client.waitForBatch(batch.batch_id, 20_000);
+  t.equal(await upstream.count(), 20);
+  // By the times of sending, because a busy machine can delay arrivals by any time.
+  const { max_starts } = await client.call<{ max_starts: number }>('GET', '/admin/rate-windows/full/audit');
+  t.ok(max_starts > 0 && max_starts <= 10, `${max_starts} starts in the fullest second`);
+});
+
+t.test('a restart in the middle of a window keeps the count', async (t) => {
+  const upstream = await addUpstream(t, client, 'kept');
+  await client.putRateLimit('kept', { limit: 10, per: hour, upstreams: ['kept'] });
+  await client.submit('kept', numberedItems('kept', 20));
+  await waitForLog(upstream, ({ requests }) => requests.length === 10);
+  await Promise.all(services.map(crash));
+  const restarted = await startService(t, { databaseUrl: database.connectionString });
+  const window = await restarted.client.call<{ used: number }>('GET', '/admin/rate-windows/kept');
+  t.equal(window.used, 10, 'the count is in the database');
+  t.equal(await upstream.count(), 10);
+});

@@ -1,0 +1,170 @@
+/** Hints at work between processes, over real connections that may fail. */
+import t, { type Test } from 'tap';
+import { Notices } from '../../../src/db/notices.ts';
+import { type Clock, systemClock } from '../../../src/system/clock.ts';
+import { createTestDatabase } from '../../support/database.ts';
+import { eventually } from '../../support/eventually.ts';
+import { testLogger } from '../../support/log.ts';
+import { startTcpProxy } from '../../support/tcp-proxy.ts';
+import { listenForWork } from '../../support/work-notices.ts';
+import { Gate } from '../../support/worker.ts';
+
+interface Options {
+  readonly heartbeatMs?: number;
+  readonly clock?: Clock;
+  /** Where a process listens, if not straight at the database. */
+  readonly address?: (direct: string) => Promise<string>;
+}
+
+async function setup(t: Test) {
+  const { database, connectionString } = await createTestDatabase(t);
+  return {
+    database,
+    connectionString,
+    /** The notices of one process, and how often each callback was called. */
+    async process({ address = async (direct: string) => direct, clock = systemClock, ...options }: Options = {}) {
+      const logger = testLogger();
+      const listenAt = await address(connectionString);
+      const notices = new Notices({ database, connectionString: listenAt, logger, clock, ...options });
+      t.teardown(() => notices.stop());
+      const seen = { work: 0, oldWork: 0 };
+      notices.onWork(() => {
+        seen.work += 1;
+      });
+      notices.onOldWork(() => {
+        seen.oldWork += 1;
+      });
+      return { notices, seen };
+    },
+    listeners: () =>
+      database.query<{ pid: number }>(
+        `SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'sluice listen'`,
+      ),
+    /** What a replica of the previous version does. */
+    notifyAsOld: (payload = '') => database.query(`SELECT pg_notify('sluice_work', $1)`, [payload]),
+  };
+}
+
+t.test('work wakes its own process at once and the others by a hint', async (t) => {
+  const { process } = await setup(t);
+  const [one, other] = [await process(), await process()];
+  await one.notices.start();
+  await other.notices.start();
+  t.same(
+    [one.seen, other.seen],
+    [
+      { work: 1, oldWork: 1 },
+      { work: 1, oldWork: 1 },
+    ],
+    'all are called at the start',
+  );
+  one.notices.notifyWorkers();
+  t.equal(one.seen.work, 2, 'at once');
+  await eventually('the hint', () => other.seen.work === 2);
+  other.notices.notifyWorkers();
+  await eventually('the hint back', () => one.seen.work === 3);
+  t.same(
+    [one.seen, other.seen],
+    [
+      { work: 3, oldWork: 1 },
+      { work: 3, oldWork: 1 },
+    ],
+    'nobody hears its own hint',
+  );
+});
+
+t.test('a notification of the previous version is work, and known as such', async (t) => {
+  const { process, notifyAsOld } = await setup(t);
+  const { notices, seen } = await process();
+  await notices.start();
+  await notifyAsOld();
+  await notifyAsOld('intake');
+  await eventually('both', () => seen.work === 3);
+  t.equal(seen.oldWork, 3);
+});
+
+t.test('the first hint is sent at once, those of the pause after it are merged, and none is lost', async (t) => {
+  const { process, connectionString } = await setup(t);
+  const hints = await listenForWork(t, connectionString);
+  const pause = new Gate();
+  const clock: Clock = {
+    ...systemClock,
+    sleep: (_ms, signal) => (signal?.aborted ? Promise.resolve() : pause.pass()),
+  };
+  const { notices } = await process({ clock });
+  const sent = async () => (await hints.take()).length;
+  notices.notifyWorkers();
+  await eventually('the first hint', async () => (await sent()) === 1);
+  for (let i = 0; i < 20; i += 1) notices.notifyWorkers();
+  await eventually('the pause', () => pause.waiting === 1);
+  t.equal(await sent(), 0);
+  const stopped = notices.stop();
+  pause.open();
+  await stopped;
+  t.equal(await sent(), 1, 'one for the 20, also when the process stops');
+});
+
+t.test('a session that is ended is replaced, and hints come again', async (t) => {
+  const { database, process, listeners, notifyAsOld } = await setup(t);
+  const { notices, seen } = await process();
+  await notices.start();
+  const [before] = await listeners();
+  await database.query('SELECT pg_terminate_backend($1, 5000)', [before?.pid]);
+  await eventually('a call for what may have been missed', () => seen.work === 2);
+  const [after] = await listeners();
+  t.not(after?.pid, before?.pid);
+  await notifyAsOld();
+  await eventually('the notification', () => seen.work === 3);
+});
+
+t.test('a connection that fell silent without an error is found out and replaced', async (t) => {
+  const { process, notifyAsOld } = await setup(t);
+  const proxies: Array<Awaited<ReturnType<typeof startTcpProxy>>> = [];
+  const { notices, seen } = await process({
+    heartbeatMs: 500,
+    address: async (direct) => {
+      const proxy = await startTcpProxy(t, direct);
+      proxies.push(proxy);
+      return proxy.connectionString;
+    },
+  });
+  await notices.start();
+  // With so short a heartbeat, a slow answer leads to a new connection too.
+  const atSilence = await eventually('it to listen', () => seen.work > 0 && seen.work);
+  const [proxy] = proxies;
+  proxy?.silence();
+  await notifyAsOld();
+  proxy?.heal();
+  await eventually('the heartbeat to find out', () => seen.work > atSilence);
+  const replaced = seen.work;
+  await notifyAsOld();
+  await eventually('the notification', () => seen.work > replaced);
+});
+
+t.test('where PostgreSQL is away it does not throw, and listens as soon as it is back', async (t) => {
+  const { process } = await setup(t);
+  let proxy: Awaited<ReturnType<typeof startTcpProxy>> | undefined;
+  const { notices, seen } = await process({
+    address: async (direct) => {
+      proxy = await startTcpProxy(t, direct);
+      proxy.refuse();
+      return proxy.connectionString;
+    },
+  });
+  await notices.start();
+  t.equal(seen.work, 0);
+  proxy?.heal();
+  await eventually('it to listen', () => seen.work === 1);
+});
+
+t.test('stopped, it leaves no session, also while it waits for its next try', async (t) => {
+  const { process, listeners } = await setup(t);
+  const { notices } = await process();
+  await notices.start();
+  t.equal((await listeners()).length, 1);
+  await notices.stop();
+  await eventually('the session to be gone', async () => (await listeners()).length === 0);
+  const away = await process({ address: async () => 'postgresql://u:p@127.0.0.1:1/x' });
+  await away.notices.start();
+  await away.notices.stop();
+});

@@ -1,0 +1,152 @@
+/** A job can cost something else under each rate limit: given with the item, estimated from its body, or its one `cost`. */
+import fc from 'fast-check';
+import t from 'tap';
+import { fn } from '../../../src/db/functions.ts';
+import { costsOf } from '../../../src/engine/items/estimate-cost.ts';
+import { algorithmNames } from '../../../src/engine/windows/rate-window.ts';
+import { type Claims, neverLeft, useClaims } from '../../support/claims.ts';
+import { createTestDatabase } from '../../support/database.ts';
+import { strictly } from '../../support/patterns.ts';
+
+const second = 1_000_000;
+
+/** 100 calls and 1,000 tokens a second. */
+async function useTokens(test: Parameters<typeof useClaims>[0], tokens: object = {}): Promise<Claims> {
+  const store = await useClaims(test, { max: 1 });
+  await store.putUpstream('api');
+  await store.putLimit('calls', { limit: 100, per: 1, upstreams: ['api'] });
+  await store.putLimit('tokens', { limit: 1_000, per: 1, upstreams: ['api'], ...tokens });
+  // What is stored from now on is older than the time of the test.
+  await store.setClock((await store.clockUs()) + 60 * second);
+  return store;
+}
+
+async function used({ database }: Claims): Promise<Record<string, number>> {
+  const rows = await database.query<{ name: string; used: number }>(
+    `select limit_name || partition_key as name, used from sluice.rate_windows order by 1`,
+  );
+  return Object.fromEntries(rows.map((row) => [row.name, row.used]));
+}
+
+t.test('each window is charged what the job costs there, and the first that is full closes the lane', async (t) => {
+  const store = await useTokens(t);
+  await store.addJobs({ count: 9, costs: { tokens: 300 } });
+  await store.addJobs({ count: 3, partitionKey: 'plain', cost: 2 });
+  const jobs = await store.claimAll(32);
+  const plain = jobs.filter((job) => job.partitionKey === 'plain').length;
+  t.same(await used(store), { calls: 3 + 2 * plain, tokens: 900 + 2 * plain });
+  t.equal(jobs.length, 3 + plain, 'a fourth expensive job has no room');
+  await store.setClock((await store.clockUs()) + 1.2 * second);
+  t.equal(
+    (await store.claimAll(32)).filter((job) => job.partitionKey === null).length,
+    3,
+    'the next window has room for 3',
+  );
+});
+
+t.test('a cost is compared with the limit that it is for', async (t) => {
+  const store = await useTokens(t);
+  await store.addJobs({ count: 1, partitionKey: 'fits', cost: 500, costs: { calls: 1 } });
+  await store.addJobs({ count: 1, partitionKey: 'never', costs: { tokens: 1_001 } });
+  t.same(
+    (await store.claimAll(4)).map((job) => job.partitionKey),
+    ['fits'],
+  );
+  t.same(await store.database.query('select state, reason from sluice.done_jobs'), [
+    { state: 'failed', reason: 'cost_exceeds_limit' },
+  ]);
+});
+
+t.test('windows of partitions are charged by themselves, and an unused permit gives back what it took', async (t) => {
+  const store = await useTokens(t, { by_partition: true });
+  for (const partitionKey of ['a', 'b']) await store.addJobs({ count: 4, partitionKey, costs: { tokens: 400 } });
+  const jobs = await store.claimAll(32);
+  t.same(await used(store), { calls: 4, tokensa: 800, tokensb: 800 });
+  await store.settle(jobs.slice(0, 1), neverLeft);
+  t.same(Object.values(await used(store)).sort(), [3, 400, 800]);
+  t.equal((await store.claimAll(32)).length, 1, 'its room is used again');
+});
+
+t.test('a limit that learns to estimate counts the jobs that wait already', async (t) => {
+  const store = await useTokens(t);
+  await store.addJobs({ count: 5, body: JSON.stringify({ text: 'x'.repeat(382), max_tokens: 300 }) });
+  await store.putLimit('tokens', {
+    limit: 1_000,
+    per: 1,
+    upstreams: ['api'],
+    cost_from: { bytes_per_unit: 4, add: ['/max_tokens'] },
+  });
+  t.equal((await store.claimAll(32)).length, 2, '403 tokens each');
+  t.same(await used(store), { calls: 2, tokens: 806 });
+});
+
+t.test('an answer that tells the cost corrects the count where the start was counted', async (t) => {
+  for (const algorithm of algorithmNames) {
+    const period = algorithm === 'calendar_window' ? { calendar: 'month' } : { per: 60 };
+    const burst = algorithm === 'token_bucket' ? { burst: 1_000 } : {};
+    const own = { ...period, ...burst, algorithm, per: undefined, ...period, settle_from: ['/usage/total'] };
+    const store = await useTokens(t, JSON.parse(JSON.stringify(own)));
+    await store.addJobs({ count: 10, costs: { tokens: 400 } });
+    const jobs = await store.claimAll(32);
+    t.equal(jobs.length, 2, algorithm);
+    t.same(jobs[0]!.settleFrom, { tokens: ['/usage/total'] });
+    await store.settle(jobs.slice(0, 1), { costs: { tokens: 100 } });
+    t.match(await used(store), strictly({ tokens: 500 }), 'the unused part is given back');
+    const [third] = await store.claimAll(32);
+    t.match(await used(store), strictly({ calls: 3, tokens: 900 }), 'and used at once');
+    await store.settle([third!], { costs: { tokens: 2_000_000_000 } });
+    t.match(await used(store), strictly({ tokens: 2_000_000_500 }), 'more is charged in full');
+    await store.settle(jobs.slice(1));
+    t.match(await used(store), strictly({ tokens: 2_000_000_500 }), 'without an answer about it the estimate stays');
+  }
+});
+
+t.test('tenants take turns by the scarcer quota', async (t) => {
+  const store = await useTokens(t);
+  await store.addJobs({ count: 40, tenant: 'large', costs: { tokens: 100 } });
+  await store.addJobs({ count: 400, tenant: 'small', costs: { tokens: 10 } });
+  let [large, small] = [0, 0];
+  for (let round = 0; round < 4; round += 1) {
+    for (const job of await store.claimAll(32)) {
+      if (job.tenant === 'large') large += 100;
+      else small += 10;
+    }
+    await store.setClock((await store.clockUs()) + 1.2 * second);
+  }
+  t.ok(large + small >= 3_600, `${large + small} of 4000 tokens are used`);
+  t.ok(Math.max(large, small) <= 1.5 * Math.min(large, small), `${large} and ${small} tokens`);
+});
+
+t.test('SQL and TypeScript estimate the same, whatever the body', async (t) => {
+  const { database } = await createTestDatabase(t, { max: 1 });
+  const body = fc.record(
+    {
+      'a/~b': fc.oneof(fc.integer(), fc.double({ noNaN: true, noDefaultInfinity: true }), fc.string()),
+      text: fc.string({ unit: 'binary' }),
+      list: fc.array(fc.integer({ min: 0, max: 9 })),
+      '\\"': fc.constantFrom('\0', '\ud800', '\\u0000'),
+    },
+    { requiredKeys: [] },
+  );
+  const add = ['/a~1~0b', '/list/1', '/text'];
+  await fc.assert(
+    fc.asyncProperty(body, fc.boolean(), async (value, bodyIsText) => {
+      const json = JSON.stringify(value);
+      // SQL counts the escapes of a text as well.
+      const cost_from = bodyIsText ? { add } : { bytes_per_unit: 4, add };
+      const stored = bodyIsText ? JSON.stringify(json) : json;
+      const expected = costsOf({ costs: null, body: stored, bodyIsText }, [{ name: 'tokens', cost_from }]);
+      const [said] = await database.query<{ estimate: number }>(
+        `select ${fn}.estimate_cost($1::jsonb, $2, $3) as estimate`,
+        [JSON.stringify(cost_from), stored, bodyIsText],
+      );
+      if (said!.estimate !== expected!.tokens)
+        throw new Error(`SQL says ${said!.estimate}, expected ${expected!.tokens}`);
+    }),
+    { numRuns: 300 },
+  );
+  const [plain] = await database.query(
+    `select ${fn}.estimate_cost('{ "bytes_per_unit": 4, "add": ["/a"] }', '"no JSON"', true) as estimate`,
+  );
+  t.same(plain, { estimate: 3 }, 'a text that is no JSON has a length only');
+});

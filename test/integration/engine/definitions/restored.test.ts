@@ -1,0 +1,48 @@
+/** After a restore from a backup, no claim gives a job until an operator resumes. */
+import t from 'tap';
+import { noticeRestore } from '../../../../src/engine/definitions/restored.ts';
+import { createTestApp } from '../../../support/app.ts';
+import { jobIds, useClaims } from '../../../support/claims.ts';
+import { strictly } from '../../../support/patterns.ts';
+
+t.test('a restored dump pauses all calls, in all processes, until POST /admin/resume', async (t) => {
+  const store = await useClaims(t);
+  const { database } = store;
+  const { app } = await createTestApp(t, database);
+  await store.putUpstream('api');
+  await store.addJobs({ count: 5 });
+  t.equal(await noticeRestore(database, false), false);
+  t.equal(await noticeRestore(database, false), false, 'nor at the next start');
+  t.equal((await store.claim(1)).jobs.length, 1);
+
+  // Loads the table as a dump does.
+  await database.query(`with old as (delete from sluice.origin returning *) select * into dumped from old`);
+  await database.query('insert into sluice.origin select * from dumped');
+  t.match(await store.claim(1), strictly({ jobs: [], leaseLost: false }), 'also a worker that was running');
+  t.equal(await noticeRestore(database, false), true);
+  t.match(
+    (await app.inject('/admin/overview')).json(),
+    strictly({
+      status: 'action',
+      problems: [{ kind: 'paused', fix: { path: '/admin/resume' } }],
+    }),
+  );
+  await store.addJobs({ count: 1 });
+  t.same((await store.claim(9)).jobs, []);
+
+  t.match(await app.inject({ method: 'POST', url: '/admin/resume' }), strictly({ statusCode: 200 }));
+  t.equal((await store.claim(1)).jobs.length, 1);
+  t.equal(await noticeRestore(database, false), false, 'nor at the next start');
+
+  t.equal(await noticeRestore(database, true), true, 'by hand');
+  t.match(
+    (await app.inject(`/v1/jobs/${(await jobIds(store)).at(-1)}/explain`)).json(),
+    strictly({
+      runnable: false,
+      waiting_on: [{ kind: 'upstream_paused', detail: /restored/ }],
+    }),
+  );
+  t.same((await store.claim(1)).jobs, []);
+  await app.inject({ method: 'POST', url: '/admin/resume' });
+  t.equal((await store.claim(9)).jobs.length, 4);
+});

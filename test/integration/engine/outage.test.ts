@@ -1,0 +1,267 @@
+/** Outages of an upstream (src/engine/targets/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
+import t from 'tap';
+import type { SettleRow } from '../../../src/engine/settle-jobs.ts';
+import { type Claims, heldUnknown, useClaims } from '../../support/claims.ts';
+import { strictly } from '../../support/patterns.ts';
+
+const second = 1_000_000;
+const outage = { failures: 3, within_s: 30, max_s: 86_400 };
+
+const failed = {
+  next: { kind: 'scheduled', delayMs: 0, reason: null },
+  outcome: 'error',
+  status: 503,
+  outage,
+} as const satisfies Partial<SettleRow>;
+const exhausted = {
+  ...failed,
+  next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },
+} as const satisfies Partial<SettleRow>;
+
+/** Jobs of `api`, and a clock that only the test moves. */
+async function setup(t: Parameters<typeof useClaims>[0], count: number) {
+  const store = await useClaims(t, { max: 1 });
+  await store.putUpstream('api');
+  await store.addJobs({ count });
+  // Ahead of the real clock, by which new lanes open.
+  let now = (await store.clockUs()) + 60 * second;
+  await store.setClock(now);
+  return {
+    ...store,
+    wait: async (seconds: number) => {
+      now += seconds * second;
+      await store.setClock(now);
+    },
+  };
+}
+
+const cooldowns = ({ database }: Claims) =>
+  database.query<{ partition_key: string; ramp: number; seconds: number }>(
+    `select partition_key, ramp, extract(epoch from until - at)::float8 as seconds from sluice.targets where reason = 'outage'`,
+  );
+const spent = async ({ database }: Claims) => {
+  const [row] = await database.query<{ used: number; charged: number }>(
+    `select (select coalesce(sum(attempts_used), 0)::int from (
+               select attempts_used from sluice.ready_jobs union all select attempts_used from sluice.parked_jobs) x) as used,
+            (select count(*)::int from sluice.attempts where charged = 'attempt') as charged`,
+  );
+  return row!;
+};
+
+t.test('failures of several jobs in a row close the upstream, and spend no attempt', async (t) => {
+  const store = await setup(t, 5);
+  const { jobs } = await store.claim(4);
+  await store.settle(jobs.slice(0, 1), failed);
+  await store.settle(jobs.slice(1, 2), failed);
+  t.same(await cooldowns(store), [], 'two are not enough');
+  t.same(await spent(store), { used: 2, charged: 2 });
+  await store.settle(jobs.slice(2, 3), exhausted);
+  t.match(await cooldowns(store), strictly([{ partition_key: '', ramp: 1 }]));
+  await store.settle(jobs.slice(3, 4), exhausted);
+  t.same(await spent(store), { used: 0, charged: 0 });
+  t.same(await store.database.query('select state from sluice.done_jobs'), [], 'not even those that had none left');
+  t.equal((await store.claim(10)).jobs.length, 0);
+});
+
+t.test('no outage: one job fails again and again, a success comes between, or it takes too long', async (t) => {
+  const store = await setup(t, 12);
+  for (let times = 1; times <= 4; times += 1) {
+    await store.settle((await store.claim(1)).jobs, failed);
+    await store.wait(1);
+  }
+  t.same(await cooldowns(store), [], 'one job');
+  const [, ...rest] = (await store.claim(12)).jobs;
+  await store.settle(rest.slice(0, 1), failed);
+  await store.settle(rest.slice(1, 2));
+  await store.settle(rest.slice(2, 4), failed);
+  t.same(await cooldowns(store), [], 'a success between');
+  await store.wait(31);
+  await store.settle(rest.slice(4, 6), failed);
+  t.same(await cooldowns(store), [], 'too far apart');
+  await store.settle(rest.slice(6, 7), failed);
+  t.equal((await cooldowns(store)).length, 1, 'the control');
+});
+
+t.test('after an outage has ended a job, only a later call shows that it is over', async (t) => {
+  for (const isLater of [false, true]) {
+    const store = await setup(t, 2);
+    const { jobs: first } = await store.claim(1);
+    const early = isLater ? undefined : await store.claim(1);
+    await store.wait(0.1);
+    await store.settle(first, exhausted);
+    await store.wait(0.1);
+    await store.settle((early ?? (await store.claim(1))).jobs);
+    await store.addJobs({ count: 1 });
+    await store.wait(2);
+    await store.settle((await store.claim(1)).jobs, exhausted);
+    const lost = await store.database.query(`select from sluice.done_jobs where state = 'failed'`);
+    t.equal(lost.length, isLater ? 2 : 1);
+  }
+});
+
+t.test('a call that was sent before the outage may still succeed', async (t) => {
+  const store = await setup(t, 8);
+  const { jobs: early } = await store.claim(1);
+  await store.wait(1);
+  const { jobs } = await store.claim(3);
+  await store.settle(jobs.slice(0, 2), failed);
+  await store.settle(early);
+  t.same(await cooldowns(store), []);
+  await store.settle(jobs.slice(2), failed);
+  t.equal((await cooldowns(store)).length, 1);
+  t.same(await spent(store), { used: 0, charged: 1 }, 'only the success has spent one');
+});
+
+t.test('probes that fail close it for longer and spend nothing; one that succeeds opens it', async (t) => {
+  const store = await setup(t, 8);
+  await store.settle((await store.claim(3)).jobs, failed);
+  let before = 0;
+  for (let probe = 1; probe <= 4; probe += 1) {
+    await store.wait(100);
+    const { jobs } = await store.claim(10);
+    t.equal(jobs.length, 1, 'one call');
+    await store.settle(jobs, failed);
+    const seconds = (await cooldowns(store))[0]!.seconds;
+    t.ok(seconds > before, `closed for ${seconds} s`);
+    before = seconds;
+  }
+  t.same(await spent(store), { used: 0, charged: 0 });
+  await store.wait(100);
+  await store.settle((await store.claim(10)).jobs);
+  const { jobs } = await store.claim(10);
+  t.equal(jobs.length, 2, 'it ramps up');
+  await store.settle(jobs.slice(0, 1), failed);
+  t.same(await spent(store), { used: 1, charged: 2 }, 'a failure after the outage is the job’s own');
+});
+
+t.test('an outcome that is unknown and must not be sent again stays held', async (t) => {
+  const store = await setup(t, 4);
+  await store.settle((await store.claim(4)).jobs, { ...heldUnknown, outage });
+  t.equal((await cooldowns(store)).length, 1);
+  t.same(await store.database.query('select distinct state, outcome_unknown from sluice.parked_jobs'), [
+    { state: 'held', outcome_unknown: true },
+  ]);
+});
+
+t.test('under a limit by partition, a partition that fails alone is closed alone', async (t) => {
+  const store = await setup(t, 0);
+  await store.putLimit('accounts', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
+  for (const partitionKey of ['a', 'b', 'c', 'd']) await store.addJobs({ count: 4, partitionKey });
+  const jobs = await store.claimAll(16);
+  const of = (partition: string) => jobs.filter(({ partitionKey }) => partitionKey === partition);
+  await store.settle(of('a').slice(0, 2), failed);
+  await store.settle(of('b').slice(0, 1));
+  await store.settle(of('a').slice(2, 3), failed);
+  t.match(await cooldowns(store), strictly([{ partition_key: 'a' }]));
+  await store.settle([of('b')[1]!, of('c')[0]!, of('d')[0]!], failed);
+  t.strictSame(
+    (await cooldowns(store)).map(({ partition_key }) => partition_key).sort(),
+    ['', 'a', 'c', 'd'],
+    'the host too',
+  );
+});
+
+t.test('jobs that can never succeed do not keep those behind them waiting, and end', async (t) => {
+  const store = await setup(t, 40);
+  const bad = 20;
+  const count = async (state: string) => {
+    const rows = await store.database.query('select 1 from sluice.done_jobs where state = $1', [state]);
+    return rows.length;
+  };
+  let rounds = 0;
+  for (; ((await count('failed')) < bad || (await count('succeeded')) < 20) && rounds < 500; rounds += 1) {
+    const { jobs } = await store.claim(8);
+    for (const job of jobs) {
+      const isBad = Number(job.idempotencyKey.slice(1)) <= bad;
+      await store.settle([job], isBad ? (job.attemptsUsed === 2 ? exhausted : failed) : {});
+    }
+    if (jobs.length > 0) continue;
+    // Without any job that can succeed, nobody could tell the jobs' fault from an outage.
+    if ((await count('succeeded')) >= 20) await store.addJobs({ count: 1 });
+    await store.wait(100);
+  }
+  t.ok(rounds < 500, `${rounds} rounds`);
+});
+
+t.test('after a failed probe, the last job is the next probe, because bad jobs come in runs', async (t) => {
+  const store = await setup(t, 500);
+  await store.settle((await store.claim(3)).jobs, failed);
+  await store.wait(100);
+  await store.settle((await store.claim(10)).jobs, failed);
+  await store.wait(100);
+  t.match((await store.claim(10)).jobs, strictly([{ idempotencyKey: 'k500' }]));
+});
+
+t.test('after a failed probe, a job that was never called is the next probe', async (t) => {
+  const store = await setup(t, 15);
+  await store.settle(await store.claimAll(15), failed);
+  await store.wait(100);
+  await store.settle((await store.claim(10)).jobs, failed);
+  await store.addJobs({ count: 3 });
+  for (let probe = 1; probe <= 3; probe += 1) {
+    await store.wait(100);
+    const { jobs } = await store.claim(10);
+    t.same(
+      jobs.map(({ calls }) => calls),
+      [0],
+    );
+    await store.settle(jobs, exhausted);
+  }
+  t.same(await spent(store), { used: 0, charged: 0 });
+});
+
+t.test('at one call a second, no job uses up its attempts while every call fails', async (t) => {
+  const store = await setup(t, 2);
+  for (let seconds = 0; seconds < 40; seconds += 1) {
+    const { jobs } = await store.claim(1);
+    await store.settle(jobs, jobs[0]?.attemptsUsed === 4 ? exhausted : failed);
+    await store.wait(1);
+  }
+  t.same(await store.database.query('select state from sluice.done_jobs'), []);
+  t.same(await spent(store), { used: 0, charged: 0 });
+});
+
+t.test('a few jobs that fail together with a 500, or one alone, use up their attempts', async (t) => {
+  for (const [count, status, ended] of [
+    [1, 503, 1],
+    [2, 500, 2],
+    [2, 503, 0],
+  ] as const) {
+    const store = await setup(t, count);
+    for (let attempt = 1; attempt <= 5; attempt += 1) {
+      await store.settle((await store.claim(2)).jobs, { ...(attempt === 5 ? exhausted : failed), status });
+      await store.wait(1);
+    }
+    t.equal((await store.database.query('select from sluice.done_jobs')).length, ended, `${count} with ${status}`);
+  }
+});
+
+t.test('a success of a call that was sent with the failed ones ends the outage', async (t) => {
+  const store = await setup(t, 4);
+  const { jobs } = await store.claim(4);
+  await store.settle(jobs.slice(0, 3), failed);
+  await store.settle(jobs.slice(3));
+  for (let round = 0; round < 3; round += 1) {
+    await store.wait(1);
+    await store.settle((await store.claim(4)).jobs, exhausted);
+  }
+  t.equal((await store.database.query(`select from sluice.done_jobs where state = 'failed'`)).length, 3);
+});
+
+t.test('an outage without a success stops giving attempts back after max_s', async (t) => {
+  const store = await setup(t, 40);
+  const short = { ...exhausted, outage: { ...outage, max_s: 1000 } };
+  const ended = async () => (await store.database.query('select from sluice.done_jobs')).length;
+  for (let seconds = 0; seconds < 2000; seconds += 100) {
+    if (seconds === 1000) t.equal(await ended(), 0);
+    await store.settle((await store.claim(4)).jobs, short);
+    await store.wait(100);
+  }
+  t.ok((await ended()) > 30);
+  await store.addJobs({ count: 10 });
+  await store.settle((await store.claim(4)).jobs);
+  await store.wait(1);
+  const before = await ended();
+  await store.settle((await store.claim(4)).jobs, short);
+  t.equal(await ended(), before, 'after a success, the next outage is a new one');
+});

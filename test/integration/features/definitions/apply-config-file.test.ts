@@ -1,0 +1,184 @@
+/** A start applies the edits of the config file, keeps the changes of operators, and says where the two differ. */
+import t, { type Test } from 'tap';
+import type { DefinitionKind } from '../../../../src/engine/definitions/definitions.ts';
+import { compareDefinitions } from '../../../../src/engine/definitions/difference.ts';
+import { forgetDifferences } from '../../../../src/engine/definitions/filed-definitions.ts';
+import { applyConfigFile } from '../../../../src/features/definitions/apply-config-file.ts';
+import {
+  deleteDefinition,
+  getDefinition,
+  putDefinition,
+  setPaused,
+} from '../../../../src/features/definitions/manage-definitions.ts';
+import { listPresets } from '../../../../src/features/definitions/presets.ts';
+import { createTestApp } from '../../../support/app.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { definitionDependencies } from '../../../support/definitions.ts';
+import { testLogger } from '../../../support/log.ts';
+import { patientSnapshots } from '../../../support/patient-snapshots.ts';
+import { strictly } from '../../../support/patterns.ts';
+
+const api = { base_url: 'https://api.example.test', idempotency_header: 'Idempotency-Key' };
+const rate = (limit: number) => ({ limit, per: 1, upstreams: ['api'] });
+const file = (limit: number, upstream: object = {}) => ({
+  upstreams: { api: { ...api, ...upstream } },
+  rate_limits: { api: rate(limit) },
+});
+
+async function setup(t: Test) {
+  const { database } = await createTestDatabase(t);
+  const deps = definitionDependencies(database);
+  return {
+    database,
+    deps,
+    /** Returns the report and the warnings. */
+    async start(json: object, secrets = deps.secrets) {
+      const warnings: Array<Record<string, unknown>> = [];
+      const logger = testLogger('warn', { write: (line) => void warnings.push(JSON.parse(line)) });
+      return { ...(await applyConfigFile({ ...deps, secrets, logger }, json)), warnings };
+    },
+    stored: async (kind: DefinitionKind, name = 'api') => (await getDefinition(deps, kind, name)).definition,
+  };
+}
+
+t.test('a lower limit in a file without a revision is in force after a restart', async (t) => {
+  const { start, stored } = await setup(t);
+  await start(file(100));
+  t.same(await start(file(10)), {
+    created: [],
+    overwritten: ['/rate_limits/api'],
+    kept: ['/upstreams/api'],
+    warnings: [],
+  });
+  t.match(await stored('rate_limits'), strictly({ limit: 10 }));
+  await start({});
+  await start(file(7));
+  t.match(await stored('rate_limits'), strictly({ limit: 7 }), 'also after it was out of the file for a while');
+  await start({ queues: { default: { ordering: 'fifo' } } });
+  await start({ queues: { default: {} } });
+  t.match(await stored('queues', 'default'), strictly({ ordering: 'none' }));
+});
+
+t.test('a change through the API outlasts restarts and edits, until the file agrees with it', async (t) => {
+  const { deps, start, stored } = await setup(t);
+  await start(file(100));
+  await putDefinition(deps, 'rate_limits', 'api', rate(50));
+  for (const limit of [100, 10, 10]) {
+    const { warnings } = await start(file(limit, { timeout_ms: limit }));
+    t.equal(warnings.length, 1);
+    t.match(
+      warnings[0],
+      strictly({ fields: [{ field: 'limit', file: `${limit}`, stored: '50' }], remedy: /"revision": 1 / }),
+    );
+    t.match([await stored('rate_limits'), await stored('upstreams')], strictly([{ limit: 50 }, { timeout_ms: limit }]));
+  }
+  t.same((await start(file(50))).warnings, []);
+  await start(file(20));
+  t.match(await stored('rate_limits'), strictly({ limit: 20 }));
+});
+
+t.test('a restart undoes no pause, no resume and no deletion, but a higher revision does', async (t) => {
+  const { deps, start, stored } = await setup(t);
+  const json = { ...file(100), queues: { off: { paused: true } } };
+  await start(json);
+  await setPaused(deps, 'upstreams', 'api', true);
+  await setPaused(deps, 'queues', 'off', false);
+  await deleteDefinition(deps, 'rate_limits', 'api');
+  for (const again of [json, json, { ...json, revision: 0 }]) {
+    const { kept, warnings } = await start(again);
+    t.same([kept.length, warnings.length], [3, 3]);
+  }
+  await t.rejects(stored('rate_limits'), { code: 'not_found' });
+  t.same((await start({ ...json, revision: 1 })).warnings, []);
+  t.match([await stored('upstreams'), await stored('queues', 'off')], strictly([{ paused: false }, { paused: true }]));
+  t.match(await stored('rate_limits'), strictly({ limit: 100 }));
+});
+
+t.test('a file with a revision applies no edit without a higher one, and says so', async (t) => {
+  const { start, stored } = await setup(t);
+  await start({ ...file(100), revision: 4 });
+  t.match((await start({ ...file(10), revision: 4 })).warnings, strictly([{ remedy: /"revision": 5 / }]));
+  t.match(await stored('rate_limits'), strictly({ limit: 100 }));
+  await start(file(10));
+  await start({ ...file(100), revision: 4 });
+  t.match(
+    await stored('rate_limits'),
+    strictly({ limit: 10 }),
+    'without the revision it does, and the stored revision stays',
+  );
+});
+
+t.test('a definition of an earlier release is kept if it differs, and follows the file if it agrees', async (t) => {
+  const { database, start, stored } = await setup(t);
+  await start(file(100));
+  await database.query('delete from sluice.filed_definitions');
+  await database.query('update sluice.upstreams set definition = $1', [api]);
+  t.match((await start(file(10))).warnings, strictly({ length: 1, 0: { definition: '/rate_limits/api' } }));
+  await start(file(10, { timeout_ms: 5 }));
+  t.match([await stored('rate_limits'), await stored('upstreams')], strictly([{ limit: 100 }, { timeout_ms: 5 }]));
+});
+
+t.test('of replicas that start at once with an edited file, one applies the edit and none warns', async (t) => {
+  const { start } = await setup(t);
+  await start(file(100));
+  const starts = await Promise.all(Array.from({ length: 5 }, () => start(file(10))));
+  t.same(
+    starts.flatMap(({ overwritten, warnings }) => [...overwritten, ...warnings]),
+    ['/rate_limits/api'],
+  );
+});
+
+t.test('an unchanged file differs from nothing, whatever Sluice adds when it stores a definition', async (t) => {
+  const { start } = await setup(t);
+  const rate_limits = {
+    day: { limit: 5, algorithm: 'calendar_window', calendar: 'day', upstreams: ['api'] },
+    own: { ...rate(5), scope: 'process' },
+    slots: { limit: null, max_in_flight: 2, upstreams: ['api'] },
+  };
+  for (const { definitions, secrets } of [
+    { definitions: { ...file(1), rate_limits }, secrets: [] },
+    ...listPresets(),
+  ]) {
+    await start(definitions, new Set(secrets));
+    const { overwritten, warnings } = await start(definitions, new Set(secrets));
+    t.same([...overwritten, ...warnings], []);
+  }
+});
+
+t.test('the overview shows a difference without the values of headers, until it ends', async (t) => {
+  const { database, deps, start } = await setup(t);
+  const read = async () => {
+    const { app } = await createTestApp(t, database, { snapshots: patientSnapshots(database) });
+    const { problems } = (await app.inject('/admin/overview')).json<{ problems: Array<{ kind: string }> }>();
+    return problems.filter(({ kind }) => kind === 'config_differs');
+  };
+  const json = file(1, { headers: { 'x-key': 'first-secret' }, retry: { max_attempts: 2 } });
+  await putDefinition(deps, 'upstreams', 'api', { ...api, headers: { 'x-key': 'second-secret' } });
+  const { warnings } = await start(json);
+  const problems = await read();
+  t.match(
+    problems,
+    strictly([
+      {
+        upstream: 'api',
+        title:
+          'The upstream api differs from the config file: headers/x-key is (hidden) in the file and (hidden) in use; retry/max_attempts is 2 in the file and 5 in use.',
+        advice: /PUT its definition to \/admin\/upstreams\/api/,
+      },
+    ]),
+  );
+  t.notMatch(JSON.stringify([warnings, problems]), /-secret/);
+  await forgetDifferences(database);
+  t.same(await read(), [], 'a start without a file');
+  await start(json);
+  await putDefinition(deps, 'upstreams', 'api', json.upstreams.api);
+  t.same(await read(), [], 'a PUT of the definition in the file');
+});
+
+t.test('secret values are hidden at any depth, also where the other side has none', async (t) => {
+  const secret = { tls: { ca: 'a-secret' }, accounts: [{ credentials: { token: 'a-secret' }, weight: 2 }] };
+  t.same(compareDefinitions(secret, { tls: null }), [
+    { field: 'tls', file: '(hidden)', stored: 'null' },
+    { field: 'accounts', file: '[{"credentials":"(hidden)","weight":2}]', stored: '(not set)' },
+  ]);
+});

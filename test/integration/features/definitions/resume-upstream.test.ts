@@ -1,0 +1,121 @@
+/** `POST /admin/upstreams/{name}/resume`: what it ends, what it leaves, and how many calls follow at once. */
+import t, { type Test } from 'tap';
+import { claimJobs } from '../../../../src/engine/claim-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import { settleJobs } from '../../../../src/engine/settle-jobs.ts';
+import { newWorker, settleRow, throttledFor } from '../../../support/claims.ts';
+import { type Item, useIntake } from '../../../support/intake.ts';
+import { strictly } from '../../../support/patterns.ts';
+import { stopLaneOf } from '../../../support/stops.ts';
+
+const day = 86_400_000;
+
+async function setup(t: Test) {
+  const intake = await useIntake(t);
+  const { database, app } = intake;
+  const worker = await newWorker(database);
+  const claim = async (count: number) => (await claimJobs(database, { workerId: worker, slots: count })).jobs;
+  const post = async (path: string, payload: object = {}) => {
+    const answer = await app.app.inject({ method: 'POST', url: path, payload });
+    return { status: answer.statusCode, body: answer.json() };
+  };
+  return {
+    ...intake,
+    claim,
+    post,
+    settle: (jobs: readonly ClaimedJob[], fields = {}) =>
+      settleJobs(
+        database,
+        worker,
+        jobs.map((job) => settleRow(job, fields)),
+      ),
+    resume: (name: string, payload?: object) => post(`/admin/upstreams/${name}/resume`, payload),
+  };
+}
+
+const items = (key: string, count: number, more: Item = {}): Item[] =>
+  Array.from({ length: count }, (_, i) => ({ idempotency_key: `${key}${i}`, ...more }));
+
+t.test('it ends a cooldown: one call is made at once, and each answer lets more follow', async (t) => {
+  const { submit, claim, settle, resume } = await setup(t);
+  await submit(items('k', 9));
+  await settle(await claim(1), throttledFor(day));
+  t.same(await claim(9), []);
+  t.match(
+    await resume('api'),
+    strictly({ status: 200, body: { name: 'api', cooldowns: [{ state: 'probing', status: 429 }] } }),
+  );
+  const probe = await claim(9);
+  t.equal(probe.length, 1);
+  t.same(await claim(9), [], 'none beside it');
+  await settle(probe);
+  const next = await claim(9);
+  t.equal(next.length, 2);
+  await settle(next, throttledFor(day));
+  t.same(await claim(9), [], 'a throttle closes it again');
+});
+
+t.test('with a partition key, only that partition goes on, and a pause stays', async (t) => {
+  const { submit, putLimit, claim, settle, resume, post } = await setup(t);
+  await putLimit('each', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
+  await submit([...items('a', 3, { partition_key: 'a' }), ...items('b', 3, { partition_key: 'b' })]);
+  await settle(await claim(6), throttledFor(day));
+  t.same(await claim(9), []);
+  await resume('api', { partition_key: 'a' });
+  t.match(await claim(9), strictly([{ partitionKey: 'a' }]));
+  await post('/admin/upstreams/api/pause');
+  t.match(await resume('api', { partition_key: 'b' }), strictly({ body: { paused: true } }));
+  t.same(await claim(9), []);
+  t.match(await resume('api'), strictly({ body: { paused: false } }));
+  t.same((await claim(9)).map(({ partitionKey }) => partitionKey).sort(), ['a', 'b']);
+});
+
+t.test('a limit that shares the cooldown opens too, unless an operator has closed it', async (t) => {
+  const { submit, putUpstream, putLimit, claim, settle, resume, post } = await setup(t);
+  await putUpstream('mail');
+  await putLimit('both', { limit: 100, per: 1, shares_cooldown: true, upstreams: ['api', 'mail'] });
+  await submit([...items('k', 3), ...items('m', 3, { upstream: 'mail' })]);
+  const first = await claim(6);
+  await settle(
+    first.filter(({ upstream }) => upstream === 'api'),
+    throttledFor(day),
+  );
+  await settle(
+    first.filter(({ upstream }) => upstream === 'mail'),
+    { next: { kind: 'ready' }, outcome: null, charge: 'none', permitUnused: true },
+  );
+  t.same(await claim(9), [], 'both are closed');
+  await resume('api');
+  const probe = await claim(9);
+  t.equal(probe.length, 1);
+  await settle(probe);
+  await post('/admin/rate-windows/both/cooldown', { seconds: 3_600 });
+  await resume('api');
+  t.same(await claim(9), []);
+});
+
+t.test('it ends stops, with one call for each partition; others of the upstream go on as before', async (t) => {
+  const { database, submit, claim, settle, resume } = await setup(t);
+  const verdicts = await submit([
+    ...items('a', 3, { partition_key: 'a' }),
+    ...items('b', 3, { partition_key: 'b' }),
+    ...items('c', 3, { partition_key: 'c' }),
+  ]);
+  for (const place of [0, 3]) await stopLaneOf(database, { jobId: verdicts[place]!.job_id! });
+  await settle(await claim(1));
+  t.match(await resume('api'), strictly({ status: 200 }));
+  t.same((await claim(9)).map(({ partitionKey }) => partitionKey).sort(), ['a', 'b', 'c', 'c']);
+  t.same(await database.query('select distinct state from sluice.stops'), [{ state: 'resumed' }]);
+});
+
+t.test('after a pause alone all go on at once; an unknown upstream is a 404', async (t) => {
+  const { submit, claim, resume, post } = await setup(t);
+  await submit(items('k', 4));
+  await post('/admin/upstreams/api/pause');
+  t.same(await claim(9), []);
+  t.match(await resume('api'), strictly({ status: 200, body: { paused: false, cooldowns: [] } }));
+  t.equal((await claim(9)).length, 4);
+  t.match(await resume('nope'), strictly({ status: 404, body: { code: 'not_found' } }));
+  t.match(await resume('nope', { partition_key: 'a' }), strictly({ status: 404 }));
+  t.match(await resume('api', { partition: 'a' }), strictly({ status: 400 }));
+});

@@ -1,0 +1,150 @@
+/** The overview against a store whose jobs are known: each fault is named, with the request that fixes it. */
+
+import t, { type Test } from 'tap';
+import { createTestApp } from '../../../support/app.ts';
+import { type Claims, heldUnknown, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
+import { patientSnapshots } from '../../../support/patient-snapshots.ts';
+import { strictly } from '../../../support/patterns.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
+type Json = any;
+
+async function setup(t: Test): Promise<{ store: Claims; read(): Promise<Json>; fix(problem: Json): Promise<void> }> {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  const { app } = await createTestApp(t, store.database, { snapshots: patientSnapshots(store.database) });
+  return {
+    store,
+    async read() {
+      // A stored snapshot is believed for a second.
+      await store.database.query('delete from sluice.snapshots');
+      const answer = await app.inject('/admin/overview');
+      if (answer.statusCode !== 200) throw new Error(`answered ${answer.statusCode}: ${answer.body}`);
+      return answer.json();
+    },
+    async fix({ fix: { method, path, body } }) {
+      const answer = await app.inject({ method, url: path, payload: body });
+      if (answer.statusCode !== 200) throw new Error(`${path} answered ${answer.statusCode}: ${answer.body}`);
+    },
+  };
+}
+
+t.test('a service without work says that all is well', async (t) => {
+  const { store, read } = await setup(t);
+  t.match(
+    await read(),
+    strictly({
+      status: 'ok',
+      summary: 'All is well. No job is waiting.',
+      problems: [],
+      workers: { live: 1, slots: 32, running: 0 },
+    }),
+  );
+  await store.addJobs({ count: 3 });
+  await store.claim(1);
+  t.match(
+    await read(),
+    strictly({
+      summary: 'All is well. 2 jobs are waiting.',
+      jobs: { ready: 2, running: 1 },
+      upstreams: [{ upstream: 'api', state: 'open', waiting_jobs: 2, running_jobs: 1 }],
+    }),
+  );
+});
+
+t.test('each fault is named, the most urgent first, and its fix ends it', async (t) => {
+  const { store, read, fix } = await setup(t);
+  for (const name of ['revoked', 'cool', 'broken']) await store.putUpstream(name);
+  await store.putQueue('off', { paused: true });
+  await store.addJobs({ count: 4, upstream: 'revoked' });
+  for (let i = 0; i < 2; i += 1)
+    await store.settle((await store.claim(1)).jobs, { ...stoppedLane, excerpt: '{"error":"Invalid API key"}' });
+  await store.addJobs({ count: 1, upstream: 'cool' });
+  await store.settle((await store.claim(1)).jobs, throttledFor(300_000));
+  await store.addJobs({ count: 3, upstream: 'broken' });
+  const { jobs } = await store.claim(3);
+  await store.settle(jobs.slice(0, 1), heldUnknown);
+  await store.settle(jobs.slice(1), {
+    next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
+    outcome: 'rejected',
+    status: 422,
+    excerpt: '{"error":"No such customer"}',
+  });
+
+  const overview = await read();
+  t.equal(overview.status, 'action');
+  t.match(overview.summary, /^revoked refuses all calls \(401.*\)\. 5 jobs are waiting\. Correct the credentials/);
+  t.same(
+    overview.problems.map(({ kind, upstream, queue, jobs: count }: Json) => [kind, upstream ?? queue, count]),
+    [
+      ['stopped', 'revoked', 4],
+      ['held', null, 1],
+      ['failed', 'broken', 2],
+      ['cooling', 'cool', null],
+      ['paused', 'off', null],
+    ],
+  );
+  t.equal(
+    overview.problems[2].title,
+    '2 jobs for broken failed in the last hour (422: for example “No such customer”).',
+  );
+  t.match(overview.problems[3].title, /^cool is cooling until .* UTC \(429, Retry-After 300: ok\)\.$/);
+  for (const problem of overview.problems) if (problem.fix !== null) await fix(problem);
+  t.same(
+    (await read()).problems.map(({ kind }: Json) => kind),
+    ['held'],
+  );
+});
+
+t.test('a full disk is named, although smaller writes succeed', async (t) => {
+  const { store, read } = await setup(t);
+  await t.rejects(store.database.query('do $$ begin raise disk_full; end $$'));
+  await store.addJobs({ count: 1 });
+  t.match(await read(), strictly({ status: 'action', problems: [{ title: 'The disk of PostgreSQL is full.' }] }));
+});
+
+t.test('the age of eligible jobs grows while nobody claims them, not while a limit lets them through', async (t) => {
+  const { store, read } = await setup(t);
+  await store.putLimit('slow', { limit: 1, per: 3600, algorithm: 'fixed_window', upstreams: ['api'] });
+  await store.putUpstream('free');
+  await store.addJobs({ count: 2 });
+  await store.addJobs({
+    count: 1,
+    queue: 'default',
+    upstream: 'free',
+    runAt: `clock_timestamp() - interval '5 minutes'`,
+  });
+  await store.database.query(`update sluice.ready_jobs set eligible_at = clock_timestamp() - interval '1 hour'`);
+  await store.database.query(`update sluice.lanes set opens_at = to_timestamp(0)`);
+  await store.database.query(`update sluice.lane_groups set opens_at = to_timestamp(0)`);
+  t.match(
+    await read(),
+    strictly({
+      problems: [
+        { kind: 'not_starting', upstream: 'api' },
+        { kind: 'not_starting', upstream: 'free', title: /5 min/ },
+      ],
+    }),
+  );
+  await store.settle(await store.claimAll(2));
+  const throttled = await read();
+  t.match(throttled, strictly({ status: 'ok', windows: [{ limit: 'slow', state: 'exhausted', remaining: 0 }] }));
+  t.equal(throttled.queues[0].oldest_eligible_age_seconds, null);
+  t.ok(throttled.queues[0].oldest_throttled_age_seconds >= 3600);
+  // The window opens, and a worker has had no time to look: the job is eligible since then.
+  await store.database.query(
+    `update sluice.lane_groups set opens_at = clock_timestamp() - interval '1 second' where closed_by = 'window'`,
+  );
+  const opened = await read();
+  t.ok(opened.queues[0].oldest_eligible_age_seconds < 60, `${opened.queues[0].oldest_eligible_age_seconds} s`);
+
+  await store.database.query('update sluice.workers set lease_expires_at = clock_timestamp()');
+  t.match(
+    await read(),
+    strictly({
+      status: 'action',
+      summary:
+        /^No worker is running, so no call is made\. 1 job is waiting\. Start .* The last one, on \S+, stopped at ..:.. UTC\.$/,
+    }),
+  );
+});

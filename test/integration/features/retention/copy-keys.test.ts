@@ -1,0 +1,59 @@
+/** A cell that takes over an upstream recognises what was submitted to the other cell. */
+import t from 'tap';
+import { claimJobs } from '../../../../src/engine/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/settle-jobs.ts';
+import { copyKeys } from '../../../../src/features/retention/copy-keys.ts';
+import { newWorker, settleRow } from '../../../support/claims.ts';
+import { useIntake } from '../../../support/intake.ts';
+import { strictly } from '../../../support/patterns.ts';
+
+t.test('a repeated submission is a duplicate in the new cell, whether its job has ended or not', async (t) => {
+  const old = await useIntake(t);
+  const young = await useIntake(t);
+  const items = ['one', 'two'].map((key) => ({ idempotency_key: key }));
+  const [one, two] = await old.submit(items);
+  const workerId = await newWorker(old.database);
+  const endJob = async () => {
+    const { jobs } = await claimJobs(old.database, { workerId, slots: 1 });
+    await settleJobs(
+      old.database,
+      workerId,
+      jobs.map((job) => settleRow(job, { status: 200 })),
+    );
+  };
+
+  await endJob();
+  t.equal(await copyKeys(old.database, young.database, ['another']), 0);
+  t.equal(await copyKeys(old.database, young.database, ['another', 'api']), 2);
+  t.match(
+    await young.submit(items),
+    strictly([
+      { verdict: 'duplicate', job_id: one!.job_id, job_state: 'succeeded' },
+      { verdict: 'duplicate', job_id: two!.job_id, job_state: 'ready' },
+    ]),
+  );
+  const [reused] = await young.submit([{ idempotency_key: 'one', body: 'another request' }]);
+  t.equal(reused!.verdict, 'conflict');
+
+  await endJob();
+  await copyKeys(old.database, young.database, ['api']);
+  t.match(
+    (await young.get('/v1/receipts?key=two')).body,
+    strictly({
+      job_id: two!.job_id,
+      state: 'succeeded',
+      status: 200,
+      attempts: 1,
+    }),
+  );
+});
+
+t.test('keys are copied from a cell of a release without exact numbers', async (t) => {
+  const old = await useIntake(t);
+  const young = await useIntake(t);
+  await old.submit([{ idempotency_key: 'one', body: 0.1 }]);
+  await old.database.query('alter table sluice.idempotency_keys drop column exact_numbers');
+  t.equal(await copyKeys(old.database, young.database, ['api']), 1);
+  const item = '{"idempotency_key":"one","upstream":"api","path":"/charges","body":0.10000000000000000001}';
+  t.equal((await young.post(`{"items":[${item}]}`)).body.items[0]!.verdict, 'duplicate');
+});

@@ -1,4 +1,0 @@
-/** tap starts files in the order of their paths, so this part begins after the files that run alone. */
-import { runPart } from './all/run-part.ts';
-
-await runPart(4);

@@ -1,0 +1,96 @@
+/**
+ * Runs the test files and folders that its arguments name, and prints the failures and a summary. `--grep=TEXT` selects tests by
+ * their title, `--jobs=N` sets the number of processes, and `--tap` prints all that tap reports.
+ * A process needs seconds to load the sources, so each process (support/loader.ts) takes one file after the other.
+ */
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { readdirSync, statSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { parseArgs } from 'node:util';
+import { Parser, type Result } from 'tap-parser';
+import { stringify } from 'yaml';
+import { buildIfStale } from './support/built.ts';
+import { inScope, type Scope } from './support/scope.ts';
+import { needsDatabase, startTestServer } from './support/test-server.ts';
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { grep: { type: 'string' }, jobs: { type: 'string', default: '4' }, tap: { type: 'boolean' } },
+});
+const waiting = positionals.map((path) => relative('.', path)).flatMap(testFilesAt);
+const ended: { file: string; seconds: number; failures: number }[] = [];
+/** A bound for hanging, not a measure of speed. */
+const fileTimeoutMs = 900_000;
+let passed = 0;
+
+buildIfStale();
+await inScope(async (scope) => {
+  if (waiting.some(needsDatabase)) await startTestServer(scope);
+  const runners = Array.from({ length: Number(values.jobs) }, async () => {
+    while (waiting.length > 0) await runProcess(scope);
+  });
+  await Promise.all(runners);
+});
+const failed = ended.filter(({ failures }) => failures > 0);
+console.log('\nSlowest files:');
+for (const { file, seconds } of ended.sort((a, b) => b.seconds - a.seconds).slice(0, 3)) {
+  console.log(`  ${seconds.toFixed(1)} s ${file}`);
+}
+for (const { file } of failed.slice(0, 15)) console.log(`FAILED ${file}`);
+console.log(`${failed.length} of ${ended.length} files failed; ${passed} assertions passed; ${process.uptime() | 0} s`);
+process.exitCode = failed.length === 0 && passed > 0 ? 0 : 1;
+
+function testFilesAt(path: string): string[] {
+  if (statSync(path).isFile()) return [path];
+  const names = readdirSync(path, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.test.ts'));
+  return names.sort().map((name) => join(path, name));
+}
+
+/** Ends after a file that failed, because that file may have left anything behind. */
+async function runProcess(scope: Scope): Promise<void> {
+  const flags = ['--import=tsx', '--import=./scripts/typescript-in-threads.js'];
+  // tap names its temporary folders after the arguments.
+  const child = spawn(process.execPath, [...flags, 'test/support/loader.ts', randomUUID().slice(0, 8)], {
+    env: { ...process.env, TAP_TIMEOUT: '0', TAP_GREP: values.grep && `/${values.grep}|^end of file$/` },
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  scope.teardown(() => {
+    waiting.length = 0;
+    child.kill();
+  });
+  const timer = setTimeout(() => child.kill('SIGKILL'), fileTimeoutMs);
+  let [run, startMs] = [{ file: '', seconds: 0, failures: 0 }, 0];
+  const takeFile = () => {
+    [run, startMs] = [{ file: waiting.shift()!, seconds: 0, failures: 0 }, performance.now()];
+    ended.push(run);
+    child.stdin.write(`${run.file}\n`);
+    timer.refresh();
+  };
+  const fail = (title: string, details: unknown) => {
+    run.failures += 1;
+    if (run.failures <= 5)
+      console.log(`\nnot ok ${run.file}: ${title}\n${stringify(details, { lineWidth: 0 }).slice(0, 4_000)}`);
+  };
+  const parser = new Parser();
+  parser.on('result', ({ ok, skip, fullname, diag }: Result) => {
+    if (!ok) fail(fullname, diag);
+    else if (!skip && !['end of file', 'between files'].includes(fullname)) passed += 1;
+  });
+  parser.on('assert', ({ ok, name, diag }: Result) => {
+    if (!ok && run.failures === 0) fail(name, diag);
+    if (name !== 'end of file') return;
+    run.seconds = (performance.now() - startMs) / 1000;
+    console.log(`${run.failures === 0 ? 'ok' : 'FAILED'} ${run.file} (${run.seconds.toFixed(1)} s)`);
+    if (run.failures === 0 && waiting.length > 0) takeFile();
+    else child.stdin.end();
+  });
+  child.stdin.on('error', () => undefined);
+  child.stdout.on('data', (text) => parser.write(text));
+  if (values.tap) child.stdout.pipe(process.stdout);
+  takeFile();
+  const [code, signal] = await once(child, 'close');
+  clearTimeout(timer);
+  if (run.seconds === 0 || (code !== 0 && run.failures === 0)) fail('its process ended or hung', { code, signal });
+}

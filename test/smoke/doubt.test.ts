@@ -1,0 +1,40 @@
+/** What a kill would leave in doubt, at full speed and while no outcome can be written. */
+import t from 'tap';
+import { haveEnded, maxInDoubt, setup, slots } from '../support/doubt.ts';
+import { eventually } from '../support/eventually.ts';
+
+for (const [what, definition, sqlState] of [
+  ['POSTs without keys', { idempotency_header: null }, '57P01'],
+  ['POSTs without keys whose outcomes the database refuses', { idempotency_header: null }, '23514'],
+  ['POSTs without keys that are resent', { idempotency_header: null, on_unknown: 'resend' }, '57P01'],
+  ['jobs with one attempt', { retry: { max_attempts: 1 } }, '57P01'],
+] as const) {
+  t.test(`of ${what}, at most one per slot is in doubt, also while settles fail`, async (t) => {
+    const { store, settles, start, calls } = await setup(t, definition, 200);
+    const worker = await start();
+    t.ok((await maxInDoubt(store, () => calls() >= 80)) <= slots, 'at full speed');
+    settles.failWith = sqlState;
+    await eventually('all slots wait for a write', () => worker.unwritten >= slots);
+    const tries = settles.failed + 3;
+    t.equal(await maxInDoubt(store, () => settles.failed >= tries), slots, 'while settles fail');
+    settles.failWith = null;
+    await eventually('all have ended', haveEnded(store, 200));
+    t.equal(calls(), 200);
+  });
+}
+
+t.test('claims of safe jobs stop while 1,024 outcomes are unwritten, and then go on', async (t) => {
+  const { store, settles, start, calls } = await setup(t, {}, 2_400);
+  settles.failWith = '57P01';
+  const worker = await start();
+  await eventually('1,024 outcomes', () => worker.unwritten >= 1_024);
+  let last = { calls: calls(), failed: settles.failed };
+  const most = await maxInDoubt(store, () => {
+    if (calls() > last.calls) last = { calls: calls(), failed: settles.failed };
+    return settles.failed >= last.failed + 5;
+  });
+  t.ok(most <= slots + 2_048, `${most} in doubt`);
+  settles.failWith = null;
+  await eventually('all have ended', haveEnded(store, 2_400));
+  t.equal(calls(), 2_400);
+});

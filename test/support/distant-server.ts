@@ -1,0 +1,63 @@
+/** A server that takes time to reach, with a sender whose connections may stay silent until the test says otherwise. */
+import { createServer } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Test } from 'tap';
+import type { Lookup } from '../../src/engine/outbound/address-guard.ts';
+import { maxSilentMs } from '../../src/engine/outbound/spare-connections.ts';
+import { type Clock, systemClock } from '../../src/system/clock.ts';
+import { listen } from './listen.ts';
+import { setupSender } from './setup-sender.ts';
+
+export async function setupDistantServer(t: Test, { keepsConnections = false } = {}) {
+  const silent = new Set<Socket>();
+  const requests: string[] = [];
+  const server = createServer((request, response) => {
+    silent.delete(request.socket);
+    requests.push(request.url!);
+    response.writeHead(200, keepsConnections ? { 'keep-alive': 'timeout=600' } : { connection: 'close' }).end('{}');
+  });
+  server.keepAliveTimeout = 0;
+  server.on('connection', (socket) => silent.add(socket.on('close', () => silent.delete(socket))));
+  const url = new URL(`http://api.example.test:${await listen(t, server)}/`);
+
+  let handshakes = 0;
+  let failures = 0;
+  const lookup: Lookup = (_hostname, _options, callback) => {
+    handshakes += 1;
+    const error = failures-- > 0 ? Object.assign(new Error('no answer'), { code: 'EAI_AGAIN' }) : null;
+    void systemClock.sleep(30).then(() => callback(error, [{ address: '127.0.0.1', family: 4 }]));
+  };
+  const silences = new Map<() => void, number>();
+  const clock: Clock = {
+    ...systemClock,
+    sleep(ms, signal) {
+      // A longer silence is a multiple of a measured time. All other pauses are whole numbers.
+      if (ms !== maxSilentMs && (ms < maxSilentMs || Number.isInteger(ms))) return systemClock.sleep(ms, signal);
+      return new Promise((resolve) => {
+        const end = () => resolve(void silences.delete(end));
+        silences.set(end, ms);
+        signal?.addEventListener('abort', end);
+      });
+    },
+  };
+  return {
+    ...setupSender(t, { clock, lookup }),
+    url,
+    requests,
+    /** How many connections the sender has begun to open. */
+    handshakes: () => handshakes,
+    /** Open connections without a request, as the server sees them. */
+    silent: () => silent.size,
+    /** Connections whose silence the sender measures. */
+    timed: () => silences.size,
+    failNext: (count: number) => {
+      failures = count;
+    },
+    endSilence: (afterMs = maxSilentMs) => {
+      for (const [end, ms] of silences) if (ms <= afterMs) end();
+    },
+    hangUp: () => {
+      for (const socket of silent) socket.end();
+    },
+  };
+}

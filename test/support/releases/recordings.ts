@@ -1,0 +1,57 @@
+/** The files in `recorded/`, which `record.ts` writes: the API of each release, and a database that it has filled. */
+import { readFileSync, writeFileSync } from 'node:fs';
+
+/** Commits. After a release, add it here and run `record.ts` for it. */
+export const releases = ['0b6f7a3', '95eb092', 'b83cc72', 'ac26aa64'] as const;
+
+/** Whether the release has accounts, paces, and names and files of batches. */
+export const hasFormat3 = (release: string) => !['0b6f7a3', '95eb092'].includes(release);
+
+/** Stands for the address of the upstream. */
+export const recordedUpstream = 'http://upstream.invalid';
+export const adminKey = 'admin-key-of-the-recordings';
+
+export interface Submission {
+  /** The exact JSON text. */
+  readonly body: string;
+  readonly requestKey: string;
+  readonly apiKey: string;
+  readonly batchId: string;
+  readonly items: ReadonlyArray<{ readonly verdict: string; readonly job_id?: string | null }>;
+}
+
+export interface Recording {
+  /** The time of the recording. */
+  readonly at: readonly string[];
+  readonly surface: ReadonlyArray<readonly [place: string, names: readonly string[]]>;
+  readonly submissions: readonly Submission[];
+  /** What the release responded to these GET requests. */
+  readonly reads: ReadonlyArray<{ readonly path: string; readonly apiKey: string; readonly body: unknown }>;
+  /** The hashes of the migrations that had run. */
+  readonly migrations: readonly string[];
+  /** Rows in PostgreSQL's text form. */
+  readonly tables: ReadonlyArray<{ readonly name: string; readonly rows: readonly string[] }>;
+  readonly sequences: ReadonlyArray<{ readonly name: string; readonly value: string }>;
+}
+
+const fileOf = (release: string) => new URL(`recorded/${release}.ndjson`, import.meta.url);
+
+/** One entry per line. @param change is applied to the text */
+export function writeRecording(release: string, recording: Recording, change: (text: string) => string): void {
+  const lines = Object.entries(recording).flatMap(([part, entries]) =>
+    (entries as unknown[]).map((entry) => `${JSON.stringify([part, entry])}\n`),
+  );
+  writeFileSync(fileOf(release), change(lines.join('')));
+}
+
+/** @param change is applied to the text */
+export function readRecording(release: string, change = (text: string) => text): Recording {
+  const recording: Record<string, unknown[]> = {};
+  for (const line of change(readFileSync(fileOf(release), 'utf8'))
+    .trimEnd()
+    .split('\n')) {
+    const [part, entry] = JSON.parse(line) as [string, unknown];
+    recording[part] = [...(recording[part] ?? []), entry];
+  }
+  return recording as unknown as Recording;
+}

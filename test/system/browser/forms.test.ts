@@ -1,0 +1,329 @@
+/** The first run and the forms for definitions in Chromium, at a width of 360 px. `SCREENSHOTS=folder` keeps a picture of each. */
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { createTestDatabase } from '../../support/database.ts';
+import { eventually } from '../../support/eventually.ts';
+import { containing, strictly } from '../../support/patterns.ts';
+import { startService } from '../../support/service.ts';
+import { useUpstream } from '../../support/upstream.ts';
+import { recordingServer } from '../../support/vault-api.ts';
+import { openBrowser } from './browser.ts';
+
+const markup = '<img src=x onerror=alert(1)>';
+
+// In CI, other tests use the processors too.
+
+const { connectionString } = await createTestDatabase(t);
+const api = await useUpstream(t, {
+  rules: [
+    { path: '/refused', answer: { status: 401, body: JSON.stringify({ message: `Wrong token ${markup}` }) } },
+    { path: '/busy', answer: { status: 429, headers: [['Retry-After', '600']] } },
+    { path: '/me', answer: { status: 200, body: JSON.stringify({ user: markup }) } },
+  ],
+});
+const { url } = await startService(t, {
+  databaseUrl: connectionString,
+  env: { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') },
+});
+const { page, press, sees, inspect, errors } = await openBrowser(t, { width: 360, height: 780 });
+
+const field = (label: string) => page.getByLabel(label, { exact: true });
+
+const authorizations = () => api.log.requests.map(({ headers }) => headers.authorization);
+
+async function ask(method: string, path: string, body?: object): Promise<Record<string, unknown>> {
+  const json = body && { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
+  const response = await fetch(url + path, { method, ...json });
+  return (await response.json()) as Record<string, unknown>;
+}
+
+/** Reaches a field by Tab, and replaces its text. A space changes a tick. */
+async function type(label: string, text: string): Promise<void> {
+  await field(label).waitFor();
+  for (let tabs = 0; (await field(label).and(page.locator(':focus')).count()) === 0; tabs += 1) {
+    if (tabs > 60) throw new Error(`Tab does not lead to "${label}"`);
+    await page.keyboard.press('Tab');
+  }
+  if (text === ' ') return page.keyboard.press('Space');
+  await page.keyboard.press('Control+A');
+  await page.keyboard.insertText(text);
+}
+
+/** The error of a field, as a screen reader gets it. Waits until the field has the focus. */
+async function errorAt(label: string): Promise<string | null> {
+  await field(label).and(page.locator('[aria-invalid=true]:focus')).waitFor();
+  const [id] = (await field(label).getAttribute('aria-describedby'))!.split(' ');
+  return page.locator(`[id="${id}"]`).textContent();
+}
+
+async function check(t: Test, place: string): Promise<void> {
+  await inspect(t, place);
+  t.ok(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${place} fits the screen`);
+  if (process.env.SCREENSHOTS === undefined) return;
+  for (const width of [1280, 360]) {
+    await page.setViewportSize({ width, height: 780 });
+    await page.screenshot({ path: join(process.env.SCREENSHOTS, `${place}-${width}.png`), fullPage: true });
+  }
+}
+
+t.test('the first run leads by keyboard past a wrong token to the answer of a test call', async (t) => {
+  t.setTimeout(120_000);
+  await page.goto(`${url}/#/start`);
+  await type('Address', api.url);
+  await type('Token', 'wrong-token');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Address'), containing('tick “Allow private addresses”'));
+  await check(t, 'first-step');
+  await type('Allow private addresses', ' ');
+  await press('Continue');
+
+  await type('I do not know the quota', ' ');
+  await press('Continue');
+
+  await type('Path', '/refused');
+  await page.keyboard.press('Enter');
+  await sees('The API answered 401');
+  await sees(`Wrong token ${markup}`);
+  t.match(
+    (await ask('GET', '/v1/jobs')).items,
+    strictly([{ state: 'cancelled' }]),
+    'the refused call cannot go out later',
+  );
+  t.same((await ask('GET', '/admin/rate-limits')).items, []);
+  t.match(await ask('GET', '/admin/upstreams/api'), strictly({ pace: 'auto', rate_headers: 'auto' }));
+  await press('Correct the address or the token');
+  t.equal(await field('Token').inputValue(), '', 'the page has forgotten the token');
+  await type('Token', 'right-token');
+  await page.keyboard.press('Enter');
+  await type('I do not know the quota', ' ');
+  await type('Calls', '1.000');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Calls'), containing('whole number'));
+  await check(t, 'second-step');
+  await type('Calls', '100');
+  await page.keyboard.press('Enter');
+  await type('Path', '/me');
+  await page.keyboard.press('Enter');
+  await sees('The API answered 200');
+  t.match(await page.locator('pre').textContent(), containing(markup));
+  await check(t, 'third-step');
+
+  t.same(authorizations(), ['Bearer wrong-token', 'Bearer right-token']);
+  t.equal(await page.locator('.result').getByText('Run a table').getAttribute('href'), '#/run?upstream=api');
+  t.match(
+    await ask('GET', '/admin/upstreams/api'),
+    strictly({ idempotency_header: null, credentials: { type: 'header' } }),
+  );
+  t.match((await ask('GET', '/admin/rate-limits')).items, strictly([{ limit: 100, per: 60, upstreams: ['api'] }]));
+});
+
+t.test('a preset gets its token as credentials, and never replaces a definition', async (t) => {
+  await page.reload();
+  await field('API').selectOption('shopify');
+  await field('Token').fill('shop-token');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Address'), containing('is an example'));
+  await field('API').selectOption('anthropic');
+  t.equal(await field('Token').inputValue(), '', 'the token of one API does not go to another');
+  await field('Address').fill(api.url);
+  await field('Allow private addresses').check();
+  await field('Token').fill('a$&b');
+  await field('Name').fill('api');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Name'), containing('exists already'));
+  await check(t, 'preset');
+  await field('Repeat a call whose answer was lost').uncheck();
+  await field('Name').fill('model');
+  await page.keyboard.press('Enter');
+  await field('model-requests, per minute').fill('50');
+  await page.keyboard.press('Enter');
+  for (const [path, status] of [
+    ['/refused', 401],
+    ['/me', 200],
+    ['/busy', 429],
+  ] as const) {
+    await field('Path').fill(path);
+    await page.keyboard.press('Enter');
+    await sees(`The API answered ${status}`);
+  }
+  t.match((await ask('GET', '/v1/jobs')).items[0], strictly({ path: '/busy', state: 'cancelled' }));
+  t.match(await ask('GET', '/admin/upstreams/model'), strictly({ on_unknown: null }));
+  t.match(api.log.requests.at(-1)!.headers, strictly({ 'x-api-key': 'a$&b', 'anthropic-version': /\d/ }));
+  t.match(
+    await ask('GET', '/admin/rate-limits/model-requests'),
+    strictly({ limit: 50, burst: 49, upstreams: ['model'] }),
+  );
+});
+
+t.test('an edit keeps the credentials, the other fields and what others have changed meanwhile', async (t) => {
+  const path = '/admin/upstreams/api';
+  const rules = [{ body: { '/errors': { empty: false } }, then: 'throttle', retry_after_ms: '/wait' }];
+  const absent_when = [{ status: 200, body: { '': { empty: true } } }];
+  const reconcile = { path: '/search?q={key}', applied_when: [200], absent_when };
+  t.has(await ask('PUT', path, { ...(await ask('GET', path)), rules, reconcile }), { rules, reconcile });
+  await page.goto(`${url}/#/upstreams/api?edit`);
+  await field('Time limit of a call, in milliseconds').fill('9000');
+  await page.getByText('More settings').click();
+  const json = field('Other fields, as JSON');
+  const others = await json.inputValue();
+  await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 0'));
+  await page.getByText('More settings').click();
+  await field('Address').press('Enter');
+  t.match(await errorAt('Other fields, as JSON'), containing('retry.max_attempts'));
+  await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 7'));
+
+  await ask('PUT', path, { ...(await ask('GET', path)), retry: { cap_ms: 4000 }, headers: { 'x-team': 'a' } });
+  const before = await ask('POST', `${path}/pause`);
+  await page.locator('.lead').getByText('paused').first().waitFor();
+  await check(t, 'upstream');
+  await field('Address').press('Enter');
+  await sees('Saved api.');
+  const after = await ask('GET', path);
+  const retry = { ...(before.retry as object), max_attempts: 7 };
+  t.strictSame(after, { ...before, timeout_ms: 9000, retry, updated_at: after.updated_at });
+  t.strictSame([after.rules, after.reconcile], [rules, reconcile]);
+});
+
+t.test('a test call to a paused upstream is cancelled, and says why', async (t) => {
+  await field('Path').press('Enter');
+  await sees('The call was not sent');
+  t.match((await ask('GET', '/v1/jobs')).items[0], strictly({ state: 'cancelled' }));
+  t.match(await ask('GET', '/admin/upstreams/api'), strictly({ paused: true }));
+});
+
+t.test('an account is created, found by its key, and deleted once no job needs it', async (t) => {
+  const key = `a/b ${markup}`;
+  const path = `/admin/upstreams/api/accounts/${encodeURIComponent(key)}`;
+  await press('Activity');
+  await press('New account');
+  await field('Key').fill(key);
+  await field('Credentials').selectOption('oauth2_refresh_token');
+  await field('Token address').fill(`${api.url}/token`);
+  await field('Client id').fill('app');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('Refresh token'), containing('required'));
+  await check(t, 'new-account');
+  await field('Refresh token').fill('first-refresh-token');
+  await page.keyboard.press('Enter');
+  await sees(`Created ${key}.`);
+  t.match(await ask('GET', path), strictly({ credentials: { type: 'oauth2_refresh_token' } }));
+
+  await press('api');
+  await page.getByRole('row', { name: `${key} no trouble` }).waitFor();
+  await field('Key of an account').fill(key);
+  await page.keyboard.press('Enter');
+  await page.getByRole('heading', { name: key }).waitFor();
+  await field('Credentials').selectOption('basic');
+  await field('User name').fill('user');
+  await page.keyboard.press('Enter');
+  await sees(`Saved ${key}.`);
+  t.match(await ask('GET', path), strictly({ credentials: { type: 'basic' } }));
+  t.equal(await field('User name').count(), 0, 'the form has forgotten them');
+  await field('Credentials').selectOption('remove');
+  await field('Tenant').press('Enter');
+  await sees('as the upstream');
+
+  const item = { idempotency_key: 'waits', upstream: 'api', path: '/', partition_key: key };
+  const { batch_id } = await ask('POST', '/v1/batches', { items: [item] });
+  const remove = async () => {
+    await press('Delete the account…');
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete the account' }).press('Enter');
+  };
+  await remove();
+  await sees('unfinished jobs need it');
+  await ask('POST', `/v1/batches/${batch_id}/cancel`);
+  await remove();
+  await sees(`Deleted ${key}.`);
+  t.match(await ask('GET', path), strictly({ code: 'not_found' }));
+});
+
+t.test('an account gets each kind of credentials, and one new value needs none of the others', async (t) => {
+  t.setTimeout(120_000);
+  const server = await recordingServer(t);
+  const path = '/admin/upstreams/shops/accounts/shop';
+  await ask('PUT', '/admin/upstreams/shops', { base_url: server.url, allow_private_addresses: true });
+  await ask('PUT', path, { headers: { 'x-plan': 'free', 'x-trial': 'yes' } });
+  await page.goto(`${url}/#/upstreams/shops?account=shop`);
+  /** Returns the next call that the API gets for the account. */
+  const save = async (choice: string, values: Record<string, string>, place?: string) => {
+    await field('Credentials').selectOption(choice);
+    for (const [label, text] of Object.entries(values)) await field(label).fill(text);
+    if (place !== undefined) await check(t, place);
+    await field('Tenant').press('Enter');
+    await field(Object.keys(values)[0]!).waitFor({ state: 'detached' });
+    const seen = server.calls.length;
+    const item = { idempotency_key: `shop-${seen}`, upstream: 'shops', path: '/', partition_key: 'shop' };
+    await ask('POST', '/v1/batches', { items: [item] });
+    await eventually('the API has the call', async () => server.calls.length > seen);
+    return server.calls[seen]!;
+  };
+
+  t.equal((await save('bearer', { Token: 'one' })).headers.authorization, 'Bearer one');
+  t.equal((await save('query', { Parameter: 'key', Value: 'two' })).url, '/?key=two');
+  await page.locator('.facts').getByText('Key in the address').waitFor();
+  t.equal((await save('change', { Value: 'three' })).url, '/?key=three');
+
+  const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
+  const pem = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+  const address = { 'Token address': server.grant.token_url };
+  const signed = { ...address, Issuer: 'robot', 'Private key': pem, 'Text before the token': ' ' };
+  t.equal((await save('oauth2_jwt_bearer', signed, 'service-account')).headers.authorization, 'access-token-1');
+  const grant = { ...address, 'Client id': 'app', 'Refresh token': 'first', 'Text before the token': 'Token ' };
+  t.equal((await save('oauth2_refresh_token', grant)).headers.authorization, 'Token access-token-2');
+
+  await page.locator('.facts').getByText('OAuth refresh token').waitFor();
+  await page.getByText('More settings').click();
+  await field('Other fields, as JSON').fill('{ "headers": { "x-plan": "gold" }, "limits": {} }');
+  await ask('PATCH', path, { headers: { 'x-team': 'a' } });
+  const { headers } = await save('change', { 'Refresh token': 'second' }, 'single-values');
+  t.equal(headers.authorization, 'Token access-token-3');
+  t.same(server.refreshed.slice(1), ['first', 'second']);
+  t.strictSame((await ask('GET', path)).headers, { 'x-plan': 'gold', 'x-team': 'a' });
+});
+
+t.test('a new upstream has no idempotency header, and a limit can change its algorithm', async (t) => {
+  await page.goto(`${url}/#/new/upstream`);
+  await field('Address').fill('https://api.example.test');
+  for (const [name, error] of [
+    ['api', 'exists already'],
+    ['Not A Name', 'a-z'],
+  ] as const) {
+    await field('Name').fill(name);
+    await page.keyboard.press('Enter');
+    await page.locator('.error').getByText(error).waitFor();
+    t.match(await errorAt('Name'), containing(error));
+  }
+  await field('Name').fill('crm');
+  await page.keyboard.press('Enter');
+  await sees('Created crm.');
+  t.match(await ask('GET', '/admin/upstreams/crm'), strictly({ idempotency_header: null }));
+
+  await page.goto(`${url}/#/new/limit`);
+  await field('Calls').fill('500');
+  await field('Counted').selectOption('calendar_window');
+  await field('Per').selectOption('day');
+  await field('Name').fill('daily');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt('api'), containing('upstream'));
+  await check(t, 'new-limit');
+  await field('crm').check();
+  await field('Name').press('Enter');
+  await sees('Created daily.');
+  const path = '/admin/rate-limits/daily';
+  t.match(await ask('GET', path), strictly({ limit: 500, calendar: 'day', upstreams: ['crm'] }));
+
+  await page.goto(`${url}/#/limits/daily?edit`);
+  await field('Counted').selectOption('sliding_window');
+  await field('Per seconds').fill('30');
+  await page.keyboard.press('Enter');
+  await sees('Saved daily.');
+  t.match(await ask('GET', path), strictly({ limit: 500, per: 30, algorithm: 'sliding_window', calendar: undefined }));
+});
+
+t.test('no script has failed, and the policy has blocked nothing', async (t) => {
+  t.same(
+    errors.filter((error) => !/status of 4\d\d/.test(error)),
+    [],
+  );
+});

@@ -1,0 +1,242 @@
+/**
+ * Filters, the search, the chart of a limit, and doubtful results in Chromium, at 360 px. `SCREENSHOTS=folder` keeps pictures of
+ * the pages.
+ */
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import t from 'tap';
+import { createTestDatabase } from '../../support/database.ts';
+import { eventually } from '../../support/eventually.ts';
+import { startService } from '../../support/service.ts';
+import { useUpstream } from '../../support/upstream.ts';
+import { openBrowser } from './browser.ts';
+
+// In CI, other tests use the processors too.
+
+const hostile = '<img src=x onerror=alert(1)>.csv';
+
+t.test('a person filters lists, finds names and sees that a quota was kept', async (t) => {
+  t.setTimeout(300_000);
+  const { connectionString } = await createTestDatabase(t);
+  const upstream = await useUpstream(t, {
+    rules: [
+      { path: '/declined', answer: { status: 422, body: '{"message":"Card declined"}' } },
+      { path: '/unknown', answer: { status: 404, body: '{"message":"No such article"}' } },
+      { path: '/lost', times: 4, answer: { status: 500 } },
+      { path: '/geocode', answer: { body: JSON.stringify({ results: [], status: 'ERROR', message: hostile }) } },
+      { path: '/notes', answer: { body: '{"id":1,"errors":["The note was shortened"]}' } },
+      { path: '/evasive', answer: { status: 403 } },
+      { path: '/reset', times: 1, answer: { reset: 'after_effect' } },
+      { path: '/mails', skip: 50, answer: { status: 429, headers: [['Retry-After', '1800']] } },
+    ],
+  });
+  const { url, client } = await startService(t, {
+    databaseUrl: connectionString,
+    env: { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') },
+  });
+  for (const name of ['shop', 'stock', 'mail']) await client.putUpstream(name, upstream.url);
+  await client.putRateLimit('mail-quota', { limit: 10, per: 1, upstreams: ['mail'] });
+  const submit = (name: string, to: string, path: string, count: number) => {
+    const items = Array.from({ length: count }, (_, nth) => ({ idempotency_key: `${path.slice(1)}-${nth}`, path }));
+    return client.submit(to, items, { name });
+  };
+  await submit('newsletter.xlsx', 'mail', '/mails', 200);
+  const orders = await submit('orders-may.csv', 'shop', '/orders', 5);
+  await submit('orders-june.csv', 'shop', '/declined', 3);
+  await submit(hostile, 'stock', '/unknown', 2);
+
+  const { page, errors, press, sees, inspect } = await openBrowser(t, { width: 360, height: 780 });
+  const check = async (name: string) => {
+    await inspect(t, name);
+    t.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, `${name} fits`);
+    const folder = process.env.SCREENSHOTS;
+    for (const width of folder === undefined ? [] : [1440, 390, 360]) {
+      await page.setViewportSize({ width, height: 780 });
+      await page.screenshot({ path: join(folder!, `${name}-${width}.png`), fullPage: true });
+    }
+  };
+  const lists = async (...names: string[]) => {
+    const shown = `[...document.querySelectorAll('td:first-child > a')].map((a) => a.textContent).sort().join()`;
+    const expected = JSON.stringify(names.sort().join());
+    const fits = () => page.evaluate<boolean>(`${shown} === ${expected}`);
+    for (let tries = 0; tries < 300 && !(await fits()); tries += 1) await page.waitForTimeout(50);
+    t.equal(JSON.stringify(await page.evaluate(shown)), expected);
+  };
+  const search = async (text: string) => {
+    await page.locator('main').focus();
+    await page.keyboard.press('/');
+    await page.keyboard.type(text);
+    await page.keyboard.press('Enter');
+  };
+
+  await page.goto(`${url}/#/batches`);
+  await lists('newsletter.xlsx', 'orders-may.csv', 'orders-june.csv', hostile);
+  await check('batches');
+  await page.getByLabel('State').press('w');
+  await lists('orders-june.csv', hostile);
+  await page.getByLabel('Name or id', { exact: true }).pressSequentially('ORDERS\n');
+  await lists('orders-june.csv');
+  await page.reload();
+  await lists('orders-june.csv');
+  t.equal(await page.getByLabel('State').inputValue(), 'with_failures', 'the filters are in the address');
+
+  await page.goto(`${url}/#/jobs?state=failed&upstream=stock`);
+  await lists('unknown-0', 'unknown-1');
+  await check('jobs');
+  await page.goto(`${url}/#/dead-letters?status=422`);
+  await lists('declined-0', 'declined-1', 'declined-2');
+  await sees('Card declined');
+  t.equal(await page.getByText('No such article').count(), 0, 'the groups follow the filter');
+  await check('dead-letters');
+
+  const jobId = orders.items[0]!.job_id!;
+  const single = [
+    [`#${orders.batch_id.slice(-8)}`, `batches/${orders.batch_id}`],
+    [jobId.slice(-8), `jobs/${jobId}`],
+    ['-MAY', `batches/${orders.batch_id}`],
+    ['orders-0', `jobs/${jobId}`],
+    ['quota', 'limits/mail-quota'],
+    [jobId, `jobs/${jobId}`],
+  ] as const;
+  for (const [text, address] of single) {
+    await search(text);
+    await page.waitForURL(`${url}/#/${address}`);
+  }
+  await search('nobody');
+  await sees('Nothing has the name, id or key “nobody”.');
+  await search('mail');
+  await lists('mail', 'mail-quota');
+  await check('search');
+
+  await press('mail-quota');
+  await sees(/The limit was kept\. The fullest period had \d+ starts, of 10 allowed\. The upstream throttled/);
+  await page.locator('.plot .throttle').first().waitFor();
+  const above = await page.evaluate(`[...document.querySelectorAll('.plot .starts')].filter(
+    (bar) => bar.y.baseVal.value < document.querySelector('.plot .limit').y1.baseVal.value).length`);
+  t.equal(above, 0, 'no bar rises above the line');
+  await check('limit');
+  await press('Show as a table');
+  await page
+    .getByRole('cell', { name: /throttles?, cooldown/ })
+    .first()
+    .waitFor();
+
+  await t.test('a held call is sent again only after a question, or is recorded as gone through', async (t) => {
+    await client.putUpstream('bank', upstream.url, { idempotency_header: null });
+    const { batch_id: id, items } = await submit('transfers', 'bank', '/lost', 4);
+    await eventually('all are held', async () => (await client.batch(id)).jobs.held === 4);
+    const evidenceOf = async (key: string) =>
+      (await client.call<{ evidence: string | null }>('GET', `/v1/receipts?key=${key}`)).evidence;
+    const dialog = page.getByRole('dialog');
+    const calls = () => upstream.log.requests.filter(({ path }) => path === '/lost').length;
+
+    await page.goto(`${url}/#/jobs/${items[0]!.job_id}`);
+    await page.getByRole('button', { name: /^Retry/ }).click();
+    await dialog.getByText('may have taken effect').waitFor();
+    await check('held-job');
+    await dialog.getByRole('button', { name: 'It went through' }).click();
+    await sees('Recorded that lost-0 went through');
+
+    for (const [address, key, held] of [
+      [`batches/${id}`, 'lost-1', 3],
+      ['dead-letters?upstream=bank', 'lost-2', 2],
+    ] as const) {
+      await page.goto(`${url}/#/${address}`);
+      await page
+        .locator('.problem', { hasText: `${held} jobs` })
+        .getByRole('button', { name: 'Retry…' })
+        .click();
+      await dialog.getByText(`${held} held calls may have taken effect`).waitFor();
+      if (held === 3) await check('held-group');
+      await dialog.getByRole('listitem').filter({ hasText: key }).getByRole('button').click();
+      await sees(`Recorded that ${key} went through`);
+    }
+    t.same(await Promise.all(['lost-0', 'lost-1', 'lost-2'].map(evidenceOf)), Array(3).fill('receipt'));
+    t.equal(calls(), 4);
+
+    await page.goto(`${url}/#/jobs/${items[3]!.job_id}`);
+    await page.getByRole('button', { name: 'Retry…' }).click();
+    await dialog.getByRole('button', { name: 'Retry' }).click();
+    t.equal((await client.waitForBatch(id, 20_000)).jobs.succeeded, 4);
+    t.equal(calls(), 5);
+  });
+
+  await t.test('a batch with rejected items shows them with its progress, and has no tick', async (t) => {
+    const { batch_id: id } = await client.submit(
+      'shop',
+      [
+        { idempotency_key: 'orders-0', path: '/other' },
+        { idempotency_key: 'misspelt', path: '/orders', upstream: 'shops' },
+        { idempotency_key: 'orders-1', path: '/orders' },
+      ],
+      { name: 'misspelt.csv' },
+    );
+    const row = page.getByRole('row').filter({ hasText: 'misspelt.csv' });
+    for (const [name, address, place] of [
+      ['overview', '', row],
+      ['list', 'batches', row],
+      ['page', `batches/${id}`, page.locator('.lead')],
+    ] as const) {
+      await page.goto(`${url}/#/${address}`);
+      await place.getByText('1 rejected, 1 in conflict').waitFor();
+      t.equal(await place.locator('.shape.ok').count(), 0, `the ${name} has no tick`);
+    }
+    await check('refused');
+  });
+
+  await t.test('a suspect success gets its rule with one click, and the stored answers are judged again', async (t) => {
+    const path = '/admin/upstreams/maps';
+    const credentials = { type: 'header', name: 'authorization', value: 'Bearer token-of-maps' };
+    const first = { status: 418, then: 'stop' };
+    await client.putUpstream('maps', upstream.url, { credentials, rules: [first], headers: { 'x-team': 'a' } });
+    const read = () => client.call<{ rules: Array<{ then: string }>; updated_at: string }>('GET', path);
+    const before = await read();
+    const items = ['/geocode', '/geocode', '/notes'].map((path, n) => ({ idempotency_key: `geo-${n}`, path }));
+    const { batch_id: id } = await client.submit(
+      'maps',
+      items.map((item) => ({ ...item, method: 'GET' })),
+    );
+    await client.waitForBatch(id, 20_000);
+    const card = page.locator('.problem', { hasText: '2 suspect successes' });
+    for (const [name, address] of Object.entries({ overview: '', letters: 'dead-letters', batch: `batches/${id}` })) {
+      await page.goto(`${url}/#/${address}`);
+      await card.getByText(`"message":"${hostile}"`).waitFor({ timeout: 60_000 });
+      if (name === 'overview') await check('suspects');
+    }
+    const rule = JSON.parse((await card.locator('.rule').textContent())!);
+    await press('Add the rule', '2 suspect successes');
+    await sees('Added the rule to maps.');
+    await card.getByRole('button', { name: 'Add the rule' }).click();
+    await sees('maps has this rule already.');
+    const after = await read();
+    t.strictSame(after, { ...before, rules: [first, rule], updated_at: after.updated_at });
+
+    await press('It is harmless', 'The note was shortened');
+    await sees('Added the rule to maps.');
+    t.equal((await read()).rules.at(-1)!.then, 'success');
+    await card.getByRole('button', { name: 'Judge the answers again…' }).click();
+    await sees('This changes 2 jobs to failed.');
+    await check('judge');
+    await page.getByRole('dialog').getByRole('button', { name: 'Judge the answers again' }).click();
+    await sees('This changed 2 jobs to failed.');
+    t.has(await client.batch(id), { jobs: { succeeded: 1, failed: 2 }, suspects: 0 });
+  });
+
+  await t.test('a batch shows its repeated calls, and a rule for refusals in disguise', async (t) => {
+    await client.putUpstream('apache', upstream.url, { idempotency_header: 'Idempotency-Key' });
+    const paths = ['/reset', ...Array<string[]>(5).fill(['/orders', '/evasive']).flat()];
+    const items = paths.map((path, n) => ({ idempotency_key: `apache-${n}`, path }));
+    const { batch_id: id } = await client.submit('apache', items);
+    await client.waitForBatch(id, 20_000);
+    await page.goto(`${url}/#/batches/${id}`);
+    await sees('1 call (POST or PATCH) was sent again after an unknown outcome.');
+    await sees('{"status":403,"then":"throttle"}');
+    await check('disguise');
+    await press('Add the rule');
+    await sees('Added the rule to apache.');
+    const { rules } = await client.call<{ rules: unknown }>('GET', '/admin/upstreams/apache');
+    t.strictSame(rules, [{ status: 403, then: 'throttle' }]);
+  });
+
+  t.same(errors, []);
+});

@@ -1,0 +1,297 @@
+/**
+ * From an empty service to a downloaded table with answers, in Chromium, at a width of 360 px and by keyboard alone. Then a
+ * tenant runs a table several times.
+ * `SCREENSHOTS=FOLDER` keeps pictures of the page.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Page } from 'playwright-core';
+import t from 'tap';
+import { SluiceClient } from '../../../src/client/index.ts';
+import { createTestDatabase } from '../../support/database.ts';
+import { eventually } from '../../support/eventually.ts';
+import { containing } from '../../support/patterns.ts';
+import { startProgram } from '../../support/program.ts';
+import { startService } from '../../support/service.ts';
+import { read, textRow, workbook } from '../../support/table-samples.ts';
+import { useUpstream } from '../../support/upstream.ts';
+import { openBrowser } from './browser.ts';
+
+const adminKey = 'key-of-the-person-with-a-table';
+const hostile = '<img src=x onerror=alert(1)>';
+const rows = ['Customers of December', '', 'id;name;credit', '007;Müller;1,234', `8;${hostile};2,500`, '9;=1+1;3,000'];
+const csv = { name: `${hostile}.csv`, buffer: Buffer.from(`${rows.join('\r\n')}\r\n`, 'latin1') };
+const [path, body] = ['/customers/{id}', '{"name": "{name}", "credit": "{credit:number}"}'];
+
+// In CI, other tests use the processors too.
+
+t.test('a person without a terminal runs a table', async (t) => {
+  t.setTimeout(300_000);
+  const { connectionString } = await createTestDatabase(t);
+  const upstream = await useUpstream(t, {
+    rules: [
+      { path: '/customers/9', answer: { status: 422, body: JSON.stringify({ message: `No ${hostile}` }) } },
+      { path: '/customers/*', answer: { body: '{"id":12345678901234567890,"note":"=<b>"}' } },
+    ],
+  });
+  const { url, client } = await startService(t, { databaseUrl: connectionString, env: { SLUICE_ADMIN_KEY: adminKey } });
+  const { page, press, sees, inspect, errors } = await openBrowser(t, { width: 360, height: 780 });
+  const calls = () => upstream.log.requests.filter((request) => request.path.startsWith('/customers'));
+  const scripts: string[] = [];
+  page.context().on('request', (request) => scripts.push(request.url()));
+
+  // With a lasting listener, Chromium intercepts the dialog before any key is pressed.
+  page.on('filechooser', () => undefined);
+
+  const tabTo = async (label: string | RegExp) => {
+    const control = page.getByLabel(label, { exact: true });
+    await control.waitFor({ state: 'attached' });
+    for (let tabs = 0; !(await control.evaluate((each) => each.matches(':focus'))); tabs += 1) {
+      if (tabs === 100) throw new Error(`Tab does not lead to ${label}`);
+      await page.keyboard.press('Tab');
+    }
+  };
+  const type = async (label: string, text: string) => {
+    await tabTo(label);
+    await page.keyboard.press('ControlOrMeta+A');
+    await page.keyboard.type(text);
+  };
+  const choose = async (file: { name: string; buffer: Buffer }) => {
+    await tabTo(/Choose (a|another) file/);
+    const [chooser] = await Promise.all([page.waitForEvent('filechooser'), page.keyboard.press('Enter')]);
+    await chooser.setFiles({ ...file, mimeType: 'application/octet-stream' });
+  };
+  const send = async (button: string) => {
+    await press('Preview the calls');
+    await sees('3. Check and send');
+    await press(button);
+  };
+  const download = async (from: Page) => {
+    const button = from.getByRole('button', { name: 'Download the table' });
+    const [file] = await Promise.all([from.waitForEvent('download'), button.press('Enter')]);
+    return { name: file.suggestedFilename(), bytes: readFileSync(await file.path()) };
+  };
+  const look = async (place: string) => {
+    await inspect(t, place);
+    t.equal(await page.locator('main img').count(), 0, 'markup is text');
+    t.ok(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), 'nothing sticks out');
+    for (const width of process.env.SCREENSHOTS === undefined ? [] : [1440, 390, 360]) {
+      await page.setViewportSize({ width, height: 780 });
+      await page.screenshot({ path: join(process.env.SCREENSHOTS!, `${place} ${width}.png`), fullPage: true });
+    }
+  };
+
+  await page.goto(url);
+  await type('Key', `${adminKey}\n`);
+  await sees('Set up an API');
+  await press('Set up an API');
+  await type('Address', upstream.url);
+  await tabTo('Allow private addresses');
+  await page.keyboard.press('Space');
+  await press('Continue');
+  await type('Calls', '600\n');
+  await sees('Choose a call that changes nothing');
+  await press('Send the test call');
+  await sees('The API answered 200');
+  await press('Run a table', 'The API answered');
+  await sees('Drop a CSV or xlsx file here');
+  t.notMatch(scripts.join(), 'table-worker', 'the reader has not been loaded yet');
+
+  await choose(csv);
+  await sees('CSV, separated by semicolon, with 3 columns in row 3.');
+  await sees('Müller');
+  await type('Path', path);
+  await type('Body', body);
+  await type('Columns from the answer', 'new_id=/id\nnote=/note');
+  await press('Preview the calls');
+  await sees(/row 4.*credit.*“Decimal mark”|credit.*row 4.*“Decimal mark”/i);
+  await look('an ambiguous number');
+  await press('Go to Decimal mark');
+  await page.keyboard.type('comma');
+  await press('Preview the calls');
+  await sees('3 rows: 0 unchanged, 0 changed, 3 new; 3 calls');
+  await sees(/^Expected time: .*This preview has sent nothing/);
+  await sees('{"name":"Müller","credit":1.234}');
+  await look('the preview');
+  t.same(calls(), []);
+
+  await press('Send 3 calls');
+  await sees('Sluice is making 3 calls');
+  await press('Follow the batch');
+  await sees('3 of 3 jobs');
+  await sees(`No ${hostile}`);
+  t.equal(await page.locator('h1').textContent(), csv.name);
+  await look('the batch');
+  const batchAddress = page.url();
+
+  const expected = [
+    ...rows.slice(0, 2),
+    `${rows[2]};state;status;message;new_id;note`,
+    `${rows[3]};succeeded;200;;12345678901234567890;'=<b>`,
+    `${rows[4]};succeeded;200;;12345678901234567890;'=<b>`,
+    `${rows[5]};failed;422;No ${hostile};;`,
+    '',
+  ].join('\r\n');
+
+  await t.test('another browser downloads the table in its own dialect', async (t) => {
+    const other = await page.context().browser()!.newPage();
+    await other.goto(batchAddress);
+    await other.getByLabel('Key', { exact: true }).pressSequentially(`${adminKey}\n`);
+    const { name, bytes } = await download(other);
+    t.match(name, /-answers\.csv$/);
+    t.equal(bytes.toString('latin1'), expected);
+    await other.close();
+  });
+
+  await t.test('a second upload sends nothing, says so, and leads to the same batch', async (t) => {
+    await press('Run a table');
+    await choose(csv);
+    await sees('Müller');
+    await send('Continue without a call');
+    await sees('Nothing new was sent');
+    await sees('3 rows had a call already');
+    await sees(`1 job: No ${hostile}`);
+    await look('a second upload');
+    await press('Follow the batch');
+    t.equal(page.url(), batchAddress);
+    t.equal(calls().length, 3);
+  });
+
+  await t.test('the command line gives the rows the same keys, and writes the same table', async (t) => {
+    const folder = t.testdir();
+    writeFileSync(join(folder, 'in.csv'), csv.buffer);
+    const options = ['--upstream', 'api', '--path', path, '--body', body, '--decimal', 'comma', '--out', 'out.csv'];
+    const args = ['run', 'in.csv', '--url', url, ...options, '--add', 'new_id=/id', '--add', 'note=/note'];
+    await startProgram(t, args, { cwd: folder, env: { SLUICE_API_KEY: adminKey } }).ended;
+    t.equal(readFileSync(join(folder, 'out.csv'), 'latin1'), expected);
+    t.equal(calls().length, 3);
+  });
+
+  await t.test('a dropped workbook comes back as a workbook, and only its new row is sent', async (t) => {
+    const sheet = textRow('id', 'name', 'credit') + textRow('007', 'Müller', '1,234') + textRow('10', 'New', '5');
+    const bytes = [...(await workbook({ Customers: sheet }))];
+    await press('Run a table');
+    await sees('1. The table');
+    await page.evaluate(`{
+      const dataTransfer = new DataTransfer();
+      dataTransfer.items.add(new File([new Uint8Array([${bytes}])], 'book.xlsx'));
+      document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));
+    }`);
+    await sees('Sheet “Customers”, with 3 columns in row 1.');
+    await send('Send 1 call');
+    await sees('Sluice is making 1 call');
+    await press('Follow the batch');
+    await sees('2 of 2 jobs');
+    const saved = await download(page);
+    t.equal(saved.name, 'book-answers.xlsx');
+    t.match(
+      JSON.stringify(await read(saved.bytes)),
+      containing('"10","New","5","succeeded","200","","12345678901234567890"'),
+    );
+    t.equal(calls().length, 4);
+  });
+
+  await t.test('a tenant corrects a table and its result, and the API gets the calls of each plan', async (t) => {
+    t.setTimeout(200_000);
+    const { key } = await client.call<{ key: string }>('POST', '/admin/api-keys', {
+      body: { name: 'acme', tenant: 'acme', scopes: ['submit', 'read'] },
+    });
+    const field = (label: string) => page.getByLabel(label, { exact: true });
+    const click = (name: string) => page.locator('a, button').getByText(name, { exact: true }).click();
+    const upload = async (content: string | Buffer) => {
+      const file = { name: 'tiers', mimeType: 'application/octet-stream', buffer: Buffer.from(content) };
+      await page.locator('input[type=file]').setInputFiles(file);
+    };
+    const arrived = () => upstream.log.requests.filter((request) => request.path.startsWith('/tiers/'));
+    const ended = async () => {
+      const batchId = (await page.getByText('Follow the batch').getAttribute('href'))!.split('/').at(-1)!;
+      await eventually('the end of the batch', async () => (await tenant.getBatch(batchId)).status === 'completed');
+    };
+    /** @param ids the rows that the plan is expected to send */
+    const run = async (table: string, plan: string, ids: readonly string[], before?: () => Promise<void>) => {
+      const [earlier, paths] = [arrived().length, ids.map((id) => `/tiers/${id}`)];
+      await click('Run a table');
+      await upload(table);
+      await click('Preview the calls');
+      await sees('3. Check and send');
+      await before?.();
+      t.equal(await page.locator('.run .plan').textContent(), plan);
+      t.same((await page.locator('.run pre').textContent())!.match(/\/tiers\/\S+/g), paths, 'the examples');
+      await click(`Send ${ids.length} ${ids.length === 1 ? 'call' : 'calls'}`);
+      await sees(`Sluice is making ${ids.length} call`);
+      await ended();
+      const sent = arrived().slice(earlier);
+      t.same(sent.map((request) => request.path).sort(), paths, 'the calls');
+      const model = new Map<string, object>();
+      for (const { path, body } of arrived()) model.set(path, { ...model.get(path), ...JSON.parse(body) });
+      const [, ...cells] = await read(table);
+      t.strictSame(model, new Map(cells.map(([id, tier]) => [`/tiers/${id}`, { tier }])), 'the API has every cell');
+    };
+    const result = async () => {
+      await click('Follow the batch');
+      return (await download(page)).bytes.toString();
+    };
+    const tenant = new SluiceClient({ baseUrl: url, apiKey: key });
+
+    await click('Run a table');
+    await sees('book.xlsx');
+    await click('Use another API key');
+    await field('Key').pressSequentially(`${key}\n`);
+    await sees('Drop a CSV or xlsx file here');
+    t.same(await page.locator('nav a').allTextContents(), ['Run a table', 'Batches']);
+    const firstRequest = scripts.length;
+    await click('Batches');
+    await sees('No batch yet');
+    await page.goto(`${url}/#/upstreams/api`);
+    await sees('It needs the scope admin');
+    await page.goto(`${url}/#/`);
+    await upload('id,tier\n1,gold\n');
+    t.equal(await field('Path').inputValue(), '', 'the settings of the other key are gone');
+    await field('Method').selectOption('PATCH');
+    await field('Path').fill('/tiers/{id}');
+    await field('Upstream').fill('apj');
+    await click('Preview the calls');
+    await sees('Go to Upstream');
+    await field('Upstream').fill('api');
+
+    await run('id,tier\n1,gold\n2,gold\n3,gold\n', '3 rows: 0 unchanged, 0 changed, 3 new; 3 calls', ['1', '2', '3']);
+    await run('id,tier\n1,gold\n2,silver\n3,iron\n', '3 rows: 1 unchanged, 2 changed, 0 new; 2 calls', ['2', '3']);
+    const reverted = 'id,tier\n1,gold\n2,gold\n3,iron\n4,#N/A\n';
+    await run(reverted, '4 rows: 2 unchanged, 1 changed, 1 new; 2 calls', ['2', '4'], async () => {
+      await sees('Row 5: a call uses an error value');
+      t.ok(await page.getByText('Send 2 calls').isDisabled(), 'a doubt needs an answer');
+      await field('Send these rows as they are').check();
+    });
+    const corrected = (await result()).replace('#N/A', 'tin');
+    await run(corrected, '4 rows: 3 unchanged, 1 changed, 0 new; 1 call', ['4']);
+    t.equal(await result(), corrected, 'the columns of a result are updated in place');
+
+    const sheet =
+      textRow('id', 'tier') + textRow('5', 'lead').replace('<row', '<row hidden="1"') + textRow('6', 'zinc');
+    await click('Run a table');
+    await upload(await workbook({ Tiers: sheet }));
+    await field('Method').selectOption('POST');
+    await field('Path').fill('/members');
+    await click('Preview the calls');
+    await page.getByRole('button', { name: 'Send only the visible rows' }).click();
+    await click('Send 1 call');
+    await ended();
+    await click('Follow the batch');
+    const states = (await read((await download(page)).bytes)).map((cells) => cells[2]);
+    t.strictSame(states, ['state', '', 'succeeded'], 'a hidden row gets no answer');
+
+    await click('Run a table');
+    await upload('id,tier,note\n6,zinc,\n7,#N/A,new\n');
+    await click('Preview the calls');
+    await sees('Row 2: an earlier POST differs only by gained or lost columns');
+    await look('the questions');
+    await page.getByRole('button', { name: 'They are the same rows' }).click();
+    await sees('2 rows: 1 unchanged, 0 changed, 1 new; 1 call');
+    t.same(
+      scripts.slice(firstRequest).filter((address) => address.includes('/admin/')),
+      [],
+    );
+  });
+
+  t.same(errors, []);
+});

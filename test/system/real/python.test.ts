@@ -1,0 +1,41 @@
+/** The Python of docs/guides/other-languages.md and docs/guides/live-calls.md works against a real service. Needs python3. */
+import { randomBytes } from 'node:crypto';
+import t from 'tap';
+import { signCallback } from '../../../src/engine/callback.ts';
+import { createTestDatabase } from '../../support/database.ts';
+import { fences, readDocument, section } from '../../support/documents.ts';
+import { longLease, startService } from '../../support/service.ts';
+import { WalkThrough } from '../../support/walk-through.ts';
+
+const secret = `whsec_${randomBytes(32).toString('base64')}`;
+
+t.test('the guides with Python', async (t) => {
+  const { connectionString } = await createTestDatabase(t);
+  const env = { ...longLease, SLUICE_CALLBACK_SECRET: secret };
+  const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env }));
+
+  const page = readDocument('docs/guides/other-languages.md');
+  const [start, ...programs] = fences(page);
+  // The other lines of the first block create the secret and start the service.
+  const startPracticeApi = { language: 'sh', text: `${start!.text.split('\n')[0]}\n` };
+  await reader.writeFile('callback-secret', `${secret}\n`);
+  t.equal(await reader.run([startPracticeApi, ...programs]), 2, 'the answers and the callback were compared');
+
+  const body = '{"event":"ended"}';
+  const signed = (by: string, atMs: number) => signCallback({ headers: {}, body, secrets: [] }, 'id', by, atMs).headers;
+  const now = Date.now();
+  const callbacks = {
+    genuine: [signed(secret, now), body],
+    changed: [signed(secret, now), `${body} `],
+    old: [signed(secret, now - 600_000), body],
+    foreign: [signed(`whsec_${randomBytes(32).toString('base64')}`, now), body],
+    unsigned: [{}, body],
+  };
+  const printAccepted = `import json, sys, callback
+print(*[name for name, (headers, body) in json.loads(sys.argv[1]).items() if callback.is_genuine(headers, body.encode())])`;
+  t.equal(await reader.python(['-c', printAccepted, JSON.stringify(callbacks)]), 'genuine\n');
+
+  const live = readDocument('docs/guides/live-calls.md');
+  const walk = ['## Try it', '## Call from JavaScript or Python'].flatMap((heading) => fences(section(live, heading)));
+  t.equal(await reader.run(walk), 2, 'the live calls were compared');
+});

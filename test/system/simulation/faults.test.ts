@@ -1,0 +1,153 @@
+/**
+ * Shows that the simulation notices mistakes. It puts one deliberate fault at a time into the SQL of its own database, and
+ * runs seeds until one fails. The faults of `targets/faults.ts` follow.
+ */
+import t from 'tap';
+import { createFunctions, fn } from '../../../src/db/functions.ts';
+import { drawScenario, drawWithAccounts } from './draw.ts';
+import { type Failure, Simulation } from './simulation.ts';
+import { catchFault, targetFaults } from './targets/faults.ts';
+
+interface Fault {
+  readonly name: string;
+  /** The function that gets the fault. */
+  readonly of: string;
+  readonly right: string;
+  readonly wrong: string;
+  /** Only one kind of scenario shows it: this seed, and the later ones of its kind. */
+  readonly firstSeed?: number;
+  readonly withAccounts?: true;
+  /** Only the comparison of claims and obstacles shows it. */
+  readonly inObstacles?: true;
+}
+
+const faults: readonly Fault[] = [
+  { name: 'a new job does not wake its group', of: 'wake_lanes', right: 'perform fn.wake_groups(groups);', wrong: '' },
+  {
+    name: 'a change of the rules wakes no lane',
+    of: 'wake_all',
+    right: "l.closed_by <> 'empty'",
+    wrong: 'false',
+    firstSeed: 45,
+  },
+  { name: 'workers are not told of scheduled jobs', of: 'next_in_ms', right: 'p.due_at is not null', wrong: 'false' },
+  {
+    name: 'a group rests beyond its next lane',
+    of: 'rest_group',
+    right: 'fn.next_lane_opens(p_group)',
+    wrong: 'null::timestamptz',
+  },
+  { name: 'no room is saved', of: 'free_room', right: ' - h.saved', wrong: '', firstSeed: 10 },
+  { name: 'turns are not charged', of: 'add_to_turns', right: ' + p_amount', wrong: '', firstSeed: 10 },
+  {
+    name: 'weights do not count',
+    of: 'charge_turn',
+    right: ' * min(r.weight) / f.weight',
+    wrong: '',
+    firstSeed: 10,
+  },
+  {
+    name: 'a call is charged 1, whatever it costs',
+    of: 'charge',
+    right: 'p_permit_ms, p_cost)',
+    wrong: 'p_permit_ms, p_calls)',
+  },
+  {
+    name: 'a margin goes back before the response',
+    of: 'sliding_proven_us',
+    right: 'responded_us + ',
+    wrong: 'sent_us + ',
+  },
+  { name: 'a margin goes back with the slack', of: 'sliding_proven_us', right: ' - 40000', wrong: ' - 65000' },
+  {
+    name: 'a worker forgets its buckets',
+    of: 'close_contest',
+    right: 'fn.keep_bucket(p_claim.memory, v_window)',
+    wrong: 'p_claim.memory',
+  },
+  { name: 'a job overtakes a FIFO head that waits', of: 'judge_order', right: 'if found and', wrong: 'if false and' },
+  {
+    name: 'a job overtakes the one that tries after a stop',
+    of: 'judge_order',
+    right: 'not p_stop.probe_needs_other_job',
+    wrong: 'true',
+    firstSeed: 7,
+  },
+  { name: 'no room is kept for FIFO and paced lanes', of: 'free_room', right: ' - h.kept', wrong: '', firstSeed: 3 },
+  {
+    name: 'a claim ignores the sizes of accounts',
+    of: 'partition_rules',
+    right: 'm.has_sizes',
+    wrong: 'false',
+    withAccounts: true,
+  },
+  {
+    name: 'the larger of two accounts counts',
+    of: 'sized',
+    right: 'least(own."limit"',
+    wrong: 'greatest(own."limit"',
+    withAccounts: true,
+  },
+  {
+    name: 'a new size of an account wakes no lane',
+    of: 'outlast_sizes',
+    right: "l.closed_by is distinct from 'empty'",
+    wrong: 'false',
+    withAccounts: true,
+  },
+  {
+    name: 'the obstacles leave out full windows',
+    of: 'find_in_windows',
+    right: 'not x.is_paused and x.opens_at > p_now',
+    wrong: 'false',
+    inObstacles: true,
+  },
+  {
+    name: 'the obstacles count one call too many in flight',
+    of: 'find_in_windows',
+    right: 'x.calls >= r.max_in_flight',
+    wrong: 'x.calls + 1 >= r.max_in_flight',
+    inObstacles: true,
+  },
+];
+const maxSeeds = 300;
+
+/** The statement that replaces the function with one that has `text` in place of the right text. */
+function replacement({ name, of, right }: Fault, text: string): string {
+  const start = createFunctions.indexOf(`create function ${fn}.${of}(`);
+  const statement = createFunctions.slice(start, createFunctions.indexOf('$$;', start) + 2);
+  const qualified = (sql: string) => sql.replace(/\bfn\./g, `${fn}.`);
+  if (start < 0 || !statement.includes(qualified(right))) throw new Error(`"${name}" no longer fits fn.${of}`);
+  return statement.replace('create', 'create or replace').replace(qualified(right), qualified(text));
+}
+
+const simulation = await Simulation.open(t);
+const { database } = simulation.store;
+
+for (const fault of faults) {
+  t.test(`the simulation notices: ${fault.name}`, async (t) => {
+    let caught: Failure | null = null;
+    simulation.checksObstacles = fault.inObstacles === true;
+    for (let nth = 1; nth <= maxSeeds && caught === null; nth += 1) {
+      const seed =
+        fault.firstSeed === undefined ? nth : fault.firstSeed + (fault.firstSeed === 10 ? 10 : 20) * (nth - 1);
+      const scenario = fault.withAccounts ? drawWithAccounts(seed) : drawScenario(seed);
+      if (scenario.contest !== undefined && fault.firstSeed === undefined) continue;
+      await database.query(replacement(fault, fault.wrong));
+      const failure = await simulation.run(scenario);
+      await database.query(replacement(fault, fault.right));
+      // An error, or a seed that fails without the fault too, shows nothing.
+      if (failure === null || failure.violation.promised === 'no error' || (await simulation.run(scenario))) continue;
+      caught = failure;
+    }
+    t.ok(caught, caught?.violation.message ?? 'no seed fails');
+  });
+}
+
+for (const fault of targetFaults) {
+  t.test(`the simulation notices: ${fault.name}`, async (t) => {
+    simulation.checksObstacles = false;
+    const caught = await catchFault(simulation, fault, maxSeeds);
+    t.ok(caught, caught?.violation.message ?? 'no seed fails');
+  });
+}

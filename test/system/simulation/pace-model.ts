@@ -1,0 +1,138 @@
+/** An endless batch against a model of a rate limiter, with the real controller and a model of the claim. It needs no database. */
+import type { ClaimedJob } from '../../../src/engine/job.ts';
+import { noResponse, type SettleRow } from '../../../src/engine/settle-row.ts';
+import { refusalKindOf, refusalOf } from '../../../src/engine/targets/blame.ts';
+import { react } from '../../../src/engine/targets/controller.ts';
+import {
+  type Call,
+  healthyTarget,
+  isHealthy,
+  type Lane,
+  type Lease,
+  type Target,
+} from '../../../src/engine/targets/state.ts';
+import { claimedJob } from '../../support/claimed-job.ts';
+import { Dice } from './dice.ts';
+import type { Verdict } from './limiters.ts';
+import { type PacedRun, type Span, settlementOf, spanOf } from './paced-run.ts';
+
+interface Job {
+  readonly id: string;
+  dueMs: number;
+  ledger: Pick<ClaimedJob, 'calls' | 'attemptsUsed' | 'throttles'>;
+  readonly firstRefusals: NonNullable<Lease['firstRefusals']>;
+}
+
+interface Running {
+  readonly job: Job;
+  readonly admittedMs: number;
+  readonly sentMs: number;
+  verdict?: Verdict;
+  endedMs: number;
+}
+
+interface ModelRun extends PacedRun {
+  /** The target's row at the start. */
+  readonly stored?: Partial<Target>;
+}
+
+const beginMs = 1_790_000_000_000;
+const stepMs = 5;
+const jitterMs = 1.5;
+const slots = 32;
+const key = { kind: 'upstream', name: 'api', partition_key: '' } as const;
+
+export function runModel(run: ModelRun): { span: Span; failed: number; target: Target } {
+  const { limiter, seconds, quota, limit } = run;
+  const dice = new Dice(1);
+  const lane = laneOf(run);
+  const seen: { atS: number; isRefused: boolean }[] = [];
+  const starts: number[] = [];
+  const waiting: Job[] = [];
+  let running: Running[] = [];
+  let target: Target = { ...healthyTarget(key), ...run.stored };
+  let [jobs, failed, acceptedMs] = [0, 0, 0];
+
+  const claim = (nowMs: number) => {
+    const { until, ramp, job_id, pace_until, pace_in_flight, per_second } = target;
+    const isPaced = (pace_until ?? 0) > nowMs && per_second !== null;
+    while (until <= nowMs && running.length < Math.min(slots, (isPaced && pace_in_flight) || slots)) {
+      if (ramp !== null && running.filter(({ admittedMs }) => admittedMs >= until).length >= ramp) return;
+      if (limit !== undefined && (starts.at(-limit) ?? 0) > nowMs - 1010) return;
+      let sentMs = nowMs + 2 + running.length / 20;
+      if (isPaced && pace_in_flight === null) {
+        sentMs = Math.max(nowMs + 10, (target.last_start_at ?? 0) + 1000 / per_second);
+        if (sentMs > nowMs + 25) return;
+        target.last_start_at = sentMs;
+        sentMs += dice.next() * jitterMs;
+      }
+      const at = waiting.findIndex(({ id, dueMs }) => dueMs <= nowMs && (ramp === null || id !== job_id));
+      const ledger = { calls: 0, attemptsUsed: 0, throttles: 0 };
+      const job = at >= 0 ? waiting.splice(at, 1)[0]! : { id: `k${jobs++}`, dueMs: 0, ledger, firstRefusals: {} };
+      starts.push(nowMs);
+      running.push({ job, admittedMs: nowMs, sentMs, endedMs: Infinity });
+    }
+  };
+
+  const settle = (ended: readonly Running[], nowMs: number) => {
+    if (ended.some(({ verdict }) => verdict!.status === 200)) acceptedMs = nowMs;
+    const leases = ended.map(leaseOf);
+    const state = { nowMs, slots, leases, lanes: [lane], targets: [target] };
+    const rows = ended.map((each) => rowOf(each, nowMs - acceptedMs));
+    const reaction = react(state, rows, () => dice.next());
+    target = reaction.targets.find(({ after }) => after.kind === 'upstream')?.after ?? target;
+    if (isHealthy(target, nowMs)) target = healthyTarget(key);
+    for (const [nth, row] of reaction.rows.entries()) {
+      const { job } = ended[nth]!;
+      const kind = refusalKindOf(row);
+      if (kind !== null) job.firstRefusals[kind] ??= refusalOf({ ...leases[nth], row } as Call);
+      job.ledger = {
+        calls: job.ledger.calls + 1,
+        attemptsUsed: job.ledger.attemptsUsed + Number(row.charge === 'attempt'),
+        throttles: job.ledger.throttles + Number(row.charge === 'throttle'),
+      };
+      job.dueMs = nowMs + (row.next.kind === 'scheduled' ? row.next.delayMs : 0);
+      if (row.next.kind !== 'done') waiting.push(job);
+      else if (row.next.state !== 'succeeded') failed += 1;
+    }
+  };
+
+  for (let nowMs = beginMs; nowMs < beginMs + seconds * 1000; nowMs += stepMs) {
+    for (const call of running) {
+      if (call.verdict !== undefined || call.sentMs > nowMs) continue;
+      const atS = (call.sentMs - beginMs) / 1000;
+      call.verdict = limiter(atS, quota(atS), call.job.id);
+      call.endedMs = call.sentMs + (call.verdict.takesS ?? 0.002) * 1000;
+      seen.push({ atS, isRefused: call.verdict.status !== 200 });
+    }
+    const ended = running.filter(({ endedMs }) => endedMs < nowMs);
+    running = running.filter(({ endedMs }) => endedMs >= nowMs);
+    if (ended.length > 0) settle(ended, nowMs);
+    claim(nowMs + 1);
+  }
+  return { span: spanOf(seen), failed, target };
+}
+
+function laneOf({ pace, limit }: PacedRun): Lane {
+  const route = { id: 1, upstream: 'api', scope: '', host: '', limits: [], isFifo: false };
+  const access = { movedMs: null, credentialsMs: null, stop: null, stopVersion: null, token: null };
+  const rules = { paceMode: pace ?? 'auto', statedRate: limit ?? null, maxAttempts: 5 } as const;
+  return { ...route, ...access, ...rules, hasUntried: true, hasUncalled: true };
+}
+
+function leaseOf({ job: { id, ledger, firstRefusals }, admittedMs }: Running): Lease {
+  const { calls, attemptsUsed, throttles } = ledger;
+  const unread = { createdMs: null, passesStop: null, maxAttempts: null };
+  const spent = attemptsUsed + throttles;
+  return { jobId: id, epoch: 1, laneId: 1, seq: 0, admittedMs, calls, spent, throttles, firstRefusals, ...unread };
+}
+
+function rowOf({ job, admittedMs, sentMs, endedMs, verdict }: Running, acceptedAgoMs: number): SettleRow {
+  return {
+    ...noResponse,
+    ...settlementOf(claimedJob(job.ledger), verdict!),
+    ...{ jobId: job.id, epoch: 1, upstream: 'api', laneId: 1, acceptedAgoMs },
+    sentAfterMs: sentMs - admittedMs,
+    endedAfterMs: endedMs - admittedMs,
+  } as SettleRow;
+}

@@ -1,0 +1,235 @@
+/** Runs one scenario of troubles on the real claims, settles and token leases, against the model of an API. */
+import { fn } from '../../../../src/db/functions.ts';
+import { cancelJobs } from '../../../../src/engine/cancel-jobs.ts';
+import type { Claim } from '../../../../src/engine/claim-jobs.ts';
+import { readBatchObstacles } from '../../../../src/engine/conditions/read-obstacles.ts';
+import { heldByOf } from '../../../../src/engine/conditions/states.ts';
+import type { Upstream } from '../../../../src/engine/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/settle-jobs.ts';
+import { resumeLanesOfBatch } from '../../../../src/engine/stopped-lanes.ts';
+import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
+import { upstream as parseUpstream } from '../../../support/claimed-job.ts';
+import type { Claims } from '../../../support/claims.ts';
+import { Dice } from '../dice.ts';
+import { Fleet } from '../fleet.ts';
+import { laneOf } from '../scenario.ts';
+import type { Worker } from '../worker.ts';
+import { type Answer, Api } from './api.ts';
+import { type Call, History, type Job } from './history.ts';
+import { checkEnds, checkStart } from './invariants.ts';
+import { rowOf } from './rows.ts';
+import { baseUrl, type Jobs, placeOf, type TargetScenario } from './scenario.ts';
+import { TokenFetcher, tokenOf } from './token-fetcher.ts';
+import { Waits } from './waits.ts';
+
+/** Plants a fault between the simulation and Sluice. */
+export interface Tampering {
+  /** Changes what Sluice is told about the scenario. */
+  readonly stored?: (scenario: TargetScenario) => TargetScenario;
+  readonly row?: (row: SettleRow) => SettleRow;
+}
+
+interface Outcome {
+  readonly claimed: ClaimedJob;
+  readonly call: Call;
+  readonly answer: Answer;
+  readonly endedMs: number;
+  readonly row: SettleRow;
+}
+
+const timeoutMs = 700;
+/** Outcomes of one worker within this time are written together. */
+const writeMs = 2;
+/** A person looks for stopped lanes after these times, as long as jobs wait. */
+const visitsMs = [9000, 5000, 10_000, 20_000, 40_000, 80_000, 80_000];
+
+export class TargetWorld {
+  readonly fleet: Fleet;
+  readonly #store: Claims;
+  readonly #scenario: TargetScenario;
+  /** As Sluice knows it. */
+  readonly #stored: TargetScenario;
+  readonly #tampering: Tampering;
+  readonly #upstream: Upstream;
+  readonly #dice: Dice;
+  readonly #api: Api;
+  readonly #history: History;
+  readonly #tokens: TokenFetcher;
+  readonly #unwritten = new Map<Worker, Outcome[]>();
+  /** By worker and target. */
+  readonly #acceptedMs = new Map<string, number>();
+
+  /** @param store empty, with one connection */
+  constructor(store: Claims, scenario: TargetScenario, tampering: Tampering) {
+    this.#store = store;
+    this.#scenario = scenario;
+    this.#stored = tampering.stored?.(scenario) ?? scenario;
+    this.#tampering = tampering;
+    this.#upstream = parseUpstream(this.#stored.definition);
+    this.#dice = new Dice(scenario.seed);
+    this.#api = new Api(scenario);
+    this.#history = new History(scenario);
+    const waits = new Waits(this.#history);
+    this.fleet = new Fleet(store, {
+      start: (worker, claim) => this.#start(worker, claim),
+      nameOf: (jobId) => this.#job(jobId).name,
+      haveAllEnded: async () => (await this.#unfinished()).length === 0,
+      patienceMs: () => 120_000,
+      rest: (fromUs, untilUs) => waits.rest(this.fleet.workers, this.fleet.msOf(fromUs), this.fleet.msOf(untilUs)),
+    });
+    this.#tokens = new TokenFetcher(store.database, this.fleet, this.#api, this.#history);
+  }
+
+  /** Throws a Violation. */
+  async run(): Promise<void> {
+    const { seed, workers, upstreams, definition, queues, limits, events } = this.#stored;
+    const { definitions } = this.fleet;
+    await this.fleet.setUp(seed, workers);
+    for (const name of upstreams)
+      await putDefinition(definitions, 'upstreams', name, { base_url: baseUrl, ...definition });
+    for (const [name, queue] of Object.entries(queues)) await putDefinition(definitions, 'queues', name, queue);
+    for (const [name, limit] of Object.entries(limits)) await putDefinition(definitions, 'rate_limits', name, limit);
+    await this.#putAccounts();
+    for (const jobs of events) this.fleet.after(jobs.atMs, () => this.#submit(jobs));
+    this.#planVisit(0);
+    await this.fleet.run();
+    checkEnds(this.#history);
+  }
+
+  /** Nothing opens the credentials, so they are not sealed. */
+  async #putAccounts(): Promise<void> {
+    const { database } = this.#store;
+    const { upstreams, accounts } = this.#stored;
+    for (const [key, { base_url, oauth }] of Object.entries(accounts)) {
+      await database.query(
+        `insert into sluice.accounts (upstream, partition_key, base_url, credentials_type, credentials)
+         values ($1, $2, $3, $4::text, convert_to($4, 'utf8'))`,
+        [upstreams[0], key, base_url ?? null, oauth ? 'oauth2_client_credentials' : null],
+        'simulation-account',
+      );
+      if (oauth) await database.query(`select ${fn}.credentials_changed($1, $2)`, [upstreams[0], key]);
+    }
+  }
+
+  async #submit(of: Jobs): Promise<void> {
+    const { database } = this.#store;
+    const { jobs } = this.#history;
+    await this.#store.addJobs(of);
+    const added = await database.query<{ id: string; batchId: string }>(
+      'select id, batch_id as "batchId" from sluice.jobs order by seq offset $1',
+      [jobs.length],
+      'simulation-added',
+    );
+    if (of.once)
+      await database.query('update sluice.jobs set max_attempts = 1 where batch_id = $1', [added[0]!.batchId]);
+    const place = placeOf(this.#scenario, of);
+    for (const ids of added) jobs.push({ ...ids, ...place, name: `job ${jobs.length}`, lane: laneOf(of), of });
+    this.fleet.note(`${place.target} gets up to job ${jobs.length - 1}: ${JSON.stringify(of)}`);
+    this.fleet.notify();
+  }
+
+  #start(worker: Worker, { jobs, wantsToken }: Claim): void {
+    const { fleet } = this;
+    if (wantsToken) this.#tokens.wake();
+    for (const claimed of jobs) {
+      const call = { job: this.#job(claimed.jobId), admittedMs: fleet.nowMs };
+      checkStart(this.#history, call);
+      this.#history.running.add(call);
+      const sentAfterMs = Math.max(1, (claimed.startsAtMs ?? 0) - fleet.nowUs / 1000);
+      // The API decides halfway through a call, so a token can end while the call is on its way.
+      const halfMs = (call.job.of.callMs ?? 2) / 2;
+      fleet.afterWithoutDatabase(sentAfterMs + halfMs, () => {
+        const { target, origin, credentials, of } = call.job;
+        const answer = this.#api.answer(of, { target, origin, credentials }, tokenOf(claimed), fleet.nowMs);
+        fleet.afterWithoutDatabase(answer.status === 'timeout' ? timeoutMs : halfMs, () =>
+          this.#end(worker, claimed, call, answer, sentAfterMs),
+        );
+      });
+    }
+  }
+
+  #end(worker: Worker, claimed: ClaimedJob, call: Call, answer: Answer, sentAfterMs: number): void {
+    const endedMs = this.fleet.nowMs;
+    const times = { sentAfterMs, endedAfterMs: endedMs - call.admittedMs, random01: this.#dice.next() };
+    let row = rowOf(claimed, this.#upstream, answer, times);
+    const acceptor = `${worker.id} ${call.job.target}`;
+    if (row.outcome === 'success') this.#acceptedMs.set(acceptor, endedMs);
+    const acceptedMs = this.#acceptedMs.get(acceptor);
+    if (row.ifRefused !== null && acceptedMs !== undefined) row = { ...row, acceptedAgoMs: endedMs - acceptedMs };
+    if (!this.#unwritten.has(worker)) {
+      this.#unwritten.set(worker, []);
+      this.fleet.after(writeMs, () => this.#write(worker));
+    }
+    this.#unwritten.get(worker)!.push({ claimed, call, answer, endedMs, row: this.#tampering.row?.(row) ?? row });
+  }
+
+  /** Wakes the workers as src/engine/worker/worker-pool.ts does. */
+  async #write(worker: Worker): Promise<void> {
+    const { fleet } = this;
+    const outcomes = this.#unwritten.get(worker)!;
+    this.#unwritten.delete(worker);
+    let decided: readonly SettleRow[] = outcomes.map(({ row }) => row);
+    await settleJobs(this.#store.database, worker.id, decided, {
+      random: () => this.#dice.next(),
+      onReaction: ({ rows, stops }) => {
+        decided = rows;
+        if (stops.length > 0) fleet.notify();
+      },
+    });
+    if (decided.some(({ next }) => next.kind !== 'done')) fleet.notify();
+    for (const { claimed, call, answer, endedMs } of outcomes) {
+      fleet.note(`${call.job.name}: ${JSON.stringify(answer)}`);
+      this.#history.running.delete(call);
+      this.#history.ended.push({ ...call, ...answer, endedMs, writtenMs: fleet.nowMs });
+      worker.release(claimed);
+      if (claimed.counted) worker.wake();
+      if (answer.status === 200) call.job.end = { state: 'succeeded', atMs: fleet.nowMs };
+    }
+    // A success can end other jobs only after a 401.
+    const mayEndOthers = this.#history.ended.some(({ status }) => status === 401);
+    if (mayEndOthers || outcomes.some(({ answer }) => answer.status !== 200)) await this.#unfinished();
+  }
+
+  #planVisit(nth: number): void {
+    if (nth < visitsMs.length) this.fleet.after(visitsMs[nth]!, () => this.#visit(nth));
+  }
+
+  /** A person cancels the bad jobs that were refused in a stopped lane, and resumes the lane. */
+  async #visit(nth: number): Promise<void> {
+    const { database } = this.#store;
+    const unfinished = await this.#unfinished();
+    for (const { lane, batchId } of new Map(unfinished.map((job) => [job.lane, job])).values()) {
+      if (heldByOf((await readBatchObstacles(database, batchId)).obstacles) === null) continue;
+      this.fleet.note(`a person resumes ${lane}`);
+      const bad = unfinished.filter((job) => job.lane === lane && job.of.bad?.status === 401);
+      await cancelJobs(
+        database,
+        bad.map(({ id }) => id),
+      );
+      for (const job of unfinished.filter((each) => each.lane === lane))
+        await resumeLanesOfBatch(database, job.batchId);
+      this.fleet.notify();
+    }
+    if (unfinished.length > 0 && (await this.#unfinished()).length > 0) this.#planVisit(nth + 1);
+  }
+
+  /** Notes the jobs that have ended, and returns the others. */
+  async #unfinished(): Promise<Job[]> {
+    const rows = await this.#store.database.query<{ job_id: string; state: string }>(
+      'select job_id, state from sluice.done_jobs',
+      [],
+      'simulation-ends',
+    );
+    for (const { job_id, state } of rows) {
+      const job = this.#job(job_id);
+      if (job.end === undefined && state !== 'succeeded') this.fleet.note(`${job.name} is ${state}`);
+      job.end = { state, atMs: job.end?.atMs ?? this.fleet.nowMs };
+    }
+    return this.#history.jobs.filter(({ id }) => !rows.some(({ job_id }) => job_id === id));
+  }
+
+  #job(id: string): Job {
+    return this.#history.jobs.find((job) => job.id === id)!;
+  }
+}

@@ -1,0 +1,42 @@
+/** The command line of each release works with this service. It runs from its sources, because a build needs all its packages. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { numberedItems } from '../../support/client.ts';
+import { startFleet } from '../../support/fleet.ts';
+import { expectError } from '../../support/log.ts';
+import { startNode } from '../../support/program.ts';
+import { checkOutRelease, needsCommit } from '../../support/releases/previous-version.ts';
+import { releases } from '../../support/releases/recordings.ts';
+import { longLease } from '../../support/service.ts';
+
+/** An earlier release imports these packages, but only its server uses them. */
+const absentPackages = ['@fastify/under-pressure', '@fastify/swagger-ui'];
+
+t.test('`submit --wait` ends with 0 after successes, and with 5 after a stop', async (t) => {
+  expectError(t, /their lane stops/);
+  const rules = [{ path: '/refused', answer: { status: 401 } }];
+  const { client, upstream } = await startFleet(t, { env: longLease, upstream: { rules } });
+  for (const release of releases) {
+    await t.test(release, needsCommit(release), async (t) => {
+      const cwd = checkOutRelease(t, release);
+      for (const name of absentPackages) {
+        mkdirSync(join(cwd, 'src/node_modules', name), { recursive: true });
+        writeFileSync(join(cwd, 'src/node_modules', name, 'index.js'), 'module.exports = {};');
+      }
+      for (const [path, expected] of Object.entries({ charges: 0, refused: 5 })) {
+        const name = `${path}-${release}`;
+        await client.putUpstream(name, upstream.url);
+        const lines = numberedItems(name, 20).map((item) =>
+          JSON.stringify({ ...item, upstream: name, path: `/${path}` }),
+        );
+        writeFileSync(join(cwd, 'items.ndjson'), lines.join('\n'));
+        const args = ['--import=tsx', 'src/main.ts', 'submit', 'items.ndjson', '--wait', '--url', client.baseUrl];
+        const { code, stderr } = await startNode(t, args, { cwd }).ended;
+        t.equal(code, expected, path, { stderr });
+      }
+      const keys = [...(await upstream.log()).effectsByKey().keys()];
+      t.equal(keys.filter((key) => key.startsWith(`charges-${release}`)).length, 20);
+    });
+  }
+});

@@ -1,0 +1,39 @@
+/** What a newcomer reads first: the help of the program, and the reference of the API. */
+import { readFileSync } from 'node:fs';
+import t from 'tap';
+import { createProgram } from '../../../src/cli/program.ts';
+
+t.test('the help puts the everyday commands first, and each command under a heading', async (t) => {
+  const unused = () => Promise.reject(new Error('the help runs no command'));
+  const program = createProgram({
+    version: '1',
+    startService: unused,
+    migrateDatabase: unused,
+    reencryptDatabase: unused,
+  });
+  const sections = program.helpInformation().split('\n\n');
+  const everyday = sections.findIndex((section) => section.startsWith('Everyday commands:'));
+  t.match(sections[everyday - 1], /^Options:/);
+  t.same(sections[everyday]?.match(/(?<=^ {2})[a-z]+/gm), [
+    'run',
+    'failures',
+    'answers',
+    'retry',
+    'dismiss',
+    'serve',
+    'demo',
+  ]);
+  t.notOk(sections.some((section) => section.startsWith('Commands:')));
+});
+
+t.test('the reference starts with three calls that exist', async (t) => {
+  const { info, paths } = JSON.parse(readFileSync(new URL('../../../openapi/openapi.json', import.meta.url), 'utf8'));
+  const start: string = info.description.split('\n## ')[0];
+  const calls = [...start.matchAll(/^\d\. .*?`(GET|POST) ([^`?]+)/gm)].map(([, method, path]) => [method!, path!]);
+  t.same(calls, [
+    ['POST', '/v1/batches'],
+    ['GET', '/v1/batches/{batch_id}'],
+    ['GET', '/v1/batches/{batch_id}/answers'],
+  ]);
+  for (const [method, path] of calls) t.ok(paths[path!][method!.toLowerCase()], path);
+});

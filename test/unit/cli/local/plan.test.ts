@@ -1,0 +1,100 @@
+/** From the options of a run without a service to its definitions. */
+import { join } from 'node:path';
+import t from 'tap';
+import { parseRate } from '../../../../src/cli/local/options.ts';
+import { type LocalRequest, planLocal } from '../../../../src/cli/local/plan.ts';
+import { variableReader } from '../../../../src/cli/local/variables.ts';
+import { checkDefinitions } from '../../../../src/engine/definitions/check-definitions.ts';
+import { listPresets } from '../../../../src/features/definitions/presets.ts';
+import { strictly } from '../../../support/patterns.ts';
+
+const origin = 'http://127.0.0.1:1';
+const plan = (request: Partial<LocalRequest>, environment = {}) =>
+  planLocal({ origin, headers: [], ...request }, environment);
+
+t.test('a rate is read in its usual spellings, and is never faster than written', async (t) => {
+  const rates = {
+    '20/s': [20, 1],
+    '600/Min': [600, 60],
+    '190/10s': [190, 10],
+    '10000/day': [10_000, 86_400],
+    '5 per 2 hours': [5, 7_200],
+    '0.5/sec': [1, 2],
+    '2.5/s': [2, 1],
+  };
+  for (const [text, [limit, per]] of Object.entries(rates)) t.same(parseRate(text), { limit, per }, text);
+  for (const text of ['20', '0/s', '-1/s', '5/0s', '1/100ms', '1/32d', '10.000/day', '10,000/day', '1e3/s', '']) {
+    t.throws(() => parseRate(text), { code: 'commander.invalidArgument' }, text);
+  }
+});
+
+t.test('of two rates with one period the lower applies, and without a rate the headers of the API do', async (t) => {
+  t.same(
+    plan({ rate: ['5/s', '9/s', '100/min'].map(parseRate) }).rates.map(({ limit }) => limit),
+    [100, 5],
+  );
+  t.equal(plan({}).definition.rate_headers, 'auto');
+});
+
+t.test('every preset gives valid definitions for another address', async (t) => {
+  for (const { name, secrets } of listPresets()) {
+    const made = plan({ preset: name }, Object.fromEntries(secrets.map((secret) => [secret, 'value'])));
+    const file = { upstreams: { [made.upstream]: made.definition }, rate_limits: Object.fromEntries(made.rateLimits) };
+    t.same(
+      checkDefinitions(file, { upstreams: new Set(), queues: new Set() }, { secrets: new Set(made.secrets.keys()) }),
+      [],
+      name,
+    );
+  }
+});
+
+t.test('a header and a rate replace those of the preset with the same name or period', async (t) => {
+  const { rates, secrets } = plan({
+    preset: 'hubspot',
+    rate: [parseRate('500/10s')],
+    headers: [['Authorization', 'Bearer own']],
+  });
+  t.same(rates, [
+    { limit: 625_000, per: 86_400 },
+    { limit: 500, per: 10 },
+  ]);
+  t.same([...secrets.values()], ['own']);
+});
+
+t.test('a preset that cannot work is refused', async (t) => {
+  t.throws(() => plan({ preset: 'strip' }), /did you mean.*stripe/);
+  t.throws(() => plan({ preset: 'stripe' }), /set STRIPE_KEY in the environment/);
+  t.throws(() => plan({ preset: 'shopify', origin: undefined }), /give yours with --to/);
+});
+
+t.test('the definition has no value of a header, except harmless ones', async (t) => {
+  const headers = [
+    ['Authorization', 'Basic base64=='],
+    ['Cookie', 'sid=first; other=second'],
+    ['X-Own', `one two \${B}`],
+    ['Content-Type', 'text/plain'],
+  ] as const;
+  const { definition, secrets, maskedHeaders } = plan({ headers }, { B: `\${C}` });
+  t.same([...secrets.values()], ['base64==', 'sid', 'first', 'other', 'second', 'one two ', `\${C}`]);
+  t.notMatch(JSON.stringify(definition.headers), /base64|first|second|one two/);
+  t.match(maskedHeaders, strictly({ authorization: /^Basic \*+$/, 'content-type': 'text/plain' }));
+});
+
+t.test('a header that cannot be sent is refused without its value', async (t) => {
+  t.throws(
+    () => plan({ headers: [['A', `\${A}`]] }, { A: 'two\nlines' }),
+    /^the header "A" has a value with characters/,
+  );
+  t.throws(() => plan({ headers: [['A', `\${A`]] }), /does not begin a/);
+  t.throws(() => plan({ headers: [['Idempotency-Key', 'a']] }), /carries the idempotency key/);
+});
+
+t.test('a variable comes from the environment first, then from the file', async (t) => {
+  const folder = t.testdir({
+    utf8: '\ufeffA=file\r\nB="b # b"\r\nEMPTY=\r\n',
+    utf16: Buffer.from('\ufeffB=wide\r\n', 'utf16le'),
+  });
+  const read = variableReader({ A: 'environment' }, join(folder, 'utf8'));
+  t.same([read('A'), read('B'), variableReader({}, join(folder, 'utf16'))('B')], ['environment', 'b # b', 'wide']);
+  for (const name of ['EMPTY', 'constructor']) t.throws(() => read(name), /has no value/);
+});

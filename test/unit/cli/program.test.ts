@@ -1,0 +1,25 @@
+import t from 'tap';
+import { createProgram } from '../../../src/cli/program.ts';
+import { containing } from '../../support/patterns.ts';
+
+const unused = () => Promise.reject(new Error('not called'));
+
+t.test('every command explains itself', async (t) => {
+  const { commands } = createProgram({
+    version: '1',
+    startService: unused,
+    migrateDatabase: unused,
+    reencryptDatabase: unused,
+  });
+  t.ok(commands.length > 10);
+  t.same(
+    commands.slice(0, 5).map((command) => command.name()),
+    ['run', 'failures', 'answers', 'retry', 'dismiss'],
+  );
+  for (const command of commands) {
+    let help = '';
+    command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
+    t.match(help, containing(`Usage: sluice ${command.name()}`));
+    if (['submit', 'watch'].includes(command.name())) t.match(help, /Exit codes:/);
+  }
+});

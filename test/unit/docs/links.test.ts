@@ -1,0 +1,61 @@
+/** Every relative link in the documents leads to an existing file and heading, and every file that they name exists. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join, normalize } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import t from 'tap';
+import { readDocument } from '../../support/documents.ts';
+
+const root = fileURLToPath(new URL('../../..', import.meta.url));
+const documents = [
+  'README.md',
+  'CONTRIBUTING.md',
+  'CHANGELOG.md',
+  'SECURITY.md',
+  ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`),
+].filter((path) => path.endsWith('.md'));
+
+/** Code can contain lines that look like headings or links. */
+function withoutCode(text: string): string {
+  return text.replaceAll(/^```.*?^```$/gms, '');
+}
+
+/** The anchors that GitHub gives to headings. */
+function anchors(text: string): Set<string> {
+  const headings = [...withoutCode(text).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => heading);
+  return new Set(
+    headings.map((heading) =>
+      heading
+        .toLowerCase()
+        .replaceAll(/[^\w\- ]/g, '')
+        .replaceAll(' ', '-'),
+    ),
+  );
+}
+
+for (const path of documents) {
+  t.test(`every relative link in ${path} works`, (t) => {
+    const text = withoutCode(readDocument(path));
+    // [text](target) and [name]: target
+    const links = [...text.matchAll(/\]\(([^)\s]+)\)|^\[[^\]]+\]: (\S+)$/gm)].map(
+      ([, inline, named]) => inline ?? named ?? '',
+    );
+    const broken = links.filter((link) => {
+      if (/^https?:/.test(link)) return false;
+      const [file = '', anchor] = link.split('#');
+      const target = file === '' ? path : normalize(join(dirname(path), file));
+      if (!existsSync(join(root, target))) return true;
+      return anchor !== undefined && !anchors(readDocument(target)).has(anchor);
+    });
+    t.same(broken, []);
+    t.end();
+  });
+
+  t.test(`every file that ${path} names in code exists`, (t) => {
+    const named = [
+      ...readDocument(path).matchAll(/`((?:src|sql|test|bench|docs|drizzle|scripts|openapi)\/[\w./-]*)`/g),
+    ];
+    const missing = named.map(([, name = '']) => name).filter((name) => !existsSync(join(root, name)));
+    t.same(missing, []);
+    t.end();
+  });
+}

@@ -1,0 +1,104 @@
+/** One live call between a real server and a caller that a test controls. It has no database. */
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { buffer } from 'node:stream/consumers';
+import type { Test } from 'tap';
+import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import { openExchange } from '../../../../src/engine/live/attempt.ts';
+import type { LiveRequest, LiveResponse } from '../../../../src/engine/live/exchange.ts';
+import type { LiveTerms } from '../../../../src/engine/live/ticket.ts';
+import { createSender } from '../../../../src/engine/outbound/send-request.ts';
+import { type Clock, systemClock } from '../../../../src/system/clock.ts';
+import type { Logger } from '../../../../src/system/logger.ts';
+import { claimedJob, upstream } from '../../../support/claimed-job.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { listen } from '../../../support/listen.ts';
+
+export const secret = 'test-secret-0123456789';
+
+interface Options {
+  readonly definition?: Record<string, unknown>;
+  readonly job?: Partial<ClaimedJob>;
+  readonly request?: Partial<LiveRequest>;
+}
+
+/** Time stands still, unless the test moves it. Only the sender's watch keeps running. */
+function steppedClock(): Clock & { advance(ms: number): void } {
+  let nowMs = 0;
+  return {
+    wallMs: systemClock.wallMs,
+    monotonicMs: () => nowMs,
+    advance(ms) {
+      nowMs += ms;
+    },
+    async sleep(ms, signal) {
+      const endMs = nowMs + ms;
+      do await systemClock.sleep(5, signal);
+      while (ms >= 1_000 && nowMs < endMs && !signal?.aborted);
+    },
+  };
+}
+
+export async function setupExchange(t: Test, { definition, job, request }: Options = {}) {
+  const clock = steppedClock();
+  const arrived: { request: IncomingMessage; body: Buffer; response: ServerResponse }[] = [];
+  const server = createServer(async (request, response) =>
+    arrived.push({ request, body: await buffer(request), response }),
+  );
+  const api = upstream({
+    base_url: `http://127.0.0.1:${await listen(t, server)}/base`,
+    allow_private_addresses: true,
+    headers: { authorization: 'Bearer ${KEY}', 'x-key': '${KEY}', 'x-version': '1', 'x-region': 'north' },
+    ...definition,
+  });
+  const sender = createSender({ clock });
+  t.teardown(() => sender.close());
+  const caller = {
+    aborted: false,
+    /** False: it takes no further piece. */
+    reads: true,
+    /** False: it only counts the bytes. */
+    keeps: true,
+    heads: [] as Omit<LiveResponse, 'body'>[],
+    text: '',
+    bytes: 0,
+    end: null as 'whole' | 'broken' | null,
+    successes: [] as number[],
+  };
+  t.teardown(() => {
+    caller.reads = true;
+  });
+  const respond = async ({ body, ...head }: LiveResponse) => {
+    caller.heads.push(head);
+    try {
+      for await (const piece of body) {
+        caller.bytes += piece.length;
+        if (caller.keeps) caller.text += Buffer.from(piece).toString('latin1');
+        while (!caller.reads) await systemClock.sleep(5);
+      }
+      caller.end = 'whole';
+    } catch {
+      caller.end = 'broken';
+    }
+  };
+  const logger = { error: (fields: object) => t.fail('an error was logged', fields) } as unknown as Logger;
+  const exchange = openExchange({ method: 'POST', path: '/v1', headers: {}, body: null, ...request }, respond, {
+    sender,
+    clock,
+    logger,
+    readSecret: (name) => (name === 'KEY' ? secret : undefined),
+  });
+  const attempt = (terms: Partial<LiveTerms> = {}) =>
+    exchange.attempt(claimedJob(job), api, {
+      mayStillSend: () => true,
+      startedAtMs: clock.monotonicMs(),
+      signal: caller,
+      onSuccessHeaders: (status) => void caller.successes.push(status),
+      ...terms,
+    });
+  /** Starts an attempt, and resolves when the server has its request. */
+  const start = async () => {
+    const ended = attempt();
+    return { ended, ...(await eventually('the request', () => arrived.shift())) };
+  };
+  return { clock, caller, exchange, attempt, start };
+}

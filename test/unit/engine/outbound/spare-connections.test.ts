@@ -1,0 +1,120 @@
+/** Connections that are opened before their calls: who gets them, and when they are closed. */
+import t, { type Test } from 'tap';
+import type { SpareConnections } from '../../../../src/engine/outbound/spare-connections.ts';
+import { setupDistantServer } from '../../../support/distant-server.ts';
+import { eventually } from '../../../support/eventually.ts';
+import type { Call } from '../../../support/setup-sender.ts';
+
+/** After one call. */
+async function setup(t: Test, { keepsConnections = false } = {}) {
+  const server = await setupDistantServer(t, { keepsConnections });
+  const routes: SpareConnections[] = [];
+  const call = async (fields: Partial<Call> = {}) =>
+    (await server.send({ url: server.url, onRoute: (spares) => routes.push(spares), ...fields })).kind;
+  await call();
+  const spares = routes[0]!;
+  if (!keepsConnections) await eventually('the connection has closed', () => spares.handshakeMs !== null);
+  const open = (count: number) =>
+    eventually(`${count} are open`, () => server.silent() === count && server.timed() === count);
+  return { server, spares, call, open };
+}
+
+t.test('calls take spare connections, also those that are still opening', async (t) => {
+  const { server, spares, call, open } = await setup(t);
+  spares.expect(2);
+  await open(2);
+  spares.expect(3);
+  t.same(await Promise.all([call(), call(), call()]), ['answered', 'answered', 'answered']);
+  t.equal(server.handshakes(), 1 + 3);
+});
+
+t.test('a server that keeps its connections gets no spare ones', async (t) => {
+  const { server, spares } = await setup(t, { keepsConnections: true });
+  spares.expect(5);
+  t.same([spares.handshakeMs, server.handshakes()], [null, 1]);
+});
+
+t.test('a call under another address check does not get a spare connection', async (t) => {
+  const { server, spares, call, open } = await setup(t);
+  spares.expect(1);
+  await open(1);
+  t.same([await call({ allowPrivateAddresses: false }), server.requests.length], ['not_sent', 1]);
+});
+
+t.test('a surplus is closed at the second forecast, and the rest after its silence or with the sender', async (t) => {
+  const { server, spares, call, open } = await setup(t);
+  spares.expect(4);
+  await open(4);
+  spares.expect(1);
+  spares.expect(4);
+  t.equal(server.handshakes(), 1 + 4, 'one low forecast closes nothing');
+  spares.expect(1);
+  spares.expect(1);
+  await open(1);
+  server.endSilence();
+  await open(0);
+  spares.expect(4);
+  t.equal(server.handshakes(), 1 + 4, 'no more are opened before the next call');
+  await call();
+  await eventually('the connection has closed', () => spares.handshakeMs !== null);
+  spares.expect(2);
+  await open(2);
+  spares.expect(3);
+  await server.sender.close();
+  await open(0);
+});
+
+t.test('a spare connection that fails is not the failure of the call that waits for it', async (t) => {
+  const { server, spares, call } = await setup(t);
+  server.failNext(1);
+  spares.expect(1);
+  t.same([await call(), server.handshakes()], ['answered', 1 + 2]);
+});
+
+t.test('after a spare connection has failed, no more are opened', async (t) => {
+  const { server, spares } = await setup(t);
+  server.failNext(2);
+  spares.expect(2);
+  await eventually('they have failed', () => spares.handshakeMs === null);
+  spares.expect(5);
+  t.equal(server.handshakes(), 1 + 2);
+});
+
+t.test('a spare connection that the server has closed carries no call', async (t) => {
+  const { server, spares, call, open } = await setup(t);
+  spares.expect(2);
+  await open(2);
+  server.hangUp();
+  await open(0);
+  t.same([await call(), server.requests.length], ['answered', 2]);
+});
+
+t.test('a connection that has outlasted its permit is closed after its silence, and the next one later', async (t) => {
+  const { server, call, open } = await setup(t);
+  const late = { mayStillSend: () => false };
+  t.equal(await call(late), 'permit_expired');
+  await open(1);
+  server.endSilence();
+  await open(0);
+  t.equal(await call(late), 'permit_expired');
+  server.endSilence();
+  t.same([await call(), server.handshakes()], ['answered', 1 + 2]);
+});
+
+t.test('no connection stays silent for good', async (t) => {
+  const { server, call, open } = await setup(t);
+  for (const afterMs of [250, Infinity]) {
+    t.equal(await call({ mayStillSend: () => false }), 'permit_expired');
+    await open(1);
+    server.endSilence(afterMs);
+    await open(0);
+  }
+});
+
+t.test('the very first connection is closed after its silence too', async (t) => {
+  const server = await setupDistantServer(t, { keepsConnections: false });
+  t.equal((await server.send({ url: server.url, mayStillSend: () => false })).kind, 'permit_expired');
+  await eventually('its silence is timed', () => server.silent() === 1 && server.timed() === 1);
+  server.endSilence();
+  await t.resolves(eventually('it is closed', () => server.silent() === 0));
+});

@@ -1,0 +1,117 @@
+/** Calls that end in bursts, as with a distant database, have as many jobs at hand as they could use. */
+import t from 'tap';
+import { ClaimPace } from '../../../../src/engine/worker/claim-pace.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+
+const groupId = 1;
+
+t.test('the time in which no call runs does not make the next claim smaller', async (t) => {
+  let nowMs = 0;
+  const pace = new ClaimPace({ ...systemClock, monotonicMs: () => nowMs });
+  for (let burst = 0; burst < 3; burst += 1) {
+    nowMs += 100;
+    pace.claimed(100);
+    for (let call = 0; call < 32; call += 1) pace.started(groupId, 'holds_quota');
+    nowMs += 10;
+    for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+    pace.prefetch(groupId);
+  }
+  // 3 calls end in each millisecond with calls.
+  t.ok(pace.prefetch(groupId) > 250, `${pace.prefetch(groupId)} jobs for a claim of 100 ms`);
+  nowMs += 5_001;
+  t.same(pace.groups, [], 'a group without calls is forgotten');
+});
+
+t.test('a group without calls is forgotten, also while the worker claims for others', async (t) => {
+  let nowMs = 0;
+  const pace = new ClaimPace({ ...systemClock, monotonicMs: () => nowMs });
+  pace.started(groupId, 'cheap');
+  pace.ended(groupId);
+  for (; nowMs <= 6_000; nowMs += 100) for (const id of pace.groups) pace.prefetch(id);
+  t.same(pace.groups, []);
+});
+
+t.test('permits that expire together lengthen the next ones only once', async (t) => {
+  const pace = new ClaimPace(systemClock);
+  pace.claimed(10);
+  t.equal(pace.permitMs, 50);
+  for (let job = 0; job < 32; job += 1) pace.expired();
+  pace.claimed(10);
+  t.equal(pace.permitMs, 75);
+});
+
+function setup({ cheap = false } = {}) {
+  const time = { nowMs: 0 };
+  const pace = new ClaimPace({ ...systemClock, monotonicMs: () => time.nowMs });
+  pace.claimed(10);
+  for (let call = 0; call < 32; call += 1) pace.started(groupId, cheap ? 'cheap' : 'holds_quota');
+  return { time, pace };
+}
+
+t.test('one slow claim does not lengthen permits, and four do', async (t) => {
+  const { pace } = setup();
+  for (let claim = 0; claim < 20; claim += 1) pace.claimed(10);
+  pace.claimed(200);
+  t.equal(pace.permitMs, 50);
+  for (let claim = 0; claim < 3; claim += 1) pace.claimed(200);
+  t.equal(pace.permitMs, 430);
+});
+
+t.test('slow calls that end together cause no prefetch', async (t) => {
+  const { time, pace } = setup();
+  time.nowMs += 2_000;
+  t.equal(pace.prefetch(groupId), 0);
+  time.nowMs += 10;
+  for (let call = 0; call < 3; call += 1) pace.ended(groupId);
+  t.equal(pace.prefetch(groupId), 0);
+});
+
+t.test('expired permits do not make prefetches larger', async (t) => {
+  const { time, pace } = setup();
+  time.nowMs += 10;
+  for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+  t.equal(pace.prefetch(groupId), 40);
+  pace.expired();
+  pace.claimed(10);
+  t.equal(pace.prefetch(groupId), 40);
+});
+
+t.test('where that is cheap, twice as many jobs are prefetched, and more with growing speed', async (t) => {
+  const after = (ms: number, cheap: boolean) => {
+    const { time, pace } = setup({ cheap });
+    time.nowMs += ms;
+    for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+    return [pace.prefetch(groupId), pace.unlimitedMs(groupId)];
+  };
+  t.same(after(10, false), [40, 100]);
+  t.same(after(10, true), [118, 148], '1,600 calls per second');
+  t.same(after(310, true), [5, 103], '100 calls per second');
+});
+
+t.test('after an unsafe job, nothing is prefetched until 16 safe jobs have started', async (t) => {
+  const { time, pace } = setup();
+  time.nowMs += 10;
+  for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+  pace.started(groupId, 'unsafe');
+  for (let call = 0; call < 15; call += 1) pace.started(groupId, 'holds_quota');
+  t.equal(pace.prefetch(groupId), 0);
+  pace.started(groupId, 'holds_quota');
+  t.equal(pace.prefetch(groupId), 40);
+});
+
+t.test('a group that mixes cheap jobs with others gets the small prefetch', async (t) => {
+  const { time, pace } = setup();
+  pace.started(groupId, 'cheap');
+  time.nowMs += 10;
+  for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+  t.equal(pace.prefetch(groupId), 40);
+});
+
+t.test('calls that were never made do not make a group look fast', async (t) => {
+  const { pace, time } = setup();
+  pace.claimed(100);
+  for (let call = 0; call < 32; call += 1) pace.started(groupId, 'holds_quota');
+  time.nowMs += 10;
+  for (let call = 0; call < 32; call += 1) pace.ended(groupId, false);
+  t.equal(pace.prefetch(groupId), 0);
+});

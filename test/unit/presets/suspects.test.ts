@@ -1,0 +1,32 @@
+/** Without the rules of its preset, an error inside a 2xx is still noticed. */
+import t from 'tap';
+import { findRuling, ruleSchema } from '../../../src/engine/outcome/rules.ts';
+import { findSuspect } from '../../../src/engine/outcome/suspect.ts';
+import { answerOf, judgeCase, type PresetCase, presetCases, upstreamOf } from '../../support/preset-cases.ts';
+
+const errors = presetCases().filter(({ status, then }) => status <= 299 && then !== 'succeeded');
+
+/** A stream with an error event counts as a 500. */
+function isNoticed(each: PresetCase): boolean {
+  if (typeof each.body !== 'string') return findSuspect(answerOf(each)) !== null;
+  return judgeCase(each, { ...upstreamOf(each), rules: [] }).result !== 'succeeded';
+}
+
+for (const [name, cases] of [
+  ['errors', errors],
+  ['errors in JSON', errors.filter(({ body }) => typeof body === 'object')],
+] as const) {
+  t.test(`at least 80 % of the ${name} inside a 2xx are noticed without any rule`, async (t) => {
+    const noticed = cases.filter(isNoticed).length;
+    t.ok(cases.length >= 50);
+    t.ok(noticed >= 0.8 * cases.length, `${noticed} of ${cases.length}`);
+  });
+}
+
+t.test('each proposed rule is valid, and matches its response', async (t) => {
+  const unmatched = errors.filter((each) => {
+    const suspect = findSuspect(answerOf(each));
+    return suspect !== null && findRuling([ruleSchema.parse(suspect.rule)], answerOf(each)) === null;
+  });
+  t.strictSame(unmatched, []);
+});

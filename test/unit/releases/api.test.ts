@@ -1,0 +1,23 @@
+/** The OpenAPI document keeps everything that a release has promised. */
+import { readFileSync } from 'node:fs';
+import t from 'tap';
+import { lostFrom, surfaceOf } from '../../support/releases/api-surface.ts';
+import { readRecording, releases } from '../../support/releases/recordings.ts';
+
+const document = readFileSync(new URL('../../../openapi/openapi.json', import.meta.url), 'utf8');
+
+for (const release of releases) {
+  t.test(`no operation, parameter or member of ${release} has disappeared`, async (t) => {
+    const { surface } = readRecording(release);
+    const lost = (text: string) => lostFrom(surface, surfaceOf(JSON.parse(text)));
+    t.strictSame(lost(document), []);
+    for (const name of ['/v1/batches/{batch_id}/close', 'dry_run', 'held_by']) {
+      t.ok(
+        lost(document.replaceAll(`"${name}"`, '"renamed"'))
+          .join()
+          .includes(name),
+        `the control: without ${name}`,
+      );
+    }
+  });
+}

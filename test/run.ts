@@ -1,12 +1,12 @@
 /**
- * Runs the test files and folders that its arguments name, and prints the failures and a summary. `--grep=TEXT` selects tests by
+ * Runs the test files and folders that its arguments name, and prints the failures and a summary. `--grep=REGEXP` selects tests by
  * their title, `--jobs=N` sets the number of processes, and `--tap` prints all that tap reports.
  * A process needs seconds to load the sources, so each process (support/loader.ts) takes one file after the other.
  */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Parser, type Result } from 'tap-parser';
@@ -19,9 +19,15 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { grep: { type: 'string' }, jobs: { type: 'string', default: '4' }, tap: { type: 'boolean' } },
 });
+const missing =
+  positionals.length === 0 ? 'no path is given' : positionals.find((path) => !existsSync(path))?.concat(' is missing');
+if (missing !== undefined) {
+  console.error(`${missing}. Usage: npm run test:file -- test/unit/config.test.ts [--grep=REGEXP] [--jobs=N] [--tap]`);
+  process.exit(2);
+}
 const waiting = positionals.map((path) => relative('.', path)).flatMap(testFilesAt);
 const ended: { file: string; seconds: number; failures: number }[] = [];
-/** A bound for hanging, not a measure of speed. */
+/** A bound for hanging, not a measure of speed. A process that then cannot even fail its test is killed a minute later. */
 const fileTimeoutMs = 900_000;
 let passed = 0;
 
@@ -40,6 +46,7 @@ for (const { file, seconds } of ended.sort((a, b) => b.seconds - a.seconds).slic
 }
 for (const { file } of failed.slice(0, 15)) console.log(`FAILED ${file}`);
 console.log(`${failed.length} of ${ended.length} files failed; ${passed} assertions passed; ${process.uptime() | 0} s`);
+if (passed + failed.length === 0) console.log('No top-level test matches these arguments.');
 process.exitCode = failed.length === 0 && passed > 0 ? 0 : 1;
 
 function testFilesAt(path: string): string[] {
@@ -53,14 +60,19 @@ async function runProcess(scope: Scope): Promise<void> {
   const flags = ['--import=tsx', '--import=./scripts/typescript-in-threads.js'];
   // tap names its temporary folders after the arguments.
   const child = spawn(process.execPath, [...flags, 'test/support/loader.ts', randomUUID().slice(0, 8)], {
-    env: { ...process.env, TAP_TIMEOUT: '0', TAP_GREP: values.grep && `/${values.grep}|^end of file$/` },
+    env: {
+      ...process.env,
+      TAP_TIMEOUT: '0',
+      TEST_FILE_TIMEOUT_MS: String(fileTimeoutMs),
+      TAP_GREP: values.grep && `/${values.grep}|^after its tests$/`,
+    },
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   scope.teardown(() => {
     waiting.length = 0;
     child.kill();
   });
-  const timer = setTimeout(() => child.kill('SIGKILL'), fileTimeoutMs);
+  const timer = setTimeout(() => child.kill('SIGKILL'), fileTimeoutMs + 60_000);
   let [run, startMs] = [{ file: '', seconds: 0, failures: 0 }, 0];
   const takeFile = () => {
     [run, startMs] = [{ file: waiting.shift()!, seconds: 0, failures: 0 }, performance.now()];
@@ -74,15 +86,23 @@ async function runProcess(scope: Scope): Promise<void> {
       console.log(`\nnot ok ${run.file}: ${title}\n${stringify(details, { lineWidth: 0 }).slice(0, 4_000)}`);
   };
   const parser = new Parser();
-  parser.on('result', ({ ok, skip, fullname, diag }: Result) => {
+  const seen = new WeakSet<Result>();
+  const count = (result: Result) => {
+    const { ok, skip, fullname, diag } = result;
+    if (seen.has(result)) return;
+    seen.add(result);
     if (!ok) fail(fullname, diag);
-    else if (!skip && !['end of file', 'between files'].includes(fullname)) passed += 1;
-  });
-  parser.on('assert', ({ ok, name, diag }: Result) => {
-    if (!ok && run.failures === 0) fail(name, diag);
-    if (name !== 'end of file') return;
+    else if (!skip && !['after its tests', 'end of file', 'between files'].includes(fullname)) passed += 1;
+  };
+  parser.on('result', count);
+  // Only the results of top-level tests. One can fail although none of its assertions has.
+  parser.on('assert', (result: Result) => {
+    if (!result.ok && run.failures === 0) count(result);
+    if (result.name !== 'end of file') return;
     run.seconds = (performance.now() - startMs) / 1000;
-    console.log(`${run.failures === 0 ? 'ok' : 'FAILED'} ${run.file} (${run.seconds.toFixed(1)} s)`);
+    console.log(
+      `${run.failures === 0 ? 'ok' : `FAILED ${run.failures} times:`} ${run.file} (${run.seconds.toFixed(1)} s)`,
+    );
     if (run.failures === 0 && waiting.length > 0) takeFile();
     else child.stdin.end();
   });

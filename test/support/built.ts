@@ -36,8 +36,19 @@ async function importBuilt(path: string): Promise<unknown> {
 export function buildIfStale(): void {
   const changedAt = (path: string) => statSync(join(root, path), { throwIfNoEntry: false })?.ctimeMs ?? 0;
   const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).map((path) => `src/${path}`);
-  const inputs = [...sources, 'src', 'scripts/build.js', 'package.json', 'package-lock.json', 'tsconfig.build.json'];
-  // The build writes this file last.
-  if (Math.max(...inputs.map(changedAt)) < changedAt('dist/THIRD-PARTY-NOTICES.txt')) return;
+  const inputs = [
+    ...sources,
+    'src',
+    'scripts/build.js',
+    'scripts/notices.js',
+    'third-party',
+    'tsconfig.json',
+    'package.json',
+    'package-lock.json',
+    'tsconfig.build.json',
+  ];
+  // The build writes the client first and the notices last. So a source that was saved in between counts as new.
+  const builtAt = Math.min(changedAt('dist/client'), changedAt('dist/THIRD-PARTY-NOTICES.txt'));
+  if (Math.max(...inputs.map(changedAt)) < builtAt) return;
   execFileSync(process.execPath, [join(root, 'scripts', 'build.js')], { stdio: 'inherit' });
 }

@@ -23,21 +23,26 @@ for await (const path of createInterface({ input: process.stdin })) {
   process.env.TEST_SERVER_URL = needsDatabase(path) ? TEST_SERVER_URL : '';
   // What a file sets up for all its tests ends with the file.
   const scope = new OwnScope();
-  t.teardown = (work) => scope.teardown(work);
+  t.teardown = t.after = (work) => scope.teardown(work);
+  const timer = setTimeout(() => runningTest().timeout(), Number(process.env.TEST_FILE_TIMEOUT_MS)).unref();
   const logged = new Set<string>();
   watchLogs(({ msg, err }) =>
     logged.add([runningTest().name, msg, ...(err?.stack?.split(/\n */, 2) ?? [])].join(' | ')),
   );
   await import(pathToFileURL(path).href).catch((error) => t.error(error));
-  await t.test('end of file', async (t) => {
+  await t.test('after its tests', async (t) => {
     await scope.close((error) => t.error(error));
     if (logged.size > 0)
       t.fail('Sluice logged an error that no `expectError` names', { at: null, logged: [...logged] });
   });
+  clearTimeout(timer);
+  t.pass('end of file');
   // A parser reports a result only when the next one begins.
   t.pass('between files');
 }
-t.end();
+// What the last file has left running can still fail.
+watchLogs((line) => t.fail(line.msg, line));
+process.once('beforeExit', () => t.end());
 setTimeout(
   () => {
     console.error('A test has left these open:', process.getActiveResourcesInfo());
@@ -48,6 +53,6 @@ setTimeout(
 
 function runningTest(): Test {
   let test: Test = t;
-  while (test.activeSubtests.size > 0) test = [...test.activeSubtests][0] as Test;
+  while (test.activeSubtests.size > 0) test = [...test.activeSubtests].at(-1) as Test;
   return test;
 }

@@ -10,8 +10,8 @@ export interface SteppedClaims extends Claims {
   run(seconds: number, step?: number, fields?: Partial<SettleRow>): Promise<ClaimedJob[]>;
 }
 
-export async function useSteppedClaims(t: Test): Promise<SteppedClaims> {
-  const store = await useClaims(t, { max: 1 });
+export async function useSteppedClaims(t: Test, { fresh = false } = {}): Promise<SteppedClaims> {
+  const store = await useClaims(t, { max: 1, fresh });
   await store.putUpstream('api');
   await store.database.query('select setseed(0.5)');
   // A whole second, and ahead of the real clock, by which jobs are stored.

@@ -12,7 +12,7 @@ export function needsDatabase(testFile: string): boolean {
 /** The address of the run's server as its superuser. */
 export function serverOfThisRun(): string {
   if (process.env.TEST_SERVER_URL) return process.env.TEST_SERVER_URL;
-  throw new Error('A test with a database must lie outside test/unit, and run with `npm run test:file -- FILE`');
+  throw new Error('This test needs a database. Put it into test/integration, and start it with `npm run test:file`.');
 }
 
 export async function startTestServer(scope: Scope): Promise<void> {

@@ -11,6 +11,7 @@ import { openStage, survive } from '../../support/outage.ts';
 import { useOwnPostgres, useStandby } from '../../support/own-postgres.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
+import { startWorker } from '../../support/worker.ts';
 
 t.test('the primary is killed under load, the standby promoted: nothing that was acknowledged is lost', async (t) => {
   const primary = await useOwnPostgres(t);
@@ -18,6 +19,8 @@ t.test('the primary is killed under load, the standby promoted: nothing that was
   // The address that stays, as a name or a virtual address would.
   const proxy = await startTcpProxy(t, primary.connectionString);
   const stage = await openStage(t, proxy.connectionString);
+  const noted = 'select from sluice.origin where synchronous';
+  await eventually('a worker notes the standby', async () => (await primary.admin(noted)).length === 1);
   await survive(t, stage, {
     name: 'failover',
     databaseUrl: standby.connectionString,
@@ -44,6 +47,9 @@ for (const synchronous of [true, false]) {
       env: { SLUICE_ROLES: 'api' },
     });
     const { client } = services[0]!;
+    await client.putRateLimit('hourly', { limit: 100, per: 3600, upstreams: ['api'] });
+    const copied = `select from sluice.rate_limits where name = 'hourly'`;
+    await eventually('the standby has the limit', async () => (await standby.admin(copied)).length === 1);
     await standby.stop('fast');
 
     const items = numberedItems('order', 5);
@@ -83,6 +89,9 @@ for (const synchronous of [true, false]) {
         404,
         'it is lost, and this test sees it',
       );
+      await startWorker(t, standby);
+      const closed = `select from sluice.targets where name = 'hourly' and reason = 'failover'`;
+      await eventually('the limit closes', async () => (await standby.admin(closed)).length === 1);
       return;
     }
     const { counts } = await client.submit('api', items);

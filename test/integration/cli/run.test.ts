@@ -68,6 +68,17 @@ function lineOf(job_id: string, state: Answer['state']): AnswerText {
   return { answer, text: JSON.stringify(answer) };
 }
 
+t.test('a run whose connections break while it follows the answers writes each answer once', async (t) => {
+  const { run, end, answers, app } = await setup(t, 4);
+  const running = run();
+  await end(2);
+  await eventually('two answers', async () => (await answers()).length === 2);
+  app.server.closeAllConnections();
+  await end(2);
+  t.equal((await running).exitCode, 0);
+  t.strictSame((await answers()).map(({ idempotency_key }) => idempotency_key).sort(), ['k0', 'k1', 'k2', 'k3']);
+});
+
 t.test('with a held job, run writes an entry for every line and names the cause', async (t) => {
   const { run, end, answers, out } = await setup(t, 5);
   await end(1, heldUnknown);

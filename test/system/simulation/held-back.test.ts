@@ -101,7 +101,7 @@ t.test('in a stopped FIFO lane, no later job starts while the job that tries wai
 });
 
 t.test('the claim of a FIFO job does not read the backlog of its lane', async (t) => {
-  const store = await useSteppedClaims(t);
+  const store = await useSteppedClaims(t, { fresh: true });
   await store.putQueue('ordered', { ordering: 'fifo' });
   await store.addJobs({ count: 1500, queue: 'ordered' });
   await store.addJobs({ count: 1, queue: 'ordered', runAt: `now() + interval '1 day'` });

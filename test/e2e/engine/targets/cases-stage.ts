@@ -15,9 +15,9 @@ export type Stage = Awaited<ReturnType<typeof useStage>>;
 
 const retry = { base_ms: 10, cap_ms: 100 };
 
-/** The upstream `api` at this address, with short retries and these other fields. */
+/** The upstream `api` at this address, with short retries and these other fields. Its database is fresh, for its statistics. */
 export async function useStage(t: Test, baseUrl: string, fields: object = {}) {
-  const api = await useVault(t, baseUrl);
+  const api = await useVault(t, baseUrl, undefined, true);
   await api.putApi({ retry, ...fields });
   const batch = async (id: string) => (await api.get<BatchStatus>(`/v1/batches/${id}`)).body;
   const until = (what: string, id: string, holds: (batch: BatchStatus) => boolean) =>

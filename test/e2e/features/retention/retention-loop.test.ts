@@ -1,5 +1,7 @@
 /** Which worker deletes what is past its retention, and how long it pauses, by a clock of the test's own. */
+import { deepStrictEqual } from 'node:assert';
 import t, { type Test } from 'tap';
+import { newSweepCursor, sweepLanes, sweepWindows } from '../../../../src/engine/sweep.ts';
 import { retain } from '../../../../src/features/retention/retention-loop.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { newWorker } from '../../../support/claims.ts';
@@ -8,6 +10,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { defaults, type Intake, useIntake } from '../../../support/intake.ts';
 import { testLogger } from '../../../support/log.ts';
 import { ageBatch, endJob } from '../../../support/old-rows.ts';
+import { useUpstream } from '../../../support/upstream.ts';
 import { startWorker } from '../../../support/worker.ts';
 
 const minuteMs = 60_000;
@@ -82,4 +85,38 @@ t.test('a worker does it by itself', async (t) => {
   await startWorker(t, { connectionString: intake.connectionString });
   await eventually('the batch to go', async () => (await intake.count('batches')) === 0);
   await eventually('its job to go', async () => (await intake.count('jobs')) === 0);
+});
+
+t.test('after retention and the sweep, no table keeps a row for each job, batch or partition key', async (t) => {
+  const intake = await useIntake(t);
+  const { database } = intake;
+  const jobs = 20;
+  await intake.putUpstream('api', { base_url: (await useUpstream(t)).url, allow_private_addresses: true });
+  await intake.putLimit('each', { limit: 10, per: 1, by_partition: true, upstreams: ['api'] });
+  for (let nth = 0; nth < jobs; nth += 1)
+    await intake.submit([{ idempotency_key: `k${nth}`, partition_key: `p${nth}` }]);
+  await startWorker(t, { ...intake, awake: true });
+  await eventually('all jobs end', async () => (await intake.count('done_jobs')) === jobs);
+  const tables = await database.query<{ name: string }>(
+    `select tablename as name from pg_tables where schemaname = 'sluice'`,
+  );
+  const grown = async () => {
+    const counts = await Promise.all(tables.map(({ name }) => intake.count(name)));
+    return tables.filter((_, nth) => counts[nth]! >= jobs).map(({ name }) => name);
+  };
+  t.ok((await grown()).includes('lanes'), 'the control');
+  for (const { id } of await database.query<{ id: string }>('select id from sluice.batches'))
+    await ageBatch(database, id, '90 days');
+  await database.query(`update sluice.done_jobs set ended_at = now() - interval '60 days'`);
+  await startRetention(
+    t,
+    intake,
+    (await database.query<{ id: string }>('select id from sluice.workers'))[0]!.id,
+  ).pauseAfter(1);
+  await eventually('every table to shrink', async () => {
+    await sweepLanes(database, newSweepCursor(), { idleSeconds: 0, maxRows: 100 });
+    await sweepWindows(database, newSweepCursor(), { maxRows: 100 });
+    deepStrictEqual(await grown(), []);
+    return true;
+  });
 });

@@ -27,7 +27,14 @@ export async function makePrivateCalls(t: Scope, client: TestClient, key: string
   const api = await startRecordingApi(t, (response, request) =>
     responses[/\w+/.exec(request.url)![0]]!(response, request),
   );
-  await client.putUpstream('private', api.url, { gateway: true, timeout_ms: 60_000, retry: { max_throttles: 1 } });
+  // Sluice keeps a body in memory only if a rule reads it.
+  const rules = [{ body: { '/never': true }, then: 'fail' }];
+  await client.putUpstream('private', api.url, {
+    gateway: true,
+    rules,
+    timeout_ms: 60_000,
+    retry: { max_throttles: 1 },
+  });
   const statuses: Record<string, number> = {};
   for (const path of Object.keys(responses)) {
     const response = await fetch(`${client.baseUrl}/gateway/private/${path}?q=${privateText}`, {

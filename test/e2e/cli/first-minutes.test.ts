@@ -7,9 +7,12 @@ import { SluiceClient } from '../../../src/client/index.ts';
 import { builtFile } from '../../support/built.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { expectError } from '../../support/log.ts';
 import { containing, strictly } from '../../support/patterns.ts';
 import { startNode, startProgram } from '../../support/program.ts';
 import { useUpstream } from '../../support/upstream.ts';
+
+expectError(t, /their lanes? stop/);
 
 t.test('serve finds sluice.yaml and names the dashboard, and resume continues a stopped batch', async (t) => {
   const { connectionString } = await createTestDatabase(t);

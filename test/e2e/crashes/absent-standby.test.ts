@@ -3,6 +3,7 @@ import t from 'tap';
 import { numberedItems } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
+import { expectError } from '../../support/log.ts';
 import { useOwnPostgres } from '../../support/own-postgres.ts';
 import { longLease, type Service, startService } from '../../support/service.ts';
 import { useUpstreamProcess } from '../../support/upstream.ts';
@@ -10,6 +11,7 @@ import { useUpstreamProcess } from '../../support/upstream.ts';
 const poolMax = 4;
 
 t.test('while commits hang, each process says so, opens no more sessions and acknowledges nothing', async (t) => {
+  expectError(t, /commits wait for a synchronous standby that does not answer/);
   const postgres = await useOwnPostgres(t);
   const upstream = await useUpstreamProcess(t);
   const start = (env: Record<string, string>) =>

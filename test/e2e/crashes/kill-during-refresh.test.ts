@@ -8,9 +8,12 @@ import { Vault } from '../../../src/engine/credentials/vault.ts';
 import { type FaultPoint, faultPointSpecs } from '../../../src/system/fault-points.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
+import { expectError } from '../../support/log.ts';
 import { OAuthProvider } from '../../support/oauth-provider.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
+
+expectError(t, /their lanes? stop/);
 
 /** The refresh tokens that the provider sees, and whether the grant survives. */
 const scenarios: Readonly<Record<Extract<FaultPoint, `token.${string}`>, readonly [seen: number, survives: boolean]>> =

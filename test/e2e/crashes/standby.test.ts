@@ -7,6 +7,7 @@ import { systemClock } from '../../../src/system/clock.ts';
 import { numberedItems } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
+import { expectError } from '../../support/log.ts';
 import { openStage, survive } from '../../support/outage.ts';
 import { useOwnPostgres, useStandby } from '../../support/own-postgres.ts';
 import { strictly } from '../../support/patterns.ts';
@@ -39,6 +40,7 @@ for (const synchronous of [true, false]) {
     ? 'while a synchronous standby is away nothing is acknowledged, so nothing is lost with the primary'
     : 'with an asynchronous standby what was acknowledged may be lost with the primary: the control';
   t.test(name, async (t) => {
+    expectError(t, /commits wait for a synchronous/);
     const primary = await useOwnPostgres(t);
     const standby = await useStandby(t, primary, { synchronous });
     const proxy = await startTcpProxy(t, primary.connectionString);

@@ -8,9 +8,12 @@ import { reserveForRun } from '../../../src/db/database-of-runs.ts';
 import { createEmptyDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
+import { expectError } from '../../support/log.ts';
 import { startProgram } from '../../support/program.ts';
 import { longLease, startService } from '../../support/service.ts';
 import { serverOfThisRun } from '../../support/test-server.ts';
+
+expectError(t, /their lanes? stop/);
 
 async function run(connectionString: string, text: string): Promise<void> {
   const client = new pg.Client({ connectionString });

@@ -12,7 +12,7 @@ import { type EmbeddedPostgres, startEmbedded } from '../../../src/db/embedded/e
 import { linkLibraries } from '../../../src/db/embedded/embedded-binaries.ts';
 import { startServer } from '../../../src/db/embedded/embedded-server.ts';
 import { eventually } from '../../support/eventually.ts';
-import { testLogger } from '../../support/log.ts';
+import { expectError, testLogger } from '../../support/log.ts';
 import { useOwnPostgres } from '../../support/own-postgres.ts';
 import { containing } from '../../support/patterns.ts';
 
@@ -242,6 +242,7 @@ t.test('a process that dies of an uncaught error does not leave the server runni
 });
 
 t.test('a server that is killed under its owner comes back at the same address', async (t) => {
+  expectError(t, /the embedded PostgreSQL went away/);
   const { dataDir } = await setup(t);
   const embedded = await start(t, dataDir);
   await query(embedded.connectionString, 'CREATE TABLE kept AS SELECT 42 AS n');

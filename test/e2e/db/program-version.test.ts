@@ -6,12 +6,13 @@ import { programVersion } from '../../../src/db/program-version.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
-import { testLogger } from '../../support/log.ts';
+import { expectError, testLogger } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { startWorker } from '../../support/worker.ts';
 
 t.test('when a newer version takes over the database, a worker claims nothing more, and none starts', async (t) => {
+  expectError(t, /a newer version of Sluice has taken over the database/);
   const upstream = await useUpstream(t);
   const store = await useClaims(t);
   await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true });

@@ -5,11 +5,13 @@ import { applyConfigFile } from '../../../src/features/definitions/apply-config-
 import { numberedItems, waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
-import { testLogger } from '../../support/log.ts';
+import { expectError, testLogger } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startProgram } from '../../support/program.ts';
 import { longLease, startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
+
+expectError(t, /their lanes? stop/);
 
 type Definition = Record<string, unknown>;
 

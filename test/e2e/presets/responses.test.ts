@@ -2,10 +2,13 @@
 import t from 'tap';
 import { costsOf } from '../../../src/engine/items/estimate-cost.ts';
 import { definitionsOf } from '../../support/api-presets.ts';
+import { expectError } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
 import { answerOf, presetCases } from '../../support/preset-cases.ts';
 import { type SentJob, usePresetStage } from '../../support/preset-stage.ts';
 import { useStrictApi } from '../../support/strict-api.ts';
+
+expectError(t, /their lanes? stop/);
 
 /** One case for each result, and its job once the response is recorded. The second response is a 200. */
 const samples = [

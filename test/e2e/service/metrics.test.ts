@@ -7,10 +7,14 @@ import { newWorker } from '../../support/claims.ts';
 import { numberedItems } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { expectError } from '../../support/log.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
+expectError(t, /their lanes? stop/);
+
 t.test('every metric changes in a scripted run', async (t) => {
+  expectError(t, /the store refuses the outcome of a job/);
   const { database, connectionString: databaseUrl } = await createTestDatabase(t);
   // The first call waits for longer than its permit.
   const faults = { NODE_ENV: 'test', SLUICE_FAULT_POINTS: 'send.before=pause:600' };

@@ -1,6 +1,7 @@
 /** Two replicas against a real OAuth server whose refresh tokens rotate. */
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
+import { expectError } from '../../support/log.ts';
 import {
   connectAccount,
   encryptionEnv,
@@ -11,6 +12,8 @@ import {
 import { repeatedRefreshTokens, startOAuthServer } from '../../support/oauth-server.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startReplicas } from '../../support/service.ts';
+
+expectError(t, /their lanes? stop/);
 
 t.test('batches outlast their tokens, and a revoked account waits alone for new consent', async (t) => {
   const server = await startOAuthServer(t, { tokenSeconds: 4 });

@@ -19,12 +19,18 @@ t.test(
     // While the workers are busy: forty posts, as many reads, and a change of a definition, all at once.
     const small = numberedItems('small', 40);
     const api = (i: number) => (services[i % services.length] as Service).client;
+    // On a slow machine, a request that waits behind the others gets a 503, which asks to try again.
     const [batches] = await Promise.all([
-      Promise.all(small.map((item, i) => api(i).submit('api', [item]))),
-      // On a slow machine, a count that waits behind the posts gets a 503, which asks to try again.
+      Promise.all(small.map((item, i) => eventually('a post', () => api(i).submit('api', [item])))),
       Promise.all(small.map((_, i) => eventually('the batch to be counted', () => api(i).batch(batch.batch_id)))),
-      Promise.all(small.map((_, i) => api(i).call('GET', `/v1/batches/${batch.batch_id}/items?limit=10`))),
-      client.putRateLimit('api', { limit: 90, per: 1, upstreams: ['api'] }),
+      Promise.all(
+        small.map((_, i) =>
+          eventually('a page', () => api(i).call('GET', `/v1/batches/${batch.batch_id}/items?limit=10`)),
+        ),
+      ),
+      eventually('the change', () =>
+        client.putRateLimit('api', { limit: 90, per: 1, upstreams: ['api'] }).then(() => true),
+      ),
     ]);
     t.same([...new Set(batches.map(({ items }) => (items[0] as VerdictItem).verdict))], ['accepted']);
 

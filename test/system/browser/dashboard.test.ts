@@ -2,10 +2,13 @@
 import { readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
+import { expectError } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser } from './browser.ts';
+
+expectError(t, /their lanes? stop/);
 
 const adminKey = 'key-of-the-person-on-call';
 const hostile = '<img src=x onerror=alert(1)>';

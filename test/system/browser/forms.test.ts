@@ -4,11 +4,14 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { expectError } from '../../support/log.ts';
 import { containing, strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { recordingServer } from '../../support/vault-api.ts';
 import { openBrowser } from './browser.ts';
+
+expectError(t, /their lanes? stop/);
 
 const markup = '<img src=x onerror=alert(1)>';
 

@@ -7,9 +7,12 @@ import { join } from 'node:path';
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { expectError } from '../../support/log.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser } from './browser.ts';
+
+expectError(t, /their lanes? stop/);
 
 // In CI, other tests use the processors too.
 

@@ -6,10 +6,13 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
+import { expectError } from '../../support/log.ts';
 import { encryptionEnv } from '../../support/oauth-accounts.ts';
 import { longLease, startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser } from './browser.ts';
+
+expectError(t, /their lanes? stop/);
 
 /** Pictures of the README have to load quickly. */
 const maxPictureBytes = 150_000;

@@ -3,11 +3,14 @@ import t, { type Test } from 'tap';
 import type { Condition } from '../../../src/client/api-types.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { expectError } from '../../support/log.ts';
 import { encryptionEnv } from '../../support/oauth-accounts.ts';
 import { containing, strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser, timeZone } from './browser.ts';
+
+expectError(t, /their lanes? stop/);
 
 /** By the name of the upstream, its limit and its batch: the state in the API, its word on a page, and its cause. */
 const staged = {

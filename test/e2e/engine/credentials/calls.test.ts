@@ -4,9 +4,11 @@ import { valueForms } from '../../../../src/engine/credentials/secret-forms.ts';
 import { Vault } from '../../../../src/engine/credentials/vault.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { testLogger } from '../../../support/log.ts';
+import { expectError, testLogger } from '../../../support/log.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../../support/vault-api.ts';
+
+expectError(t, /their lanes? stop/);
 
 const header = (value: string, name = 'Authorization') => ({ credentials: { type: 'header', name, value } });
 const base64 = (text: string) => Buffer.from(text).toString('base64');

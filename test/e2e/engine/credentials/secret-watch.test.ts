@@ -6,9 +6,11 @@ import { loadConfig } from '../../../../src/config.ts';
 import { SecretWatch } from '../../../../src/engine/credentials/secret-watch.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { testLogger } from '../../../support/log.ts';
+import { expectError, testLogger } from '../../../support/log.ts';
 import { OAuthProvider } from '../../../support/oauth-provider.ts';
 import { recordingServer, useVault } from '../../../support/vault-api.ts';
+
+expectError(t, /their lanes? stop/);
 
 /** The upstream accepts only `renewed`. The account `own` has another secret, and `sealed` has the same one in credentials. */
 async function setup(t: Test, duringCall: (renew: () => void) => void = () => {}) {

@@ -5,10 +5,12 @@ import { Metrics } from '../../../../src/system/metrics.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { useIntake } from '../../../support/intake.ts';
-import { testLogger } from '../../../support/log.ts';
+import { expectError, testLogger } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { useUpstream } from '../../../support/upstream.ts';
 import { startWorker } from '../../../support/worker.ts';
+
+expectError(t, /their lanes? stop/);
 
 t.test('failures, throttles and refusals are in the log and in the metrics', async (t) => {
   const upstream = await useUpstream(t, {

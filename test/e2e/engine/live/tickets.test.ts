@@ -5,7 +5,10 @@ import type { SettleRow } from '../../../../src/engine/settle-row.ts';
 import { resumeUpstreamNow } from '../../../../src/engine/stopped-lanes.ts';
 import { neverLeft, settleRow, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { expectError } from '../../../support/log.ts';
 import { Gate, startWorker } from '../../../support/worker.ts';
+
+expectError(t, /their lanes? stop/);
 
 async function setup(t: Test) {
   const store = await useClaims(t);

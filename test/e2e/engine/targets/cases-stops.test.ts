@@ -1,8 +1,11 @@
 /** A refusal stops a lane only if the credentials are to blame, and then after few calls. */
 import t from 'tap';
 import { faultPointsOf } from '../../../support/fault-points.ts';
+import { expectError } from '../../../support/log.ts';
 import { recordingServer } from '../../../support/vault-api.ts';
 import { numberOf, useStage } from './cases-stage.ts';
+
+expectError(t, /their lanes? stop/);
 
 t.test('two jobs that always get a 401 fail, and the other jobs succeed', async (t) => {
   const host = await recordingServer(t, (call) => ({ status: [3, 4].includes(numberOf(call)) ? 401 : 200 }));

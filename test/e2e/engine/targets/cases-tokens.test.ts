@@ -4,8 +4,11 @@ import t, { type Test } from 'tap';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';
+import { expectError } from '../../../support/log.ts';
 import { type Reply, recordingServer } from '../../../support/vault-api.ts';
 import { numberOf, useStage } from './cases-stage.ts';
+
+expectError(t, /their lanes? stop/);
 
 interface Provider {
   /** Tokens are numbered from 1. */

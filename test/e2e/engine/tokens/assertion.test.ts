@@ -9,8 +9,11 @@ import { Vault } from '../../../../src/engine/credentials/vault.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';
+import { expectError } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../../support/vault-api.ts';
+
+expectError(t, /their lanes? stop/);
 
 const newPair = (modulusLength = 2048) => generateKeyPairSync('rsa', { modulusLength });
 const pemOf = (key: KeyObject, type: 'pkcs1' | 'pkcs8' = 'pkcs8') => key.export({ type, format: 'pem' }).toString();

@@ -1,9 +1,12 @@
 /** Which failures of a token endpoint stop an account, and which only delay it. */
 import t, { type Test } from 'tap';
 import { eventually } from '../../../support/eventually.ts';
+import { expectError } from '../../../support/log.ts';
 import { OAuthProvider, type Reply } from '../../../support/oauth-provider.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { useVault } from '../../../support/vault-api.ts';
+
+expectError(t, /their lanes? stop/);
 
 const api = await useVault(t, 'http://127.0.0.1');
 await api.putApi();

@@ -12,9 +12,12 @@ import { Metrics } from '../../../../src/system/metrics.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { faultPointsOf } from '../../../support/fault-points.ts';
 import { useIntake } from '../../../support/intake.ts';
+import { expectError } from '../../../support/log.ts';
 import { OAuthProvider, type Reply } from '../../../support/oauth-provider.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { Gate, startWorker } from '../../../support/worker.ts';
+
+expectError(t, /their lanes? stop/);
 
 const vault = new Vault([randomBytes(32)]);
 const intake = await useIntake(t, { app: { vault, secrets: new Set(['SECRET']) } });

@@ -7,6 +7,7 @@ import t, { type Test } from 'tap';
 import { type Claims, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { faultPointsOf } from '../../../support/fault-points.ts';
+import { expectError } from '../../../support/log.ts';
 import { type Upstream, useUpstream } from '../../../support/upstream.ts';
 import { behind, Gate, startWorker } from '../../../support/worker.ts';
 
@@ -126,6 +127,7 @@ t.test("a dead worker's jobs are taken back once, also where the store fails or 
 
 // The same as PostgreSQL itself does it: an error raised in the statement, then the end of the session in its midst.
 t.test('a completion that PostgreSQL refuses with 40001, and then ends the session of, is tried again', async (t) => {
+  expectError(t, /outcomes could not be written/);
   const { store, upstream } = await setup(t);
   await store.database.query(`
     create sequence public.completions;

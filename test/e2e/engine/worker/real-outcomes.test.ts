@@ -4,8 +4,11 @@ import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { eventually } from '../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../support/intake.ts';
+import { expectError } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { startWorker } from '../../../support/worker.ts';
+
+expectError(t, /their lanes? stop/);
 
 /** `respond` returns a status, or null to send nothing. */
 async function setup(t: Test, definition: object, respond: (request: IncomingMessage, nth: number) => number | null) {

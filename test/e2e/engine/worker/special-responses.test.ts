@@ -7,9 +7,12 @@ import type { WorkerPool } from '../../../../src/engine/worker/worker-pool.ts';
 import { definitionsOf } from '../../../support/api-presets.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { defaults, type Intake, useIntake } from '../../../support/intake.ts';
+import { expectError } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { type Rule, useUpstream } from '../../../support/upstream.ts';
 import { startWorker } from '../../../support/worker.ts';
+
+expectError(t, /their lanes? stop/);
 
 interface JobBody {
   readonly attempts_used: number;

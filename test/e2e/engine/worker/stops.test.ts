@@ -5,8 +5,11 @@ import t, { type Test } from 'tap';
 import type { WorkerPool } from '../../../../src/engine/worker/worker-pool.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../support/intake.ts';
+import { expectError } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { startWorker } from '../../../support/worker.ts';
+
+expectError(t, /their lanes? stop/);
 
 interface Guarded {
   readonly url: string;

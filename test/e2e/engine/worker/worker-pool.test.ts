@@ -8,6 +8,7 @@ import type { FaultPoint, FaultPoints } from '../../../../src/system/fault-point
 import { MemoryBudget } from '../../../../src/system/memory-budget.ts';
 import { type Claims, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { expectError } from '../../../support/log.ts';
 import { useUpstream } from '../../../support/upstream.ts';
 import { Gate, startWorker } from '../../../support/worker.ts';
 
@@ -188,6 +189,7 @@ for (const [what, point] of [
 }
 
 t.test('a call that breaks the code that makes it ends by max_attempts, and the others go on', async (t) => {
+  expectError(t, /a call ended with an internal error/);
   const upstream = await useUpstream(t);
   const store = await storeWithUpstream(t, upstream.url);
   await store.putUpstream('api', {

@@ -6,8 +6,11 @@ import { Vault } from '../../../../src/engine/credentials/vault.ts';
 import { type AccountAnswer, accountsOf, headerCredentials } from '../../../support/accounts.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { expectError } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { newKey, recordingServer, useVault } from '../../../support/vault-api.ts';
+
+expectError(t, /their lanes? stop/);
 
 const mergePatch = 'application/merge-patch+json';
 const hidden = 'a-value-that-must-stay-hidden';

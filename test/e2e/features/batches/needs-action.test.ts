@@ -12,10 +12,12 @@ import type { TestApp } from '../../../support/app.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { defaults, type Problem, useIntake } from '../../../support/intake.ts';
 import { listen } from '../../../support/listen.ts';
-import { testLogger } from '../../../support/log.ts';
+import { expectError, testLogger } from '../../../support/log.ts';
 import { OAuthProvider } from '../../../support/oauth-provider.ts';
 import { stopLaneOf } from '../../../support/stops.ts';
 import { startWorker } from '../../../support/worker.ts';
+
+expectError(t, /their lanes? stop/);
 
 const logger = testLogger();
 const hook = { upstream: 'api', path: '/hook' };

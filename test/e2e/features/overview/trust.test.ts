@@ -7,6 +7,7 @@ import { noticeRestore } from '../../../../src/engine/definitions/restored.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { expectError } from '../../../support/log.ts';
 import { patientSnapshots } from '../../../support/patient-snapshots.ts';
 import { recordingServer } from '../../../support/vault-api.ts';
 import { startWorker } from '../../../support/worker.ts';
@@ -72,6 +73,7 @@ t.test('outcomes that another replica cannot write are a problem while its lease
 });
 
 t.test('a real worker whose outcome is refused shows in the overview of another process', async (t) => {
+  expectError(t, /the store refuses the outcome of a job/);
   const s = await setup(t);
   await s.putUpstream('api', { base_url: (await recordingServer(t)).url, allow_private_addresses: true });
   await s.database.query('alter table sluice.done_jobs add constraint refuse check (false)');

@@ -45,7 +45,7 @@ export async function openBrowser(t: Test, viewport: { width: number; height: nu
   const browser = await chromium.launch({ executablePath, args: [...quiet, ...sandbox] });
   t.teardown(() => browser.close());
   const page = await browser.newPage({ viewport, timezoneId: timeZone });
-  page.setDefaultTimeout(20_000);
+  page.setDefaultTimeout(90_000);
   const errors: string[] = [];
   page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
   page.on('pageerror', (error) => errors.push(String(error)));

@@ -31,7 +31,7 @@ begin
     gate.tracks_in_flight := true;
     -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one. After a
     -- failed probe, fn.probe_position chooses the job, because the first jobs of the lane may all fail. FIFO keeps its order.
-    if v_target.ramp = 1 and v_target.job_id is not null and v_target.kind <> 'host' and not p_group.fifo then
+    if v_target.ramp = 1 and gate.calls <= 1 and v_target.job_id is not null and v_target.kind <> 'host' and not p_group.fifo then
       gate.probe_excludes := array[v_target.job_id];
       gate.probe_any_position := v_target.in_row > 1;
     end if;
@@ -77,6 +77,10 @@ declare
   v_groups int[] := case t.kind when 'limit' then fn.groups_under(array[t.name::text collate "default"])
                                 else array(select g.id from sluice.lane_groups g where g.upstream = t.name) end;
   v_lanes bigint[];
+  -- Throttles come back fast, so a call that runs since before this time was not throttled, and makes room for one more.
+  -- In an outage, such a call may still time out.
+  v_accepted_until timestamptz := case when t.reason <> 'outage' then fn.at_us(fn.clock_us())
+    - greatest(500, 2 * (t.memory #>> '{wave,tookMs}')::float8) * interval '1 millisecond' end;
 begin
   if t.partition_key <> '' and t.kind <> 'host' then
     v_lanes := array(select l.id from unnest(v_groups) g (id) cross join lateral (
@@ -88,8 +92,9 @@ begin
        cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
        where t.partition_key = case t.kind when 'upstream' then r.scope when 'host' then r.host else '' end);
   end if;
-  return (select least(t.ramp - count(*) filter (where j.admitted_at >= t.until), fn.paced_in_flight(t) - count(*),
-                       fn.calls_within_quota(t, v_groups, v_lanes))
+  return (select least(t.ramp + greatest(0, 2 * count(*) filter (where j.admitted_at between t.until and v_accepted_until) - t.ramp)
+                         - count(*) filter (where j.admitted_at >= t.until),
+                       fn.paced_in_flight(t) - count(*), fn.calls_within_quota(t, v_groups, v_lanes))
             from sluice.running_jobs j where j.counted and j.group_id = any (v_groups) and j.lane_id = any (v_lanes));
 end $$;
 

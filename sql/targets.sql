@@ -113,8 +113,9 @@ create function fn.first_refusals(p_job uuid, p_calls int) returns json language
 begin
   return (
     select json_object_agg(x.kind, json_build_object('number', x.number, 'status', x.status, 'wasSent', x.sent_at is not null,
-                                                     'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at)))
-      from (select distinct on (k.kind) k.kind, a.* from sluice.attempts a
+                                                     'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at),
+                                                     'lastEndedMs', fn.ms_of(x.last_ended_at)))
+      from (select distinct on (k.kind) k.kind, a.*, max(a.ended_at) over (partition by k.kind) as last_ended_at from sluice.attempts a
              cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
                                              when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls then 'stop'
                                              when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)

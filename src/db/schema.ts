@@ -468,7 +468,7 @@ export const targets = sluice.table(
     paceUntil: instant('pace_until'),
     /** When the last call that was admitted may start. */
     lastStartAt: instant('last_start_at'),
-    /** What only the controller reads. */
+    /** What else the controller remembers. */
     memory: jsonb('memory').notNull().default({}),
   },
   (t) => [

@@ -60,7 +60,7 @@ export async function settleHeaders(database: Database, workerId: string, row: S
   const request = requestOf(workerId, [row], {});
   const state = parseState((await readState(database, request, [row])).state!);
   const reaction = reactToHeaders(state, row);
-  if (reaction.targets.length + reaction.stops.length + reaction.tokens.length === 0) return;
+  if (reaction.stops.length + reaction.tokens.length === 0) return;
   await write(database, request, [], writeChanges(reaction, state.nowMs, false));
 }
 

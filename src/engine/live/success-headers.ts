@@ -1,6 +1,6 @@
 /**
- * After a cooldown or a stop, few calls may be in flight until they have succeeded. A live stream can take minutes, and would
- * hold up all other calls of its target. So its headers count as its success.
+ * After a stop, one call may be in flight until it has succeeded. A live stream can take minutes, and would hold up all other
+ * calls of its lane. So its headers count as its success.
  */
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';

@@ -1,7 +1,6 @@
 /**
  * Is the job or the API to blame? One rule answers this for throttles, failures, stops and tokens: a job is to blame if it is
- * refused again, although a call that was admitted after its refusal has succeeded. It then stays to blame. After an isolated
- * throttle, a call that merely started after the throttled one is enough (`isolated-throttle.ts`).
+ * refused again, although a call that was admitted after its refusal has succeeded. A throttle needs more evidence (`isOwnThrottle`).
  *
  * A healthy target has no row, so no success is stored. Instead, a refusal is stored until a success has followed it. A refusal
  * that is older than all stored ones was therefore followed by a success.
@@ -18,6 +17,22 @@ export function isToBlame({ firstRefusals }: Call, kind: RefusalKind, unprovenFr
   return first !== undefined && refusedMs(kind, first) < (unprovenFromMs ?? Infinity);
 }
 
+/**
+ * A plain quota also refuses a job again after others have succeeded, if more jobs were refused than it admits at a time. But
+ * then some of those succeed. So since the job's last throttle, a job must have succeeded, and none that was throttled too.
+ */
+export function isOwnThrottle({ memory }: Target, call: Call): boolean {
+  if (!isToBlame(call, 'throttle', memory.unproven?.[0])) return false;
+  const { lastEndedMs } = call.firstRefusals!.throttle!;
+  return lastEndedMs < (memory.throttledMs ?? Infinity) && lastEndedMs - 0.01 > (memory.recoveredMs ?? 0);
+}
+
+/** For a throttle that closes the target. */
+export function noteThrottle(target: Target, call: Call, isOwn: boolean): void {
+  target.memory.throttledMs = Math.min(target.memory.throttledMs ?? Infinity, refusalOf(call).endedMs - 0.01);
+  if (!isOwn) noteRefusal(target, call, 'throttle');
+}
+
 export function noteRefusal({ memory }: Target, call: Call, kind: RefusalKind): void {
   const atMs = refusedMs(kind, refusalOf(call));
   const [firstMs, lastMs] = memory.unproven ?? [atMs, atMs];
@@ -25,7 +40,11 @@ export function noteRefusal({ memory }: Target, call: Call, kind: RefusalKind): 
   memory.unproven = [Math.min(firstMs, atMs - 0.01), Math.max(lastMs, atMs)];
 }
 
-export function noteSuccess({ memory }: Target, { admittedMs }: Call): void {
+export function noteSuccess({ memory, ramp }: Target, { admittedMs, nowMs, throttles }: Call): void {
+  memory.throttledMs = undefined;
+  // Throttled jobs keep their position. So after the ramp, a job without a throttle shows that they have had their turn.
+  if (throttles > 0) memory.recoveredMs = nowMs;
+  else if (ramp === null) memory.recoveredMs = undefined;
   if (memory.unproven === undefined) return;
   const [firstMs, lastMs] = memory.unproven;
   memory.unproven = admittedMs >= lastMs ? undefined : [Math.max(firstMs, admittedMs + 0.01), lastMs];
@@ -33,7 +52,14 @@ export function noteSuccess({ memory }: Target, { admittedMs }: Call): void {
 
 export function refusalOf({ calls, admittedMs, row }: Call): Refusal {
   const endedMs = admittedMs + (row.endedAfterMs ?? 0);
-  return { number: calls + 1, status: row.status, wasSent: row.sentAfterMs !== null, admittedMs, endedMs };
+  return {
+    number: calls + 1,
+    status: row.status,
+    wasSent: row.sentAfterMs !== null,
+    admittedMs,
+    endedMs,
+    lastEndedMs: endedMs,
+  };
 }
 
 /** A 502, 503, 504 or no connection. A job can cause a 500 or a timeout, but hardly one of these. */

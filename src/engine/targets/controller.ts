@@ -6,7 +6,6 @@ import { isDeepStrictEqual } from 'node:util';
 import type { SettleRow } from '../settle-row.ts';
 import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { grow, throttle } from './cooldown.ts';
-import { followThrottles } from './isolated-throttle.ts';
 import { excuse, fail, succeed } from './outage.ts';
 import { adjustPace } from './pace.ts';
 import { noteQuota } from './quota.ts';
@@ -61,7 +60,7 @@ export function react(state: State, rows: readonly SettleRow[], random: () => nu
   return { rows: rows.map((row, nth) => callOfRow[nth]?.row ?? row), ...ofTargets, ...ofLanes };
 }
 
-/** A success has begun, and its call goes on. That is enough for a probe, and for the try of a stop. All else waits for its end. */
+/** A success has begun, and its call goes on. That is enough for the try of a stop. All else waits for its end. */
 export function reactToHeaders(state: State, row: SettleRow): Reaction {
   const calls = state.leases.map((lease) => ({
     ...lease,
@@ -70,9 +69,7 @@ export function reactToHeaders(state: State, row: SettleRow): Reaction {
     random01: 0,
     row,
   }));
-  const targets = new Drafts(state.targets);
-  for (const call of calls) for (const level of targets.over(call.lane)) grow(level, call);
-  return { rows: [], targets: targets.changes(), refunds: [], slowed: [], ...reactInLanes(calls) };
+  return { rows: [], targets: [], refunds: [], slowed: [], ...reactInLanes(calls) };
 }
 
 function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 'targets' | 'refunds' | 'slowed'> {
@@ -116,11 +113,6 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     noteQuota(targets.ofLane(call.lane), targets.hostOf(call.lane), call, state.slots);
     const isInOutage = excused.has(call.jobId) || down.has(targets.ofLane(call.lane));
     if (isInOutage && refusalKindOf(call.row) === 'failure') excuse(call);
-    // Only now, because a success may stand before the throttle that it follows.
-    if (isSuccess(call.row)) {
-      for (const level of [targets.ofLane(call.lane), ...call.lane.limits.map((limit) => targets.get(limit))])
-        followThrottles(level, call);
-    }
   }
   return {
     targets: targets.changes(),

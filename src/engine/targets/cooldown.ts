@@ -1,39 +1,50 @@
 /**
  * Closes a target, and lets its calls return. When a cooldown is over, one call goes out as a probe. Each response that is no
- * refusal doubles the calls that may be in flight, up to the full rate. An isolated throttle needs no such ramp
- * (`isolated-throttle.ts`). Only a person can shorten a cooldown.
+ * refusal doubles the calls that may be in flight, up to the full rate. After a throttle, time doubles them too
+ * (`fn.probes_left` in sql/target-gate.sql). Only a person can shorten a Retry-After.
  */
-import { isToBlame, noteRefusal } from './blame.ts';
-import { isolationAfter, wasIsolated } from './isolated-throttle.ts';
+import { isOwnThrottle, noteThrottle } from './blame.ts';
 import type { Call, Target } from './state.ts';
 
 /** Beyond this many calls in flight, the ramp is over. */
 const widestRamp = 128;
+/** If a smaller share of the calls in flight was throttled, the API can take half of them at once. */
+const rareShare = 0.2;
+/** A job that is to blame waits at most this much longer than Retry-After. */
+const maxAloneMs = 3_600_000;
 
 /** 250 ms, doubled by each refusal in a row up to 60 s, plus jitter of up to half this time. */
 export function backoffMs(inRow: number, random01: number): number {
   return Math.min(60_000, 250 * 2 ** (inRow - 1)) * (1 + random01 / 2);
 }
 
-/** A throttle closes the target and the limits that share its cooldowns. A job that is to blame waits alone instead. */
+/**
+ * A throttle closes the target and the limits that share its cooldowns. A job that is to blame also waits by itself. It closes
+ * nothing only if the API has named no time.
+ */
 export function throttle(target: Target, sharing: readonly Target[], call: Call): void {
-  const { jobId, row } = call;
+  const { row, admittedMs } = call;
   const { delayMs, header } = row.throttle!;
-  const isBlamed = isToBlame(call, 'throttle', target.memory.unproven?.[0]) || wasIsolated(target, call);
-  // If two jobs are throttled in a row, the others no longer succeed.
-  if ((target.in_row === 0 || target.job_id === jobId) && isBlamed) {
-    Object.assign(target, { in_row: Math.max(1, target.in_row), job_id: jobId });
-    const aloneMs = Math.max(delayMs ?? 0, backoffMs(call.throttles + 1, call.random01));
-    if (row.next.kind === 'ready')
-      call.row = { ...row, next: { kind: 'scheduled', reason: 'throttled', delayMs: aloneMs } };
-    return;
+  const isOwn = isOwnThrottle(target, call);
+  if (isOwn && row.next.kind === 'ready') {
+    call.row = { ...row, next: { kind: 'scheduled', reason: 'throttled', delayMs: aloneMs(call) } };
   }
-  noteRefusal(target, call, 'throttle');
+  // A time without a header is the `cooldown_s` of the definition.
+  if (isOwn && (delayMs === null || header === null)) return;
+  noteThrottle(target, call, isOwn);
   for (const each of [target, ...sharing]) {
-    const isolation = isolationAfter(each, call);
+    const { throttled = 0, answered = 0 } = (admittedMs < each.until && each.memory.wave) || {};
     close(each, call, { reason: 'throttled', header, delayMs });
-    each.memory.isolation = isolation;
+    each.memory.wave = { throttled: throttled + 1, answered, tookMs: (row.endedAfterMs ?? 0) - (row.sentAfterMs ?? 0) };
   }
+}
+
+function aloneMs({ row, throttles, random01, nowMs, firstRefusals }: Call): number {
+  const { delayMs } = row.throttle!;
+  if (delayMs === null) return backoffMs(throttles + 1, random01);
+  // Not all its earlier throttles need have been its own, so its wait at most doubles.
+  const waitedMs = Math.max(delayMs, nowMs - firstRefusals!.throttle!.lastEndedMs);
+  return Math.min(delayMs * 2 ** throttles, 2 * waitedMs, delayMs + maxAloneMs);
 }
 
 interface Cause {
@@ -49,15 +60,24 @@ export function close(target: Target, call: Call, { reason, header, delayMs, lon
   // Calls that were in flight when it closed do not count.
   if (target.in_row === 0 || admittedMs >= target.until) target.in_row += 1;
   target.ramp = 1;
-  target.memory.isolation = undefined;
+  target.memory.wave = undefined;
   const until = nowMs + Math.min(longestMs, delayMs ?? backoffMs(target.in_row, call.random01));
   if (until > target.until)
     Object.assign(target, { until, reason, status: row.status, header, job_id: jobId, at: nowMs });
 }
 
 /** After a response that is no refusal. */
-export function grow(target: Target, { admittedMs }: Call): void {
+export function grow(target: Target, { admittedMs, nowMs }: Call): void {
+  const { memory, until } = target;
   target.in_row = 0;
-  if (target.ramp !== null && admittedMs >= target.until)
-    target.ramp = target.ramp < widestRamp ? 2 * target.ramp : null;
+  if (target.ramp !== null) {
+    if (admittedMs >= until) target.ramp *= 2;
+    else if (memory.wave) memory.wave = { ...memory.wave, answered: memory.wave.answered + 1 };
+    const { throttled = 0, answered = 0 } = memory.wave ?? {};
+    const calls = throttled + answered;
+    // The probe goes alone in any case.
+    if (nowMs > until && throttled < rareShare * calls) target.ramp = Math.max(target.ramp, Math.floor(calls / 2));
+    if (target.ramp > widestRamp) target.ramp = null;
+  }
+  if (target.ramp === null) memory.wave = undefined;
 }

@@ -9,6 +9,8 @@
  *
  * test/system/simulation/pace-rule.test.ts runs the rule against models of rate limiters.
  */
+
+import { backoffMs } from './cooldown.ts';
 import { countOverlap, limitInFlight, lowerInFlight, raiseInFlight, startOverlap } from './pace-concurrency.ts';
 import {
   beginTest,
@@ -40,6 +42,8 @@ const maxThrottleCredit = 8;
 const noiseMemoryS = 600;
 /** Calls that leave within this time meet a limiter in the same state. */
 const togetherS = 0.01;
+/** A call that left later than this after a throttle has waited for its cooldown, even if the next one has begun since. */
+const shortestCooldownS = backoffMs(1, 0) / 1000;
 /** A pace is kept until a rising one has had time to meet the limit again: longer if refusals are costly or calls are rare. */
 const minMemoryS = 90;
 const maxCountedClosureS = 10;
@@ -114,7 +118,7 @@ function acceptAfterRefusal(p: Pace, e: PaceEvent, refusedS: number): void {
     if (p.debt > maxDebt) beginPace(p, e, 503);
   }
   const afterS = e.sentS - refusedS;
-  if (afterS < togetherS || e.hasCooldown) {
+  if (afterS < (e.hasCooldown ? shortestCooldownS : togetherS)) {
     countOverlap(p, e, refusedS);
     if (afterS > 0 && afterS < togetherS && e.hasCooldown) excuseThrottle(p);
     return;

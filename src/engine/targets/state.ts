@@ -37,23 +37,27 @@ export interface Target extends TargetKey {
   pace_status: number | null;
   pace_until: number | null;
   last_start_at: number | null;
-  /** No claim reads this. */
+  /** What has no column of its own. */
   memory: {
     /** The first and the last of the refusals that no success has followed. */
     unproven?: readonly [firstMs: number, lastMs: number] | undefined;
     quota?: QuotaMemory | undefined;
     failures?: readonly Failure[] | undefined;
-    isolation?: Isolation | undefined;
+    wave?: Wave | undefined;
+    /** When the first throttle since the last success came. */
+    throttledMs?: number | undefined;
+    /** When a job last succeeded that had been throttled. */
+    recoveredMs?: number | undefined;
     pace?: Partial<Pace> | undefined;
   };
 }
 
-/** The throttles of the last cooldown, if they are isolated or may turn out to be. */
-export interface Isolation {
-  /** In the order of their starts. `isFollowed`: a call that started between this one and the next has succeeded. */
-  readonly throttles: readonly { readonly jobId: string; readonly sentMs: number; readonly isFollowed: boolean }[];
-  /** A call that was in flight for the whole cooldown has succeeded. */
-  readonly hasSlowCalls: boolean;
+/** The calls that were in flight when a throttle closed the target, as far as they have ended. */
+export interface Wave {
+  readonly throttled: number;
+  readonly answered: number;
+  /** How long the last throttle took to come back. */
+  readonly tookMs: number;
 }
 
 /** Tokens that are left, and the rate limit under which jobs name their cost. null: the largest cost of a job counts. */
@@ -148,6 +152,8 @@ export interface Refusal {
   readonly wasSent: boolean;
   readonly admittedMs: number;
   readonly endedMs: number;
+  /** When the job's newest refusal of this kind ended. */
+  readonly lastEndedMs: number;
 }
 
 /** What the database knows about a call that has ended. */

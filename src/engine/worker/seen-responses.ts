@@ -18,8 +18,8 @@ export function targetOf(job: ClaimedJob, upstream: Upstream | undefined, partit
 export class SeenResponses {
   readonly #clock: Clock;
   readonly #acceptedAtMs = new Map<string, number>();
-  /** By lease: responses that stop their lane. */
-  readonly #stops = new Map<string, { readonly laneId: number; writtenAtMs: number }>();
+  /** By lease: responses that close a lane, named by its id, or a target. */
+  readonly #closures = new Map<string, { readonly closes: number | string; writtenAtMs: number }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -27,7 +27,8 @@ export class SeenResponses {
 
   /** Returns the row to write. The database does not record successes until a call is refused, so a 503 brings the last one. */
   note(lease: string, target: string, row: SettleRow): SettleRow {
-    if (row.next.kind === 'stopped') this.#stops.set(lease, { laneId: row.laneId!, writtenAtMs: Infinity });
+    const closes = row.next.kind === 'stopped' ? row.laneId! : row.throttle && target;
+    if (closes !== null) this.#closures.set(lease, { closes, writtenAtMs: Infinity });
     if (row.outcome === 'success') {
       if (this.#acceptedAtMs.size >= maxTargets) this.#acceptedAtMs.clear();
       this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
@@ -37,13 +38,13 @@ export class SeenResponses {
   }
 
   written(lease: string): void {
-    const stop = this.#stops.get(lease);
-    if (stop !== undefined) stop.writtenAtMs = this.#clock.monotonicMs();
+    const closure = this.#closures.get(lease);
+    if (closure !== undefined) closure.writtenAtMs = this.#clock.monotonicMs();
   }
 
-  /** Lanes with a refusal that a claim of this time may not have seen. Call it once for each claim. */
-  stoppedLanesSince(claimedAtMs: number): ReadonlySet<number> {
-    for (const [lease, { writtenAtMs }] of this.#stops) if (writtenAtMs <= claimedAtMs) this.#stops.delete(lease);
-    return new Set(Array.from(this.#stops.values(), ({ laneId }) => laneId));
+  /** Lanes and targets with a refusal that a claim of this time may not have seen. Call it once for each claim. */
+  closedSince(claimedAtMs: number): ReadonlySet<number | string> {
+    for (const [lease, { writtenAtMs }] of this.#closures) if (writtenAtMs <= claimedAtMs) this.#closures.delete(lease);
+    return new Set(Array.from(this.#closures.values(), ({ closes }) => closes));
   }
 }

@@ -107,6 +107,8 @@ interface Held {
   readonly prefetchId: string | null;
   /** See `unsafe-to-repeat.ts`. If such a job was prefetched, it needs `releaseJob` too. */
   readonly isUnsafe: boolean;
+  /** Its target has throttled a call since the claim. Its call must not start, but goes on if it has. */
+  isRecalled: boolean;
 }
 
 export class WorkerPool {
@@ -330,27 +332,30 @@ export class WorkerPool {
     }
     const upstreams = this.#upstreams.read(claim.upstreams);
     const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
-    const stopped = this.#responses.stoppedLanesSince(startedAtMs);
-    for (const job of jobs) if (stopped.has(job.laneId)) this.#settler.add(returnUnstarted(job));
-    const admitted = jobs
-      .filter(({ laneId }) => !stopped.has(laneId))
-      .map((job): Held => {
-        const upstream = upstreams.get(job.upstream);
-        return {
-          job,
-          lease: leaseOf(job),
-          target: targetOf(job, upstream, claim.partitioned),
-          upstream,
-          upstreamVersion: versions.get(job.upstream),
-          cancel: { aborted: false },
-          startedAtMs,
-          startedWallMs,
-          goodForMs: job.permitMs ?? this.#pace.unlimitedMs(job.groupId),
-          prefetchId: job.prefetched ? prefetchId : null,
-          isUnsafe:
-            upstream !== undefined && !isTicket(job) && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
-        };
-      });
+    const claimed = jobs.map((job): Held => {
+      const upstream = upstreams.get(job.upstream);
+      return {
+        job,
+        lease: leaseOf(job),
+        target: targetOf(job, upstream, claim.partitioned),
+        upstream,
+        upstreamVersion: versions.get(job.upstream),
+        cancel: { aborted: false },
+        isRecalled: false,
+        startedAtMs,
+        startedWallMs,
+        goodForMs: job.permitMs ?? this.#pace.unlimitedMs(job.groupId),
+        prefetchId: job.prefetched ? prefetchId : null,
+        isUnsafe:
+          upstream !== undefined && !isTicket(job) && isUnsafeToRepeat(job, upstream, this.#options.leaseSeconds),
+      };
+    });
+    const closed = this.#responses.closedSince(startedAtMs);
+    const admitted: Held[] = [];
+    for (const each of claimed) {
+      if (closed.has(each.job.laneId) || closed.has(each.target)) this.#settler.add(returnUnstarted(each.job));
+      else admitted.push(each);
+    }
     for (const each of admitted) if (isTicket(each.job)) void this.#callLive(each);
     const held = admitted.filter(({ job }) => !isTicket(job));
     for (const each of held) this.#hold(each);
@@ -518,8 +523,8 @@ export class WorkerPool {
    * The longer of two times counts: the monotonic clock stops while a machine is suspended, and the wall clock can be set
    * back.
    */
-  #mayStillSend({ job, cancel, startedAtMs, startedWallMs }: Held): boolean {
-    if (cancel.aborted || !this.#heartbeat.hasHeldSince(startedAtMs)) return false;
+  #mayStillSend({ job, cancel, isRecalled, startedAtMs, startedWallMs }: Held): boolean {
+    if (cancel.aborted || isRecalled || !this.#heartbeat.hasHeldSince(startedAtMs)) return false;
     const { clock } = this.#options;
     const tokenEndsMs = job.token?.usableUntilMs ?? null;
     if (tokenEndsMs !== null && clock.monotonicMs() >= this.#databaseTime.toMonotonicMs(tokenEndsMs)) return false;
@@ -531,7 +536,9 @@ export class WorkerPool {
     const { job, cancel } = held;
     const row = withToken(this.#responses.note(held.lease, held.target, this.#timed(held, outcome)), job);
     this.#answers.end(held);
-    if (row.outcome === null && job.permitMs !== null && !cancel.aborted) this.#expired(job);
+    if (row.outcome === null && job.permitMs !== null && !cancel.aborted && !held.isRecalled) this.#expired(job);
+    if (row.throttle !== null)
+      for (const other of this.#held.values()) other.isRecalled ||= other.target === held.target;
     if (isTicket(job)) this.#tickets.ended(row);
     else {
       this.#pace.ended(job.groupId, !row.permitUnused);

@@ -57,7 +57,9 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
     const { until, ramp, job_id, pace_until, pace_in_flight, per_second } = target;
     const isPaced = (pace_until ?? 0) > nowMs && per_second !== null;
     while (until <= nowMs && running.length < Math.min(slots, (isPaced && pace_in_flight) || slots)) {
-      if (ramp !== null && running.filter(({ admittedMs }) => admittedMs >= until).length >= ramp) return;
+      const ramped = running.filter(({ admittedMs }) => admittedMs >= until);
+      const slow = ramped.filter(({ admittedMs }) => target.reason !== 'outage' && admittedMs <= nowMs - 500);
+      if (ramp !== null && ramped.length >= Math.max(ramp, 2 * slow.length)) return;
       if (limit !== undefined && (starts.at(-limit) ?? 0) > nowMs - 1010) return;
       let sentMs = nowMs + 2 + running.length / 20;
       if (isPaced && pace_in_flight === null) {
@@ -85,7 +87,9 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
     for (const [nth, row] of reaction.rows.entries()) {
       const { job } = ended[nth]!;
       const kind = refusalKindOf(row);
-      if (kind !== null) job.firstRefusals[kind] ??= refusalOf({ ...leases[nth], row } as Call);
+      const refusal = refusalOf({ ...leases[nth], row } as Call);
+      if (kind !== null)
+        job.firstRefusals[kind] = { ...(job.firstRefusals[kind] ?? refusal), lastEndedMs: refusal.endedMs };
       job.ledger = {
         calls: job.ledger.calls + 1,
         attemptsUsed: job.ledger.attemptsUsed + Number(row.charge === 'attempt'),

@@ -27,7 +27,8 @@ export const targetFaults: readonly TargetFault[] = [
   {
     name: 'each throttle counts as the first of its job',
     breaks: 'a bad job stops no other',
-    suits: ({ events, troubles }) => troubles.length === 0 && events.some(({ bad }) => bad?.retryAfterS !== undefined),
+    suits: ({ events, troubles }) =>
+      troubles.length === 0 && events.some(({ bad }) => bad?.status === 429 && bad.retryAfterS === undefined),
     row: (row) => (row.throttle === null ? row : { ...row, outcome: 'rejected' }),
   },
   {

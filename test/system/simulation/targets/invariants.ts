@@ -1,6 +1,6 @@
 /** Checks the starts of calls and the ends of jobs. `waits.ts` checks what happens in between. */
 import { Violation } from '../invariants.ts';
-import type { Call, EndedCall, History, Job } from './history.ts';
+import type { Call, History, Job } from './history.ts';
 import { isAt, isFailure, isThrottle, type Reply } from './scenario.ts';
 
 /** A plain 500 or a timeout may be the job's own if a call succeeds that was admitted so long before it. */
@@ -15,19 +15,13 @@ export function checkStart(history: History, { job, admittedMs }: Call): void {
   if (job.of.once && history.callsOf(job).some(mayHaveTakenEffect)) throw new Violation('sent at most once', job.name);
   for (const call of history.ended) {
     if (call.retryAfterS === undefined || admittedMs >= call.endedMs + call.retryAfterS * 1000) continue;
-    if (call.job === job || (history.coolDownTogether(call.job, job) && !mayWaitAlone(history, call))) {
+    if (history.coolDownTogether(call.job, job)) {
       throw new Violation(
         'Retry-After holds',
         `${job.name} starts after ${call.job.name} was throttled at ${call.endedMs} ms`,
       );
     }
   }
-}
-
-/** After an isolated throttle there is no probe. A success that started while the throttled call ran shows who is to blame. */
-function mayWaitAlone(history: History, throttled: EndedCall): boolean {
-  const first = history.callsOf(throttled.job).find(isThrottle);
-  return first !== undefined && history.isToBlame(throttled, isThrottle, first.endedMs - first.admittedMs);
 }
 
 /** A good job succeeds, unless the API has given it a reason to fail. */

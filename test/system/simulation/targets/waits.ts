@@ -112,13 +112,14 @@ export class Waits {
     return Math.max(0, ...opensMs);
   }
 
-  /** A bad job's first throttle causes a pause. A later one does so only if no job of its target could have shown who is to blame. */
+  /** Without Retry-After, a bad job's later throttles cause a pause only if no job of its target could have shown who is to blame. */
   #pauseEndsMs(call: EndedCall, waiting: Job): number {
     const history = this.#history;
+    if (call.retryAfterS !== undefined) return call.writtenMs + call.retryAfterS * 1000;
     if (!isThrottle(call) || history.isToBlame(call, isThrottle)) return 0;
     const nth = history.callsOf(call.job).indexOf(call);
     if (nth > 0 && waiting.target === call.job.target && this.#firstInLineMs.get(waiting)! < call.admittedMs) return 0;
     // Without Retry-After, the pause doubles from 250 ms, and has a jitter of up to half its length.
-    return call.writtenMs + (call.retryAfterS === undefined ? 375 * 2 ** nth : call.retryAfterS * 1000);
+    return call.writtenMs + 375 * 2 ** nth;
   }
 }

@@ -1,0 +1,84 @@
+/** How calls return after a throttle, on a real store with the clock given. */
+import t, { type Test } from 'tap';
+import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import { throttledFor } from '../../../support/claims.ts';
+import { useSteppedClaims } from '../../../support/stepped-claims.ts';
+
+const slots = 8;
+const retryAfter = throttledFor(1000);
+
+async function setup(t: Test, sharesCooldown = false) {
+  const store = await useSteppedClaims(t);
+  await store.putUpstream('api', { pace: 'off' });
+  if (sharesCooldown) await store.putLimit('all', { limit: 1000, per: 1, shares_cooldown: true, upstreams: ['api'] });
+  await store.addJobs({ count: 200 });
+  return {
+    ...store,
+    start: async () => (await store.claim(slots)).jobs,
+    /** Ends those calls that have this sign in `pattern`: "x" is a throttle, and "." a success. They started in their order. */
+    async end(calls: readonly ClaimedJob[], pattern: string, signs = 'x.') {
+      for (const [nth, sign] of [...pattern].entries()) {
+        if (signs.includes(sign))
+          await store.settle([calls[nth]!], { ...(sign === 'x' && retryAfter), sentAfterMs: nth });
+      }
+    },
+  };
+}
+
+t.test('after Retry-After and a probe, half the calls return if fewer than a fifth were throttled', async (t) => {
+  const store = await setup(t);
+  for (const [pattern, returning] of [
+    ['...x....', 4],
+    ['.x...x..', 2],
+  ] as const) {
+    const calls = await store.start();
+    for (const sign of 'x.') await store.end(calls, pattern, sign);
+    await store.wait(0.999);
+    t.equal((await store.start()).length, 0, `${pattern} closes the target`);
+    await store.wait(0.001);
+    for (const expected of [1, returning, slots, slots]) {
+      const next = await store.start();
+      t.equal(next.length, expected, pattern);
+      await store.wait(0.1);
+      await store.settle(next);
+    }
+    t.same(await store.database.query('select memory from sluice.targets'), [], 'the target is healthy again');
+  }
+});
+
+for (const [tookMs, stepS] of [
+  [10, 0.5],
+  [1_000, 2],
+] as const) {
+  t.test(`after a throttle that took ${tookMs} ms, running calls double every ${stepS} s`, async (t) => {
+    const store = await setup(t, true);
+    await store.settle((await store.claim(1)).jobs, { ...retryAfter, sentAfterMs: 0, endedAfterMs: tookMs });
+    await store.wait(1);
+    for (const more of [1, 1, 2, 4]) {
+      t.equal((await store.start()).length, more);
+      await store.wait(stepS - 0.1);
+      t.equal((await store.start()).length, 0);
+      await store.wait(0.1);
+    }
+  });
+}
+
+t.test('a job that is always throttled closes the target each time, and waits 2, 4 and 8 times as long', async (t) => {
+  const store = await setup(t);
+  const next = async () => (await store.claim(1)).jobs;
+  for (const waitS of [1, 2, 4, 8]) {
+    const bad = await next();
+    t.equal(bad[0]!.idempotencyKey, 'k1');
+    await store.settle(bad, { ...retryAfter, sentAfterMs: 0, endedAfterMs: 0 });
+    await store.wait(0.9);
+    t.strictSame(await next(), []);
+    await store.wait(Math.max(0.1, waitS - 1));
+    await store.settle(await next());
+    if (waitS > 1) {
+      const other = await next();
+      t.not(other[0]!.idempotencyKey, 'k1');
+      await store.settle(other);
+    }
+    await store.wait(0.2);
+  }
+});

@@ -174,7 +174,9 @@ begin
     windows := fn.windows_of(p_contest.windows, v_group, 1);
     is_full := windows <> '{}' and exists (select from unnest(windows) w where (w.state).full_until > v_now);
     -- Before the lanes are read, so that the group can be closed afterwards without missing a new job (wake.sql).
-    if windows <> '{}' then p_contest.members[nth].may_close := fn.try_lock_group(v_group.id); end if;
+    if windows <> '{}' or (p_contest.members[nth].gate).tracks_in_flight then
+      p_contest.members[nth].may_close := fn.try_lock_group(v_group.id);
+    end if;
     perform fn.open_due_lanes(v_group.id, v_now);
     tenants := fn.open_tenants(v_group);
     contested := case when is_full or cardinality(tenants) > 1 or cardinality(p_contest.members) > 1

@@ -86,10 +86,11 @@ begin
   v_member.has_targets := v_found.has_hosts or v_group.partition_limits <> '{}';
   v_member.gate := case when fn.is_paused(v_found.queue) then fn.closed_gate('infinity', 'queue_paused', v_group.queue)
                  when v_found.is_paused then fn.closed_gate('infinity', 'upstream_paused', v_group.upstream)
-                 else fn.judge_group(v_member, fn.at_us(fn.clock_us())) end;
+                 -- An outage holds only the flows of jobs, so fn.serve_flow judges it.
+                 else fn.judge_group(v_member, fn.at_us(fn.clock_us()), p_is_live => true) end;
   v_member.partition_rules := fn.rules_of(v_group.partition_limits);
   v_member.tracks_in_flight := v_group.fifo or v_group.counted or (v_member.gate).tracks_in_flight;
-  v_member.has_lane_gates := v_group.fifo or v_member.has_targets or v_found.has_tokens or (v_member.gate).probe_excludes is not null;
+  v_member.has_lane_gates := v_group.fifo or v_member.has_targets or v_found.has_tokens;
   v_member.has_tokens := v_found.has_tokens;
   v_member.may_close := false;
   v_member.pace_mode := v_found.pace_mode;
@@ -99,8 +100,10 @@ begin
 end $$;
 
 -- The rows of targets that all lanes of a group obey.
-create function fn.judge_group(m fn.member, p_now timestamptz, p_lane bigint default null) returns fn.gate language sql as $$
-  select fn.judge_targets(m.lane_group, case when not m.has_targets then '' end, case when not m.has_hosts then '' end, '', p_now, p_lane)
+create function fn.judge_group(m fn.member, p_now timestamptz, p_is_live boolean, p_lane bigint default null) returns fn.gate
+language sql as $$
+  select fn.judge_targets(m.lane_group, case when not m.has_targets then '' end, case when not m.has_hosts then '' end, '', p_now, p_lane,
+                          p_is_live)
 $$;
 
 -- The stop and the order of a lane, and the rows and the pace that its group has not judged.
@@ -116,10 +119,10 @@ begin
   if found then gate := fn.judge_stop(g, s, p_now); end if;
   if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, gate, p_now)); end if;
   -- The group may send one probe, but perhaps not from this lane.
-  if (m.gate).calls = 1 then gate := fn.both(gate, fn.judge_group(m, p_now, l.id)); end if;
+  if (m.gate).calls = 1 then gate := fn.both(gate, fn.judge_group(m, p_now, fn.is_live(l.tenant), l.id)); end if;
   if not m.has_targets then return gate; end if;
   if m.has_hosts then select r.scope, r.host into v_scope, v_host from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r; end if;
-  gate := fn.both(gate, fn.judge_targets(g, v_scope, v_host, fn.partition_scope(l.partition_key), p_now, l.id));
+  gate := fn.both(gate, fn.judge_targets(g, v_scope, v_host, fn.partition_scope(l.partition_key), p_now, l.id, fn.is_live(l.tenant)));
   if m.pace_mode is not null and not (m.is_paced and v_scope = '') then
     gate := fn.both(gate, fn.judge_pace(m, v_scope, p_now, p_wanted_ms));
   end if;

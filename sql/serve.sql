@@ -35,8 +35,12 @@ begin
       bytes => 0, tracks_in_flight => false, has_more => false, busy => false, visited => 0, emptied => '{}',
       lanes => p_claim.lanes, needs_slots => slow_slots[1] < 1, left_tickets => 0);
   if is_live then v_allowance.tickets := case when p_claim.live_slots > 0 then p_claim.tickets else '{}' end; end if;
-  -- An earlier turn may have used the calls that a cooldown allows.
-  if gate.tracks_in_flight then gate := fn.judge_group(p_member, v_now); end if;
+  -- An earlier turn may have used the calls that a cooldown allows, and the gate of the member leaves out an outage.
+  if gate.tracks_in_flight then
+    gate := fn.judge_group(p_member, v_now, is_live);
+    p_member.gate := gate;
+    p_member.has_lane_gates := p_member.has_lane_gates or gate.probe_excludes is not null;
+  end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, p_claim.permit_ms));
   if p_member.is_paced then
     gate := fn.within_permit(fn.both(gate, fn.judge_pace(p_member, '', v_now, p_claim.permit_ms)), v_group.upstream, v_now);

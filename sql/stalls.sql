@@ -74,6 +74,7 @@ begin
   if shared is null or own is null then return false; end if;
   now_us := fn.clock_us();
   own := fn.count_in_flight(fn.roll_windows(shared || own, now_us));
+  m.gate := fn.both(m.gate, fn.judge_group(m, fn.at_us(now_us), fn.is_live(l.tenant)));
   gate := fn.both(fn.both(m.gate, fn.judge_windows(own, now_us, 0)), fn.judge_lane(m, l, fn.at_us(now_us), 0));
   if m.is_paced then gate := fn.both(gate, fn.judge_pace(m, '', fn.at_us(now_us), 0)); end if;
   -- The probe after a cooldown is not the next job, and may need more room.

@@ -1,9 +1,9 @@
 -- The gates of targets and stops. They only read what the controller has stored (targets.sql).
 
 -- The rows with these keys (fn.target_keys). A claim judges once what all lanes of a group share, and the rest for each lane.
--- p_lane null: the group.
+-- p_lane null: the group. p_is_live: for live calls, which neither an outage nor its ramp holds back.
 create function fn.judge_targets(p_group sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz,
-  p_lane bigint) returns fn.gate
+  p_lane bigint, p_is_live boolean) returns fn.gate
 language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
@@ -13,15 +13,19 @@ begin
     select x.* from fn.target_keys(p_group.upstream, p_scope, p_host, p_group.shared_limits || p_group.partition_limits, array[p_limit_scope]) k
      cross join lateral fn.target(k.kind, k.name, k.partition_key) x
   loop
-    if v_target.until > p_now then
-      gate := fn.both(gate, fn.closed_gate(v_target.until, 'cooldown', v_target.name));
+    if p_is_live and v_target.reason = 'outage' then
+      gate.tracks_in_flight := gate.tracks_in_flight or v_target.ramp is not null;
+      v_target.ramp := null;
+    elsif v_target.until > p_now then
+      -- New jobs and live calls wake nothing that a `cooldown` has closed (wake.sql).
+      gate := fn.both(gate, fn.closed_gate(v_target.until, case v_target.reason when 'outage' then 'probing' else 'cooldown' end, v_target.name));
       continue;
     end if;
-    if v_target.kind = 'upstream' and v_target.failed_job is not null and p_scope <> '' then
+    if v_target.kind = 'upstream' and v_target.failed_job is not null and p_scope <> '' and not p_is_live then
         gate := fn.both(gate, fn.yield_probe(p_group, p_scope, p_now)); end if;
     continue when not fn.limits_calls(v_target) and v_target.pace_in_flight is null;
     if p_lane is not null and v_target.ramp = 1 and v_target.kind <> 'host' and fn.recheck_at(v_target.until) > p_now
-        and fn.leaves_probe(v_target, p_group.fifo, p_lane) then
+        and coalesce(fn.invited_lane(v_target) <> p_lane, fn.leaves_probe(v_target, p_group.fifo, p_lane)) then
       gate := fn.both(gate, fn.closed_gate(fn.recheck_at(v_target.until), 'probing', v_target.name));
       continue;
     end if;
@@ -33,7 +37,7 @@ begin
     -- failed probe, fn.probe_position chooses the job, because the first jobs of the lane may all fail. FIFO keeps its order.
     if v_target.ramp = 1 and gate.calls <= 1 and v_target.job_id is not null and v_target.kind <> 'host' and not p_group.fifo then
       gate.probe_excludes := array[v_target.job_id];
-      gate.probe_any_position := v_target.in_row > 1;
+      gate.probe_any_position := v_target.in_row > 1 or fn.invited_lane(v_target) is not null;
     end if;
     if gate.calls < 1 then gate := fn.both(gate, fn.closed_gate(fn.recheck_target_at(v_target, p_now), 'probing', v_target.name)); end if;
   end loop;
@@ -93,7 +97,7 @@ begin
        where t.partition_key = case t.kind when 'upstream' then r.scope when 'host' then r.host else '' end);
   end if;
   return (select least(t.ramp + greatest(0, 2 * count(*) filter (where j.admitted_at between t.until and v_accepted_until) - t.ramp)
-                         - count(*) filter (where j.admitted_at >= t.until),
+                         - count(*) filter (where j.admitted_at >= t.until and (t.reason <> 'outage' or j.rank <> fn.ticket_rank())),
                        fn.paced_in_flight(t) - count(*), fn.calls_within_quota(t, v_groups, v_lanes))
             from sluice.running_jobs j where j.counted and j.group_id = any (v_groups) and j.lane_id = any (v_lanes));
 end $$;

@@ -94,7 +94,7 @@ begin
         select json_build_object(
                  'jobId', r.job_id, 'epoch', r.epoch, 'laneId', r.lane_id, 'seq', r.seq, 'admittedMs', fn.ms_of(r.admitted_at), 'calls', r.calls,
                  'spent', r.attempts_used + r.throttles, 'throttles', r.throttles,
-                 'createdMs', case when r.counted then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
+                 'createdMs', case when r.counted or r.is_refused then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
                  'passesStop', case when r.counted then (select fn.passes_stop(s, r.job_id) from sluice.stops s where s.lane_id = r.lane_id) end,
                  'maxAttempts', case when r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
                  'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id, r.calls) end)
@@ -206,8 +206,12 @@ begin
   for change in select jsonb_array_elements(p -> 'targets') loop
     t := jsonb_populate_record(null::sluice.targets, change);
     delete from sluice.targets x where x.name = t.name and x.partition_key = t.partition_key and x.kind = t.kind returning * into old;
-    -- A change that overwrites a newer one must not shorten its cooldown.
-    if old.version <> t.version and old.until > t.until then t := old;
+    if old.reason = 'outage' and old.partition_key = '' and (t.until < old.until or fn.invited_lane(old) is not null) then
+      perform fn.wake_after_outage(t.name::text collate "default");
+    end if;
+    -- A change that overwrites a newer one must not shorten its cooldown, or turn it into an outage, which live calls pass.
+    if old.version <> t.version and old.reason <> 'outage'
+       and old.until > (case t.reason when 'outage' then fn.at_us(fn.clock_us()) else t.until end) then t := old;
     elsif (change ->> 'is_healthy')::boolean then continue; end if;
     -- Nor may it raise a quota. One call stays, whose response corrects the report.
     if old.version <> t.version and old.quota_left < t.quota_left then t.quota_left := greatest(1, old.quota_left); end if;

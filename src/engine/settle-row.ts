@@ -47,7 +47,7 @@ export interface SettleRow extends Settlement {
   readonly outage: Upstream['outage'];
   /** What becomes of the job if its 503 is a refusal; null: it cannot be one. */
   readonly ifRefused: IfRefused | null;
-  /** With `ifRefused`: how long ago the target last accepted a call of this worker. */
+  /** With `ifRefused` or `outage`: how long ago the target last accepted a call of this worker. */
   readonly acceptedAgoMs?: number;
   /** Of the OAuth token of the call, if it had one. */
   readonly tokenVersion?: number;

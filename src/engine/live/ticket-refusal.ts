@@ -36,6 +36,7 @@ export function refusalOf(
   // The obstacle `full` is about the first ticket of the lane, which may have another cost.
   const waits = [
     ...obstacles
+      .filter((each) => !('closed_until' in each && each.reason === 'outage'))
       .filter((each) => each.is === 'pace' || (each.is !== 'full' && each.is !== 'no_token' && traitsOf(each).blocks))
       .map((obstacle) => ({ obstacle, isSure: true })),
     ...windows.map(({ name, until, isSure }) => {
@@ -58,8 +59,6 @@ function reasonToRefuse(obstacle: Obstacle): 'stopped' | 'paused' | 'unreachable
       return 'paused';
     case 'stop':
       return 'stopped';
-    case 'outage':
-      return obstacle.room < 1 ? 'unreachable' : null;
     case 'no_token':
       return obstacle.failures > 0 && obstacle.until !== null ? 'unreachable' : null;
     case 'commits_hang':
@@ -68,6 +67,7 @@ function reasonToRefuse(obstacle: Obstacle): 'stopped' | 'paused' | 'unreachable
     case 'no_slots':
     case 'checking':
     case 'unsent':
+    case 'outage':
     case 'cooldown':
     case 'probing':
     case 'pace':

@@ -3,7 +3,7 @@ import type { SettleRow } from '../settle-row.ts';
 import type { Reaction } from '../targets/controller.ts';
 
 /** Without anything of the response but its status, so that no body reaches the database or the log. */
-export function rowOfTicket(row: SettleRow, hasCallerLeft: boolean): SettleRow {
+export function rowOfTicket(row: SettleRow): SettleRow {
   return {
     ...row,
     isLive: true,
@@ -11,9 +11,8 @@ export function rowOfTicket(row: SettleRow, hasCallerLeft: boolean): SettleRow {
     sha256: null,
     response: null,
     error: row.status === null ? row.error : null,
-    outage: hasCallerLeft ? null : row.outage,
-    // Two jobs that fail for good can begin an outage. Live calls have one attempt, so they must fail as often as `outage` says.
-    next: row.outage === null ? row.next : { kind: 'ready' },
+    // A live call never begins an outage.
+    outage: null,
   };
 }
 

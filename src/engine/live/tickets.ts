@@ -143,7 +143,7 @@ export class Tickets implements LiveCalls {
     try {
       const { row, isWithheld } = await call.attempt({ ...job, tenant: call.tenant }, upstream, terms);
       ticket.isWithheld = isWithheld;
-      return rowOfTicket(row, call.signal.aborted);
+      return rowOfTicket(row);
     } catch (error) {
       this.#fail(ticket, error);
       // The call may have been sent, so its charge stays.

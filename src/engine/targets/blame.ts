@@ -6,7 +6,7 @@
  * that is older than all stored ones was therefore followed by a success.
  */
 import type { SettleRow } from '../settle-row.ts';
-import type { Call, Refusal, RefusalKind, Target } from './state.ts';
+import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 
 /** How long after the admission of a successful call the API surely worked. Most calls take less time. */
 export const surelyWorkedMs = 250;
@@ -25,6 +25,21 @@ export function isOwnThrottle({ memory }: Target, call: Call): boolean {
   if (!isToBlame(call, 'throttle', memory.unproven?.[0])) return false;
   const { lastEndedMs } = call.firstRefusals!.throttle!;
   return lastEndedMs < (memory.throttledMs ?? Infinity) && lastEndedMs - 0.01 > (memory.recoveredMs ?? 0);
+}
+
+/**
+ * No call follows the last jobs of a batch, so none can prove their blame. It is `likely` if the API has worked since the job was
+ * accepted, and if a job can cause such a failure.
+ */
+export function blameForFailure({ memory }: Target, call: Call): Blame {
+  if (isToBlame(call, 'failure', memory.unproven?.[0])) return 'sure';
+  const { row, lane, nowMs, createdMs, jobId } = call;
+  // Only a worker that has seen the success knows of it.
+  const hasWorked =
+    nowMs - (row.acceptedAgoMs ?? Infinity) > (createdMs ?? Infinity) ||
+    memory.failures?.some((each) => each.jobId === jobId && each.blame === 'likely');
+  const mayBeOwn = row.status === 504 || !isUnavailable(refusalOf(call));
+  return hasWorked && mayBeOwn && !lane.isFifo ? 'likely' : 'none';
 }
 
 /** For a throttle that closes the target. */

@@ -106,7 +106,8 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     if (inOutage !== null) down.add(target);
     for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
     if (inOutage === null && row.answeredWithoutThrottle) {
-      for (const level of targets.over(lane)) grow(level, call);
+      // A live call is no probe of an outage. Only its success counts.
+      for (const level of targets.over(lane)) if (!row.isLive || level.outage_since === null) grow(level, call);
     }
   }
   for (const call of current) {

@@ -1,16 +1,21 @@
 /**
  * Outages. If several jobs fail with no success in between, the target is down. It cools down until a probe succeeds, and the
  * jobs get their attempts back. The failures of several targets count for their host too, which then closes all its targets.
- * A job that is to blame does not count, so it spends its attempts and ends.
+ * A job that is to blame spends its attempts and ends. Only many of them in a row that find the API unavailable are an outage too,
+ * because an API can come back for a moment. Such a doubtful outage ends by itself.
  */
-import { isToBlame, isUnavailable, noteRefusal, refusalOf, surelyWorkedMs } from './blame.ts';
+import { blameForFailure, isUnavailable, noteRefusal, refusalOf, surelyWorkedMs } from './blame.ts';
 import { close } from './cooldown.ts';
-import type { Call, Failure, Target } from './state.ts';
+import type { Blame, Call, Failure, Target } from './state.ts';
 
 /** Jobs whose first failures lie further apart did not fail together. Calls that have failed for this time are no blip. */
 const apartMs = 900;
 /** A host is soon probed again, because its other targets may be healthy. The failed ones have their own backoff. */
 const longestHostCooldownMs = 1_000;
+/** A doubtful outage excuses its jobs for this time in total … */
+const maxDoubtMs = 600_000;
+/** … and is remembered until they have had time to spend their attempts. */
+const doubtMemoryMs = 1_800_000;
 
 /**
  * Returns the jobs that this failure excuses, which include its own. null: it is no part of an outage.
@@ -18,24 +23,25 @@ const longestHostCooldownMs = 1_000;
  * @param isFollowed a success of the same moment comes later in this settle
  */
 export function fail(target: Target, host: Target | null, call: Call, isFollowed: boolean): readonly Failure[] | null {
-  const isBlamed = isToBlame(call, 'failure', target.memory.unproven?.[0]);
-  const own = failureOf(call, isBlamed);
+  const own = failureOf(target, call, blameForFailure(target, call));
+  const counts = own.blame !== 'sure' || isUnavailable(refusalOf(call));
   // A target in its own outage says nothing new about its host.
   const levels = host === null || (isDown(target, call) && !isDown(host, call)) ? [target] : [target, host];
-  if (!isBlamed) {
-    noteRefusal(target, call, 'failure');
-    for (const level of levels) remember(level, call, own);
-  }
-  const down = levels.filter(
-    (level) =>
-      !isFollowed && mayBeOutage(level, call) && (isDown(level, call) || (!isBlamed && begins(level, call, own))),
-  );
+  if (own.blame !== 'sure') noteRefusal(target, call, 'failure');
+  if (counts) for (const level of levels) remember(level, call, own);
+  const down = levels
+    .filter(
+      (level) =>
+        !isFollowed && mayBeOutage(level, call) && (isDown(level, call) || (counts && begins(level, call, own))),
+    )
+    .filter((level) => !endsInDoubt(level, call));
   if (down.length === 0) return null;
   const excused = [own, ...down.flatMap(({ memory }) => memory.failures ?? [])];
   for (const level of new Set([target, ...down])) {
     level.outage_since ??= call.nowMs;
     level.memory.failures = level.memory.failures?.map((each) => ({ ...each, firstCall: null }));
-    if (level.reason === 'outage' && level.until > call.admittedMs) continue;
+    // It has closed since this call began. A Retry-After must stay the reason, or live calls would pass it.
+    if (level.until > (level.reason === 'outage' ? call.admittedMs : call.nowMs)) continue;
     const longestMs = level === host ? longestHostCooldownMs : Infinity;
     close(level, call, { reason: 'outage', header: null, delayMs: null, longestMs });
   }
@@ -46,7 +52,7 @@ export function fail(target: Target, host: Target | null, call: Call, isFollowed
  * A call that was sent before an outage can succeed long after the outage began. So it ends only the failures of its own time.
  * If a job has used up its attempts, only a later call ends its failure, or the same outage could fail a second job.
  */
-export function succeed(level: Target, { admittedMs }: Call): void {
+export function succeed(level: Target, { admittedMs, nowMs, calls, row }: Call): void {
   const workedMs = admittedMs + surelyWorkedMs;
   const isLater = ({ lastMs, hasEnded, firstCall }: Failure) =>
     lastMs > (hasEnded && firstCall !== null ? admittedMs : workedMs);
@@ -54,6 +60,11 @@ export function succeed(level: Target, { admittedMs }: Call): void {
   level.memory.failures = later.length > 0 ? later : undefined;
   level.failed_job = later.at(-1)?.jobId ?? null;
   if (level.outage_since !== null && level.outage_since <= workedMs) level.outage_since = null;
+  if (level.outage_since !== null) return;
+  if (row.isLive && level.reason === 'outage') level.until = Math.min(level.until, admittedMs);
+  level.memory.invited = undefined;
+  // The success of a repeated job shows that the outage was real.
+  if (calls > 0 || nowMs > (level.memory.doubtSinceMs ?? 0) + doubtMemoryMs) level.memory.doubtSinceMs = undefined;
 }
 
 /** A call that failed in an outage spends no attempt and does not end its job. A held job stays held. */
@@ -67,16 +78,20 @@ function isOnlyCall({ maxAttempts, lane, row }: Call): boolean {
   return (maxAttempts ?? lane.maxAttempts) === 1 && row.mayHaveHadEffect;
 }
 
-function failureOf(call: Call, isBlamed: boolean): Failure {
+function failureOf({ memory }: Target, call: Call, blame: Blame): Failure {
   const { jobId, laneId, lane, nowMs, row } = call;
   const first = call.firstRefusals?.failure ?? refusalOf(call);
-  const firstCall = isBlamed || isOnlyCall(call) ? null : first.number;
+  // A job that is to blame gets back only what it has spent since the last success.
+  const sinceSuccess = memory.failures?.find((each) => each.jobId === jobId)?.firstCall ?? call.calls + 1;
+  const firstCall = isOnlyCall(call) ? null : blame === 'sure' ? sinceSuccess : first.number;
   const hasEnded = row.next.kind === 'done';
-  return { jobId, laneId, scope: lane.scope, firstCall, firstMs: first.admittedMs, lastMs: nowMs, hasEnded };
+  return { jobId, laneId, scope: lane.scope, firstCall, firstMs: first.admittedMs, lastMs: nowMs, hasEnded, blame };
 }
 
 function remember(level: Target, { row }: Call, own: Failure): void {
   const others = level.memory.failures?.filter(({ jobId }) => jobId !== own.jobId) ?? [];
+  // Jobs without blame are the evidence for a real outage, so they are forgotten last.
+  others.sort((one, other) => Number(other.blame === 'sure') - Number(one.blame === 'sure'));
   level.memory.failures = [...others.slice(-row.outage!.failures), own];
   level.failed_job = own.jobId;
 }
@@ -84,6 +99,23 @@ function remember(level: Target, { row }: Call, own: Failure): void {
 /** No call has had a response since an outage closed it. */
 function isDown({ outage_since, ramp }: Target, { nowMs, row }: Call): boolean {
   return outage_since !== null && ramp === 1 && nowMs < outage_since + row.outage!.max_s * 1000;
+}
+
+/** Ends the outage if only jobs that are probably bad speak for it, and their time is over. */
+function endsInDoubt(level: Target, { nowMs, row, lane }: Call): boolean {
+  const { memory } = level;
+  const failures = memory.failures ?? [];
+  const witnesses = failures.filter(({ blame }) => blame !== 'sure');
+  const areFew = witnesses.length < row.outage!.failures && !lane.hasUncalled;
+  if (witnesses.some(({ blame }) => blame !== 'likely' || !areFew)) {
+    memory.doubtSinceMs = undefined;
+    return false;
+  }
+  if (failures.every(({ firstMs }) => firstMs > (memory.doubtSinceMs ?? 0))) memory.doubtSinceMs = nowMs;
+  if (nowMs < memory.doubtSinceMs! + maxDoubtMs) return false;
+  level.outage_since = null;
+  memory.invited = undefined;
+  return true;
 }
 
 /** In a FIFO lane, no other job can show who is to blame. So two bad jobs could block it for `max_s`. */
@@ -98,6 +130,7 @@ function begins({ kind, memory: { failures = [] } }: Target, call: Call, own: Fa
   const recent = failures.filter(({ lastMs }) => lastMs > call.nowMs - within_s * 1000);
   if (kind === 'host') return recent.length >= enough && recent.some(({ scope }) => scope !== own.scope);
   if (recent.length >= enough) return true;
+  if (own.blame === 'sure') return failures.length >= enough;
   if (!own.hasEnded) return false;
   // Calls are rare. A job that would end now is saved if another one waits or has failed too, unless both may just be bad jobs.
   const isLasting = call.nowMs - own.firstMs >= apartMs;
@@ -105,5 +138,5 @@ function begins({ kind, memory: { failures = [] } }: Target, call: Call, own: Fa
   const areDown = isLasting && isUnavailable(refusalOf(call));
   const isApart = ({ firstMs, lastMs, hasEnded }: Failure) =>
     Math.abs(firstMs - own.firstMs) > apartMs || (hasEnded && lastMs <= own.firstMs);
-  return failures.some((other) => other.jobId !== own.jobId && (areDown || isApart(other)));
+  return failures.some((other) => other.jobId !== own.jobId && other.blame !== 'sure' && (areDown || isApart(other)));
 }

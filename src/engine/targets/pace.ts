@@ -13,7 +13,8 @@ const unpacedMs = 50;
 export function adjustPace(target: Target, calls: readonly Call[]): boolean {
   const { nowMs, lane } = calls[0]!;
   const statedRate = calls.find((call) => call.lane.statedRate !== null)?.lane.statedRate ?? Infinity;
-  const seenSuccessS = (nowMs - Math.min(...calls.map(({ row }) => row.acceptedAgoMs ?? Infinity))) / 1000;
+  const seenSuccessS =
+    (nowMs - Math.min(...calls.map(({ row }) => (row.ifRefused && row.acceptedAgoMs) ?? Infinity))) / 1000;
   const isThrottled = calls.some(({ row }) => row.throttle !== null);
   // In the order in which the upstream saw the calls.
   const events = calls

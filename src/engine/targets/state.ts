@@ -43,6 +43,10 @@ export interface Target extends TargetKey {
     unproven?: readonly [firstMs: number, lastMs: number] | undefined;
     quota?: QuotaMemory | undefined;
     failures?: readonly Failure[] | undefined;
+    /** Since when jobs that are probably bad have counted as an outage. */
+    doubtSinceMs?: number | undefined;
+    /** The probes of this outage by new jobs (sql/outage.sql). */
+    invited?: { readonly count: number; readonly atMs: number; readonly laneId: number } | undefined;
     wave?: Wave | undefined;
     /** When the first throttle since the last success came. */
     throttledMs?: number | undefined;
@@ -79,6 +83,8 @@ export interface QuotaMemory {
   readonly status: number | null;
 }
 
+export type Blame = 'sure' | 'likely' | 'none';
+
 /** A job whose calls have failed since the last success. */
 export interface Failure {
   readonly jobId: string;
@@ -89,6 +95,8 @@ export interface Failure {
   readonly firstMs: number;
   readonly lastMs: number;
   readonly hasEnded: boolean;
+  /** Earlier releases have stored only jobs without blame. */
+  readonly blame?: Blame;
 }
 
 export interface Stop {
@@ -163,7 +171,7 @@ export interface Lease {
   readonly laneId: number;
   readonly seq: number;
   readonly admittedMs: number;
-  /** When the job was accepted. It is read only for calls that may be the try of a stop. */
+  /** When the job was accepted. It is read only for refused calls, and for calls that may be the try of a stop. */
   readonly createdMs: number | null;
   /** It is later than the batches that the stop holds, and has other headers. */
   readonly passesStop: boolean | null;

@@ -25,7 +25,7 @@ export class SeenResponses {
     this.#clock = clock;
   }
 
-  /** Returns the row to write. The database does not record successes until a call is refused, so a 503 brings the last one. */
+  /** Returns the row to write. The database does not record successes until a call is refused, so a failure brings the last one. */
   note(lease: string, target: string, row: SettleRow): SettleRow {
     const closes = row.next.kind === 'stopped' ? row.laneId! : row.throttle && target;
     if (closes !== null) this.#closures.set(lease, { closes, writtenAtMs: Infinity });
@@ -33,7 +33,7 @@ export class SeenResponses {
       if (this.#acceptedAtMs.size >= maxTargets) this.#acceptedAtMs.clear();
       this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
     }
-    const acceptedAtMs = row.ifRefused === null ? undefined : this.#acceptedAtMs.get(target);
+    const acceptedAtMs = row.ifRefused === null && row.outage === null ? undefined : this.#acceptedAtMs.get(target);
     return acceptedAtMs === undefined ? row : { ...row, acceptedAgoMs: this.#clock.monotonicMs() - acceptedAtMs };
   }
 

@@ -243,7 +243,7 @@ t.test('a success of a call that was sent with the failed ones ends the outage',
   await store.settle(jobs.slice(3));
   for (let round = 0; round < 3; round += 1) {
     await store.wait(1);
-    await store.settle((await store.claim(4)).jobs, exhausted);
+    await store.settle((await store.claim(4)).jobs, { ...exhausted, status: 500 });
   }
   t.equal((await store.database.query(`select from sluice.done_jobs where state = 'failed'`)).length, 3);
 });

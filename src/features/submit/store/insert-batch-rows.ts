@@ -216,5 +216,6 @@ const insertText = `
   woken as materialized (
     select array_agg(r.lane_id) as lanes from (select distinct lane_id from ready) r)
   select (select array_agg(p.job_id) from parked p) as parked,
-         case when ${opensLanes} and w.lanes is not null then ${fn}.wake_lanes(w.lanes) end
+         case when ${opensLanes} and w.lanes is not null then ${fn}.wake_lanes(w.lanes) end,
+         case when ${opensLanes} and w.lanes is not null then ${fn}.invite_probes(w.lanes) end
     from woken w`;

@@ -124,22 +124,6 @@ t.test('stopped jobs with the same credentials refuse a live call', async (t) =>
   t.equal(kindOf(await run([], { partitionKey: 'b' })), 'ended');
 });
 
-t.test('an outage needs as many failures as its definition says, and then refuses calls', async (t) => {
-  const { store, run, seen, settled } = await setup(t);
-  const next = { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null } as const;
-  const failure = { next, outcome: 'error', status: 502, outage: { failures: 4, within_s: 600, max_s: 600 } } as const;
-  const outages = () => store.database.query(`select from sluice.targets where reason = 'outage'`);
-  for (let nth = 1; nth <= 4; nth += 1) {
-    t.same(await outages(), []);
-    t.equal(kindOf(await run([failure])), 'ended');
-    await settled();
-  }
-  await store.database.query(`update sluice.targets set until = now() + interval '1 hour' where reason = 'outage'`);
-  t.same([kindOf(await run()), seen.attempts], ['unreachable', 4]);
-  await resumeUpstreamNow(store.database, 'api', null);
-  t.equal(kindOf(await run()), 'ended');
-});
-
 t.test('a long stream that is the probe after a cooldown does not hold up other calls', async (t) => {
   const { run, settled } = await setup(t);
   await run([

@@ -1,0 +1,48 @@
+-- What ends the pause of an outage early. src/engine/targets/outage.ts decides what an outage is. While `reason` is `outage`, no
+-- Retry-After is in force, so the pause may be shortened.
+
+-- Bad jobs can look like an outage. So a job that is accepted in one of these lanes is the next probe, and need not wait.
+create function fn.invite_probes(p_lanes bigint[]) returns void language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+declare
+  -- In a real outage, a steady stream of jobs must not become a stream of calls.
+  k_max_probes constant int := 3;
+  k_spacing_ms constant int := 1000;
+  -- Keeps a batch with thousands of partition keys cheap.
+  k_max_lanes constant int := 32;
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_found record;
+  v_at timestamptz;
+begin
+  for v_found in
+    select l.id as lane_id, t.*, coalesce((t.memory #>> '{invited,count}')::int, 0) as probes, (t.memory #>> '{invited,atMs}')::float8 as last_ms
+      from unnest(p_lanes[:k_max_lanes]) l (id) cross join lateral fn.targets_over(array[l.id]) t
+     where t.kind = 'upstream' and t.reason = 'outage' and t.ramp = 1
+  loop
+    -- The last such probe has not failed yet.
+    continue when v_found.probes >= k_max_probes or v_found.last_ms >= fn.ms_of(v_found.at);
+    v_at := greatest(v_now, least(v_found.until, to_timestamp((coalesce(v_found.last_ms, 0) + k_spacing_ms) / 1000)));
+    update sluice.targets t
+       set version = txid_current(), until = v_at,
+           memory = t.memory || jsonb_build_object('invited', jsonb_build_object(
+                      'count', v_found.probes + 1, 'atMs', fn.ms_of(v_at), 'laneId', v_found.lane_id))
+     where t.ctid = (select x.ctid from sluice.targets x
+                      where x.name = v_found.name and x.partition_key = v_found.partition_key and x.kind = 'upstream'
+                        and x.version = v_found.version for no key update skip locked);
+  end loop;
+end $$;
+
+-- The lane whose new job is the next probe. null: there is none.
+create function fn.invited_lane(t sluice.targets) returns bigint language sql immutable as $$
+  select case when (t.memory #>> '{invited,atMs}')::float8 >= fn.ms_of(t.at) then (t.memory #>> '{invited,laneId}')::bigint end
+$$;
+
+-- Lanes of all partition keys may wait for the end of a pause that is over. A lane that is locked is being judged or woken.
+create function fn.wake_after_outage(p_upstream text) returns void language plpgsql as $$
+declare
+  v_groups int[] := array(select g.id from sluice.lane_groups g where g.upstream = p_upstream);
+begin
+  perform fn.reopen_lanes(array(select l.id from sluice.lanes l where l.group_id = any (v_groups) and l.closed_by = 'probing'
+                                   for no key update skip locked));
+  perform fn.wake_groups(v_groups);
+end $$;

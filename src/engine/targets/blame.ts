@@ -34,7 +34,7 @@ export function isOwnThrottle({ memory }: Target, call: Call): boolean {
 export function blameForFailure({ memory }: Target, call: Call): Blame {
   if (isToBlame(call, 'failure', memory.unproven?.[0])) return 'sure';
   const { row, lane, nowMs, createdMs, jobId } = call;
-  // Only a worker that has seen the success knows of it.
+  // Another worker may have seen the success, at an earlier failure of this job.
   const hasWorked =
     nowMs - (row.acceptedAgoMs ?? Infinity) > (createdMs ?? Infinity) ||
     memory.failures?.some((each) => each.jobId === jobId && each.blame === 'likely');

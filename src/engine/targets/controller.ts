@@ -107,7 +107,10 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
     if (inOutage === null && row.answeredWithoutThrottle) {
       // A live call is no probe of an outage. Only its success counts.
-      for (const level of targets.over(lane)) if (!row.isLive || level.outage_since === null) grow(level, call);
+      for (const level of targets.over(lane)) {
+        if (!row.isLive || level.reason !== 'outage' || (isSuccess(row) && level.outage_since === null))
+          grow(level, call);
+      }
     }
   }
   for (const call of current) {

@@ -1,6 +1,6 @@
 /** Takes a release from the history of the repository. The release uses the packages of this checkout. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -21,7 +21,10 @@ export function needsCommit(commit: string): { skip?: string } {
 /** Returns the root of its checkout. */
 export function buildRelease(scope: Scope, commit: string): string {
   const checkout = checkOutRelease(scope, commit);
-  execFileSync(process.execPath, [join(checkout, 'scripts', 'build.js')], { encoding: 'utf8' });
+  const script = join(checkout, 'scripts', 'build.js');
+  // b83cc72 copies the files of Swagger UI from a package that this checkout lacks.
+  writeFileSync(script, readFileSync(script, 'utf8').replace(/@fastify\W+swagger-ui\W+static/, 'swagger-ui-dist'));
+  execFileSync(process.execPath, [script], { encoding: 'utf8' });
   return checkout;
 }
 

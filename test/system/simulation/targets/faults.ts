@@ -25,11 +25,11 @@ export const targetFaults: readonly TargetFault[] = [
     }),
   },
   {
-    name: 'each throttle counts as the first of its job',
+    name: 'a throttle without Retry-After closes the target as one with it',
     breaks: 'a bad job stops no other',
     suits: ({ events, troubles }) =>
       troubles.length === 0 && events.some(({ bad }) => bad?.status === 429 && bad.retryAfterS === undefined),
-    row: (row) => (row.throttle === null ? row : { ...row, outcome: 'rejected' }),
+    row: (row) => (row.throttle === null ? row : { ...row, throttle: { delayMs: 1000, header: '1' } }),
   },
   {
     name: 'no failure counts towards an outage',

@@ -91,6 +91,17 @@ t.test('one service, and an upstream for each test', async (t) => {
     },
   );
 
+  t.test(
+    'a call whose 403 reports an exceeded rate limit is repeated, and another 403 reaches the caller',
+    async (t) => {
+      const bodies = ['{"message":"Rate limit exceeded"}', '{"message":"Not yours"}'];
+      const api = await startRecordingApi(t, (response) => response.writeHead(403).end(bodies.shift()));
+      await client.putUpstream('forbidden', api.url, definition);
+      const response = await call('forbidden/a');
+      t.strictSame([response.status, await response.json(), api.seen.length], [403, { message: 'Not yours' }, 2]);
+    },
+  );
+
   t.test('live calls count in the audit and the metrics, and are in no list', async (t) => {
     const api = await startRecordingApi(t);
     await client.putUpstream('counted', api.url, definition);

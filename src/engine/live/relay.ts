@@ -62,7 +62,10 @@ export class Relay implements BodyReader {
     this.#context = context;
     this.#redactor = new PieceRedactor(secrets);
     this.events = isEventStream(contentTypeOf(head)) ? new EventSearch({ rules: upstream.rules, pointers }) : null;
-    this.#json = pointers.length > 0 || upstream.rules.some(readsBody) ? new AnswerBody([], maxParsedBytes) : null;
+    this.#json =
+      head.status === 403 || pointers.length > 0 || upstream.rules.some(readsBody)
+        ? new AnswerBody([], maxParsedBytes)
+        : null;
     // A 407 may come from Sluice's own proxy. The sender knows that at the end.
     this.#isWithheld = head.status === 407 || causesRepeat(this.#meaningSoFar(), job, upstream);
     if (this.#isWithheld) return;

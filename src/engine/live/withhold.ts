@@ -15,8 +15,9 @@ export function causesRepeat(meaning: Meaning, job: LiveJob, { retry }: Upstream
   return meaning === 'stop' && job.token !== undefined;
 }
 
-/** Whether a rule could find the cause for a repeat in the body of this response. */
+/** Whether the body of this response could have the cause for a repeat. */
 export function bodyMayCauseRepeat(head: ResponseHead, job: LiveJob, upstream: Upstream): boolean {
+  if (head.status === 403 && causesRepeat('throttle', job, upstream)) return true;
   const isStream = isEventStream(contentTypeOf(head));
   return upstream.rules.some(({ then, status, header, body }) => {
     if (!causesRepeat(then, job, upstream) || !matchesHeaders(header, head.headers)) return false;

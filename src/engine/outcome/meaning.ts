@@ -8,6 +8,7 @@ import { unmetExpectation } from './expectation.ts';
 import type { UpstreamAnswer } from './outcome.ts';
 import { parseRetryAfter, type RetryAfter, waitsInHeaders } from './retry-after.ts';
 import { findRuling, type Meaning } from './rules.ts';
+import { saysRateLimit } from './says-rate-limit.ts';
 
 export interface Reading {
   readonly meaning: Meaning;
@@ -45,7 +46,7 @@ function readByDefinition(answer: UpstreamAnswer, upstream: Upstream, nowWallMs:
   const capMs = upstream.retry.retry_after_cap_s * 1000;
   const retryAfter = parseRetryAfter(waits, { responseDate: headers.date, nowMs: nowWallMs, capMs });
   return {
-    meaning: ruling?.meaning ?? usualMeaning(status, upstream, retryAfter),
+    meaning: ruling?.meaning ?? usualMeaning(status, answer.excerpt, upstream, retryAfter),
     rule: ruling?.rule ?? null,
     retryAfter,
     status,
@@ -68,9 +69,10 @@ function isSuccess(status: number, { success_statuses }: Upstream): boolean {
 }
 
 /** The meaning of a response that is not a success. */
-function usualMeaning(status: number, { retry_statuses }: Upstream, retryAfter: RetryAfter): Meaning {
+function usualMeaning(status: number, excerpt: string, { retry_statuses }: Upstream, retryAfter: RetryAfter): Meaning {
   if (status === 429 || (status === 503 && requestedDelayMs(retryAfter) !== null)) return 'throttle';
   if (retry_statuses?.includes(status) === true) return 'retry';
+  if (status === 403 && (requestedDelayMs(retryAfter) !== null || saysRateLimit(excerpt))) return 'throttle';
   // Unauthorized (RFC 9110, 15.5.2): every call with these credentials would be refused.
   if (status === 401) return 'stop';
   if (retry_statuses !== null) return 'fail';

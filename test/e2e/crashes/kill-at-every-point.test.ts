@@ -36,7 +36,7 @@ const itemCount = 8;
 interface Scenario {
   /** How many calls are answered before answers begin to wait for the death of the process; 0 by default. */
   readonly answered?: number;
-  /** The first call is told to wait a second. */
+  /** The second call is told to wait a second. */
   readonly throttled?: boolean;
   /** The plan; default: a kill the first time. */
   readonly plan?: string;
@@ -106,6 +106,8 @@ function rulesOf(point: FaultPoint): Rule[] {
   if (victim === 'decision') return [{ path, times: itemCount, answer: { status: 400 } }];
   const rules: Rule[] = [{ path, skip: answered, answer: { gate: gateOf(point) } }];
   if (throttled) rules.unshift({ path, times: 1, answer: { status: 429, headers: [['Retry-After', '1']] } });
+  // The first call waits, so that one has surely arrived when an answer leads to the kill.
+  if (throttled || answered > 0) rules.unshift({ path, times: 1, answer: { gate: gateOf(point) } });
   return rules;
 }
 

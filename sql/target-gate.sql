@@ -13,7 +13,8 @@ begin
     select x.* from fn.target_keys(p_group.upstream, p_scope, p_host, p_group.shared_limits || p_group.partition_limits, array[p_limit_scope]) k
      cross join lateral fn.target(k.kind, k.name, k.partition_key) x
   loop
-    if p_is_live and v_target.reason = 'outage' then
+    -- A limit has no outages. Its reason can be any words of an operator.
+    if p_is_live and v_target.reason = 'outage' and v_target.kind <> 'limit' then
       gate.tracks_in_flight := gate.tracks_in_flight or v_target.ramp is not null;
       v_target.ramp := null;
     elsif v_target.until > p_now then

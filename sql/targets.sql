@@ -210,7 +210,7 @@ begin
       perform fn.wake_after_outage(t.name::text collate "default");
     end if;
     -- A change that overwrites a newer one must not shorten its cooldown, or turn it into an outage, which live calls pass.
-    if old.version <> t.version and old.reason <> 'outage'
+    if old.version <> t.version and (old.reason <> 'outage' or old.kind = 'limit')
        and old.until > (case t.reason when 'outage' then fn.at_us(fn.clock_us()) else t.until end) then t := old;
     elsif (change ->> 'is_healthy')::boolean then continue; end if;
     -- Nor may it raise a quota. One call stays, whose response corrects the report.

@@ -36,7 +36,7 @@ export function refusalOf(
   // The obstacle `full` is about the first ticket of the lane, which may have another cost.
   const waits = [
     ...obstacles
-      .filter((each) => !('closed_until' in each && each.reason === 'outage'))
+      .filter((each) => !('closed_until' in each && each.reason === 'outage' && each.kind !== 'limit'))
       .filter((each) => each.is === 'pace' || (each.is !== 'full' && each.is !== 'no_token' && traitsOf(each).blocks))
       .map((obstacle) => ({ obstacle, isSure: true })),
     ...windows.map(({ name, until, isSure }) => {

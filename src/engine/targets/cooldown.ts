@@ -35,7 +35,7 @@ export function throttle(target: Target, sharing: readonly Target[], call: Call)
   for (const each of [target, ...sharing]) {
     const { throttled = 0, answered = 0 } = (admittedMs < each.until && each.memory.wave) || {};
     // The API answers again. Live calls pass the pause of an outage, so the throttle takes its place.
-    if (each.reason === 'outage') each.until = Math.min(each.until, call.nowMs);
+    if (each === target && each.reason === 'outage') each.until = Math.min(each.until, call.nowMs);
     close(each, call, { reason: 'throttled', header, delayMs });
     each.memory.wave = { throttled: throttled + 1, answered, tookMs: (row.endedAfterMs ?? 0) - (row.sentAfterMs ?? 0) };
   }

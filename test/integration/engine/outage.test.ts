@@ -1,5 +1,6 @@
 /** Outages of an upstream (src/engine/targets/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
 import t from 'tap';
+import { fn } from '../../../src/db/functions.ts';
 import type { SettleRow } from '../../../src/engine/settle-jobs.ts';
 import { type Claims, heldUnknown, useClaims } from '../../support/claims.ts';
 import { strictly } from '../../support/patterns.ts';
@@ -264,4 +265,22 @@ t.test('an outage without a success stops giving attempts back after max_s', asy
   const before = await ended();
   await store.settle((await store.claim(4)).jobs, short);
   t.equal(await ended(), before, 'after a success, the next outage is a new one');
+});
+
+t.test('new jobs probe an outage early at most once a second, and three times', async (t) => {
+  const store = await setup(t, 3);
+  for (let probes = 0; probes < 8; probes += 1) {
+    await store.wait(100);
+    await store.settle((await store.claim(3)).jobs, failed);
+  }
+  const probedAt: number[] = [];
+  for (let seconds = 0; seconds < 5; seconds += 0.5) {
+    await store.addJobs({ count: 1 });
+    await store.database.query(`select ${fn}.invite_probes(array(select id from sluice.lanes))`);
+    const { jobs } = await store.claim(3);
+    probedAt.push(...jobs.map(() => seconds));
+    await store.wait(0.5);
+    await store.settle(jobs, failed);
+  }
+  t.strictSame(probedAt, [0, 1, 2]);
 });

@@ -59,3 +59,10 @@ t.test('live calls begin no outage', async (t) => {
   for (let nth = 0; nth < 3; nth += 1) t.equal(await call('failing/502'), 502);
   t.strictSame((await client.call<{ cooldowns: unknown }>('GET', '/admin/upstreams/failing')).cooldowns, []);
 });
+
+t.test("an operator's cooldown holds live calls, even if its reason is the word outage", async (t) => {
+  await client.putUpstream('closed', api.url, { gateway: true });
+  await client.putRateLimit('closed', { limit: 100, per: 1, upstreams: ['closed'] });
+  await client.call('POST', '/admin/rate-windows/closed/cooldown', { body: { seconds: 600, reason: 'outage' } });
+  t.equal(await call('closed/200'), 429);
+});

@@ -104,10 +104,13 @@ function rulesOf(point: FaultPoint): Rule[] {
   const { answered = 0, throttled = false, victim } = scenarios[point];
   const path = `/${point}/*`;
   if (victim === 'decision') return [{ path, times: itemCount, answer: { status: 400 } }];
-  const rules: Rule[] = [{ path, skip: answered, answer: { gate: gateOf(point) } }];
-  if (throttled) rules.unshift({ path, times: 1, answer: { status: 429, headers: [['Retry-After', '1']] } });
+  const waiting = { path, answer: { gate: gateOf(point) } };
   // The first call waits, so that one has surely arrived when an answer leads to the kill.
-  if (throttled || answered > 0) rules.unshift({ path, times: 1, answer: { gate: gateOf(point) } });
+  const rules: Rule[] = [
+    { ...waiting, times: 1 },
+    { ...waiting, skip: 1 + answered },
+  ];
+  if (throttled) rules.unshift({ path, skip: 1, times: 1, answer: { status: 429, headers: [['Retry-After', '1']] } });
   return rules;
 }
 

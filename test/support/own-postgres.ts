@@ -78,7 +78,8 @@ export async function startOwnPostgres(t: Scope, setup: ServerSetup, port?: numb
     try {
       return await work(client);
     } finally {
-      await client.end();
+      // Not awaited: to end, a session needs locks that a frozen process may hold.
+      void client.end();
     }
   };
   const freeze = () =>

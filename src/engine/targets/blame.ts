@@ -6,6 +6,7 @@
  * that is older than all stored ones was therefore followed by a success.
  */
 import type { SettleRow } from '../settle-row.ts';
+import type { Pace } from './pace-state.ts';
 import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 
 /** How long after the admission of a successful call the API surely worked. Most calls take less time. */
@@ -25,6 +26,16 @@ export function isOwnThrottle({ memory }: Target, call: Call): boolean {
   if (!isToBlame(call, 'throttle', memory.unproven?.[0])) return false;
   const { lastEndedMs } = call.firstRefusals!.throttle!;
   return lastEndedMs < (memory.throttledMs ?? Infinity) && lastEndedMs - 0.01 > (memory.recoveredMs ?? 0);
+}
+
+/**
+ * Whether the pace leaves this refusal out. A limiter that answers 503 refuses good jobs twice while its rate is being found. So
+ * a job is to blame from its third 503 on, unless a known limiter has also refused one of the last three calls.
+ */
+export function isOwnRefusal(target: Target, call: Call, { status, longest_gap_s, noise, in_row }: Pace): boolean {
+  if (call.row.throttle !== null) return isOwnThrottle(target, call);
+  const knowsLimiter = status !== null || longest_gap_s > 0 || noise > 0;
+  return call.spent >= 2 && (!knowsLimiter || in_row >= 3);
 }
 
 /**

@@ -10,10 +10,9 @@
 import { beginRound, beginsFall, fewCalls, isSearching, largestStep } from './pace-rate.ts';
 import type { Pace, PaceEvent } from './pace-state.ts';
 
-/** So many 503s, and this many for each accepted call, are more than the jitter of calls causes … */
+/** So many 503s are more than the jitter of calls causes … */
 const minStrays = 3;
-const minStraysPerCall = 0.05;
-/** … and more than this come from a limiter, which refuses every second call when they are a little too close. */
+/** … and more than this for each accepted call come from a limiter, which refuses every second call when they are a little too close. */
 const maxStraysPerCall = 0.6;
 /** A round measures the share of 503s for this many accepted calls, or this many 503s. Either shows a share of a fifth. */
 const measuredCalls = 20;
@@ -42,19 +41,14 @@ export function countStray(p: Pace): void {
   if (p.round_calls === 0 && p.accepted > 0 && p.refused === minStrays) p.ceiling = p.per_second;
 }
 
-export function hasStrays(p: Pace): boolean {
-  return p.refused >= Math.max(minStrays, minStraysPerCall * p.accepted);
-}
-
 /** After an accepted call. Whether the search has had more calls accepted, on average, than at the rate of its first strays. */
 export function hasOutrunStrays(p: Pace, e: PaceEvent): boolean {
-  const meanRate = p.accepted / (e.sentS - p.lowered_s);
-  return p.noise === 0 && p.round_calls === 0 && hasStrays(p) && meanRate > (p.ceiling ?? Infinity);
+  return p.noise === 0 && p.round_calls === 0 && p.accepted / (e.sentS - p.lowered_s) > (p.ceiling ?? Infinity);
 }
 
 /** At the end of a round. */
 export function looksRandom(p: Pace): boolean {
-  return p.noise === 0 && hasStrays(p) && p.refused <= maxStraysPerCall * p.accepted;
+  return p.noise === 0 && p.refused >= minStrays && p.refused <= maxStraysPerCall * p.accepted;
 }
 
 export function beginTest(p: Pace, e: PaceEvent): void {

@@ -22,10 +22,8 @@ const recoveryS = 3;
 const towardsAccepted = 0.6;
 /** A refusal multiplies the pace by at most this, which is about the jitter of calls on their way … */
 const smallestStep = 0.975;
-/** … and by at least this, because one round can be unlucky … */
+/** … and by at least this, because one round can be unlucky. */
 export const largestStep = 0.3;
-/** … or by this, if the limiter may not have recovered. */
-const largestEarlyStep = 0.65;
 /** Below an accepted rate, each refusal doubles the distance to it, by at most this step. So random ones soon meet the test. */
 const largestDoubtStep = 0.8;
 /** If the stated rate is refused at once, it is most likely just too tight. */
@@ -35,12 +33,12 @@ const roundGrowth = 8;
 /** It also lies within these multiples of the calls that a refusal costs. So tests of the limit soon cost about 2 % of the quota. */
 const minCallsPerLostCall = 6;
 const maxCallsPerLostCall = 50;
+/** The trouble may have passed, so the return takes at most this time. A quota of any size is then found within three minutes. */
+const maxReturnS = 80;
 /** Where a refusal costs only its own call, this many keep the refusals well under 2 %. */
 const callsPerCheapRefusal = 80;
 /** Above the refused rate, the excess grows by the factor e this many times in such a return. So a doubled quota takes under half of one. */
 const escapeSpeed = 10;
-/** After a round of this many calls, a refusal is news, and the rates before it may no longer be accepted. */
-const calmCalls = 300;
 
 export function beginSearch(p: Pace, e: PaceEvent): void {
   Object.assign(p, { ceiling: null, best_rate: 0, round_calls: 0 });
@@ -54,8 +52,10 @@ export function isSearching(p: Pace, e: PaceEvent): boolean {
 
 /** After an accepted call of this round. Slow calls end long after the refusals around them, so a refusal cannot count them. */
 export function noteAcceptedRate(p: Pace, e: PaceEvent): void {
+  // After a cooldown, a bucket accepts a burst, which is no rate.
+  const atS = p.status === 503 ? e.sentS : e.endedS;
   // One token may be left from the round before.
-  p.best_rate = Math.max(p.best_rate, (p.accepted - 1) / (e.sentS - p.lowered_s + 1 / p.per_second!));
+  p.best_rate = Math.max(p.best_rate, (p.accepted - 1) / (atS - p.lowered_s + 1 / p.per_second!));
 }
 
 /** After an accepted call of this round. The rate grows with calls, because time without jobs says nothing about the limiter. */
@@ -69,7 +69,7 @@ function growthPerCall(p: Pace, rate: number): number {
   if (p.round_calls === 0) return Infinity;
   const lostCalls = Math.max(1, p.closed_s * rate);
   const wanted = Math.max(roundGrowth * p.round_calls, minCallsPerLostCall * lostCalls);
-  const calls = Math.min(wanted, Math.max(callsPerCheapRefusal, maxCallsPerLostCall * lostCalls));
+  const calls = Math.min(wanted, Math.max(callsPerCheapRefusal, maxCallsPerLostCall * lostCalls), maxReturnS * rate);
   const distance = Math.log(p.ceiling! / rate);
   if (distance > 0 && p.accepted < calls) return distance / (calls - p.accepted + 1);
   return (-Math.log(smallestStep) + escapeSpeed * Math.abs(distance)) / calls;
@@ -77,28 +77,26 @@ function growthPerCall(p: Pace, rate: number): number {
 
 /** After a refusal. A fall is a series of refusals, each at a lower rate than the one before. */
 export function beginsFall(p: Pace): boolean {
-  return p.round_calls > 0 && (p.per_second! >= p.ceiling! || p.accepted > calmCalls);
+  return p.round_calls > 0 && p.per_second! >= p.ceiling!;
 }
 
 /** After a refusal of a call of this round. */
 export function lowerRate(p: Pace, e: PaceEvent): void {
   const rate = p.per_second!;
-  const isEarly = mayBeRecovering(p, e);
-  if (p.accepted === 0 || (isEarly && e.kind === 'throttled')) return;
+  if (p.accepted === 0 || mayBeRecovering(p, e)) return;
   const acceptedRate = measureRound(p, e);
   const doubtStep = Math.max(largestDoubtStep, rate / p.best_rate);
   const step = Math.min(smallestStep, doubtStep, (acceptedRate / rate) ** towardsAccepted);
   const isStated = p.round_calls === 0 && rate >= e.statedRate && p.accepted < fewCalls;
-  const bound = isStated ? stepFromStated : isEarly ? largestEarlyStep : largestStep;
   p.round_calls = p.round_calls === 0 ? Math.max(p.accepted, fewCalls) : (p.round_calls + p.accepted) / 2;
   p.ceiling = rate;
   p.status = e.status;
-  beginRound(p, rate * Math.max(step, bound), e.nowS);
+  beginRound(p, rate * Math.max(step, isStated ? stepFromStated : largestStep), e.nowS);
 }
 
 /** Retry-After says when a limiter has recovered. One that has accepted many calls in a round needs no slow pace, but more time. */
 function mayBeRecovering(p: Pace, e: PaceEvent): boolean {
-  if (e.retryAfterS !== null || p.accepted >= fewCalls) return false;
+  if (e.kind !== 'throttled' || e.retryAfterS !== null || p.accepted >= fewCalls) return false;
   return p.closed_s + p.accepted / p.per_second! < recoveryS || p.round_calls > 2 * fewCalls;
 }
 

@@ -1,10 +1,6 @@
-/** Tells a limiter from one bad job, and its 503s from an outage. */
+/** Tells the 503s of a limiter from an outage. */
 import type { Pace, PaceEvent } from './pace-state.ts';
 
-/** A job is suspect from its third refusal on, because a limiter refuses good jobs twice while the rate is being found. */
-const innocentCalls = 2;
-/** So many accepted calls before a 503 show that the limiter has room. */
-const callsWithRoom = 3;
 /** A 503 is a refusal if a call succeeds this soon. Most limiters count by the second. */
 const minGraceS = 1.2;
 /** Under a slow pace, the grace lasts for this many calls, because the limiter may refuse the first two. */
@@ -14,11 +10,6 @@ const gapMargin = 1.5;
 const maxGapS = 100;
 /** While a limiter answers only 503, each call waits for this part of the time so far. Few calls then find its end closely. */
 const pausePart = 0.4;
-
-export function isJobsOwnRefusal(p: Pace, e: PaceEvent): boolean {
-  const knowsLimiter = p.status !== null || p.longest_gap_s > 0 || p.noise > 0;
-  return e.earlierCalls >= innocentCalls && (e.kind === 'throttled' || !knowsLimiter || p.in_row >= callsWithRoom);
-}
 
 /** For a refusal. Sets `accepted_s`, which is null if the result is true. */
 export function mayBeOutage(p: Pace, e: PaceEvent): boolean {

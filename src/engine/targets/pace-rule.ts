@@ -1,7 +1,7 @@
 /**
  * The control rule of the pace. `pace.ts` applies it to a target.
  *
- * 1. `pace-refusal.ts` leaves out the refusals of one bad job, and the 503s of an outage.
+ * 1. `blame.ts` leaves out the refusals of one bad job, and `pace-refusal.ts` the 503s of an outage.
  * 2. Refusals beyond a tolerated share begin a pace.
  * 3. `pace-rate.ts` searches for the rate that the API accepts.
  * 4. `pace-noise.ts` tests whether slowing down helps. If it does not, the pace ends, and tolerates the refusals.
@@ -17,45 +17,43 @@ import {
   countStray,
   failsTest,
   hasOutrunStrays,
-  hasStrays,
   isMeasuring,
   isTesting,
   looksRandom,
 } from './pace-noise.ts';
 import { beginSearch, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
-import { endGap, isJobsOwnRefusal, mayBeOutage } from './pace-refusal.ts';
+import { endGap, mayBeOutage } from './pace-refusal.ts';
 import type { Pace, PaceEvent } from './pace-state.ts';
 
 /** Five refusals in a row exceed this. Fewer happen by chance. */
 const maxDebt = 4;
 /** Refusals for each accepted call that begin no pace: 5 % of all calls. A pace would cost about as much of the quota. */
 const toleratedWithoutPace = 1 / 19;
+/** With slow calls, a pace would need minutes to find that refusals are random. So a seventh of the calls may be refused. */
+const toleratedIfCheap = 1 / 6;
 /** A round that measures the share of refusals gets past one 503 in three. A limiter refuses more, as soon as the pace is too fast. */
 const toleratedWhileMeasuring = 0.5;
 /** The share of random refusals is estimated from a few of them, so this multiple is tolerated. */
 const noiseMargin = 2.5;
-/** Refusals come back before successes. So with known noise, this many accepted calls are saved up against the next ones. */
-const maxCreditCalls = 200;
-/** For the same reason, isolated throttles save up this much: twice the refusals that begin no pace. */
-const maxThrottleCredit = 8;
+/** Refusals come back before successes. So where they are random, accepted calls save up for this many. */
+const maxCredit = 8;
 /** Then Sluice tests again whether slowing down helps. A test costs some seconds. */
 const noiseMemoryS = 600;
 /** Calls that leave within this time meet a limiter in the same state. */
 const togetherS = 0.01;
 /** A call that left later than this after a throttle has waited for its cooldown, even if the next one has begun since. */
 const shortestCooldownS = backoffMs(1, 0) / 1000;
-/** A pace is kept until a rising one has had time to meet the limit again: longer if refusals are costly or calls are rare. */
+/** A pace is kept until a rising one has had time to meet the limit again: longer after a cooldown, or if calls are rare. */
 const minMemoryS = 90;
-const maxCountedClosureS = 10;
 const minMemoryCalls = 200;
 
 /** Changes `p`. Returns whether the event is a refusal by a limiter, or a random one. */
-export function stepPace(p: Pace, e: PaceEvent): boolean {
+export function stepPace(p: Pace, e: PaceEvent, isJobsOwn: boolean): boolean {
   if (e.kind === 'accepted') {
     accept(p, e);
     return false;
   }
-  if (isJobsOwnRefusal(p, e)) {
+  if (isJobsOwn) {
     // If the next call is refused too, the limiter is the cause.
     p.in_row = Math.min(p.in_row, 1);
     return false;
@@ -82,11 +80,10 @@ function refuse(p: Pace, e: PaceEvent): void {
   const isSpaced = p.per_second !== null && p.max_in_flight === null;
   if (isSpaced && e.kind === 'unavailable') countStray(p);
   const isRun = p.debt > maxDebt;
-  if (isSpaced && failsTest(p) && (isRun || p.noise === 0)) {
-    takeAsRandom(p, e, 1 / p.round_calls);
-    return;
-  }
-  if (!isRun && tolerated(p, e) > 0) return;
+  if (!isRun && isCheap(p, e)) return;
+  const isRandom = isSpaced && failsTest(p) && (isRun || p.noise === 0);
+  if (isRandom) takeAsRandom(p, e, 1 / p.round_calls);
+  if (isRandom || (!isRun && tolerated(p, e) > 0)) return;
   p.debt = Math.min(p.debt, maxDebt + 1);
   if (isSpaced && !isRun && looksRandom(p)) beginTest(p, e);
   else if (isSpaced) lowerRate(p, e);
@@ -95,7 +92,8 @@ function refuse(p: Pace, e: PaceEvent): void {
 
 function accept(p: Pace, e: PaceEvent): void {
   if (p.refused_s !== null) acceptAfterRefusal(p, e, p.refused_s);
-  const minDebt = Math.min(p.debt, noiseCredit(p, e));
+  p.took_s = e.endedS - e.sentS;
+  const minDebt = Math.min(p.debt, p.noise > 0 || isCheap(p, e) ? -maxCredit : 0);
   p.debt = Math.max(minDebt, p.debt - tolerated(p, e));
   p.in_row += 1;
   p.accepted_s = e.nowS;
@@ -107,7 +105,7 @@ function accept(p: Pace, e: PaceEvent): void {
   else if (hasOutrunStrays(p, e)) takeAsRandom(p, e, p.refused / p.accepted);
   else {
     // A search can get a whole window's quota in a moment, so its rate counts only between refusals.
-    if (p.round_calls > 0 || hasStrays(p)) noteAcceptedRate(p, e);
+    if (p.ceiling !== null) noteAcceptedRate(p, e);
     if (!isTesting(p)) raiseRate(p, e);
   }
 }
@@ -135,26 +133,25 @@ function acceptAfterRefusal(p: Pace, e: PaceEvent, refusedS: number): void {
  */
 function excuseThrottle(p: Pace): void {
   if (p.round_calls > 0 || p.max_in_flight !== null) return;
-  if (p.debt > -maxThrottleCredit) p.debt -= 1;
+  if (p.debt > -maxCredit) p.debt -= 1;
   if (p.debt <= 0 && p.status !== null && p.accepted === 0) endPace(p);
 }
 
 /** The refusals for each accepted call that change nothing. */
 function tolerated(p: Pace, e: PaceEvent): number {
   const withPace = p.per_second !== null && isMeasuring(p, e) ? toleratedWhileMeasuring : 0;
-  return Math.max(noiseMargin * p.noise, p.per_second === null ? toleratedWithoutPace : withPace);
+  const ifCheap = isCheap(p, e) ? toleratedIfCheap : 0;
+  return Math.max(noiseMargin * p.noise, ifCheap, p.per_second === null ? toleratedWithoutPace : withPace);
 }
 
-/** As a debt, so at most 0. */
-function noiseCredit(p: Pace, e: PaceEvent): number {
-  return p.noise > 0 && p.status === null ? -maxCreditCalls * tolerated(p, e) : 0;
+/** Whether a refusal costs little, because the calls take far longer than its cooldown. 503s have a faster test. */
+function isCheap(p: Pace, e: PaceEvent): boolean {
+  return p.max_in_flight === null && p.status !== 503 && p.took_s > 4 * (e.retryAfterS ?? shortestCooldownS);
 }
 
 function takeAsRandom(p: Pace, e: PaceEvent, perAccepted: number): void {
+  Object.assign(p, { noise: p.noise + perAccepted, debt: -maxCredit, until_s: e.nowS + noiseMemoryS });
   endPace(p);
-  p.noise += perAccepted;
-  p.debt = noiseCredit(p, e);
-  p.until_s = e.nowS + noiseMemoryS;
 }
 
 function beginPace(p: Pace, e: PaceEvent, status: number | null): void {
@@ -166,10 +163,10 @@ function endPace(p: Pace): void {
   Object.assign(p, { per_second: null, max_in_flight: null, status: null, round_calls: 0, ceiling: null });
 }
 
-/** Refusals do not prolong the memory of noise, because the tolerance could hide a real limiter for ever. */
+/** Random refusals prolong neither a pace, nor the memory of noise, whose tolerance could hide a real limiter for ever. */
 function remember(p: Pace, nowS: number): void {
-  if (p.noise > 0) return;
-  const closedS = p.status === null ? 0 : Math.min(p.closed_s, maxCountedClosureS);
+  if (p.noise > 0 || (p.status !== null && p.debt < -maxDebt)) return;
+  const closedS = p.status === null ? 0 : Math.min(p.closed_s, 1);
   const callsS = (minMemoryCalls * (p.max_in_flight ?? 1)) / (p.per_second ?? Infinity);
   p.until_s = Math.max(p.until_s, nowS + Math.max(minMemoryS * (1 + closedS), callsS));
 }

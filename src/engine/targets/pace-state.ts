@@ -1,7 +1,7 @@
 /** What the pace of a target remembers, and the events that change it. Times are seconds since 1970. */
 
-/** The stored JSON has the same names. The first four fields are columns of the target. */
-export interface Pace {
+/** These four fields are columns of the target. */
+export interface Pace extends Learned {
   /** null: no pace is in force. Under `max_in_flight`, it is only the measured rate, and the calls are not spaced. */
   per_second: number | null;
   max_in_flight: number | null;
@@ -9,66 +9,52 @@ export interface Pace {
   status: number | null;
   /** When all this is forgotten. */
   until_s: number;
-
-  // Which responses are refusals of a limiter (pace-rule.ts, pace-refusal.ts)
-  /** Refusals beyond the tolerated share. */
-  debt: number;
-  /** Refusals for each accepted call that slowing down did not prevent. */
-  noise: number;
-  /** Accepted calls since the last refusal. */
-  in_row: number;
-  /** When the first refused call left that no accepted call has followed. */
-  refused_s: number | null;
-  /** When the last accepted call ended. null: the API may be down. */
-  accepted_s: number | null;
-  /** For how long the API last answered only 503. */
-  longest_gap_s: number;
-
-  // The rate (pace-rate.ts). A round lasts from one lowering to the next.
-  lowered_s: number;
-  /** The accepted calls of this round, its 503s, and the time that refusals have cost. */
-  accepted: number;
-  refused: number;
-  closed_s: number;
-  /** The mean of `accepted` in the last rounds. 0: the search has not met the limit yet. */
-  round_calls: number;
-  /** The rate, or the number of calls in flight, that was refused last. */
-  ceiling: number | null;
-  /** The highest accepted rate since the pace began to fall. */
-  best_rate: number;
-
-  // Calls in flight (pace-concurrency.ts)
-  /** The accepted calls that were in flight at `refused_s`, and when the first of them ended. */
-  overlap: number;
-  freed_s: number | null;
-  /** `overlap` at the last refusal without a pace. null: it is still being counted. */
-  unpaced_overlap: number | null;
 }
 
+type Learned = typeof nothingLearned;
+
+/** The stored JSON has the same names. */
 export const nothingLearned = {
+  // Which responses are refusals of a limiter (pace-rule.ts, pace-refusal.ts)
+  /** Refusals beyond the tolerated share. */
   debt: 0,
+  /** Refusals for each accepted call that slowing down did not prevent. */
   noise: 0,
+  /** Accepted calls since the last refusal. */
   in_row: 1,
-  refused_s: null,
-  accepted_s: null,
+  /** When the first refused call left that no accepted call has followed. */
+  refused_s: null as number | null,
+  /** When the last accepted call ended. null: the API may be down. */
+  accepted_s: null as number | null,
+  /** How long it took. */
+  took_s: 0,
+  /** For how long the API last answered only 503. */
   longest_gap_s: 0,
+
+  // The rate (pace-rate.ts). A round lasts from one lowering to the next.
   lowered_s: 0,
+  /** The accepted calls of this round, its 503s, and the time that refusals have cost. */
   accepted: 0,
   refused: 0,
   closed_s: 0,
+  /** The mean of `accepted` in the last rounds. 0: the search has not met the limit yet. */
   round_calls: 0,
-  ceiling: null,
+  /** The rate, or the number of calls in flight, that was refused last. */
+  ceiling: null as number | null,
+  /** The highest accepted rate since the pace began to fall. */
   best_rate: 0,
+
+  // Calls in flight (pace-concurrency.ts)
+  /** The accepted calls that were in flight at `refused_s`, and when the first of them ended. */
   overlap: 0,
-  freed_s: null,
-  unpaced_overlap: null,
-} as const satisfies Partial<Pace>;
+  freed_s: null as number | null,
+  /** `overlap` at the last refusal without a pace. null: it is still being counted. */
+  unpaced_overlap: null as number | null,
+};
 
 export interface PaceEvent {
   /** `unavailable`: a 503 without Retry-After. */
   readonly kind: 'accepted' | 'throttled' | 'unavailable';
-  /** Of the job, that spent an attempt or a throttle. */
-  readonly earlierCalls: number;
   readonly status: number | null;
   readonly retryAfterS: number | null;
   readonly admittedS: number;

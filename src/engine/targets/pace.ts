@@ -1,5 +1,5 @@
 /** What ended calls tell the pace of their target (`pace-rule.ts`). A refusal is a throttle, or a 503 while other calls succeed. */
-import { isSuccess } from './blame.ts';
+import { isOwnRefusal, isSuccess } from './blame.ts';
 import { backoffMs } from './cooldown.ts';
 import { pauseUntilS } from './pace-refusal.ts';
 import { hasLearnedNothing, stepPace } from './pace-rule.ts';
@@ -26,7 +26,9 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
   if (target.pace_until === null && events.every(({ kind }) => kind === 'accepted')) return false;
   const before = paceOf(target, lane.paceMode === 'even', statedRate, nowMs);
   const p = { ...before };
-  const refused = events.filter((event) => stepPace(p, event) && event.kind === 'unavailable');
+  const refused = events.filter(
+    (event) => stepPace(p, event, isOwnRefusal(target, event.call, p)) && event.kind === 'unavailable',
+  );
   if (p.accepted_s !== null && (p.status !== null || p.noise > 0)) {
     // Before a call is accepted under the pace, an outage may be beginning. It must not end a job that has attempts left.
     const isSure = p.status !== null && (p.accepted > 0 || p.round_calls > 0);
@@ -43,7 +45,7 @@ function eventOf(
   call: Call,
   shared: Pick<PaceEvent, 'statedRate' | 'seenSuccessS' | 'hasCooldown'>,
 ): (PaceEvent & { readonly call: Call })[] {
-  const { row, admittedMs, spent, nowMs } = call;
+  const { row, admittedMs, nowMs } = call;
   const isAccepted = isSuccess(row) || row.outcome === 'rejected';
   const kind = row.throttle !== null ? 'throttled' : row.ifRefused !== null ? 'unavailable' : isAccepted && 'accepted';
   if (kind === false) return [];
@@ -55,7 +57,7 @@ function eventOf(
     endedS: (admittedMs + (row.endedAfterMs ?? 0)) / 1000,
     nowS: nowMs / 1000,
   };
-  return [{ call, kind, earlierCalls: spent, status: row.status, ...times, ...shared }];
+  return [{ call, kind, status: row.status, ...times, ...shared }];
 }
 
 /** Under today's definitions. `fn.pace_of` in sql/pace.sql reads the same rate for a claim. */

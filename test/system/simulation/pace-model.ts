@@ -68,7 +68,10 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
         target.last_start_at = sentMs;
         sentMs += dice.next() * jitterMs;
       }
-      const at = waiting.findIndex(({ id, dueMs }) => dueMs <= nowMs && (ramp === null || id !== job_id));
+      const wantsNewJob = ramp === 1 && target.in_row > 1;
+      const at = waiting.findIndex(
+        ({ id, dueMs }) => !wantsNewJob && dueMs <= nowMs && (ramp === null || id !== job_id),
+      );
       const ledger = { calls: 0, attemptsUsed: 0, throttles: 0 };
       const job = at >= 0 ? waiting.splice(at, 1)[0]! : { id: `k${jobs++}`, dueMs: 0, ledger, firstRefusals: {} };
       starts.push(nowMs);
@@ -113,6 +116,10 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
     running = running.filter(({ endedMs }) => endedMs >= nowMs);
     if (ended.length > 0) settle(ended, nowMs);
     claim(nowMs + 1);
+    // Skips the steps in which nothing can happen.
+    const opensMs = running.length < slots ? target.until : Infinity;
+    const dueMs = Math.min(opensMs, ...running.map(({ verdict, sentMs, endedMs }) => (verdict ? endedMs : sentMs)));
+    nowMs += stepMs * Math.max(0, Math.floor((dueMs - nowMs) / stepMs) - 2);
   }
   return { span: spanOf(seen), failed, target };
 }

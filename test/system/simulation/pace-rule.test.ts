@@ -62,6 +62,36 @@ t.test('if a fifth of the calls get a 503 at random, the pace ends, and no job f
   }
 });
 
+t.test('random throttles cost little if calls are slow', async (t) => {
+  for (const { fromS, toS, share, kept, retryAfterS, limit } of [
+    { fromS: 10, toS: 30, share: 0.05, kept: 0.85 },
+    { fromS: 10, toS: 30, share: 0.06, kept: 0.8, limit: 16, retryAfterS: 1 },
+    { fromS: 3, toS: 9, share: 0.1, kept: 0.7 },
+  ]) {
+    for (const seed of [1, 2, 3, 4]) {
+      const successes = (refused: number) => {
+        const [refusals, lengths] = [seeded(seed), seeded(seed + 7)];
+        const limiter: Limiter = () =>
+          refusals() < refused
+            ? { status: 429, retryAfterS }
+            : { status: 200, takesS: fromS + lengths() * (toS - fromS) };
+        return runModel({ limiter, quota, limit, seconds: 420 }).span(0, 420).perSecond;
+      };
+      const ratio = successes(share) / successes(0);
+      t.ok(ratio >= kept, `${fromS} to ${toS} s, ${share} throttled, seed ${seed}: ${ratio.toFixed(2)}`);
+    }
+  }
+});
+
+t.test('after four minutes at a fifteenth of the stated quota, the pace is back within three', async (t) => {
+  for (const make of [() => fixedWindow(60), () => slidingLog(60), () => leakyBucket(5, 429)]) {
+    for (const takesS of [0.05, 5]) {
+      const run = { limiter: slow(make(), takesS), quota: (atS: number) => (atS < 240 ? 1 / 3 : 5), limit: 5 };
+      holds(t, runModel({ ...run, seconds: 480 }).span(420, 480), 0.9 * 5, 0.02);
+    }
+  }
+});
+
 t.test('a limiter behind random 503s is found', async (t) => {
   const [noise, bucket] = [atRandom(0.2, seeded(3), 503, 0.4), leakyBucket(0, 503)];
   const { span, failed } = runModel({

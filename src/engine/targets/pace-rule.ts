@@ -35,8 +35,9 @@ const toleratedIfCheap = 1 / 6;
 const toleratedWhileMeasuring = 0.5;
 /** The share of random refusals is estimated from a few of them, so this multiple is tolerated. */
 const noiseMargin = 2.5;
-/** Refusals come back before successes. So where they are random, accepted calls save up for this many. */
+/** Refusals come back before successes. So accepted calls save up for this many, and for more once they are known to be random. */
 const maxCredit = 8;
+const maxNoiseCredit = 50;
 /** Then Sluice tests again whether slowing down helps. A test costs some seconds. */
 const noiseMemoryS = 600;
 /** Calls that leave within this time meet a limiter in the same state. */
@@ -93,8 +94,8 @@ function refuse(p: Pace, e: PaceEvent): void {
 function accept(p: Pace, e: PaceEvent): void {
   if (p.refused_s !== null) acceptAfterRefusal(p, e, p.refused_s);
   p.took_s = e.endedS - e.sentS;
-  const minDebt = Math.min(p.debt, p.noise > 0 || isCheap(p, e) ? -maxCredit : 0);
-  p.debt = Math.max(minDebt, p.debt - tolerated(p, e));
+  const credit = p.noise > 0 && p.status === null ? maxNoiseCredit : isCheap(p, e) ? maxCredit : 0;
+  p.debt = Math.max(Math.min(p.debt, -credit), p.debt - tolerated(p, e));
   p.in_row += 1;
   p.accepted_s = e.nowS;
   if (p.per_second === null || e.admittedS <= p.lowered_s) return;
@@ -150,7 +151,7 @@ function isCheap(p: Pace, e: PaceEvent): boolean {
 }
 
 function takeAsRandom(p: Pace, e: PaceEvent, perAccepted: number): void {
-  Object.assign(p, { noise: p.noise + perAccepted, debt: -maxCredit, until_s: e.nowS + noiseMemoryS });
+  Object.assign(p, { noise: p.noise + perAccepted, debt: -maxNoiseCredit, until_s: e.nowS + noiseMemoryS });
   endPace(p);
 }
 

@@ -1,6 +1,5 @@
 /** The memory that the gateway needs to pass a long response to a slow reader. */
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { get, type IncomingMessage } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
@@ -8,6 +7,7 @@ import { systemClock as clock } from '../../src/system/clock.ts';
 import { eventStream, json, type Responder, startRecordingApi } from '../../test/support/recording-api.ts';
 import { inWords } from '../figures.ts';
 import { withKey } from './live-call.ts';
+import { residentMb } from './resident-memory.ts';
 import type { Scene } from './scene.ts';
 
 const megabyte = 1_000_000;
@@ -73,9 +73,4 @@ async function readSlowly(response: IncomingMessage, pid: number): Promise<{ byt
     await clock.sleep(1000 / readerMbPerSecond);
   }
   return { bytes, peakMb };
-}
-
-async function residentMb(pid: number): Promise<number> {
-  const [, kibibytes] = /VmRSS:\s*(\d+)/.exec(await readFile(`/proc/${pid}/status`, 'utf8'))!;
-  return (Number(kibibytes) * 1024) / megabyte;
 }

@@ -14,6 +14,7 @@ import { distantDatabase } from './distant-database.ts';
 import { liveLatency } from './live-latency.ts';
 import { liveLimit } from './live-limit.ts';
 import { liveMemory } from './live-memory.ts';
+import { longCalls } from './long-calls.ts';
 import { manyAccounts } from './many-accounts.ts';
 import { overload } from './overload.ts';
 import { runGrowth } from './run-growth.ts';
@@ -31,6 +32,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   overload: [overload, 'calls under a rate limit while large batches arrive'],
   attack: [attack, "a tenant's waits while another tenant floods the service"],
   'small-heap': [smallHeap, 'large requests and responses in a heap of 512 MB'],
+  'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
   'many-accounts': [manyAccounts, 'time and memory with 100,000 accounts'],
   'troubled-accounts': [troubledAccounts, 'calls of healthy accounts beside failing accounts'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],

@@ -55,7 +55,7 @@ create function fn.max_groups() returns int language sql immutable as $$
 $$;
 
 -- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
-create function fn.new_claim(p jsonb, p_now timestamptz) returns fn.claim_state language plpgsql as $$
+create function fn.new_claim(p jsonb, p_now timestamptz) returns fn.claim_state language plpgsql stable as $$
 declare
   -- For one claim. The gateway bounds the calls that are open, so every ticket may start.
   k_max_tickets constant int := 2048;

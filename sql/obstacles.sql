@@ -9,6 +9,7 @@ begin
   return (
     with finding as (
       select * from fn.find_in_service(p_now)
+      union all select * from fn.find_in_workers(p_lanes, p_now)
       union all select * from fn.find_pauses(p_lanes)
       union all select * from fn.find_in_lanes(p_lanes, p_now)
       union all select * from fn.find_in_targets(p_lanes, p_tenant, p_now)
@@ -46,14 +47,9 @@ create function fn.find_in_service(p_now timestamptz) returns setof fn.finding l
   select f.* from fn.new_finding('restored', 'service', '', null) f where fn.is_restored()
   union all
   select f.* from (select count(*) filter (where w.lease_expires_at > p_now) as live, max(w.lease_expires_at) as last_lease,
-                          sum(w.concurrency) filter (where w.lease_expires_at > p_now) as slots,
-                          array_agg(w.id) filter (where w.lease_expires_at > p_now) as ids,
                           (array_agg(w.host order by w.lease_expires_at desc))[1] as host from sluice.workers w) w
-   cross join lateral (
-     select * from fn.new_finding('no_workers', 'service', '', null, jsonb_build_object('host', w.host), since => w.last_lease) where w.live = 0
-     union all
-     select * from fn.new_finding('no_slots', 'service', '', null, jsonb_build_object('workers', w.live, 'slots', w.slots))
-      where w.slots <= (select count(*) from sluice.running_jobs r where r.worker_id = any (w.ids) and r.rank <> fn.ticket_rank())) f
+   cross join lateral fn.new_finding('no_workers', 'service', '', null, jsonb_build_object('host', w.host), since => w.last_lease) f
+   where w.live = 0
 $$;
 
 create function fn.find_pauses(p_lanes fn.lane_ref[]) returns setof fn.finding language sql stable as $$

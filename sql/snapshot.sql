@@ -90,11 +90,16 @@ end $$;
 -- Finds the oldest jobs at the heads of the lanes whose turn is next. A job is eligible from the time when its lane or group last
 -- opened. So its age grows while no worker claims it, but not while a rate limit opens and closes the lane.
 -- A pace may reopen it every few milliseconds, so its jobs count as throttled until their start is overdue by a second.
+-- A limit with the scope `process` closes no lane, so its obstacle decides.
 create function fn.oldest_waiting(p_now timestamptz)
 returns table (queue text, upstream text, seen bigint, eligible_since timestamptz, throttled_since timestamptz)
 language plpgsql stable set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   k_overdue constant interval := '1 second';
+  v_workers fn.claim_state[] := fn.worker_states(p_now);
+  v_drained int[] := array(
+    select g.id from sluice.lane_groups g cross join lateral (select x.id from fn.waiting_lanes(g.id, p_now) x limit 1) l
+     where g.process_limits <> '{}' and exists (select from fn.worker_findings(v_workers, g, l.id, p_now) f where f."is" = 'process_limit'));
 begin
   return query
     with head as materialized (
@@ -114,7 +119,7 @@ begin
       -- Claims make these jobs ready. Without claims, they are still here.
       (select p.lane_id, p.job_id, p.due_at from sluice.parked_jobs p where p.due_at <= p_now order by p.due_at limit 100)),
     located as (
-      select g.queue, g.upstream, h.job_id, h.since, coalesce(l.closed_by, g.closed_by) as closed_by,
+      select g.queue, g.upstream, h.job_id, h.since, coalesce(l.closed_by, g.closed_by) as closed_by, g.id = any (v_drained) as is_drained,
              case when l.closed_by is null then least(l.opens_at, p_now) when l.closed_by = 'pace' then l.opens_at + k_overdue
                   else l.opens_at end as lane_opens,
              case when g.closed_by is null then least(g.opens_at, p_now) when g.closed_by = 'pace' then g.opens_at + k_overdue
@@ -122,9 +127,10 @@ begin
         from head h cross join lateral (select * from sluice.lanes x where x.id = h.lane_id offset 0) l
         join sluice.lane_groups g on g.id = l.group_id)
     select p.queue::text, p.upstream::text, count(distinct p.job_id),
-           min(greatest(p.since, p.lane_opens, p.group_opens)) filter (where greatest(p.lane_opens, p.group_opens) <= p_now),
+           min(greatest(p.since, p.lane_opens, p.group_opens)) filter (where greatest(p.lane_opens, p.group_opens) <= p_now and not p.is_drained),
            min(p.since) filter (where greatest(p.lane_opens, p.group_opens) > p_now and greatest(p.lane_opens, p.group_opens) < 'infinity'
-                                  and p.closed_by in ('window', 'saved', 'pace', 'cooldown', 'probing', 'in_flight'))
+                                  and p.closed_by in ('window', 'saved', 'pace', 'cooldown', 'probing', 'in_flight')
+                                   or greatest(p.lane_opens, p.group_opens) <= p_now and p.is_drained)
       from located p group by p.queue, p.upstream;
 end $$;
 

@@ -4,6 +4,7 @@
  * Variables that other programs read too, and that an earlier release ignored, cause a warning where Sluice can do without them.
  * Messages never repeat values that may be secret.
  */
+
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
@@ -14,6 +15,7 @@ import { parseKeys } from './engine/credentials/keys.ts';
 import { keysVariable } from './engine/credentials/vault.ts';
 import { type Proxies, readProxies } from './engine/outbound/proxies.ts';
 import { type FaultPlan, parseFaultPlan } from './system/fault-points.ts';
+import { maxSlots } from './system/max-slots.ts';
 import { nearName } from './system/near-name.ts';
 import { SecretFile } from './system/secret-file.ts';
 
@@ -144,7 +146,7 @@ const schema = z.object({
     (value) => /^[\x21-\x7e]+$/.test(value),
     'must be one or more visible ASCII characters without spaces; leave it out to run open on a loopback HOST',
   ).optional(),
-  SLUICE_CONCURRENCY: integer(1, 10_000).default(32),
+  SLUICE_CONCURRENCY: integer(1, maxSlots).default(32),
   SLUICE_LIVE_CALLS: integer(1, 100_000).default(2048),
   SLUICE_LEASE_SECONDS: integer(1, 86_400).default(30),
   SLUICE_SHUTDOWN_SECONDS: integer(0, 86_400).default(25),

@@ -48,14 +48,14 @@ export function Workers() {
   );
 }
 
-/** Why slots stay free although jobs wait. */
+/** Why jobs wait. */
 function HeldBack() {
   const { data, error } = usePolled<Overview>('/admin/overview');
   if (data === undefined || error !== undefined || data.jobs.ready === 0) return null;
-  const isClosed = ({ condition }: Overview['upstreams' | 'windows'][number]) => condition?.state !== 'open';
-  const upstreams = data.upstreams.filter((upstream) => isClosed(upstream) || upstream.stopped_accounts > 0);
+  const hasCause = ({ condition }: Overview['upstreams' | 'windows'][number]) => condition?.cause !== null;
+  const upstreams = data.upstreams.filter((upstream) => hasCause(upstream) || upstream.stopped_accounts > 0);
   const explained = upstreams.map(({ condition }) => condition?.cause);
-  const windows = data.windows.filter((window) => isClosed(window) && !explained.includes(window.condition?.cause));
+  const windows = data.windows.filter((window) => hasCause(window) && !explained.includes(window.condition?.cause));
   if (upstreams.length + windows.length === 0) return null;
   return (
     <section>

@@ -1,4 +1,5 @@
 /** The sentence for each obstacle. Conditions, problems, callbacks and `run` use the same ones. */
+import { maxSlots } from '../../system/max-slots.ts';
 import { lastingFailure } from '../outbound/connection-failure.ts';
 import { describePace } from '../windows/pace-in-force.ts';
 import type { Obstacle, ObstacleOf } from './obstacle.ts';
@@ -21,8 +22,16 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
       return 'The database was restored from a backup, so all calls are paused.';
     case 'no_workers':
       return 'No worker is running, so no call is made.';
-    case 'no_slots':
-      return `All ${obstacle.slots} worker slots are in use.`;
+    case 'no_slots': {
+      const { slots, kept } = obstacle;
+      const taken =
+        kept === 0
+          ? `All ${slots} worker slots are in use`
+          : `${slots - kept} of ${slots} worker slots are in use, and the rest are kept for other work`;
+      return `${taken}: ${slotAdvice(obstacle)}.`;
+    }
+    case 'process_limit':
+      return `Calls wait for the rate limit ${name}, which allows each process ${obstacle.limit} per ${obstacle.per} s.`;
     case 'paused':
       return `The ${obstacle.kind === 'limit' ? 'rate limit' : obstacle.kind} ${name} is paused${words}.`;
     case 'stop':
@@ -57,6 +66,13 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
     case 'order':
       return `An earlier job in the queue ${name}${words} is unfinished.`;
   }
+}
+
+export function slotAdvice({ name, needed, workers }: ObstacleOf<'no_slots'>): string {
+  if (needed === null) return 'start more processes, or raise SLUICE_CONCURRENCY';
+  const processes = Math.ceil((needed * workers) / Math.min(needed, maxSlots));
+  const where = processes === 1 ? '' : ` in each of ${processes} processes`;
+  return `the quota of ${name} needs SLUICE_CONCURRENCY=${Math.min(needed, maxSlots)}${where}`;
 }
 
 export function heldCause(jobs: number): string {

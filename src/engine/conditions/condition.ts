@@ -41,7 +41,7 @@ export interface CoveringLimit {
 /** A window that opens sooner lets its calls flow. */
 const flowingMs = 2_000;
 
-/** null: calls flow as usual. */
+/** null: calls flow as usual. `open`: they flow, and the cause says what limits them. */
 export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
   const is = (state: Condition['state'], until: string | null = null) =>
     condition(state, causeOf(obstacle, now), until);
@@ -71,6 +71,8 @@ export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
     case 'probing':
       return obstacle.busy && obstacle.after_cooldown ? is('probing') : null;
     case 'no_slots':
+    case 'process_limit':
+      return is('open');
     case 'checking':
     case 'in_flight':
     case 'saved':
@@ -108,12 +110,11 @@ export function isOfAccounts(obstacle: Obstacle): boolean {
 /** While only the credentials of accounts fail, the upstream is open, and the cause names them. */
 export function upstreamCondition(obstacles: readonly Obstacle[], name: string, now: Date): Condition {
   const own = obstaclesOf(obstacles, 'upstream', name);
-  return (
-    gravest(
-      own.filter((each) => !isOfAccounts(each)),
-      now,
-    ) ?? condition('open', gravest(own, now)?.cause)
+  const ofWhole = gravest(
+    own.filter((each) => !isOfAccounts(each)),
+    now,
   );
+  return ofWhole !== null && ofWhole.state !== 'open' ? ofWhole : condition('open', gravest(own, now)?.cause);
 }
 
 /** @param isOneWindow the obstacles were read for one partition of the limit */
@@ -159,7 +160,10 @@ export function unfinishedCondition(
   const inTheWay = scheduled + ready > 0 ? obstacleOfBatch(obstacles, now) : null;
   if (inTheWay !== null) return inTheWay;
   if (held > 0) return condition(scheduled + ready + running > 0 ? status : 'held', heldCause(held));
-  return flowingCondition(status, ready + running > 0, numberOfJobs(scheduled));
+  return (
+    (ready > 0 ? limitedCondition(status, obstacles, now) : null) ??
+    flowingCondition(status, ready + running > 0, numberOfJobs(scheduled))
+  );
 }
 
 /** The same for a batch that was not counted, but is known to have waiting jobs. */
@@ -169,7 +173,21 @@ export function sampledCondition(
   obstacles: readonly Obstacle[],
   now: Date,
 ): Condition {
-  return obstacleOfBatch(obstacles, now) ?? flowingCondition(status, hasDue, 'its jobs');
+  return (
+    obstacleOfBatch(obstacles, now) ??
+    (hasDue ? limitedCondition(status, obstacles, now) : null) ??
+    flowingCondition(status, hasDue, 'its jobs')
+  );
+}
+
+/** Names the slots or a limit for each process, unless the jobs would wait without them too. */
+function limitedCondition(
+  status: 'incomplete' | 'processing',
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition | null {
+  if (status === 'incomplete' || obstacles.some((each) => each.partitions === 0 && traitsOf(each).blocks)) return null;
+  return condition(status, gravest(obstacles, now)?.cause);
 }
 
 function flowingCondition(status: 'incomplete' | 'processing', hasDue: boolean, scheduled: string): Condition {
@@ -181,7 +199,8 @@ function flowingCondition(status: 'incomplete' | 'processing', hasDue: boolean, 
 
 function obstacleOfBatch(obstacles: readonly Obstacle[], now: Date): Condition | null {
   const [first] = byGravity(obstacles, now);
-  if (first?.is !== 'stop' || first.has_untried) return gravest(obstacles, now);
+  if (first === undefined || conditionOf(first, now)?.state === 'open') return null;
+  if (first.is !== 'stop' || first.has_untried) return gravest(obstacles, now);
   const advice =
     'No other job is left to try. Correct the cause and resume the batch, or cancel it to end the refused jobs.';
   return condition('stopped', `${causeOf(first, now)} ${advice}`);

@@ -52,7 +52,18 @@ interface Details {
   restored: unknown;
   /** `host`: of the last worker. */
   no_workers: { readonly host: string | null };
-  no_slots: { readonly workers: number; readonly slots: number };
+  /** No worker has a slot for the jobs of this upstream in `queue`. */
+  no_slots: {
+    readonly queue: string;
+    readonly workers: number;
+    readonly slots: number;
+    /** Free slots that only other upstreams, queues or accounts may use. */
+    readonly kept: number;
+    /** The slots of each worker that the quota needs. null: unknown, or no more than they have. */
+    readonly needed: number | null;
+  };
+  /** The workers have used up their buckets of a limit with the scope `process`, as of their last renewals. */
+  process_limit: { readonly limit: number; readonly per: number };
   /** `is_zero`: it is a limit of 0. */
   paused: { readonly by: string | null; readonly reason: string | null; readonly is_zero: boolean };
   stop: Refusal & {
@@ -132,6 +143,7 @@ export function traitsOf(obstacle: Obstacle): Traits {
     case 'order':
       return { blocks: true, ends: 'itself' };
     case 'no_slots':
+    case 'process_limit':
     case 'pace':
     case 'saved':
       return { blocks: false, ends: 'itself' };

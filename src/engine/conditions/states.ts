@@ -97,6 +97,7 @@ function stateOf(obstacle: Obstacle, now: Date): UpstreamState | WindowState {
     case 'outcomes_unwritten':
     case 'no_workers':
     case 'no_slots':
+    case 'process_limit':
     case 'checking':
     case 'no_token':
     case 'unsent':

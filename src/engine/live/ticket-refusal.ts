@@ -65,6 +65,7 @@ function reasonToRefuse(obstacle: Obstacle): 'stopped' | 'paused' | 'unreachable
     case 'outcomes_unwritten':
     case 'no_workers':
     case 'no_slots':
+    case 'process_limit':
     case 'checking':
     case 'unsent':
     case 'outage':

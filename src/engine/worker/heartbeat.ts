@@ -38,6 +38,8 @@ export class Heartbeat {
   #validUntilMs = 0;
   /** Since when the lease has been valid without a gap. */
   #heldSinceMs = 0;
+  /** The buckets that were empty at the last renewal. */
+  #drained: readonly string[] = [];
   #lapsed = false;
   #stopped = false;
   #loop: Promise<void> | undefined;
@@ -73,6 +75,11 @@ export class Heartbeat {
   /** Renews at once, after a claim found that the lease has expired. */
   renewNow(): void {
     this.#wake.set();
+  }
+
+  /** Renews at once if another bucket has become empty, so that all replicas can name its limit. */
+  reportBuckets(): void {
+    if (drainedNames(this.#options.buckets()).some((name) => !this.#drained.includes(name))) this.renewNow();
   }
 
   async stop(): Promise<void> {
@@ -125,7 +132,9 @@ export class Heartbeat {
   async #renew(unwritten: number): Promise<void> {
     const { database, clock, identity, leaseSeconds, logger, onLapse } = this.#options;
     const before = clock.monotonicMs();
-    const renewal = await renewLease(database, identity.workerId, leaseSeconds, this.#options.buckets(), unwritten);
+    const buckets = this.#options.buckets();
+    this.#drained = drainedNames(buckets);
+    const renewal = await renewLease(database, identity.workerId, leaseSeconds, buckets, unwritten);
     if (renewal === 'gone') await registerWorker(database, identity, leaseSeconds);
     if (renewal !== 'renewed' || this.#lapsed) {
       logger.warn({ renewal }, 'the lease had run out; looking which jobs are still ours');
@@ -135,4 +144,8 @@ export class Heartbeat {
     this.#lapsed = false;
     this.#validUntilMs = before + leaseSeconds * 1000;
   }
+}
+
+function drainedNames(buckets: readonly BucketLevel[]): string[] {
+  return buckets.filter(({ unused }) => unused === 0).map(({ name }) => name);
 }

@@ -320,6 +320,7 @@ export class WorkerPool {
   #start({ jobs, prefetchId, startedAtMs, startedWallMs, ...claim }: TimedClaim): void {
     const tookMs = this.#options.clock.monotonicMs() - startedAtMs;
     this.#claimMemory = claim.memory;
+    this.#heartbeat.reportBuckets();
     this.#pace.claimed(tookMs);
     if (claim.beganAtMs !== null) this.#databaseTime.claimed(startedAtMs, claim.beganAtMs);
     this.#options.journal.claimed(jobs, tookMs);

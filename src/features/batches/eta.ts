@@ -134,6 +134,7 @@ function delaysStart({ is }: Obstacle): boolean {
     case 'pace':
     case 'concurrency':
     case 'no_slots':
+    case 'process_limit':
     case 'order':
     // These end within moments, or leave no estimate.
     case 'saved':

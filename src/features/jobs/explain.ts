@@ -3,7 +3,7 @@
  * the jobs before it. Obstacles of the whole lane come first. A job that waits only for a free worker slot is runnable.
  */
 
-import { accountsOf, because, causeOf } from '../../engine/conditions/cause.ts';
+import { accountsOf, because, causeOf, slotAdvice } from '../../engine/conditions/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/conditions/obstacle.ts';
 import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
@@ -200,11 +200,13 @@ function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
       return is('slot');
     case 'no_workers':
       return is('slot', 'no process with the role worker is running');
-    case 'no_slots':
-      return is(
-        'slot',
-        `all ${obstacle.slots} slots of ${obstacle.workers} worker${obstacle.workers === 1 ? '' : 's'} are taken`,
-      );
+    case 'no_slots': {
+      const { slots, workers, kept, needed } = obstacle;
+      const taken = `all ${slots} slots of ${workers} worker${workers === 1 ? '' : 's'} are taken${kept === 0 ? '' : ' or kept for other work'}`;
+      return wait('slot', null, { detail: needed === null ? taken : `${taken}; ${slotAdvice(obstacle)}` });
+    }
+    case 'process_limit':
+      return is('window');
     case 'paused':
       if (obstacle.kind !== 'limit') {
         return is(

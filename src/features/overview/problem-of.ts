@@ -116,6 +116,7 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
       return obstacle.status !== null && obstacle.busy ? { kind: 'slowed', needs_action: false, advice } : null;
     }
     case 'no_slots':
+    case 'process_limit':
     case 'checking':
     case 'probing':
     case 'full':

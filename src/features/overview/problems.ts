@@ -1,8 +1,8 @@
 /** What the person on call reads first: the problems of the service, the most urgent first, and a summary. Pure. */
-import { because, heldCause, numberOfJobs, timeOfDay } from '../../engine/conditions/cause.ts';
+import { because, causeOf, heldCause, numberOfJobs, timeOfDay } from '../../engine/conditions/cause.ts';
 import { upstreamCondition } from '../../engine/conditions/condition.ts';
 import { type Difference, describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
-import { countJobs, countWorkers } from './glance.ts';
+import { countJobs } from './glance.ts';
 import { editUpstream, openLimit, problem, problemOf, seeWorkers } from './problem-of.ts';
 import type { EndedJobs, Snapshot } from './read-snapshot.ts';
 import { type Problem, problemKinds } from './schemas.ts';
@@ -110,17 +110,16 @@ function failover(at: Date, now: Date): Problem {
 }
 
 function notStarting(snapshot: Snapshot): Problem[] {
-  const { live, slots, running } = countWorkers(snapshot);
-  const advice =
-    running >= slots
-      ? `All ${slots} worker slots are in use: start more processes, or raise SLUICE_CONCURRENCY.`
-      : 'Worker slots are free: read the log of the workers.';
+  const { live } = snapshot.workers;
+  const lacks = snapshot.obstacles.filter((each) => each.is === 'no_slots');
   return snapshot.waiting.flatMap(({ queue, upstream, jobs, eligible_since: since }) => {
     const waitedMs = since === null ? 0 : snapshot.takenAt.getTime() - Date.parse(since);
     if (live === 0 || waitedMs < longWaitMs) return [];
     const minutes = Math.floor(waitedMs / 60_000);
     const time = minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`;
     const title = `Jobs for ${upstream} in the queue ${queue} could start, but have waited for ${time}.`;
+    const lack = lacks.find((each) => each.name === upstream && each.queue === queue);
+    const advice = lack ? causeOf(lack, snapshot.takenAt) : 'Worker slots are free: read the log of the workers.';
     return problem({
       kind: 'not_starting',
       needs_action: true,

@@ -1,5 +1,6 @@
 /** A rate limit with the scope `process`: each worker keeps its own, and no rate window is touched. */
 import t from 'tap';
+import { readUpstreamObstacles } from '../../../../src/engine/conditions/read-obstacles.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -43,4 +44,18 @@ t.test('two workers make twice the calls of the limit, without a rate window, an
     ({ number, arrivedMs }) => number > 2 * (5 + (5 * (arrivedMs - raisedMs)) / 1000),
   );
   t.same(early, [], 'at most 2 x (burst + what has flowed in)');
+});
+
+t.test('a worker reports an empty bucket before its next renewal is due', async (t) => {
+  const upstream = await useUpstream(t);
+  const store = await useClaims(t);
+  await store.database.query('delete from sluice.workers');
+  await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true });
+  await store.putLimit('each', { limit: 2, per: 3600, scope: 'process', upstreams: ['api'] });
+  await store.addJobs({ count: 3 });
+  await startWorker(t, { connectionString: store.connectionString, concurrency: 32, leaseSeconds: 600 });
+  const obstacle = await eventually('the limit to be named', async () =>
+    (await readUpstreamObstacles(store.database, ['api'])).obstacles.find(({ is }) => is === 'process_limit'),
+  );
+  t.equal(obstacle.name, 'each');
 });

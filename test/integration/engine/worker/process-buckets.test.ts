@@ -107,7 +107,7 @@ t.test('a changed definition applies from the next claim', async (t) => {
   const rule = { limit: 1, per: 3_600, burst: 3 };
   await define(rule);
   t.match(await claim(8), strictly({ used: 3 }));
-  t.same(levels(), [{ name: 'api', ...rule, tokens: 0 }]);
+  t.same(levels(), [{ name: 'api', ...rule, tokens: 0, unused: 0 }]);
   await define({ ...rule, limit: 0, burst: 0 });
   wait(36_000_000);
   t.match(await claim(8), strictly({ used: 0, nextInMs: null }));

@@ -36,6 +36,7 @@ const members: Record<Obstacle['is'], Row> = {
   restored: ['paused', 'upstream_paused', 'paused', 'paused', 'paused', false],
   no_workers: ['waiting', 'slot', 'no_workers', 'open', 'open', false],
   no_slots: ['processing', 'slot', null, 'open', 'open', true],
+  process_limit: ['processing', 'window', null, 'open', 'open', true],
   paused: ['paused', 'upstream_paused', 'paused', 'paused', 'open', false],
   stop: ['stopped', 'stopped', 'stopped', 'stopped', 'open', false],
   checking: ['processing', 'stopped', null, 'open', 'open', true],
@@ -141,10 +142,10 @@ for (const [name, obstacle, expected] of [...rows, ...variants]) {
       if (text != null) t.equal(text.slice(0, sentence.length), sentence);
     const ofWindow = limitCondition(obstacles, limit, now, true);
     const isOfLimit = obstacle.kind === 'upstream' || obstacle.kind === 'limit' || obstacle.is === 'restored';
-    if (isOfLimit && batch.cause !== null) t.strictSame(ofWindow, batch);
+    if (isOfLimit && batch.state !== 'processing') t.strictSame(ofWindow, batch);
     else t.equal(ofWindow.state, 'open');
     if (obstacle.kind === 'upstream') {
-      const isOpen = obstacle === revoked || batch.cause === null;
+      const isOpen = obstacle === revoked || batch.state === 'processing';
       t.strictSame(upstreamCondition(obstacles, 'api', now), isOpen ? { ...batch, state: 'open' } : batch);
     }
     if (batch.until === null) return;

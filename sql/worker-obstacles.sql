@@ -1,0 +1,153 @@
+-- The obstacles that lie in the workers: their slots (slots.sql), and their buckets for limits with the scope `process`.
+-- Neither closes a lane, because another worker may have room. So a lane has them only if no live worker can start its next job.
+-- The share of slow lanes (fn.slots_by_slowness) is not found, because only the worker knows it.
+
+create function fn.find_in_workers(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
+declare
+  v_workers fn.claim_state[];
+  v_asked record;
+  v_lane bigint;
+begin
+  for v_asked in
+    -- A reference without a queue stands for a whole upstream or limit.
+    select g as lane_group, min(x.lane_id) as lane_id from (
+      select y.id, l.lane_id
+        from (select r.upstream, r.queue, min(r.id) filter (where r.queue is not null) as lane_id from unnest(p_lanes) r group by 1, 2) l
+        join sluice.lane_groups y on y.upstream = l.upstream collate "C" and coalesce(y.queue = l.queue collate "C", true)) x
+      join sluice.lane_groups g on g.id = any (array[x.id]) group by g.id
+  loop
+    v_lane := coalesce(v_asked.lane_id, (select l.id from fn.waiting_lanes((v_asked.lane_group).id, p_now) l limit 1));
+    continue when v_lane is null;
+    v_workers := coalesce(v_workers, fn.worker_states(p_now));
+    return query select * from fn.worker_findings(v_workers, v_asked.lane_group, v_lane, p_now);
+  end loop;
+end $$;
+
+-- Some open lanes of a group that have a due job. While no slot is free, no claim moves scheduled jobs to their lanes.
+create function fn.waiting_lanes(p_group int, p_now timestamptz) returns setof sluice.lanes language sql stable as $$
+  select l.* from ((select * from sluice.lanes x where x.group_id = p_group and x.closed_by is null limit 1000)
+                   union all
+                   (select * from sluice.lanes x where x.group_id = p_group and x.closed_by <> 'empty' and x.opens_at <= p_now limit 1000)) l
+   cross join lateral (select from sluice.ready_jobs r where r.lane_id = l.id limit 1) r where not fn.is_live(l.tenant)
+  union all
+  select l.* from fn.lanes_by_id(array(select p.lane_id from sluice.parked_jobs p where p.due_at <= p_now order by p.due_at limit 100)) l
+   where l.group_id = p_group
+$$;
+
+-- The state with which each live worker would begin a claim. Its memory is the `BucketLevel[]` of its last renewal.
+create function fn.worker_states(p_now timestamptz) returns fn.claim_state[] language plpgsql stable as $$
+begin
+  return array(
+    with by_lane as materialized (
+      select r.worker_id, r.group_id, r.lane_id, count(*) as jobs from sluice.running_jobs r where r.rank <> fn.ticket_rank() group by 1, 2, 3)
+    select fn.new_claim(jsonb_build_object(
+             'workerId', w.id, 'slots', greatest(0, w.concurrency - coalesce(u.jobs, 0)), 'used', coalesce(u.used, '{}'),
+             'lanes', (select coalesce(jsonb_object_agg(l.lane_id, array[l.jobs]), '{}') from by_lane l where l.worker_id = w.id),
+             'memory', coalesce(w.buckets, '[]')), p_now)
+      from sluice.workers w cross join lateral (
+        select sum(g.jobs) as jobs, jsonb_object_agg(g.group_id, g.jobs) as used
+          from (select l.group_id, sum(l.jobs) as jobs from by_lane l where l.worker_id = w.id group by 1) g) u
+     where w.lease_expires_at > p_now);
+end $$;
+
+create function fn.worker_findings(p_workers fn.claim_state[], g sluice.lane_groups, p_lane bigint, p_now timestamptz)
+returns setof fn.finding language plpgsql stable as $$
+declare
+  v_lane sluice.lanes := (select l from sluice.lanes l where l.id = p_lane);
+  worker fn.claim_state;
+  open_slots int;
+  drained text[];
+  limits text[] := '{}';
+  slots int := 0;
+  kept int := 0;
+  full_workers int := 0;
+begin
+  foreach worker in array p_workers loop
+    drained := case when g.process_limits = '{}' then '{}' else fn.drained_buckets(worker, g, v_lane) end;
+    limits := limits || drained;
+    continue when drained <> '{}';
+    open_slots := fn.slots_of_account(worker, g, v_lane, worker.lanes, fn.slots_open_to(worker, g));
+    -- Among many slots, a few are always between two calls.
+    if open_slots > worker.size / 64 then return; end if;
+    full_workers := full_workers + 1;
+    slots := slots + worker.size;
+    kept := kept + worker.free - open_slots;
+  end loop;
+  return query
+    select f.* from sluice.rate_limits r cross join lateral fn.new_finding(
+      'process_limit', 'limit', r.name, null, jsonb_build_object('limit', r."limit", 'per', r.per_seconds)) f
+     where r.name = any (limits) and r."limit" > 0;
+  if full_workers = 0 then return; end if;
+  return query select * from fn.new_finding(
+    'no_slots', 'upstream', g.upstream, null,
+    jsonb_build_object('queue', g.queue, 'workers', full_workers, 'slots', slots, 'kept', kept,
+                       'needed', fn.needed_concurrency(p_workers, g, v_lane, p_now)), variant => g.queue::text collate "default");
+end $$;
+
+-- How many of p_slots the lane may use. Lanes leave slots to each other only if they can belong to different targets.
+create function fn.slots_of_account(c fn.claim_state, g sluice.lane_groups, l sluice.lanes, p_lanes jsonb, p_slots int) returns int
+language plpgsql stable as $$
+begin
+  return case when g.partition_limits <> '{}' or exists (select from sluice.accounts a where a.upstream = g.upstream and a.base_url is not null)
+              then greatest(0, fn.slots_of_lane(c, g, l, p_lanes, p_slots)) else p_slots end;
+end $$;
+
+-- The limits whose bucket in this worker had no room for the next job of the lane. Earlier versions report only `tokens`.
+create function fn.drained_buckets(c fn.claim_state, g sluice.lane_groups, l sluice.lanes) returns text[] language plpgsql stable as $$
+begin
+  return array(
+    select r.name::text from jsonb_to_recordset(c.memory) b (name text, "limit" bigint, per int, tokens float8, unused float8)
+      join sluice.rate_limits r on r.name = b.name collate "C" and r."limit" = b."limit" and r.per_seconds = b.per
+     where r.name = any (g.process_limits) and coalesce(b.unused, b.tokens) < coalesce(fn.next_cost(l.id, r, l.partition_key), 1));
+end $$;
+
+-- The slots that each worker needs so that the group can use its quota. null: unknown, or the workers have that many.
+create function fn.needed_concurrency(p_workers fn.claim_state[], g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns bigint
+language plpgsql stable as $$
+declare
+  -- Rounding up keeps the advice steady while the length of calls varies.
+  k_step constant int := 16;
+  calls float8 := ceil(fn.calls_at_quota(g, l, cardinality(p_workers), p_now) / cardinality(p_workers));
+  reserved int := (select coalesce(sum((q.definition->>'reserved_slots')::int), 0) from sluice.queues q where q.name <> g.queue);
+  -- A size at which an eighth of an eighth is a whole slot.
+  k_size constant int := 64;
+  idle fn.claim_state;
+  needed float8;
+begin
+  idle.upstream_slots := fn.slots_of_one_upstream(k_size);
+  needed := greatest(calls + reserved, calls * k_size / fn.slots_of_account(idle, g, l, '{}', idle.upstream_slots));
+  return case when needed > (select min(w.size) from unnest(p_workers) w) then ceil(needed / k_step) * k_step end;
+end $$;
+
+-- The calls in flight when the group uses its tightest limit in full: calls per second times the length of a call. The next job of
+-- the lane stands for all. null: the group has no limit, or none of its calls has ended.
+create function fn.calls_at_quota(g sluice.lane_groups, l sluice.lanes, p_workers int, p_now timestamptz) returns float8
+language plpgsql stable as $$
+declare
+  limits text[] := g.shared_limits || g.partition_limits || g.process_limits;
+  v_call_s float8 := case when limits <> '{}' then fn.recent_call_s(l) end;
+  accounts int;
+begin
+  if v_call_s is null then return null; end if;
+  if g.fifo or g.partition_limits <> '{}' then
+    accounts := (select greatest(1, count(distinct x.partition_key)) from fn.waiting_lanes(g.id, p_now) x);
+  end if;
+  return (
+    select least(min(least(v_call_s * own."limit" / own.per_seconds / greatest(1, fn.next_cost(l.id, r, l.partition_key)), own.max_in_flight)
+                     * case when r.scope = 'process' then p_workers when r.by_partition then accounts else 1 end),
+                 case when g.fifo then accounts end)
+      from sluice.rate_limits r cross join lateral fn.sized(r, l.partition_key) own where r.name = any (limits));
+end $$;
+
+-- The mean length of the successful calls just before the head of a lane; ids ascend with time. `call_s` is of a single call.
+create function fn.recent_call_s(l sluice.lanes) returns float8 language plpgsql stable as $$
+declare
+  k_max constant int := 100;
+  v_head uuid := (select r.job_id from sluice.ready_jobs r where r.lane_id = l.id order by r.rank, r.seq limit 1);
+  v_jobs uuid[] := array(
+    select d.job_id from (select x.job_id, x.state from sluice.done_jobs x where x.job_id < v_head order by x.job_id desc limit k_max) d
+     where d.state = 'succeeded'
+       and l.group_id = (select y.group_id from sluice.lanes y where y.id = (select j.lane_id from sluice.jobs j where j.id = d.job_id)));
+begin
+  return coalesce((select p.call_ms / 1000 from fn.pace_of(v_jobs, k_max) p), l.call_s);
+end $$;

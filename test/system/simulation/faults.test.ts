@@ -6,6 +6,7 @@ import t from 'tap';
 import { createFunctions, fn } from '../../../src/db/functions.ts';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { type Failure, Simulation } from './simulation.ts';
+import { drawTargets } from './targets/draw.ts';
 import { catchFault, targetFaults } from './targets/faults.ts';
 
 interface Fault {
@@ -17,6 +18,7 @@ interface Fault {
   /** Only one kind of scenario shows it: this seed, and the later ones of its kind. */
   readonly firstSeed?: number;
   readonly withAccounts?: true;
+  readonly withTargets?: true;
   /** Only the comparison of claims and obstacles shows it. */
   readonly inObstacles?: true;
 }
@@ -109,6 +111,22 @@ const faults: readonly Fault[] = [
     wrong: 'x.calls + 1 >= r.max_in_flight',
     inObstacles: true,
   },
+  {
+    name: 'a ramp waits for the response of a long call',
+    of: 'probes_left',
+    right: "case when t.reason <> 'outage'",
+    wrong: 'case when false',
+    withTargets: true,
+    firstSeed: 17,
+  },
+  {
+    name: 'an outage holds live calls back',
+    of: 'judge_targets',
+    right: 'if p_is_live and',
+    wrong: 'if false and',
+    withTargets: true,
+    firstSeed: 53,
+  },
 ];
 const maxSeeds = 300;
 
@@ -131,8 +149,8 @@ for (const fault of faults) {
     for (let nth = 1; nth <= maxSeeds && caught === null; nth += 1) {
       const seed =
         fault.firstSeed === undefined ? nth : fault.firstSeed + (fault.firstSeed === 10 ? 10 : 20) * (nth - 1);
-      const scenario = fault.withAccounts ? drawWithAccounts(seed) : drawScenario(seed);
-      if (scenario.contest !== undefined && fault.firstSeed === undefined) continue;
+      const scenario = (fault.withTargets ? drawTargets : fault.withAccounts ? drawWithAccounts : drawScenario)(seed);
+      if ('contest' in scenario && scenario.contest !== undefined && fault.firstSeed === undefined) continue;
       await database.query(replacement(fault, fault.wrong));
       const failure = await simulation.run(scenario);
       await database.query(replacement(fault, fault.right));

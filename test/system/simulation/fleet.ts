@@ -17,6 +17,8 @@ const never = Number.POSITIVE_INFINITY;
 const dayUs = 86_400_000_000;
 /** A job that fits starts within this time. */
 const promptUs = 1_000_000;
+/** A claim that waits for a running call looks again after this time. */
+const recheckMs = 100;
 const maxClaimsAtOnce = 200;
 const maxClaims = 3000;
 
@@ -28,6 +30,8 @@ export interface Work {
   haveAllEnded(): Promise<boolean>;
   /** How long jobs may wait without an event or a call. */
   patienceMs(): number;
+  /** A longer pause between two claims is a wait for a known time. */
+  readonly longestRecheckMs?: number;
   /** Nothing happens between these times. */
   rest?(fromUs: number, untilUs: number): void;
 }
@@ -46,6 +50,8 @@ export class Fleet {
   readonly #store: Claims;
   readonly #work: Work;
   readonly #agenda: { atUs: number; run(): unknown }[] = [];
+  /** Workers that only look again, because nothing has happened since their last claim. */
+  readonly #rechecking = new Set<Worker>();
   /** The database's clock. */
   #toldUs = 0;
   /** When an event happened or a call started. */
@@ -134,12 +140,15 @@ export class Fleet {
       // The next race is won by another worker.
       this.workers.push(...this.workers.splice(this.workers.indexOf(worker), 1));
       await this.#tellTime();
-      const before = this.checksObstacles ? await readLanesBeforeClaim(this.#store.database) : null;
+      const isCompared = this.checksObstacles && !this.#rechecking.has(worker);
+      const before = isCompared ? await readLanesBeforeClaim(this.#store.database) : null;
       const claim = await worker.claim(this.#store.database, this.nowUs);
       const { jobs, more, short, busy, nextInMs } = claim;
       const got = jobs.map(({ jobId }) => this.#work.nameOf(jobId));
       this.note(`worker ${worker.id.slice(-2)} claims ${JSON.stringify({ got, more, short, busy, nextInMs })}`);
       if (jobs.length > 0) this.#progressed();
+      if (nextInMs === recheckMs) this.#rechecking.add(worker);
+      else this.#rechecking.delete(worker);
       this.#work.start(worker, claim);
       if (before !== null) await this.#checkObstacles(worker, claim, before);
     }
@@ -174,14 +183,21 @@ export class Fleet {
   #isRechecking(nextUs: number): boolean {
     const pauseUs = nextUs - this.nowUs;
     const hasWaited = this.nowUs - this.#progressUs >= promptUs;
-    return hasWaited && this.#overlooked === null && pauseUs > 20_000 && pauseUs <= 250_000;
+    return (
+      hasWaited &&
+      this.#overlooked === null &&
+      pauseUs > 20_000 &&
+      pauseUs <= (this.#work.longestRecheckMs ?? 250) * 1000
+    );
   }
 
   /** As if all workers were late, so that an hour of rechecks takes a few claims. */
   async #skipAhead(): Promise<void> {
     await this.#probe();
     if (this.#overlooked !== null) return;
-    this.#setClock(Math.min(this.#agenda[0]?.atUs ?? never, this.nowUs + 2 * (this.nowUs - this.#progressUs)));
+    // A job that could start in the skipped time waits for the simulation, not for Sluice.
+    this.#work.rest?.(this.nowUs, this.nowUs);
+    this.nowUs = Math.min(this.#agenda[0]?.atUs ?? never, this.nowUs + 2 * (this.nowUs - this.#progressUs));
   }
 
   async #probe(): Promise<void> {
@@ -240,5 +256,6 @@ export class Fleet {
   #progressed(): void {
     this.#progressUs = this.nowUs;
     this.#overlooked = null;
+    this.#rechecking.clear();
   }
 }

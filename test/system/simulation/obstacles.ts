@@ -15,6 +15,7 @@ export interface WaitingLane {
   readonly obstacles: readonly Obstacle[];
 }
 
+/** Without the lanes of live calls, which only their own worker can claim. */
 export function readWaitingLanes(database: Database): Promise<WaitingLane[]> {
   return database.query<WaitingLane>(
     `select l.id, (select r.job_id from sluice.ready_jobs r where r.lane_id = l.id order by r.rank, r.seq limit 1) as "jobId",
@@ -23,7 +24,8 @@ export function readWaitingLanes(database: Database): Promise<WaitingLane[]> {
                      where p.lane_id = l.id and least(p.due_at, p.expires_at) <= ${fn}.at_us(${fn}.clock_us())) as "hasParkedDue",
             ${fn}.obstacles(${fn}.lane_refs(array[l.id]), null, ${fn}.at_us(${fn}.clock_us())) as obstacles
        from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id
-      where l.id in (select lane_id from sluice.ready_jobs
+      where not ${fn}.is_live(l.tenant)
+        and l.id in (select lane_id from sluice.ready_jobs
                      union select lane_id from sluice.parked_jobs where due_at <= ${fn}.at_us(${fn}.clock_us()))`,
     [],
     'simulation-obstacles',

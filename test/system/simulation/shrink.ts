@@ -6,7 +6,7 @@ type Scenario = Failure['scenario'];
 /** Fields that a scenario is valid without. */
 const optional = new Set(
   `paced weight ordering burst scope by_partition shares_cooldown max_in_flight cost_from settle_from partitionKey priority
-   cost costs estimate actual runInMs expiresInMs callMs outcomes bad once oauth base_url lifeS endsOld pace`.split(
+   cost costs estimate actual runInMs expiresInMs callMs outcomes bad once oauth base_url lifeS endsOld pace others`.split(
     /\s+/,
   ),
 );

@@ -2,7 +2,7 @@ import t from 'tap';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { shrink } from './shrink.ts';
 import { describe, type Failure, Simulation } from './simulation.ts';
-import { drawTargets } from './targets/draw.ts';
+import { drawBriefTroubles, drawTargets } from './targets/draw.ts';
 
 /** Seeds beyond the first 40 that have found a fault. */
 const revealing = [46, 655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
@@ -33,9 +33,8 @@ t.test(
   async (t) => {
     const simulation = await Simulation.open(t);
     let failure = null;
-    for (const seed of [...Array.from({ length: 40 }, (_, nth) => nth + 1), ...revealingOfTargets]) {
-      failure ??= await run(simulation, drawTargets(seed));
-    }
+    for (let seed = 1; seed <= 40; seed += 1) failure ??= await run(simulation, drawTargets(seed));
+    for (const seed of revealingOfTargets) failure ??= await run(simulation, drawBriefTroubles(seed));
     t.equal(failure && describe(await shrink(simulation, failure)), null);
   },
 );

@@ -12,6 +12,8 @@ export class Worker {
   readonly id: string;
   readonly slots: number;
   readonly held = new Set<ClaimedJob>();
+  /** The live calls that wait in this worker. They need no slot. */
+  readonly tickets = new Set<string>();
   #claimsAtUs = 0;
   #wantsMore = true;
   #memory: Claim['memory'] | undefined;
@@ -26,7 +28,7 @@ export class Worker {
   }
 
   get claimsAtUs(): number {
-    return this.hasFreeSlot ? this.#claimsAtUs : never;
+    return this.hasFreeSlot || this.tickets.size > 0 ? this.#claimsAtUs : never;
   }
 
   wake(): void {
@@ -42,9 +44,9 @@ export class Worker {
   async claim(database: Database, nowUs: number): Promise<Claim> {
     const claim = await this.tryClaim(database);
     this.#memory = claim.memory;
-    for (const job of claim.jobs) this.held.add(job);
+    for (const job of claim.jobs) if (!this.tickets.delete(job.jobId)) this.held.add(job);
     this.#wantsMore = claim.more || claim.short;
-    const again = claim.more || (claim.short && claim.jobs.length > 0);
+    const again = (claim.more && (this.hasFreeSlot || claim.jobs.length > 0)) || (claim.short && claim.jobs.length > 0);
     const pauseMs = again ? 0 : claim.busy ? 2 : Math.max(0.5, claim.nextInMs ?? never);
     this.#claimsAtUs = nowUs + Math.ceil(pauseMs * 1000);
     return claim;
@@ -66,6 +68,7 @@ export class Worker {
       workerId: this.id,
       slots: this.slots - this.held.size,
       groups,
+      ...(this.tickets.size > 0 && { tickets: () => [...this.tickets] }),
       ...(this.#memory && { memory: this.#memory }),
     };
   }

@@ -17,6 +17,7 @@ export class Api {
   readonly #tokens: Token[] = [];
   /** Accepted calls, by quota and window. */
   readonly #used = new Map<string, number>();
+  readonly #spared = new Map<Trouble, number>();
 
   constructor(scenario: TargetScenario) {
     this.#scenario = scenario;
@@ -26,7 +27,10 @@ export class Api {
     const troubles = this.#troublesAt(place, nowMs);
     for (const cause of ['outage', 'throttle', 'lock']) {
       const trouble = troubles.find(({ kind }) => kind === cause);
-      if (trouble !== undefined && 'reply' in trouble) return { ...trouble.reply, cause: trouble.kind };
+      if (trouble === undefined || !('reply' in trouble)) continue;
+      const spared = this.#spared.get(trouble) ?? 0;
+      if (spared >= (trouble.spares ?? 0)) return { ...trouble.reply, cause: trouble.kind };
+      this.#spared.set(trouble, spared + 1);
     }
     if (token !== undefined && this.#hasEnded(token, nowMs)) return { status: 401, cause: 'old token' };
     if (bad !== undefined) return { ...bad, cause: 'bad job' };
@@ -57,11 +61,17 @@ export class Api {
     );
   }
 
-  #charge({ at, fromMs, size, perS }: Extract<Trouble, { kind: 'quota' }>, nowMs: number): Answer {
+  #charge({ at, fromMs, size, perS, tells, others = 0 }: Extract<Trouble, { kind: 'quota' }>, nowMs: number): Answer {
     const endMs = fromMs + (Math.floor((nowMs - fromMs) / 1000 / perS) + 1) * perS * 1000;
-    const used = (this.#used.get(`${at} ${endMs}`) ?? 0) + 1;
-    this.#used.set(`${at} ${endMs}`, used);
+    const own = (this.#used.get(`${at} ${endMs}`) ?? 0) + 1;
+    this.#used.set(`${at} ${endMs}`, own);
+    const used = own + Math.floor(others * (1 - (endMs - nowMs) / 1000 / perS));
     const quota = { size, left: Math.max(0, size - used), resetS: Math.ceil((endMs - nowMs) / 1000) };
-    return { status: used > size ? 429 : 200, quota, cause: 'quota' };
+    return {
+      status: used > size ? 429 : 200,
+      cause: 'quota',
+      ...(tells === 'headers' && { quota }),
+      ...(tells === 'Retry-After' && used > size && { retryAfterS: quota.resetS }),
+    };
   }
 }

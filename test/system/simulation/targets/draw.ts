@@ -2,6 +2,7 @@
 import { Dice } from '../dice.ts';
 import type { Limit } from '../scenario.ts';
 import { baseUrl, type Jobs, type Place, placeOf, type Reply, type TargetScenario, type Trouble } from './scenario.ts';
+import { withStory } from './stories.ts';
 
 const throttles: Reply[] = [
   { status: 429 },
@@ -22,6 +23,12 @@ const addresses = [
 ];
 
 export function drawTargets(seed: number): TargetScenario {
+  const dice = new Dice(-seed);
+  return dice.next() < 0.6 ? withStory(dice, drawBriefTroubles(seed)) : drawBriefTroubles(seed);
+}
+
+/** Calls of milliseconds, and troubles of seconds. */
+export function drawBriefTroubles(seed: number): TargetScenario {
   const dice = new Dice(seed);
   const upstreams = dice.next() < 0.15 ? ['u0', 'u1'] : ['u0'];
   const queues = Object.fromEntries(
@@ -106,7 +113,7 @@ function drawTrouble(dice: Dice, { target, origin, credentials }: Place, fromMs:
     outage,
     throttle,
     throttle,
-    { kind: 'quota', at: target, ...longSpan, size: dice.int(1, 4), perS: dice.int(1, 3) },
+    { kind: 'quota', at: target, ...longSpan, size: dice.int(1, 4), perS: dice.int(1, 3), tells: 'headers' },
     { kind: 'lock', at: credentials, ...span, reply: { status: 401 } },
     ...(hasTokens ? ofTokens : []),
   ]);

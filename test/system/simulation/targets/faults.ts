@@ -38,6 +38,12 @@ export const targetFaults: readonly TargetFault[] = [
     row: (row) => ({ ...row, outage: null }),
   },
   {
+    name: 'after one success, a 502 is the fault of its job',
+    breaks: 'an outage fails no batch',
+    suits: ({ troubles }) => troubles.some((each) => 'spares' in each && each.reply.status === 502),
+    row: (row) => (row.status === 502 ? { ...row, status: 500 } : row),
+  },
+  {
     name: 'an outage repeats a job with one attempt',
     breaks: 'sent at most once',
     suits: (scenario) => hasOutage(scenario) && scenario.events.some(({ once }) => once),

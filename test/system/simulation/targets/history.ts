@@ -1,7 +1,7 @@
 /** The jobs and calls of one run, and how they are related. Times are milliseconds from the start of the run. */
 import { covers, type Limit } from '../scenario.ts';
 import type { Answer } from './api.ts';
-import type { Jobs, Place, Reply, TargetScenario } from './scenario.ts';
+import type { Jobs, Place, TargetScenario } from './scenario.ts';
 
 export interface Job extends Place {
   readonly id: string;
@@ -54,21 +54,5 @@ export class History {
 
   isFifo({ of }: Job): boolean {
     return this.scenario.queues[of.queue]!.ordering === 'fifo';
-  }
-
-  /**
-   * Whether the job had such a refusal before, and a call of its target that was admitted since then has succeeded.
-   * @param leadMs a success counts although it was admitted so long before the refusal
-   */
-  isToBlame(call: EndedCall, isSuch: (reply: Reply) => boolean, leadMs = 0): boolean {
-    const first = this.callsOf(call.job).find(isSuch);
-    if (first === undefined || first === call) return false;
-    return this.ended.some(
-      ({ job, status, admittedMs, writtenMs }) =>
-        job.target === call.job.target &&
-        status === 200 &&
-        admittedMs >= first.endedMs - leadMs &&
-        writtenMs <= call.writtenMs,
-    );
   }
 }

@@ -29,6 +29,8 @@ export interface Jobs extends Submission {
   readonly bad?: Reply;
   /** With `max_attempts` 1. */
   readonly once?: true;
+  /** One live call, and no job. */
+  readonly live?: true;
 }
 
 export interface Reply {
@@ -42,10 +44,18 @@ export type Trouble = {
   readonly at: string;
   readonly fromMs: number;
   readonly forMs: number;
-} & (
-  | { readonly kind: 'outage' | 'throttle' | 'lock'; readonly reply: Reply }
-  /** A fixed window that responses report. */
-  | { readonly kind: 'quota'; readonly size: number; readonly perS: number }
+} & /** `spares`: so many calls pass before it begins. */
+(
+  | { readonly kind: 'outage' | 'throttle' | 'lock'; readonly reply: Reply; readonly spares?: number }
+  /** A fixed window. */
+  | {
+      readonly kind: 'quota';
+      readonly size: number;
+      readonly perS: number;
+      readonly tells: 'headers' | 'Retry-After' | 'nothing';
+      /** The calls that another program spreads over each window. */
+      readonly others?: number;
+    }
   /** Ends the tokens that were in use at `fromMs`. */
   | { readonly kind: 'revocation' }
   | { readonly kind: 'token error'; readonly status: 400 | 503 }
@@ -58,6 +68,7 @@ export interface Place {
   readonly credentials: string;
 }
 
+export const liveQueue = 'live';
 export const baseUrl = 'https://api.example.test';
 
 /** The simulation's own reading of the rule for targets. */

@@ -1,24 +1,30 @@
 /**
- * Adds up the time for which a good job waits without a reason. It watches the jobs that have no trouble of their own: their
- * target, their lane and their credentials have had none, or only that of one bad job.
+ * Finds a good job or a live call that waits without a reason. A reason is something that a user could point to: a full limit of
+ * the scenario, or a refusal in the API's log. The bounds say what a user would accept, not how Sluice computes its pauses.
  */
-import { Violation } from '../invariants.ts';
+import { type Promised, Violation } from '../invariants.ts';
 import type { Worker } from '../worker.ts';
-import type { EndedCall, History, Job } from './history.ts';
+import type { Call, EndedCall, History, Job } from './history.ts';
 import { isFailure, isThrottle } from './scenario.ts';
 
 /** For token requests, and for claims that are told to look again. Half of the shortest Retry-After. */
 const slackMs = 500;
-/** In an outage of its host, a target that has not failed may probe once a second. */
-const hostProbeMs = 1000;
-/** A sliding window of a second keeps a margin. */
-const windowMs = 1200;
+/** After trouble, calls may return one by one, with this time between them. */
+const stepMs = 1000;
+/** If the API names no time, a pause may last for this time, plus some multiple of the time that the trouble has lasted. */
+const firstPauseMs = 400;
+const pausePerTrouble = 3;
+/** A sliding window keeps a margin. */
+const windowMsPerS = 1200;
+/** A reason without a known end. */
+const open = Number.POSITIVE_INFINITY;
 
 export class Waits {
   readonly #history: History;
-  readonly #waitedMs = new Map<Job, number>();
-  /** Since when a job could have been the probe. */
-  readonly #firstInLineMs = new Map<Job, number>();
+  /** Since when a job has been first in line. */
+  readonly #inLineMs = new Map<Job, number>();
+  /** When its last reason without a known end was over. */
+  readonly #freeMs = new Map<Job, number>();
 
   constructor(history: History) {
     this.#history = history;
@@ -26,100 +32,129 @@ export class Waits {
 
   /** Nothing happens between these times. */
   rest(workers: readonly Worker[], fromMs: number, untilMs: number): void {
-    const history = this.#history;
     // A worker keeps some slots for other groups.
     const hasSlot = workers.some(({ held, slots }) => held.size < slots / 2);
-    for (const job of history.jobs) {
-      if (!this.#isRunnable(job)) {
-        this.#firstInLineMs.delete(job);
-        continue;
-      }
-      if (!this.#firstInLineMs.has(job)) this.#firstInLineMs.set(job, fromMs);
-      const troubles = history.ended.filter((call) => this.#concerns(call, job));
-      const isOfOneBadJob = troubles.every((call) => call.cause === 'bad job' && call.job === troubles[0]!.job);
-      if (!hasSlot || !isOfOneBadJob || history.failedFetches.has(job.credentials)) continue;
-      if (this.#mayWaitForQuota(job, fromMs)) continue;
-      // A job that was refused itself looks like a second bad one, and those get one token a minute.
-      if (troubles[0]?.status === 401 && history.callsOf(job).at(-1)?.cause === 'old token') continue;
-      const hostMayBeDown = this.#hostMayBeDown(job);
-      // After a pause, calls return one by one.
-      const mayRamp = ({ job: other }: { job: Job }) =>
-        (troubles.length > 0 && history.coolDownTogether(job, other)) || (hostMayBeDown && other.origin === job.origin);
-      if ([...history.running].some(mayRamp)) continue;
-      const freeMs = Math.max(fromMs, this.#limitsOpenMs(job), ...troubles.map((call) => this.#pauseEndsMs(call, job)));
-      const waitedMs = (this.#waitedMs.get(job) ?? 0) + Math.max(0, untilMs - freeMs);
-      this.#waitedMs.set(job, waitedMs);
-      if (waitedMs <= slackMs + (hostMayBeDown ? hostProbeMs * this.#targetsAt(job.origin) : 0)) continue;
-      const detail = `${job.name} has waited ${Math.round(waitedMs)} ms for no reason at ${untilMs} ms`;
-      throw new Violation(troubles.length === 0 ? 'targets are separate' : 'a bad job stops no other', detail);
+    for (const job of this.#history.jobs) {
+      if (!this.#isInLine(job)) this.#inLineMs.delete(job);
+      else if (!this.#inLineMs.has(job)) this.#inLineMs.set(job, fromMs);
+      const reasonEndsMs = this.#inLineMs.has(job) && (hasSlot || job.of.live) ? this.#reasonEndsMs(job) : open;
+      if (reasonEndsMs === open) this.#freeMs.delete(job);
+      else if (!this.#freeMs.has(job)) this.#freeMs.set(job, fromMs);
+      const sinceMs = Math.max(reasonEndsMs, this.#freeMs.get(job) ?? open);
+      if (untilMs <= sinceMs + slackMs) continue;
+      throw new Violation(this.#promiseTo(job), `${job.name} waits for no reason from ${sinceMs} to ${untilMs} ms`);
     }
   }
 
-  #isRunnable(job: Job): boolean {
+  /** Sluice has refused this live call without asking the API. */
+  refused(job: Job, nowMs: number, cause: string): void {
+    if (this.#reasonEndsMs(job) < nowMs) throw new Violation('live calls pass', `${job.name} is refused: ${cause}`);
+  }
+
+  #isInLine(job: Job): boolean {
     const history = this.#history;
     const isFifo = history.isFifo(job);
     if (job.end !== undefined || job.of.bad !== undefined) return false;
     if ([...history.running].some((call) => call.job === job || (isFifo && call.job.lane === job.lane))) return false;
     // The job after a refused one tries in its place.
-    const isInLine = (each: Job) => each.end === undefined && history.callsOf(each).at(-1)?.status !== 401;
-    return !isFifo || history.jobs.find((each) => each === job || (each.lane === job.lane && isInLine(each))) === job;
+    const isAhead = (each: Job) => each.end === undefined && history.callsOf(each).at(-1)?.status !== 401;
+    return !isFifo || history.jobs.find((each) => each === job || (each.lane === job.lane && isAhead(each))) === job;
   }
 
-  /** Whether this answer may delay the job. A token that has ended is simply replaced. */
-  #concerns(call: EndedCall, job: Job): boolean {
-    if (call.cause === undefined || call.cause === 'old token') return false;
-    return call.status === 401 ? call.job.lane === job.lane : this.#history.coolDownTogether(call.job, job);
+  #reasonEndsMs(job: Job): number {
+    return Math.max(this.#credentials(job), this.#refusals(job), this.#host(job), this.#quota(job), this.#limits(job));
+  }
+
+  #promiseTo(job: Job): Promised {
+    if (job.of.live) return 'live calls pass';
+    const refusals = this.#history.ended.filter(
+      (call) => call.status !== 200 && this.#history.coolDownTogether(call.job, job),
+    );
+    if (refusals.length === 0) return 'targets are separate';
+    return refusals.every(({ cause }) => cause === 'bad job') ? 'a bad job stops no other' : 'calls return';
+  }
+
+  /** A 401 may stop a lane, unless one bad job is the only cause. A token that has ended is simply replaced. */
+  #credentials(job: Job): number {
+    const { ended, running, failedFetches } = this.#history;
+    if (failedFetches.has(job.credentials)) return open;
+    const refusals = ended.filter((call) => call.status === 401 && call.job.lane === job.lane);
+    if (refusals.length === 0) return 0;
+    const isTrying = [...running].some((call) => call.job.lane === job.lane);
+    const isHarmless =
+      refusals.every(({ cause }) => cause === 'old token') ||
+      refusals.every((call) => call.cause === 'bad job' && call.job === refusals[0]!.job);
+    return isHarmless && !isTrying ? 0 : open;
+  }
+
+  #refusals(job: Job): number {
+    const history = this.#history;
+    const { pace, retry } = history.scenario.definition;
+    const isNear = (call: Call) => history.coolDownTogether(call.job, job);
+    const all = history.ended.filter((call) => isNear(call) && (isThrottle(call) || isFailure(call)));
+    const isOfOneBadJob = all.every((call) => call.cause === 'bad job' && call.job === all[0]!.job);
+    // Sluice may have learned a pace, which pace.test.ts judges.
+    const forRate = all.filter((call) => isThrottle(call) || call.status === 503);
+    if (pace !== 'off' && !isOfOneBadJob && forRate.length > 1) return open;
+    // From outside, this job looks like a bad one.
+    if (history.callsOf(job).filter(isThrottle).length > 1) return open;
+    const refusals = job.of.live ? all.filter(isThrottle) : all;
+    if (refusals.length === 0) return 0;
+    // A call to an API that has failed may still time out.
+    if (refusals.some(isFailure) && [...history.running].some(isNear)) return open;
+    const pausesEndMs = refusals.map((call, nth) => {
+      if (call.retryAfterS !== undefined) return call.writtenMs + call.retryAfterS * 1000;
+      const wasPassedOver = call.job.target === job.target && this.#inLineMs.get(job)! < call.admittedMs;
+      // One bad job costs another job one pause at most.
+      if (isOfOneBadJob && (isFailure(call) || (nth > 0 && wasPassedOver))) return 0;
+      return pauseEndsMs(all[0]!, call) + (call.job === job ? retry.cap_ms : 0);
+    });
+    const stepsEndMs = [...history.running].filter(isNear).map(({ admittedMs }) => admittedMs + stepMs);
+    const answeredMs = history.ended.findLast(isNear)!.writtenMs;
+    return Math.max(...pausesEndMs, ...stepsEndMs, answeredMs);
+  }
+
+  /** If several targets with the job's origin have failed, its host may be down. The targets then ask it in turn. */
+  #host({ origin, of }: Job): number {
+    const { ended, running } = this.#history;
+    const isAtHost = ({ job }: Call) => job.origin === origin && job.of.upstream === of.upstream;
+    const failures = ended.filter((call) => isAtHost(call) && isFailure(call));
+    if (of.live || new Set(failures.map(({ job }) => job.target)).size < 2) return 0;
+    return [...running].some(isAtHost) ? open : failures.at(-1)!.writtenMs + stepMs;
   }
 
   /** The first call to an upstream or after a reset asks alone, and a quota that is used up holds until its reset. */
-  #mayWaitForQuota(job: Job, nowMs: number): boolean {
-    const { scenario, ended, running } = this.#history;
-    if (scenario.definition.rate_headers === undefined) return false;
-    const reports = ended.filter((call) => call.quota !== undefined && call.job.target === job.target);
-    if (reports.some(({ quota, writtenMs }) => quota!.left === 0 && nowMs < writtenMs + quota!.resetS * 1000))
-      return true;
-    const isAtHost = ({ job: other }: { job: Job }) =>
-      other.origin === job.origin && other.of.upstream === job.of.upstream;
+  #quota(job: Job): number {
+    const history = this.#history;
+    const { scenario, ended, running } = history;
+    if (scenario.definition.rate_headers === undefined) return 0;
+    const reports = ended.filter((call) => call.quota !== undefined && history.coolDownTogether(call.job, job));
+    const isAtHost = ({ job: other }: Call) => other.origin === job.origin && other.of.upstream === job.of.upstream;
     const isKnown = ended.some((call) => isAtHost(call) && call.status === 200);
-    return [...running].some(
-      (call) => (reports.length > 0 && call.job.target === job.target) || (!isKnown && isAtHost(call)),
+    const asks = (call: Call) => (reports.length > 0 && call.job.target === job.target) || (!isKnown && isAtHost(call));
+    if ([...running].some(asks)) return open;
+    return Math.max(
+      0,
+      ...reports.map(({ quota, writtenMs }) => (quota!.left > 0 ? 0 : writtenMs + quota!.resetS * 1000)),
     );
-  }
-
-  /** Several targets with the job's origin have failed. */
-  #hostMayBeDown({ origin, of }: Job): boolean {
-    const failed = this.#history.ended.filter(
-      (call) => isFailure(call) && call.job.origin === origin && call.job.of.upstream === of.upstream,
-    );
-    return new Set(failed.map(({ job }) => job.target)).size > 1;
-  }
-
-  #targetsAt(origin: string): number {
-    return new Set(this.#history.jobs.filter((job) => job.origin === origin).map(({ target }) => target)).size;
   }
 
   /** From when on the limits, and the even spread of the upstream, surely have room for the job. */
-  #limitsOpenMs(job: Job): number {
+  #limits(job: Job): number {
     const history = this.#history;
-    const { limits, definition } = history.scenario;
     const calls = [...history.ended, ...history.running].sort((one, other) => other.admittedMs - one.admittedMs);
-    const opensMs = Object.values(limits).map((limit) => {
+    const opensMs = history.commonLimits(job, job).map((limit) => {
       if (limit.limit === null) return 0;
+      const windowMs = limit.per * windowMsPerS;
       const counted = calls.filter((call) => history.commonLimits(call.job, job).includes(limit));
-      const spreadMs = definition.pace === 'even' ? (calls[0]?.admittedMs ?? 0) + windowMs / limit.limit : 0;
+      const isEven = history.scenario.definition.pace === 'even';
+      const spreadMs = isEven ? (calls[0]?.admittedMs ?? 0) + windowMs / limit.limit : 0;
       return Math.max(spreadMs, (counted[limit.limit - 1]?.admittedMs ?? -windowMs) + windowMs);
     });
     return Math.max(0, ...opensMs);
   }
+}
 
-  /** Without Retry-After, a bad job's later throttles cause a pause only if no job of its target could have shown who is to blame. */
-  #pauseEndsMs(call: EndedCall, waiting: Job): number {
-    const history = this.#history;
-    if (call.retryAfterS !== undefined) return call.writtenMs + call.retryAfterS * 1000;
-    if (!isThrottle(call) || history.isToBlame(call, isThrottle)) return 0;
-    const nth = history.callsOf(call.job).indexOf(call);
-    if (nth > 0 && waiting.target === call.job.target && this.#firstInLineMs.get(waiting)! < call.admittedMs) return 0;
-    // Without Retry-After, the pause doubles from 250 ms, and has a jitter of up to half its length.
-    return call.writtenMs + 375 * 2 ** nth;
-  }
+function pauseEndsMs(first: EndedCall, last: EndedCall): number {
+  return last.writtenMs + firstPauseMs + pausePerTrouble * (last.writtenMs - first.writtenMs);
 }

@@ -6,9 +6,12 @@ import { readBatchObstacles } from '../../../../src/engine/conditions/read-obsta
 import { heldByOf } from '../../../../src/engine/conditions/states.ts';
 import type { Upstream } from '../../../../src/engine/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import { rowOfTicket } from '../../../../src/engine/live/ticket-row.ts';
 import { type SettleRow, settleJobs } from '../../../../src/engine/settle-jobs.ts';
 import { resumeLanesOfBatch } from '../../../../src/engine/stopped-lanes.ts';
+import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
 import { upstream as parseUpstream } from '../../../support/claimed-job.ts';
 import type { Claims } from '../../../support/claims.ts';
 import { Dice } from '../dice.ts';
@@ -18,6 +21,7 @@ import type { Worker } from '../worker.ts';
 import { type Answer, Api } from './api.ts';
 import { type Call, History, type Job } from './history.ts';
 import { checkEnds, checkStart } from './invariants.ts';
+import { callLive } from './live-caller.ts';
 import { rowOf } from './rows.ts';
 import { baseUrl, type Jobs, placeOf, type TargetScenario } from './scenario.ts';
 import { TokenFetcher, tokenOf } from './token-fetcher.ts';
@@ -39,10 +43,12 @@ interface Outcome {
 }
 
 const timeoutMs = 700;
+/** The API decides halfway through a call, or after this time. So a token can end while the call is on its way. */
+const longestWayMs = 150;
 /** Outcomes of one worker within this time are written together. */
 const writeMs = 2;
 /** A person looks for stopped lanes after these times, as long as jobs wait. */
-const visitsMs = [9000, 5000, 10_000, 20_000, 40_000, 80_000, 80_000];
+const visitsMs = [9000, 5000, 10_000, 20_000, 40_000, 80_000, 80_000, 200_000, 400_000, 800_000, 3_600_000];
 
 export class TargetWorld {
   readonly fleet: Fleet;
@@ -57,8 +63,8 @@ export class TargetWorld {
   readonly #history: History;
   readonly #tokens: TokenFetcher;
   readonly #unwritten = new Map<Worker, Outcome[]>();
-  /** By worker and target. */
-  readonly #acceptedMs = new Map<string, number>();
+  readonly #responses = new Map<Worker, SeenResponses>();
+  readonly #waits: Waits;
 
   /** @param store empty, with one connection */
   constructor(store: Claims, scenario: TargetScenario, tampering: Tampering) {
@@ -70,13 +76,15 @@ export class TargetWorld {
     this.#dice = new Dice(scenario.seed);
     this.#api = new Api(scenario);
     this.#history = new History(scenario);
-    const waits = new Waits(this.#history);
+    this.#waits = new Waits(this.#history);
     this.fleet = new Fleet(store, {
       start: (worker, claim) => this.#start(worker, claim),
       nameOf: (jobId) => this.#job(jobId).name,
       haveAllEnded: async () => (await this.#unfinished()).length === 0,
-      patienceMs: () => 120_000,
-      rest: (fromUs, untilUs) => waits.rest(this.fleet.workers, this.fleet.msOf(fromUs), this.fleet.msOf(untilUs)),
+      patienceMs: () => 3_600_000,
+      longestRecheckMs: 1000,
+      rest: (fromUs, untilUs) =>
+        this.#waits.rest(this.fleet.workers, this.fleet.msOf(fromUs), this.fleet.msOf(untilUs)),
     });
     this.#tokens = new TokenFetcher(store.database, this.fleet, this.#api, this.#history);
   }
@@ -86,6 +94,8 @@ export class TargetWorld {
     const { seed, workers, upstreams, definition, queues, limits, events } = this.#stored;
     const { definitions } = this.fleet;
     await this.fleet.setUp(seed, workers);
+    const clock = { ...systemClock, monotonicMs: () => this.fleet.nowMs };
+    for (const worker of this.fleet.workers) this.#responses.set(worker, new SeenResponses(clock));
     for (const name of upstreams)
       await putDefinition(definitions, 'upstreams', name, { base_url: baseUrl, ...definition });
     for (const [name, queue] of Object.entries(queues)) await putDefinition(definitions, 'queues', name, queue);
@@ -115,18 +125,29 @@ export class TargetWorld {
   async #submit(of: Jobs): Promise<void> {
     const { database } = this.#store;
     const { jobs } = this.#history;
-    await this.#store.addJobs(of);
-    const added = await database.query<{ id: string; batchId: string }>(
-      'select id, batch_id as "batchId" from sluice.jobs order by seq offset $1',
-      [jobs.length],
-      'simulation-added',
-    );
-    if (of.once)
-      await database.query('update sluice.jobs set max_attempts = 1 where batch_id = $1', [added[0]!.batchId]);
+    const added = of.live ? [{ id: crypto.randomUUID(), batchId: '' }] : await this.#addJobs(of);
     const place = placeOf(this.#scenario, of);
     for (const ids of added) jobs.push({ ...ids, ...place, name: `job ${jobs.length}`, lane: laneOf(of), of });
     this.fleet.note(`${place.target} gets up to job ${jobs.length - 1}: ${JSON.stringify(of)}`);
+    const job = jobs.at(-1)!;
+    if (of.live)
+      await callLive(database, this.fleet, job, (cause) => this.#waits.refused(job, this.fleet.nowMs, cause));
     this.fleet.notify();
+  }
+
+  /** As the intake does, but at the time of the simulation. */
+  async #addJobs(of: Jobs): Promise<Pick<Job, 'id' | 'batchId'>[]> {
+    const { database } = this.#store;
+    await this.#store.addJobs(of);
+    const added = await database.query<{ id: string; batchId: string; laneId: number }>(
+      `with added as (update sluice.jobs set created_at = ${fn}.at_us(${fn}.clock_us()), max_attempts = $2
+                       where id <> all ($1::uuid[]) returning *)
+       select id, batch_id as "batchId", lane_id as "laneId" from added order by seq`,
+      [this.#history.jobs.map(({ id }) => id), of.once ? 1 : null],
+      'simulation-added',
+    );
+    await database.query(`select ${fn}.invite_probes(array[$1::bigint])`, [added[0]!.laneId]);
+    return added;
   }
 
   #start(worker: Worker, { jobs, wantsToken }: Claim): void {
@@ -137,12 +158,13 @@ export class TargetWorld {
       checkStart(this.#history, call);
       this.#history.running.add(call);
       const sentAfterMs = Math.max(1, (claimed.startsAtMs ?? 0) - fleet.nowUs / 1000);
-      // The API decides halfway through a call, so a token can end while the call is on its way.
-      const halfMs = (call.job.of.callMs ?? 2) / 2;
-      fleet.afterWithoutDatabase(sentAfterMs + halfMs, () => {
+      const { callMs = 2 } = call.job.of;
+      const wayMs = Math.min(longestWayMs, callMs / 2);
+      fleet.afterWithoutDatabase(sentAfterMs + wayMs, () => {
         const { target, origin, credentials, of } = call.job;
         const answer = this.#api.answer(of, { target, origin, credentials }, tokenOf(claimed), fleet.nowMs);
-        fleet.afterWithoutDatabase(answer.status === 'timeout' ? timeoutMs : halfMs, () =>
+        const backMs = answer.status === 200 || answer.status === 504 ? callMs - wayMs : wayMs;
+        fleet.afterWithoutDatabase(answer.status === 'timeout' ? Math.max(callMs, timeoutMs) : backMs, () =>
           this.#end(worker, claimed, call, answer, sentAfterMs),
         );
       });
@@ -152,11 +174,9 @@ export class TargetWorld {
   #end(worker: Worker, claimed: ClaimedJob, call: Call, answer: Answer, sentAfterMs: number): void {
     const endedMs = this.fleet.nowMs;
     const times = { sentAfterMs, endedAfterMs: endedMs - call.admittedMs, random01: this.#dice.next() };
-    let row = rowOf(claimed, this.#upstream, answer, times);
-    const acceptor = `${worker.id} ${call.job.target}`;
-    if (row.outcome === 'success') this.#acceptedMs.set(acceptor, endedMs);
-    const acceptedMs = this.#acceptedMs.get(acceptor);
-    if (row.ifRefused !== null && acceptedMs !== undefined) row = { ...row, acceptedAgoMs: endedMs - acceptedMs };
+    const { id, target, of } = call.job;
+    const read = rowOf(claimed, this.#upstream, answer, times);
+    const row = this.#responses.get(worker)!.note(id, target, of.live ? rowOfTicket(read) : read);
     if (!this.#unwritten.has(worker)) {
       this.#unwritten.set(worker, []);
       this.fleet.after(writeMs, () => this.#write(worker));
@@ -185,6 +205,7 @@ export class TargetWorld {
       worker.release(claimed);
       if (claimed.counted) worker.wake();
       if (answer.status === 200) call.job.end = { state: 'succeeded', atMs: fleet.nowMs };
+      else if (call.job.of.live) call.job.end = { state: 'failed', atMs: fleet.nowMs };
     }
     // A success can end other jobs only after a 401.
     const mayEndOthers = this.#history.ended.some(({ status }) => status === 401);
@@ -226,7 +247,7 @@ export class TargetWorld {
       if (job.end === undefined && state !== 'succeeded') this.fleet.note(`${job.name} is ${state}`);
       job.end = { state, atMs: job.end?.atMs ?? this.fleet.nowMs };
     }
-    return this.#history.jobs.filter(({ id }) => !rows.some(({ job_id }) => job_id === id));
+    return this.#history.jobs.filter(({ id, of }) => !of.live && !rows.some(({ job_id }) => job_id === id));
   }
 
   #job(id: string): Job {

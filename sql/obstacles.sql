@@ -96,7 +96,7 @@ begin
        or token.refused_at is not null and ref.tenant is not null then
       return query select * from fn.stop_finding(ref, stop, token, gate);
     end if;
-    if token.upstream is not null and token.refused_at is null and not fn.is_usable(token, p_now)
+    if token.upstream is not null and token.refused_at is null and (not fn.is_usable(token, p_now) or fn.awaits_refresh(token, ref.id))
        and (ref.tenant is not null or token.fetch_at is not null) then
       return query select * from fn.new_finding(
         'no_token', 'upstream', ref.upstream, nullif(token.partition_key, ''),
@@ -158,7 +158,9 @@ create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now t
                         'is_answered', coalesce(t.ramp > 1, false), 'closed_until', t.until),
      since => coalesce(case t.reason when 'outage' then t.outage_since end, t.at),
      until => case when t.until > p_now then t.until end, job_id => t.job_id,
-     variant => case c."is" when 'probing' then (t.ramp is null)::text end, rank => - fn.ms_of(t.until)) f
+     variant => case c."is" when 'probing' then (t.ramp is null)::text end,
+     -- An account and its host give one finding, so the row with less room must come first.
+     rank => case when c.room < 1 then - fn.ms_of(t.until) else c.room end) f
   union all
   select f.* from (select l.upstream, l.scope from unnest(p_lanes) l
                    union

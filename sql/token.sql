@@ -50,6 +50,12 @@ end $$;
 
 -- ---------------------------------------------------------------------------------------------- the gate
 
+-- A refresh that is in progress may have ended the old token. Further tries would only be refused, as fast as the API answers.
+create function fn.awaits_refresh(t sluice.tokens, p_lane bigint) returns boolean language plpgsql stable as $$
+begin
+  return t.lease_id is not null and fn.has_refused_try(p_lane);
+end $$;
+
 -- For a lane whose other gates are open. Asks for a token if the lane has none, or will soon have none.
 create function fn.judge_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
@@ -57,8 +63,7 @@ declare
   was_usable boolean := fn.is_usable(t, p_now);
   v_job uuid;
 begin
-  -- The refresh may have ended the old token. Further tries would only be refused, as fast as the API answers.
-  if was_usable and t.lease_id is not null and fn.has_refused_try(l.id) then
+  if was_usable and fn.awaits_refresh(t, l.id) then
     return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key);
   end if;
   if t.upstream is null or was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;

@@ -112,11 +112,12 @@ end $$;
 
 -- Where a claim looks for the next probe. Jobs that have failed may always fail, so it prefers a job that was never called.
 -- Bad jobs come in runs, so it tries the last job first. Then it searches from a random position, and from the head of the lane.
--- Without such a job, it returns the random position.
+-- Without such a job, the jobs near these two positions take turns, so that a few bad ones cannot take every probe.
 create function fn.probe_position(p_lane bigint, p_not uuid) returns fn.candidate language plpgsql as $$
 declare
   -- Keeps the claim short in a long lane.
   k_max_read constant int := 1000;
+  k_max_compared constant int := 32;
   v_position fn.candidate := fn.random_position(p_lane, p_not);
   fresh sluice.ready_jobs;
 begin
@@ -128,6 +129,17 @@ begin
     union all
     (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit k_max_read)) j
    where j.calls = 0 limit 1;
+  if not found then
+    select * into fresh from (
+      (select * from sluice.ready_jobs x where x.lane_id = p_lane and (x.rank, x.seq) > (v_position.rank, v_position.seq)
+        order by x.rank, x.seq limit k_max_compared)
+      union all
+      (select * from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit k_max_compared)) j
+     where j.job_id <> p_not
+     -- Among jobs that were called together, chance decides, because bad jobs come in runs.
+     order by (select a.started_at from sluice.attempts a where a.job_id = j.job_id order by a.number desc limit 1), random()
+     limit 1;
+  end if;
   if found then
     v_position.rank := fresh.rank;
     v_position.seq := fresh.seq - 1;

@@ -145,7 +145,7 @@ begin
                            and (fn.has_other_job(l.id, coalesce((s.stop).refused, '{}'))
                                 or exists (select from sluice.running_jobs j where j.lane_id = l.id and j.job_id <> all (p_jobs))),
              'hasUncalled', l.id = any (p_refused)
-                            and exists (select from (select j.calls - j.throttles as calls from sluice.ready_jobs j where j.lane_id = l.id
+                            and exists (select from (select j.calls - least(j.throttles, 1) as calls from sluice.ready_jobs j where j.lane_id = l.id
                                                       order by j.rank, j.seq limit 100) y where y.calls = 0),
              'token', case when t.upstream is not null then
                json_build_object('upstream', t.upstream, 'partition_key', t.partition_key, 'version', t.version,

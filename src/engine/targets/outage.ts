@@ -42,7 +42,8 @@ export function fail(target: Target, host: Target | null, call: Call, isFollowed
     level.memory.failures = level.memory.failures?.map((each) => ({ ...each, firstCall: null }));
     // It has closed since this call began. A Retry-After must stay the reason, or live calls would pass it.
     if (level.until > (level.reason === 'outage' ? call.admittedMs : call.nowMs)) continue;
-    const longestMs = level === host ? longestHostCooldownMs : Infinity;
+    const doubtLeftMs = (level.memory.doubtSinceMs ?? Infinity) + maxDoubtMs - call.nowMs;
+    const longestMs = level === host ? longestHostCooldownMs : doubtLeftMs > 0 ? doubtLeftMs : Infinity;
     close(level, call, { reason: 'outage', header: null, delayMs: null, longestMs });
   }
   return excused;
@@ -106,13 +107,13 @@ function endsInDoubt(level: Target, { nowMs, row, lane }: Call): boolean {
   const { memory } = level;
   const failures = memory.failures ?? [];
   const witnesses = failures.filter(({ blame }) => blame !== 'sure');
-  const areFew = witnesses.length < row.outage!.failures && !lane.hasUncalled;
+  const areFew = witnesses.length < row.outage!.failures;
   if (witnesses.some(({ blame }) => blame !== 'likely' || !areFew)) {
     memory.doubtSinceMs = undefined;
     return false;
   }
   if (failures.every(({ firstMs }) => firstMs > (memory.doubtSinceMs ?? 0))) memory.doubtSinceMs = nowMs;
-  if (nowMs < memory.doubtSinceMs! + maxDoubtMs) return false;
+  if (nowMs < memory.doubtSinceMs! + maxDoubtMs || (witnesses.length > 0 && lane.hasUncalled)) return false;
   level.outage_since = null;
   memory.invited = undefined;
   return true;

@@ -147,7 +147,7 @@ export interface Lane {
   readonly stopVersion: string | null;
   /** A job that was not refused since the stop began is ready, or runs and is no part of this settle. */
   readonly hasUntried: boolean;
-  /** One of its next jobs has had no call. */
+  /** One of its next jobs has had no call, or only one throttle. A job with more throttles may always get them. */
   readonly hasUncalled: boolean;
   readonly token: Token | null;
 }

@@ -53,8 +53,15 @@ export async function runLogged(t: Test, { jobs, seconds, slots = 32, definition
     }
     nowUs = Math.max(nowUs, Math.min(worker.claimsAtUs, ...[...running.values()].map(({ endsUs }) => endsUs)));
   }
-  const failed = await store.database.query(`select from sluice.done_jobs where state = 'failed'`);
-  return { log, successes: log.filter(({ status }) => status === 200), failed: failed.length };
+  const failed = await store.database.query<{ job: number }>(
+    `select substr(j.idempotency_key, 2)::int as job from sluice.done_jobs d join sluice.jobs j on j.id = d.job_id where d.state = 'failed'`,
+  );
+  return {
+    log,
+    successes: log.filter(({ status }) => status === 200),
+    failed: failed.length,
+    failedJobs: failed.map(({ job }) => job),
+  };
 }
 
 /** The calls that were admitted after a throttle had come back, and before the end of its Retry-After. */

@@ -1,0 +1,35 @@
+/** Ten bad jobs in a batch of 1,000 good ones, with the default definition. */
+import t from 'tap';
+import { insideRetryAfter, runLogged } from './targets/logged-run.ts';
+
+const positions = {
+  first: [1, 2, 3, 4, 5],
+  scattered: [100, 300, 500, 700, 900],
+  late: [1001, 1002, 1003, 1004, 1005],
+  last: [1006, 1007, 1008, 1009, 1010],
+};
+
+for (const [throttled, throttle, failing, status] of [
+  ['scattered', { status: 429 }, 'last', 504],
+  ['late', { status: 429, retryAfterS: 2 }, 'last', 500],
+  ['last', { status: 429 }, 'first', 500],
+] as const) {
+  t.test(
+    `five ${throttled} jobs with ${JSON.stringify(throttle)} and five ${failing} with ${status} fail no good job`,
+    async (t) => {
+      const { log, successes, failedJobs } = await runLogged(t, {
+        jobs: 1010,
+        seconds: 900,
+        api: (job) =>
+          positions[throttled].includes(job) ? throttle : { status: positions[failing].includes(job) ? status : 200 },
+      });
+      t.equal(new Set(successes.map(({ job }) => job)).size, 1000);
+      t.strictSame(
+        positions[failing].filter((job) => !failedJobs.includes(job)),
+        [],
+        `all with ${status} end within 15 minutes`,
+      );
+      t.strictSame(insideRetryAfter(log), []);
+    },
+  );
+}

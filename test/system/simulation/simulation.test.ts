@@ -7,6 +7,7 @@ import { drawBriefTroubles, drawTargets } from './targets/draw.ts';
 /** Seeds beyond the first 40 that have found a fault. */
 const revealing = [46, 655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
 const revealingOfTargets = [57, 82, 511, 766, 1_423, 2_243, 2_877, 3_475];
+const revealingOfStories = [66, 139];
 
 /** Seeds in which claims and obstacles have disagreed, in any kind of scenario. */
 const revealingOfObstacles = [11, 46, 57];
@@ -34,6 +35,7 @@ t.test(
     const simulation = await Simulation.open(t);
     let failure = null;
     for (let seed = 1; seed <= 40; seed += 1) failure ??= await run(simulation, drawTargets(seed));
+    for (const seed of revealingOfStories) failure ??= await run(simulation, drawTargets(seed));
     for (const seed of revealingOfTargets) failure ??= await run(simulation, drawBriefTroubles(seed));
     t.equal(failure && describe(await shrink(simulation, failure)), null);
   },

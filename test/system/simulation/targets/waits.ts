@@ -25,6 +25,8 @@ export class Waits {
   readonly #inLineMs = new Map<Job, number>();
   /** When its last reason without a known end was over. */
   readonly #freeMs = new Map<Job, number>();
+  #watchedUntilMs = 0;
+  #resumedMs = 0;
 
   constructor(history: History) {
     this.#history = history;
@@ -32,6 +34,10 @@ export class Waits {
 
   /** Nothing happens between these times. */
   rest(workers: readonly Worker[], fromMs: number, untilMs: number): void {
+    // After the fleet has skipped some time, Sluice gets its slack again, unless the fleet skips once more.
+    if (fromMs > this.#watchedUntilMs) this.#resumedMs = fromMs;
+    this.#watchedUntilMs = untilMs;
+    const earliestMs = untilMs > fromMs ? this.#resumedMs : 0;
     // A worker keeps some slots for other groups.
     const hasSlot = workers.some(({ held, slots }) => held.size < slots / 2);
     for (const job of this.#history.jobs) {
@@ -40,7 +46,7 @@ export class Waits {
       const reasonEndsMs = this.#inLineMs.has(job) && (hasSlot || job.of.live) ? this.#reasonEndsMs(job) : open;
       if (reasonEndsMs === open) this.#freeMs.delete(job);
       else if (!this.#freeMs.has(job)) this.#freeMs.set(job, fromMs);
-      const sinceMs = Math.max(reasonEndsMs, this.#freeMs.get(job) ?? open);
+      const sinceMs = Math.max(earliestMs, reasonEndsMs, this.#freeMs.get(job) ?? open);
       if (untilMs <= sinceMs + slackMs) continue;
       throw new Violation(this.#promiseTo(job), `${job.name} waits for no reason from ${sinceMs} to ${untilMs} ms`);
     }

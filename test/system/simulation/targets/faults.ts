@@ -1,13 +1,15 @@
 /** Deliberate faults, one for each invariant of targets. They change what Sluice is told, and so fit any controller. */
 import type { Promised } from '../invariants.ts';
 import type { Failure, Simulation } from '../simulation.ts';
-import { drawTargets } from './draw.ts';
+import { drawBriefTroubles, drawTargets } from './draw.ts';
 import type { TargetScenario } from './scenario.ts';
 import type { Tampering } from './world.ts';
 
 interface TargetFault extends Tampering {
   readonly name: string;
   readonly breaks: Promised;
+  /** Brief troubles, which run faster, do not show it. */
+  readonly needsStory?: true;
   /** Other scenarios hardly show it, and are not run. */
   suits(scenario: TargetScenario): boolean;
 }
@@ -40,6 +42,7 @@ export const targetFaults: readonly TargetFault[] = [
   {
     name: 'after one success, a 502 is the fault of its job',
     breaks: 'an outage fails no batch',
+    needsStory: true,
     suits: ({ troubles }) => troubles.some((each) => 'spares' in each && each.reply.status === 502),
     row: (row) => (row.status === 502 ? { ...row, status: 500 } : row),
   },
@@ -65,7 +68,7 @@ export async function catchFault(
   maxSeeds: number,
 ): Promise<Failure | null> {
   for (let seed = 1; seed <= maxSeeds; seed += 1) {
-    const scenario = drawTargets(seed);
+    const scenario = fault.needsStory ? drawTargets(seed) : drawBriefTroubles(seed);
     if (!fault.suits(scenario)) continue;
     const failure = await simulation.run(scenario, fault);
     if (failure?.violation.promised === fault.breaks && (await simulation.run(scenario)) === null) return failure;

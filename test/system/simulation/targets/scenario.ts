@@ -44,8 +44,7 @@ export type Trouble = {
   readonly at: string;
   readonly fromMs: number;
   readonly forMs: number;
-} & /** `spares`: so many calls pass before it begins. */
-(
+} /** `spares`: so many calls pass before it begins. */ & (
   | { readonly kind: 'outage' | 'throttle' | 'lock'; readonly reply: Reply; readonly spares?: number }
   /** A fixed window. */
   | {

@@ -123,6 +123,7 @@ language sql stable as $$
                         'message', case when x.refused then t.error else s.message end,
                         'room', case when x.refused then 0 else p_gate.calls end,
                         'has_untried', x.refused or fn.has_other_job(l.id, s.refused)),
+     until => case when not x.refused and fn.reported_stop_state(s) = 'stopped' then s.probe_at end,
      since => x.at, job_id => s.job_id, variant => x.refused::text || x.of_account::text,
      rank => coalesce(- fn.ms_of(s.at), 0), lane_id => l.id) f
 $$;

@@ -17,7 +17,7 @@ begin
             where s.lane_id = any (p_lanes) and s.state <> 'resumed' group by 1 order by 1) y;
   update sluice.stops s
      set state = 'resumed', at = fn.at_us(fn.clock_us()), last_seq = null, later_jobs_pass = false, tries = 0, refused = '{}',
-         suspects = s.suspects || s.refused
+         suspects = s.suspects || s.refused, probe_at = null
    where s.lane_id = any (p_lanes) and s.state <> 'resumed';
   perform fn.wake_lanes(p_lanes);
 end $$;
@@ -72,7 +72,7 @@ begin
   end if;
   foreach v_key in array v_keys loop
     update sluice.tokens x
-       set refused_at = null, retry_at = null, failures = 0, status = null, error = null,
+       set refused_at = null, retry_at = null, failures = 0, status = null, error = null, replaces_unproven = false,
            access_token = case when not p_drops then x.access_token end,
            trial_until = case when p_drops and x.access_token is not null then 'infinity' else x.trial_until end,
            fetch_at = case when x.lease_id is not null then x.fetch_at end

@@ -12,16 +12,35 @@ begin
   end if;
   if s.state = 'stopped' then
     gate.after_seq := case when not g.fifo then fn.seq_past_stop(s) end;
-    if gate.after_seq is null then return fn.closed_gate('infinity', 'stopped', g.upstream); end if;
+    if gate.after_seq is null then return fn.judge_stop_probe(g, s, p_now); end if;
     if s.later_jobs_pass then return gate; end if;
   elsif not g.fifo and fn.has_other_job(s.lane_id, s.refused || s.suspects || v_cooled) then
     gate.probe_excludes := s.refused || s.suspects || v_cooled;
   elsif v_cooled <> '{}' and fn.has_other_job(s.lane_id, s.refused || v_cooled) then
     gate.probe_excludes := s.refused || v_cooled;
   elsif s.state = 'asking' then
-    if not fn.has_other_job(s.lane_id, s.refused) then return fn.closed_gate('infinity', 'stopped', g.upstream); end if;
+    if not fn.has_other_job(s.lane_id, s.refused) then return fn.judge_stop_probe(g, s, p_now); end if;
     gate.probe_excludes := s.refused;
   end if;
+  return fn.one_try(g, s, gate, p_now);
+end $$;
+
+-- A lane in which no job is left to try is closed until its probe. The probe of a FIFO lane is its first job.
+create function fn.judge_stop_probe(g sluice.lane_groups, s sluice.stops, p_now timestamptz) returns fn.gate language plpgsql as $$
+declare
+  gate fn.gate := fn.open_gate();
+  v_due timestamptz := coalesce(s.probe_at, 'infinity');
+begin
+  if v_due > p_now then return fn.closed_gate(v_due, 'stopped', g.upstream); end if;
+  if not g.fifo and fn.has_other_job(s.lane_id, s.refused || s.suspects) then gate.probe_excludes := s.refused || s.suspects; end if;
+  return fn.one_try(g, s, gate, p_now);
+end $$;
+
+-- Limits this gate to one call at a time.
+create function fn.one_try(g sluice.lane_groups, s sluice.stops, p_gate fn.gate, p_now timestamptz) returns fn.gate language plpgsql as $$
+declare
+  gate fn.gate := p_gate;
+begin
   gate.probe_needs_other_job := gate.probe_excludes is not null;
   gate.calls := 1;
   gate.tracks_in_flight := true;
@@ -60,12 +79,15 @@ begin
            where r.lane_id = s.lane_id and r.seq > s.last_seq and fn.passes_stop(s, r.job_id) order by r.rank, r.seq limit 1);
 end $$;
 
--- The state that the API reports. If no other job with the same credentials can try, the lane waits for a person, and so counts
--- as stopped.
+-- The state that the API reports. If no other job with the same credentials can try, the lane counts as stopped,
+-- also during a probe.
 create function fn.reported_stop_state(s sluice.stops) returns text language plpgsql stable as $$
 declare
   v_next uuid;
 begin
+  if s.state = 'asking' and exists (select from sluice.running_jobs r where r.job_id = any (s.refused) and r.admitted_at >= s.probe_at) then
+    return 'stopped';
+  end if;
   if s.state <> 'asking' or not fn.has_other_job(s.lane_id, '{}') then return s.state; end if;
   select r.job_id into v_next from sluice.ready_jobs r where r.lane_id = s.lane_id and r.job_id <> all (s.refused) order by r.rank, r.seq limit 1;
   if found and not fn.passes_stop(s, v_next) or exists (select from sluice.running_jobs r where r.lane_id = s.lane_id) then return s.state; end if;

@@ -251,6 +251,8 @@ begin
   loop
     update sluice.tokens t
        set access_token = case when not x."isDropped" then t.access_token end, quiet_until = to_timestamp(x."quietUntilMs" / 1000),
+           replaces_unproven = case when x."isDropped" and t.access_token is not null then t.trial_until is not null
+                                    else t.replaces_unproven and x."isUnproven" end,
            trial_until = case when x."isDropped" or t.access_token is null then 'infinity' when x."isUnproven" then t.trial_until end
      where t.upstream = x.upstream and t.partition_key = x.partition_key and t.version = x.version;
   end loop;

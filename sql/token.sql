@@ -166,7 +166,8 @@ begin
         'id', p_lease, 'atUs', fn.us_of(v_now), 'timeoutMs', fn.token_timeout_ms(v_upstream_row), 'upstream', fn.stored_upstream(v_upstream_row),
         'partitionKey', v_token.partition_key, 'credentials', encode(v_account.credentials, 'base64'), 'credentialsVersion',
             v_account.credentials_version,
-        'grants', encode(v_token.refresh_token, 'base64'), 'rotations', v_token.rotations, 'failures', v_token.failures, 'error', v_token.error,
+        'grants', encode(v_token.refresh_token, 'base64'), 'rotations', v_token.rotations, 'failures', v_token.failures,
+        'isUnconfirmed', fn.has_unconfirmed_refusal(v_token),
         'usableForMs', case when fn.is_usable(v_token, v_now)
                             then (fn.us_of(least(v_token.usable_until, v_now + interval '1 day')) - fn.us_of(v_now)) / 1000 else 0 end);
       p_busy := p_busy || jsonb_build_object(v_upstream_row.name, fn.count_at(p_busy, v_upstream_row.name) + 1);
@@ -175,6 +176,11 @@ begin
   select min(w.first_at) into v_next from fn.wanted_tokens() w where fn.count_at(p_busy, w.upstream) < p_of_upstream;
   return json_build_object('leases', leases, 'nextInMs', (fn.us_of(v_next) - fn.clock_us()) / 1000.0);
 end $$;
+
+-- Whether the last fetch got a refusal that another one can confirm. Earlier releases have stored only a sentence.
+create function fn.has_unconfirmed_refusal(t sluice.tokens) returns boolean language sql immutable as $$
+  select t.error is not null and coalesce(t.error_code = 'unconfirmed_refusal', t.error like 'Sluice will ask again, because %')
+$$;
 
 create function fn.count_at(p_counts jsonb, p_name text) returns int language sql immutable as $$
   select coalesce((p_counts ->> p_name)::int, 0)
@@ -211,18 +217,20 @@ begin
     v_token.access_token := decode(p_fields ->> 'accessToken', 'base64');
     v_token.refresh_at := coalesce(v_began + (p_fields ->> 'refreshAfterMs')::float8 * interval '1 millisecond', 'infinity');
     v_token.usable_until := coalesce(v_began + (p_fields ->> 'usableForMs')::float8 * interval '1 millisecond', 'infinity');
-    if v_token.trial_until = 'infinity' then v_token.trial_until := v_now + interval '1 minute'; end if;
-    select 0, null, null, null into v_token.failures, v_token.status, v_token.error, v_token.retry_at;
+    -- A token that waits longer for its first call may have expired, so it is replaced once more.
+    if v_token.trial_until = 'infinity' and not v_token.replaces_unproven then v_token.trial_until := v_now + interval '5 seconds'; end if;
+    select 0, null, null, null, null into v_token.failures, v_token.error_code, v_token.status, v_token.error, v_token.retry_at;
   else
     select v_token.failures + 1, p_fields ->> 'status', p_fields ->> 'error', v_now + (p_fields ->> 'delayMs')::float8 * interval '1 millisecond'
       into v_token.failures, v_token.status, v_token.error, v_token.retry_at;
+    v_token.error_code := coalesce(p_fields ->> 'code', p_fields ->> 'kind');
     if p_fields ->> 'kind' = 'refused' then select v_now, null into v_token.refused_at, v_token.access_token; end if;
   end if;
   -- The lanes ask again if they still need a token.
   update sluice.tokens x
      set version = v_token.version, access_token = v_token.access_token, refresh_token = v_token.refresh_token, refresh_at = v_token.refresh_at,
          usable_until = v_token.usable_until, trial_until = v_token.trial_until, failures = v_token.failures, status = v_token.status,
-             error = v_token.error,
+         error = v_token.error, error_code = v_token.error_code,
          retry_at = v_token.retry_at, refused_at = v_token.refused_at, fetched_at = v_token.fetched_at, rotations = v_token.rotations,
          fetch_at = null, lease_id = null, lease_until = null
    where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;

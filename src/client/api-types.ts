@@ -1676,6 +1676,12 @@ export interface FailureGroup {
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
     retry_after_ms?: number | string;
+    /**
+     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+     * @min 1
+     * @max 900
+     */
+    probe_s?: number;
   } | null;
 }
 
@@ -3422,6 +3428,12 @@ export interface SuspectGroup {
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
     retry_after_ms?: number | string;
+    /**
+     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+     * @min 1
+     * @max 900
+     */
+    probe_s?: number;
   };
 }
 
@@ -3559,6 +3571,12 @@ export interface Upstream {
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
     retry_after_ms?: number | string;
+    /**
+     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+     * @min 1
+     * @max 900
+     */
+    probe_s?: number;
   }[];
   /**
    * What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend
@@ -3924,6 +3942,12 @@ export interface UpstreamDefinitionInput {
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
     retry_after_ms?: number | string;
+    /**
+     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+     * @min 1
+     * @max 900
+     */
+    probe_s?: number;
   }[];
   /**
    * What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend

@@ -211,6 +211,8 @@ export const tokens = sluice.table(
     retryAt: instant('retry_at'),
     /** Until then, the token is new, and its refusal counts towards a stop; null: a call was accepted since the last refusal. */
     trialUntil: instant('trial_until'),
+    /** It replaces a token with which no call succeeded, so it stays new however long it waits. */
+    replacesUnproven: boolean('replaces_unproven').notNull().default(false),
     /** Until then, a job that is refused while others succeed causes no fetch. */
     quietUntil: instant('quiet_until'),
     /** Of the response to the last fetch, if that failed. */
@@ -219,6 +221,8 @@ export const tokens = sluice.table(
     failures: integer('failures').notNull().default(0),
     /** Why the last fetch failed, without credentials. */
     error: text('error'),
+    /** The kind of `error`, while that is set. null: an earlier release has stored it. */
+    errorCode: text('error_code'),
     /** When the provider refused the credentials for good; null: it has not. */
     refusedAt: instant('refused_at'),
   },
@@ -345,6 +349,9 @@ export const stops = sluice.table('stops', {
   suspects: uuid('suspects').array().notNull().default(sql`'{}'`),
   /** Tries that were refused. */
   tries: integer('tries').notNull().default(0),
+  /** When one job tries again, and the wait that ends then. null: the stop waits for a person. */
+  probeAt: instant('probe_at'),
+  probeSeconds: integer('probe_s'),
 });
 
 export const lanes = sluice.table(

@@ -26,7 +26,9 @@ export function refusalOf(
     const reason = reasonToRefuse(obstacle);
     if (reason === null) continue;
     const cause = causeOf(obstacle, now);
-    return { refusal: { kind: 'unavailable', reason, retryAfterMs: endsInMs(obstacle), cause }, isCertain: true };
+    // The next try of a stop does not promise its end.
+    const retryAfterMs = reason === 'stopped' ? null : endsInMs(obstacle);
+    return { refusal: { kind: 'unavailable', reason, retryAfterMs, cause }, isCertain: true };
   }
   const tooSmall = windows.find(({ until }) => until === 'infinity');
   if (tooSmall !== undefined) {

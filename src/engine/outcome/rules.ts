@@ -48,6 +48,12 @@ export const ruleSchema = z.strictObject({
     )
     .optional()
     .describe('Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used'),
+  probe_s: z
+    .int()
+    .min(1)
+    .max(900)
+    .optional()
+    .describe('For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person'),
 });
 
 export const rulesSchema = z.array(ruleSchema).max(maxRules);

@@ -30,8 +30,11 @@ export type Next =
   /** `delayMs` starts when the settlement is written. */
   | { readonly kind: 'scheduled'; readonly delayMs: number; readonly reason: string | null }
   | { readonly kind: 'held'; readonly reason: string }
-  /** No call of the lane would succeed, so the lane stops, and the job waits in it. */
-  | { readonly kind: 'stopped' };
+  /** No call of the lane would succeed, so the lane stops, and the job waits in it. Without `probeSeconds`, it waits for a person. */
+  | { readonly kind: 'stopped'; readonly probeSeconds?: number };
+
+/** The first wait after a plain 401. APIs also answer 401 while their own authentication is down. */
+const firstProbeSeconds = 60;
 
 /** A throttle, as the cooldown needs it. */
 export interface Throttle {
@@ -236,7 +239,8 @@ function decideAnswer(
     case 'throttle':
       return throttled(job, upstream, { rule, retryAfter });
     case 'stop': {
-      const next: Next = { kind: 'stopped' };
+      const probeSeconds = rule === null ? firstProbeSeconds : upstream.rules[rule]?.probe_s;
+      const next: Next = { kind: 'stopped', ...(probeSeconds !== undefined && { probeSeconds }) };
       return { ...withoutAnswer(job, 'rejected', null), ...answered, next, charge: 'none' };
     }
     case 'retry': {

@@ -110,6 +110,8 @@ export interface Stop {
   refused: readonly string[];
   suspects: readonly string[];
   tries: number;
+  probe_at?: number | null;
+  probe_s?: number | null;
   /** The stop holds the batches of these jobs. The database derives `last_seq` from them. */
   holds?: readonly string[] | undefined;
 }

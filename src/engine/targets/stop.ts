@@ -5,10 +5,13 @@
  * - `stopped`: it was refused too. The stop holds the refused batches, and a later job with other headers may try once.
  * - `resumed`: the credentials may be new, so one call goes out at a time until one succeeds. No job fails for the old refusals.
  *
+ * At `probe_at`, one job of a closed lane tries again: the probe.
+ *
  * With OAuth, a refusal first replaces the token. Only the refusal of a new token stops the lane.
  */
 import { messageOfRow } from '../settle-row.ts';
 import { isSuccess, isToBlame } from './blame.ts';
+import { excuse } from './outage.ts';
 import type { Call, Stop, Token } from './state.ts';
 
 /** After a job was refused while others succeeded with the same token, such refusals fetch no token for this time … */
@@ -17,10 +20,19 @@ const quietMs = 60_000;
 const triesOfOldToken = 3;
 /** A claim reads past these jobs to find one that was never refused. */
 const maxSuspects = 512;
+/** The longest wait for a probe on the first day of a stop. After that, it is a day. */
+const earlyProbeSeconds = 900;
+const daySeconds = 86_400;
 
 /** The stop after a refusal. null: the lane stays open. */
 export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop | null {
   const { jobId, row, nowMs, lane } = call;
+  if (stop !== null && isProbe(stop, call)) {
+    // The next probe gets a new token.
+    if (token !== null && !hasOldCredentials(token, call) && (token.quietUntilMs ?? 0) <= nowMs)
+      Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: nowMs + quietMs });
+    return firstProbe(call).probe_at === null ? { ...stop, probe_at: null } : postponeProbe(stop, call);
+  }
   if (stop?.state === 'stopped') {
     if (call.seq <= (stop.last_seq ?? Infinity)) return stop;
     return { ...stop, job_id: jobId, later_jobs_pass: false, holds: [stop.job_id, jobId] };
@@ -43,7 +55,7 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
     stop?.state === 'asking' ? stop : { ...resumed(stop, call, nowMs), ...evidenceOf(call), state: 'asking' as const };
   const tries = asking.tries + Number(isTry && asking === stop);
   const holds = asking.refused.length > 0 && { holds: [asking.job_id, jobId] };
-  const next = { ...asking, ...holds, refused: [...asking.refused, jobId], tries };
+  const next = { ...asking, ...holds, ...firstProbe(call), refused: [...asking.refused, jobId], tries };
   if (token === null || token.isNew) return tries === 0 ? next : { ...next, state: 'stopped' };
   const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
   if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
@@ -68,8 +80,14 @@ export function accept(
       (row.outcome === 'rejected' || row.outcome === 'error') &&
       (row.status ?? 500) < 500 &&
       row.outage === null);
+  if (stop !== null && !isAccepted && isProbe(stop, call)) {
+    if (row.throttle !== null) call.row = { ...row, next: { kind: 'ready' }, charge: 'none' };
+    else if (row.outage !== null) excuse(call);
+    return { stop: postponeProbe(stop, call), failed: [] };
+  }
   if (!isAccepted || hasOldCredentials(token, call)) return { stop, failed: [] };
   if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
+  if (stop !== null && isProbe(stop, call)) return { stop: null, failed: [] };
   if (stop?.state === 'stopped' || (stop?.state === 'asking' && call.passesStop)) {
     const opens = !stop.later_jobs_pass && seq > (stop.last_seq ?? Infinity);
     return {
@@ -85,6 +103,24 @@ export function accept(
   const failed = mayBeCorrected ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
   if (token !== null && failed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
   return { stop: null, failed };
+}
+
+function isProbe({ state, probe_at, refused }: Stop, { admittedMs, passesStop, jobId }: Call): boolean {
+  return admittedMs >= (probe_at ?? Infinity) && (state === 'stopped' ? passesStop === false : refused.includes(jobId));
+}
+
+/** A lane of live calls has no waiting job that could try. */
+function firstProbe({ row: { next, isLive }, nowMs }: Call): Pick<Stop, 'probe_at' | 'probe_s'> {
+  const probe_s = next.kind === 'stopped' && !isLive ? (next.probeSeconds ?? null) : null;
+  return { probe_s, probe_at: probe_s && Math.floor(nowMs) + probe_s * 1000 };
+}
+
+function postponeProbe(stop: Stop, call: Call): Stop {
+  const probe_s = Math.min(
+    2 * stop.probe_s!,
+    call.nowMs - stop.at < daySeconds * 1000 ? earlyProbeSeconds : daySeconds,
+  );
+  return { ...stop, suspects: suspectsAfter(stop, call), probe_s, probe_at: Math.floor(call.nowMs) + probe_s * 1000 };
 }
 
 function hasOldCredentials(token: Token | null, { lane, admittedMs, row }: Call): boolean {
@@ -104,6 +140,7 @@ function resumed(stop: Stop | null, call: Call, at: number): Stop {
     later_jobs_pass: false,
     refused: [],
     tries: 0,
+    probe_at: null,
   } as const;
   return { ...(stop ?? evidenceOf(call)), ...fresh, suspects, at };
 }

@@ -5,7 +5,7 @@ import { holdsCalls, isHealthy, type State } from './state.ts';
 
 /** The columns of targets and stops that are times. */
 const times = new Set(
-  'until at outage_since quota_until quota_at quota_from pace_since pace_until last_start_at'.split(' '),
+  'until at outage_since quota_until quota_at quota_from pace_since pace_until last_start_at probe_at'.split(' '),
 );
 
 /** @param text the result of `fn.read_state` */

@@ -12,7 +12,7 @@ import { backoffMs } from '../outcome/retry-policy.ts';
 import { signAssertion } from './assertion.ts';
 import { type Grants, refreshTokenToSend, withRotated } from './grants.ts';
 import { buildTokenRequest, type SentCredentials, secretsOf } from './token-request.ts';
-import { delayed, type Failure, isUnconfirmed, readTokenResponse } from './token-response.ts';
+import { delayed, type Failure, readTokenResponse } from './token-response.ts';
 import type { FetchEnd, TokenLease } from './token-store.ts';
 
 export interface FetchDependencies {
@@ -78,7 +78,7 @@ export async function fetchToken(
   const { refreshToken, ...read } = readTokenResponse(result, {
     hasConsent,
     // Some providers refuse a refresh only because it is early.
-    mayRefuse: isUnconfirmed(lease.error) && lease.usableForMs <= elapsedMs(),
+    mayRefuse: lease.isUnconfirmed && lease.usableForMs <= elapsedMs(),
     secrets: [...secrets, ...secretsOf(given), ...secretsOf(sent)],
     nowWallMs: clock.wallMs(),
     retryAfterCapMs: upstream.retry.retry_after_cap_s * 1000,
@@ -86,7 +86,7 @@ export async function fetchToken(
   const isRotated = hasConsent && refreshToken !== undefined && refreshToken !== refreshTokenToSend(grants, given);
   const rotated = isRotated ? { newGrants: seal(JSON.stringify(withRotated(grants, given, refreshToken))) } : {};
   // The refusal of a secret that has changed since says nothing about its new value.
-  const isRefusal = read.kind === 'refused' || (read.kind === 'delayed' && isUnconfirmed(read.error));
+  const isRefusal = read.kind === 'refused' || (read.kind === 'delayed' && read.code === 'unconfirmed_refusal');
   if (isRefusal && !isDeepStrictEqual(given, fillCredentials(stored, readSecret, [], listed))) {
     return failed(lease, delayed('A secret has changed during the token request', read.status));
   }
@@ -101,12 +101,12 @@ export async function fetchToken(
   return { ...token, usableForMs: read.usableForMs + tookMs, refreshAfterMs: tookMs };
 }
 
-export function failed({ failures, error, usableForMs }: TokenLease, failure: Failure): FetchEnd {
+export function failed({ failures, isUnconfirmed, usableForMs }: TokenLease, failure: Failure): FetchEnd {
   const random01 = 0.5 + Math.random() / 2;
   let delayMs = backoffMs(backoff, failures + 1, random01);
   // The request that decides comes soon after the first refusal, or when the old token ends.
-  if (isUnconfirmed(failure.error)) {
-    delayMs = Math.max(confirmMs * random01, isUnconfirmed(error) ? Math.min(delayMs, usableForMs) : 0);
+  if (failure.code === 'unconfirmed_refusal') {
+    delayMs = Math.max(confirmMs * random01, isUnconfirmed ? Math.min(delayMs, usableForMs) : 0);
   }
   return { ...failure, delayMs: Math.max(delayMs, failure.waitMs ?? 0) };
 }

@@ -14,6 +14,8 @@ export interface Lifetime {
 export interface Failure {
   /** `delayed`: another try may succeed. */
   readonly kind: 'delayed' | 'refused';
+  /** A refusal that stops the account only if the next request is refused too. */
+  readonly code?: 'unconfirmed_refusal';
   readonly status: number | null;
   /** Without credentials. */
   readonly error: string;
@@ -47,8 +49,6 @@ const refusals = new Set([
   'unsupported_grant_type',
   'invalid_scope',
 ]);
-/** Begins the stored error after a refusal that has not stopped the account. */
-const unconfirmed = 'Sluice will ask again, because the token endpoint refused the request with';
 const longestWords = 300;
 const longestLifeSeconds = 365 * 86_400;
 
@@ -90,17 +90,15 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
     const advice = isNoEndpoint ? '. Correct token_url' : '';
     return { ...delayed(`The token endpoint answered ${said}${advice}`, status), ...waits };
   }
-  if (!context.mayRefuse) return { ...delayed(`${unconfirmed} ${said}`, status), ...waits };
+  if (!context.mayRefuse) {
+    const error = `Sluice will ask again, because the token endpoint refused the request with ${said}`;
+    return { ...delayed(error, status), code: 'unconfirmed_refusal', ...waits };
+  }
   const error =
     deadGrant.has(code) && context.hasConsent
       ? `The account needs new consent: the token endpoint answered ${said}. Give it a new refresh_token`
       : `The token endpoint refused the credentials with ${said}. Correct them`;
   return { kind: 'refused', status, error };
-}
-
-/** Whether this error is a refusal that another one can confirm. */
-export function isUnconfirmed(error: string | null): boolean {
-  return error?.startsWith(unconfirmed) ?? false;
 }
 
 function isRedirect(status: number): boolean {

@@ -23,8 +23,8 @@ export interface TokenLease {
   readonly rotations: number;
   /** Fetches in a row that failed. */
   readonly failures: number;
-  /** Why the last fetch failed; null: it did not. */
-  readonly error: string | null;
+  /** The last fetch got a refusal that this one can confirm. */
+  readonly isUnconfirmed: boolean;
   /** How long after `atUs` the stored access token may be used, up to a day; 0: there is none. */
   readonly usableForMs: number;
 }

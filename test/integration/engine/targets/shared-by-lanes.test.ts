@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import { readPlannedObstacles } from '../../../../src/engine/conditions/read-obstacles.ts';
 import { settleJobs } from '../../../../src/engine/settle-jobs.ts';
 import { returnUnstarted } from '../../../../src/engine/settle-row.ts';
+import { endFetch, leaseTokens } from '../../../../src/engine/tokens/token-store.ts';
 import { settleRow, stoppedLane, throttledFor, unavailable } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 
@@ -224,4 +225,47 @@ t.test('a job whose refusal with the old token comes late is not the try of the 
   await store.wait(0.5);
   const tries = (await store.claim(1)).jobs.map(({ jobId }) => jobId === slow!.jobId);
   t.same(tries, [false], 'a job that was never refused tries');
+});
+
+const room = { max: 1, ofOneUpstream: 1, busy: {} };
+
+t.test('a new token that has aged unused is replaced once more, and only once', async (t) => {
+  const store = await withToken(t);
+  await store.addJobs({ count: 6 });
+  await store.call(stoppedLane);
+  let tokenVersion = 1;
+  for (let nth = 0; nth < 3; nth++) {
+    await store.wait(1);
+    const early = (await store.claim(1)).jobs;
+    for (const lease of (await leaseTokens(store.database, room)).leases) {
+      await endFetch(store.database, lease, {
+        kind: 'success',
+        accessToken: 'AAAA',
+        usableForMs: null,
+        refreshAfterMs: null,
+      });
+      tokenVersion += 1;
+    }
+    await store.wait(20);
+    await store.settle([...early, ...(await store.claim(1)).jobs], { ...stoppedLane, tokenVersion });
+  }
+  t.equal(tokenVersion, 3);
+  t.strictSame(await store.database.query('select state from sluice.stops'), [{ state: 'stopped' }]);
+});
+
+t.test('a refusal of the token endpoint is known by its code, or by the sentence of an earlier release', async (t) => {
+  const { database } = await withToken(t);
+  const sentence = 'Sluice will ask again, because the token endpoint refused the request with 400';
+  for (const [code, error, expected] of [
+    ['unconfirmed_refusal', 'other words', true],
+    ['delayed', sentence, false],
+    [null, sentence, true],
+    [null, 'other words', false],
+  ]) {
+    await database.query(
+      'update sluice.tokens set error_code = $1, error = $2, fetch_at = fetched_at, lease_until = null',
+      [code, error],
+    );
+    t.equal((await leaseTokens(database, room)).leases[0]!.isUnconfirmed, expected);
+  }
 });

@@ -1,7 +1,7 @@
 /** Fetches tokens from the model when src/engine/tokens/token-loop.ts would. It never polls. */
 import type { Database } from '../../../../src/db/database.ts';
 import type { ClaimedJob } from '../../../../src/engine/job.ts';
-import { isUnconfirmed, readTokenResponse } from '../../../../src/engine/tokens/token-response.ts';
+import { readTokenResponse } from '../../../../src/engine/tokens/token-response.ts';
 import { endFetch, leaseTokens, type TokenLease } from '../../../../src/engine/tokens/token-store.ts';
 import type { Fleet } from '../fleet.ts';
 import type { Api } from './api.ts';
@@ -48,7 +48,7 @@ export class TokenFetcher {
         : [issued.status, { error: issued.status === 400 ? 'invalid_grant' : 'server_error' }];
     const body = Buffer.from(JSON.stringify(fields));
     const answer = { status, headers: {}, body, complete: true, excerpt: '', truncated: false, sha256: '' };
-    const mayRefuse = isUnconfirmed(lease.error) && lease.usableForMs <= fetchMs;
+    const mayRefuse = lease.isUnconfirmed && lease.usableForMs <= fetchMs;
     const context = { hasConsent: false, mayRefuse, secrets: [], nowWallMs: 0, retryAfterCapMs: 60_000 };
     const result = readTokenResponse({ kind: 'answered', answer, sentAfterMs: 0 }, context);
     if (result.kind !== 'success') this.#history.failedFetches.add(credentials);

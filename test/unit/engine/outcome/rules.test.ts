@@ -95,7 +95,9 @@ t.test('each meaning has the same effect as the status that usually has it', asy
   same('fail', 422);
   same('retry', 500);
   same('throttle', 429);
-  same('stop', 401);
+  const stopBy = (more: object) => settle([{ status: 401, then: 'stop', ...more }], answer(401, '{}')).next;
+  t.strictSame(stopBy({ probe_s: 60 }), settle([], answer(401, '{}')).next);
+  t.strictSame(stopBy({}), { kind: 'stopped' }, 'but without probe_s, a stop waits for a person');
 });
 
 t.test('retry_after: seconds or a pointer; a longer Retry-After header goes before it', async (t) => {

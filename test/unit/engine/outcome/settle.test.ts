@@ -49,7 +49,7 @@ const throttledTooLong = done('failed', 'throttled_too_long', null);
 const ready = { kind: 'ready' } as const;
 const scheduled = (delayMs: number) => ({ kind: 'scheduled', delayMs, reason: null }) as const;
 const held = { kind: 'held', reason: 'outcome_unknown' } as const;
-const stopped = { kind: 'stopped' } as const;
+const stopped = { kind: 'stopped', probeSeconds: 60 } as const;
 
 /** base_ms 500, first failure, random 0.5. */
 const firstBackoff = scheduled(250);

@@ -1,0 +1,72 @@
+/** A stop that ends by itself: when one job tries again, and what its response means. */
+import t, { type Test } from 'tap';
+import { fn } from '../../../src/db/functions.ts';
+import { resumeLanesOfUpstream } from '../../../src/engine/stopped-lanes.ts';
+import { stoppedLane, throttledFor, unavailable, useClaims } from '../../support/claims.ts';
+
+const plain401 = { ...stoppedLane, next: { kind: 'stopped', probeSeconds: 60 } } as const;
+
+async function setup(t: Test, count: number, refusal: typeof stoppedLane = plain401) {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.addJobs({ count });
+  let nowUs = (Date.now() + 600_000) * 1000;
+  const claimAfter = async (seconds: number, slots = 10) => {
+    nowUs += seconds * 1e6;
+    await store.setClock(nowUs);
+    return (await store.claim(slots)).jobs;
+  };
+  for (let nth = 0; nth < Math.min(count, 2); nth++) await store.settle(await claimAfter(1, 1), refusal);
+  const shown = () => store.database.query(`select ${fn}.reported_stop_state(s), s.at from sluice.stops s`);
+  return { store, claimAfter, shown };
+}
+
+for (const count of [1, 4]) {
+  t.test(`a stopped lane with ${count} jobs tries after growing waits, and no job fails`, async (t) => {
+    const { store, claimAfter, shown } = await setup(t, count);
+    const stop = await shown();
+    for (const seconds of [60, 120, 240, 480, 900, 900]) {
+      t.equal((await claimAfter(seconds - 1)).length, 0);
+      const jobs = await claimAfter(1);
+      t.equal(jobs.length, 1);
+      t.equal((await claimAfter(0)).length, 0);
+      t.strictSame(await shown(), stop, 'the same stop is shown during the try');
+      await store.settle(jobs, plain401);
+    }
+    await store.settle(await claimAfter(86_400), plain401);
+    t.equal((await claimAfter(1799)).length, 0, 'after a day, the wait grows again');
+    await store.settle(await claimAfter(1));
+    t.strictSame(await shown(), []);
+    t.equal((await claimAfter(5)).length, count - 1);
+  });
+}
+
+t.test('a stop without a first wait never tries', async (t) => {
+  const { claimAfter } = await setup(t, 4, stoppedLane);
+  t.equal((await claimAfter(86_400)).length, 0);
+});
+
+t.test('neither a new job that can ask nor a resume waits for the next try', async (t) => {
+  const { store, claimAfter } = await setup(t, 1);
+  t.equal((await claimAfter(1)).length, 0);
+  await store.addJobs({ count: 1 });
+  const jobs = await claimAfter(1);
+  t.equal(jobs.length, 1);
+  await store.settle(jobs, plain401);
+  t.equal((await claimAfter(1)).length, 0);
+  await resumeLanesOfUpstream(store.database, 'api');
+  t.equal((await claimAfter(1)).length, 1);
+});
+
+t.test('a try that gets a 503 or a throttle spends nothing, and is repeated later', async (t) => {
+  const { store, claimAfter, shown } = await setup(t, 4);
+  const stop = await shown();
+  await store.settle(await claimAfter(60), unavailable);
+  t.equal((await claimAfter(119)).length, 0);
+  await store.settle(await claimAfter(1), throttledFor(1000));
+  t.strictSame(await store.database.query('select charged, count(*)::int from sluice.attempts group by 1'), [
+    { charged: 'none', count: 4 },
+  ]);
+  t.strictSame(await shown(), stop);
+  t.equal((await claimAfter(240)).length, 1);
+});

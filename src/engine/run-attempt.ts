@@ -149,7 +149,7 @@ async function readStream(
 function signed(request: OutboundRequest, { idempotencyKey }: ClaimedJob, deps: RunAttemptDependencies) {
   const secret = deps.readSecret(callbackSecretName);
   if (secret !== undefined) return signCallback(request, idempotencyKey, secret, deps.clock.wallMs());
-  const error = `the environment variable ${callbackSecretName} is not set in this process`;
+  const error = `the environment variable ${callbackSecretName} is not set in this process (${missingSecretCode})`;
   return { kind: 'not_sent', code: missingSecretCode, error } as const;
 }
 

@@ -1,5 +1,6 @@
 /** Opens the credentials of a claimed job, and makes the header or the parameter of its call. Nothing that was opened is kept. */
 import type { ClaimedAccount } from '../job.ts';
+import { missingKeyCode } from '../outbound/connection-failure.ts';
 import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
 import { refreshTokensIn } from '../tokens/grants.ts';
 import { fillCredentials, type Listed, type NotSent, type ReadSecret } from './fill-secrets.ts';
@@ -35,7 +36,9 @@ export function credentialHeader(
   const open = (base64: string): string | NotSent => {
     const sealed = Buffer.from(base64, 'base64');
     const text = vault.open(sealed, { upstream, partitionKey: holder.partitionKey });
-    return text ?? { kind: 'not_sent', code: missingSecretCode, error: vault.whyClosed(sealed) };
+    return (
+      text ?? { kind: 'not_sent', code: missingSecretCode, error: `${vault.whyClosed(sealed)} (${missingKeyCode})` }
+    );
   };
   const text = open(holder.credentials!);
   if (typeof text !== 'string') return text;

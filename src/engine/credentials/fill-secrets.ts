@@ -42,7 +42,7 @@ export function expandSecrets(
     return value ?? '';
   });
   if (missing === undefined) return expanded;
-  const error = `the environment variable ${missing}, which the upstream uses, is not set in this process`;
+  const error = `the environment variable ${missing}, which the upstream uses, is not set in this process (${missingSecretCode})`;
   return { kind: 'not_sent', code: missingSecretCode, error };
 }
 

@@ -1,9 +1,11 @@
 /**
  * Failures to connect that waiting cannot cure, each with its cause and its remedy. They are recognised by the code in the
  * error text of an attempt, so stored attempts can be read too. The codes come from Node, OpenSSL and `src/engine/outbound`.
- * Missing secrets and keys have no code there, and are recognised by their words.
+ * For missing secrets and keys, earlier releases have stored only a sentence.
  */
+import { missingSecretCode } from '../outcome/outcome.ts';
 
+export const missingKeyCode = 'missing_encryption_key';
 export const invalidTlsCode = 'invalid_tls';
 export const proxyCredentialsCode = 'proxy_credentials';
 export const proxyRefusedCode = 'proxy_refused';
@@ -20,12 +22,12 @@ const refusedCertificate = /ERR_SSL_\S*ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA|ACCES
 /** The first that matches counts. */
 const failures: ReadonlyArray<readonly [code: RegExp, cause: string, advice: string]> = [
   [
-    /^the stored credentials cannot be decrypted/,
+    new RegExp(`${missingKeyCode}|^the stored credentials cannot be decrypted`),
     'a worker cannot read the credentials',
     'Give every worker the key in SLUICE_ENCRYPTION_KEYS, or store the credentials again.',
   ],
   [
-    /^the environment variable \w+.* is not set in this process/,
+    new RegExp(`${missingSecretCode}|^the environment variable .+ is not set in this process`),
     'a worker lacks a secret',
     'Set the variable and restart the workers, or create the file that its _FILE variable names.',
   ],

@@ -144,7 +144,7 @@ create type fn.claim_state as (
   used jsonb,             -- slots, by group
   prefetch jsonb,         -- how many jobs the worker takes beyond its free slots, by group
   prefetching jsonb,      -- by group: 1 if its calls are fast enough for that
-  lanes jsonb, slow jsonb, -- Shares (src/engine/claim-jobs.ts)
+  lanes jsonb, slow jsonb, -- Shares (src/engine/claim/claim-jobs.ts)
   bytes bigint,           -- memory for request bodies; the first job may be larger
   memory jsonb,           -- what the worker keeps between its claims: its buckets, and the turns at its slots
   lanes_left int,         -- how many more lanes this claim may read
@@ -156,7 +156,7 @@ create type fn.claim_state as (
   retry_at timestamptz    -- when a group that stays open may have a job
 );
 
--- A claimed job, with the names of ClaimedJob (src/engine/job.ts). The last row has only `about`, which describes the claim
+-- A claimed job, with the names of ClaimedJob (src/engine/jobs/job.ts). The last row has only `about`, which describes the claim
 -- itself.
 create type fn.claimed as (
   "jobId" uuid, "idempotencyKey" text, "partitionKey" text, "laneId" float8, path text, body text,

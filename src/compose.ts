@@ -188,7 +188,7 @@ async function start(
   const tracer =
     exporting === undefined
       ? undefined
-      : (await import('./engine/trace-calls.ts')).traceCalls(exporting.tracer, database);
+      : (await import('./engine/attempt/trace-calls.ts')).traceCalls(exporting.tracer, database);
 
   const { readSecret, filesWrittenMs } = config;
   const onResumed = (): void => {

@@ -5,10 +5,10 @@
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { claimJobs } from '../../src/engine/claim-jobs.ts';
+import { claimJobs } from '../../src/engine/claim/claim-jobs.ts';
+import { registerWorker } from '../../src/engine/claim/leases.ts';
 import { Vault } from '../../src/engine/credentials/vault.ts';
-import { registerWorker } from '../../src/engine/leases.ts';
-import { settleJobs } from '../../src/engine/settle-jobs.ts';
+import { settleJobs } from '../../src/engine/settle/settle-jobs.ts';
 import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { settleRow } from '../../test/support/claims.ts';

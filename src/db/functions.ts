@@ -1,5 +1,5 @@
 /**
- * The functions that run in the database: `sql/*.sql`, which write them as `fn.name`.
+ * The functions that run in the database: the files under `sql/`, which write them as `fn.name`.
  *
  * Each version of these texts has a schema of its own, named after their hash. A process calls only the functions that it
  * was written with, so old and new replicas can work side by side on the same tables.
@@ -15,7 +15,8 @@ import type { Database } from './database.ts';
 const folder = fileURLToPath(new URL('../../sql', import.meta.url));
 
 /** Types come first; function bodies are not checked before all functions exist. */
-const sources = readdirSync(folder)
+const sources = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+  .map((name) => name.replaceAll('\\', '/'))
   .filter((name) => name.endsWith('.sql'))
   .sort((a, b) => Number(b === 'types.sql') - Number(a === 'types.sql') || (a < b ? -1 : 1))
   .map((name) => readFileSync(`${folder}/${name}`, 'utf8'))

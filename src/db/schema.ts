@@ -27,7 +27,7 @@ import {
   uuid,
 } from 'drizzle-orm/pg-core';
 import type { Costs } from '../engine/items/estimate-cost.ts';
-import type { JobState, Method } from '../engine/job.ts';
+import type { JobState, Method } from '../engine/jobs/job.ts';
 import type { OutcomeClass } from '../engine/outcome/outcome.ts';
 import { jobsKind } from './jobs-kind.ts';
 
@@ -274,7 +274,7 @@ export const cursorKeys = sluice.table('cursor_keys', {
 
 /**
  * Records the transaction and the table of its only row. After a restore from a backup, they no longer match
- * (sql/restored.sql).
+ * (sql/definitions/restored.sql).
  */
 export const origin = sluice.table('origin', {
   onlyRow: boolean('only_row').primaryKey().default(true),
@@ -283,7 +283,7 @@ export const origin = sluice.table('origin', {
   writtenTo: oid('written_to').notNull(),
   /** null: the server does not say. */
   timeline: integer('timeline'),
-  /** Whether commits wait for a standby, so that a failover loses none (sql/failover.sql). null: it is not known. */
+  /** Whether commits wait for a standby, so that a failover loses none (sql/windows/failover.sql). null: it is not known. */
   synchronous: boolean('synchronous'),
   /** When Sluice last noticed a failover that may have lost commits. null: never. */
   failoverAt: instant('failover_at'),
@@ -309,9 +309,9 @@ export const laneGroups = sluice.table(
     processLimits: text('process_limits').array().notNull().default(sql`'{}'`),
     /** Calls in flight are counted, for `max_in_flight` or `rate_headers`. */
     counted: boolean('counted').notNull().default(false),
-    /** No claim reads the group before this time. It is only a hint (sql/wake.sql). */
+    /** No claim reads the group before this time. It is only a hint (sql/claim/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),
-    /** When it last had a turn in a contest, and after which tenant the next contest begins (sql/contest.sql). */
+    /** When it last had a turn in a contest, and after which tenant the next contest begins (sql/claim/contest.sql). */
     servedAt: instant('served_at').notNull().default(longAgo),
     lastTenant: exactText('last_tenant').notNull().default(''),
     /** Never read. Replicas of data format 2 write it when they accept jobs during an upgrade. */
@@ -362,9 +362,9 @@ export const lanes = sluice.table(
     tenant: exactText('tenant').notNull(),
     /** Empty: jobs without a partition key. */
     partitionKey: exactText('partition_key').notNull(),
-    /** Its position among the lanes of its tenant and group (sql/lanes.sql). */
+    /** Its position among the lanes of its tenant and group (sql/claim/lanes.sql). */
     virtualTime: doublePrecision('virtual_time').notNull().default(0),
-    /** When a closed lane opens. It is only a hint (sql/wake.sql). */
+    /** When a closed lane opens. It is only a hint (sql/claim/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),
     /** As in `lane_groups`. */
     nextAt: instant('next_at').notNull().default(clock),
@@ -373,11 +373,11 @@ export const lanes = sluice.table(
     closedName: text('closed_name'),
     /** Since when the lane has no due jobs. Written by the claim that found it empty. */
     emptiedAt: instant('emptied_at'),
-    /** Until `fromUntil`, claims begin after this job: everything before it was taken. See sql/take.sql. */
+    /** Until `fromUntil`, claims begin after this job: everything before it was taken. See sql/claim/take.sql. */
     fromRank: integer('from_rank'),
     fromSeq: bigint('from_seq', { mode: 'number' }),
     fromUntil: instant('from_until'),
-    /** How long its calls take, in seconds (sql/slots.sql). null: none has ended. */
+    /** How long its calls take, in seconds (sql/claim/slots.sql). null: none has ended. */
     callS: doublePrecision('call_s'),
   },
   (t) => [
@@ -413,9 +413,9 @@ export const rateWindows = sluice.table(
     paused: boolean('paused').notNull().default(false),
     /** How long the latest permit was valid, in milliseconds. */
     permitMs: integer('permit_ms'),
-    /** The virtual times of the flows that compete for the window (sql/turn.sql). */
+    /** The virtual times of the flows that compete for the window (sql/claim/turn.sql). */
     turns: jsonb('turns'),
-    /** Until then, jobs compete for its room (sql/saved-room.sql). */
+    /** Until then, jobs compete for its room (sql/claim/saved-room.sql). */
     fullUntil: instant('full_until'),
   },
   // Not unique, because the check would scan every dead version of a row until vacuum removes it. Writers hold an
@@ -605,7 +605,7 @@ export const batchStreams = sluice.table('batch_streams', {
   heldUntil: instant('held_until').notNull(),
 });
 
-/** Batches whose end is still to be reported by a call (sql/callbacks.sql). The row goes when the job for that call is stored. */
+/** Batches whose end is still to be reported by a call (sql/jobs/callbacks.sql). The row goes when the job for that call is stored. */
 export const batchCallbacks = sluice.table('batch_callbacks', {
   batchId: uuid('batch_id').primaryKey(),
   upstream: exactText('upstream').notNull(),
@@ -614,7 +614,7 @@ export const batchCallbacks = sluice.table('batch_callbacks', {
   waitsFor: uuid('waits_for'),
 });
 
-/** Unfinished batches that report when their jobs wait for a person (sql/callbacks.sql). */
+/** Unfinished batches that report when their jobs wait for a person (sql/jobs/callbacks.sql). */
 export const actionCallbacks = sluice.table('action_callbacks', {
   batchId: uuid('batch_id')
     .primaryKey()
@@ -680,7 +680,7 @@ const item = () => ({
  */
 export const storedItems = sluice.table('stored_items', { ...item(), label: text('label') }, (t) => [
   primaryKey({ name: 'batch_items_pkey', columns: [t.batchId, t.index] }),
-  // Which other batches have a job as a duplicate (sql/batch-activity.sql).
+  // Which other batches have a job as a duplicate (sql/reports/batch-activity.sql).
   index('batch_items_duplicates').on(t.jobId).where(sql`${t.verdict} = 'duplicate'`),
 ]);
 
@@ -836,7 +836,7 @@ export const claimsAhead = sluice.table('claims_ahead', {
   workerId: uuid('worker_id').notNull(),
 });
 
-/** What failures are grouped by, and what a person has decided about one. See sql/failures.sql. */
+/** What failures are grouped by, and what a person has decided about one. See sql/reports/failures.sql. */
 const failure = () => ({
   /** Failures with the same cause have the same number; null: it is worked out when it is read. */
   cause: bigint('cause', { mode: 'bigint' }),
@@ -953,7 +953,7 @@ export const answers = sluice.table(
     jobId: uuid('job_id').notNull(),
     /** The number of the attempt. */
     number: integer('number').notNull(),
-    /** See src/engine/packed-body.ts. */
+    /** See src/engine/settle/packed-body.ts. */
     body: bytea('body').notNull(),
   },
   (t) => [primaryKey({ name: 'answers_pkey', columns: [t.jobId, t.number] })],
@@ -1051,7 +1051,7 @@ export const workers = sluice.table(
   (t) => [check('workers_version', sql`${t.version} >= 38`)],
 );
 
-/** Figures of the whole service, refreshed every few seconds by one process; see sql/snapshot.sql. One row for each version. */
+/** Figures of the whole service, refreshed every few seconds by one process; see sql/reports/snapshot.sql. One row for each version. */
 export const snapshots = sluice.table('snapshots', {
   version: text('version').primaryKey(),
   takenAt: instant('taken_at').notNull(),
@@ -1059,7 +1059,7 @@ export const snapshots = sluice.table('snapshots', {
   body: jsonb('body').notNull(),
 });
 
-/** Calls and the backlog in the periods of the last hour and day; see sql/history.sql. */
+/** Calls and the backlog in the periods of the last hour and day; see sql/reports/history.sql. */
 export const history = sluice.table(
   'history',
   {

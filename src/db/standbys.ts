@@ -1,4 +1,4 @@
-/** Standbys, which matter for rate limits after a failover (sql/failover.sql). */
+/** Standbys, which matter for rate limits after a failover (sql/windows/failover.sql). */
 import type { Database } from './database.ts';
 import { fn } from './functions.ts';
 

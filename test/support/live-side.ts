@@ -1,6 +1,6 @@
 /** Takes the place of the worker behind the gateway: it notes each live call, and sends nothing. */
 import type { Upstream } from '../../src/engine/definitions/definitions.ts';
-import type { ClaimedJob } from '../../src/engine/job.ts';
+import type { ClaimedJob } from '../../src/engine/jobs/job.ts';
 import type { LiveFailure, LiveRequest, LiveResponse } from '../../src/engine/live/exchange.ts';
 import type { LiveAttempt, LiveCall, LiveEnd, LiveTerms } from '../../src/engine/live/ticket.ts';
 import type { LiveSide } from '../../src/features/gateway/live-call.ts';

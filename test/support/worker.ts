@@ -1,11 +1,11 @@
 /** A worker pool in the test's own process, on a real store and with real calls to an upstream on loopback. */
 
 import { type Database, openDatabase } from '../../src/db/database.ts';
+import type { CallTracer } from '../../src/engine/attempt/run-attempt.ts';
 import type { SecretWatch } from '../../src/engine/credentials/secret-watch.ts';
 import type { Vault } from '../../src/engine/credentials/vault.ts';
 import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { createSender, type Sender } from '../../src/engine/outbound/send-request.ts';
-import type { CallTracer } from '../../src/engine/run-attempt.ts';
 import { WorkerPool } from '../../src/engine/worker/worker-pool.ts';
 import { createChores } from '../../src/features/chores.ts';
 import { systemClock } from '../../src/system/clock.ts';

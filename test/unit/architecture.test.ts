@@ -89,7 +89,9 @@ t.test('imports go down only', async (t) => {
 });
 
 t.test('every database function that is called exists, and each is called', async (t) => {
-  const sql = readdirSync(join(root, 'sql')).map((name) => readFileSync(join(root, 'sql', name), 'utf8'));
+  const sql = readdirSync(join(root, 'sql'), { recursive: true })
+    .filter((name) => name.endsWith('.sql'))
+    .map((name) => readFileSync(join(root, 'sql', name), 'utf8'));
   const namesIn = (texts: readonly string[], pattern: RegExp) =>
     new Set(texts.flatMap((text) => [...text.matchAll(pattern)].map((match) => match[1]!)));
   const created = namesIn(sql, /^create (?:function|type) fn\.(\w+)/gm);
@@ -182,7 +184,7 @@ t.test('every file of the code is used by the program', async (t) => {
     // A process of its own in the demo.
     'src/simulator/main.ts',
     // The table that tests hold the stores and the rules against; the moves themselves are SQL.
-    'src/engine/state-machine.ts',
+    'src/engine/jobs/state-machine.ts',
   ];
   const reached = new Set<string>();
   const walk = (path: string) => {

@@ -20,7 +20,7 @@ export async function takeOver({ database, clock }: DefinitionDependencies): Pro
   while ((await reap({ database, clock, mayIgnoreKeys: true }, true)) > 0);
 }
 
-/** Leaves only the jobs of this batch, including the jobs of its duplicates, to the worker. See sql/other-runs.sql. */
+/** Leaves only the jobs of this batch, including the jobs of its duplicates, to the worker. See sql/jobs/other-runs.sql. */
 export async function keepOnlyJobsOf(database: Database, batchId: string): Promise<void> {
   const postpone = `select ${fn}.postpone_other_jobs($1, $2) as jobs`;
   while ((await database.query<{ jobs: number }>(postpone, [batchId, jobsAtOnce]))[0]!.jobs > 0);

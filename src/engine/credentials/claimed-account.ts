@@ -1,5 +1,5 @@
-/** Decides which of the accounts that a claim returns (`fn.accounts_of` in sql/lease.sql) applies to each job. */
-import type { ClaimedAccount, ClaimedJob } from '../job.ts';
+/** Decides which of the accounts that a claim returns (`fn.accounts_of` in sql/claim/lease.sql) applies to each job. */
+import type { ClaimedAccount, ClaimedJob } from '../jobs/job.ts';
 
 /** Gives each job of the upstream its account, and the row whose credentials it uses. Changes the jobs. */
 export function assignAccounts(jobs: readonly ClaimedJob[], upstream: string, rows: readonly ClaimedAccount[]): void {

@@ -1,5 +1,5 @@
 /** Opens the credentials of a claimed job, and makes the header or the parameter of its call. Nothing that was opened is kept. */
-import type { ClaimedAccount } from '../job.ts';
+import type { ClaimedAccount } from '../jobs/job.ts';
 import { missingKeyCode } from '../outbound/connection-failure.ts';
 import { cancelledCode, missingSecretCode } from '../outcome/outcome.ts';
 import { refreshTokensIn } from '../tokens/grants.ts';

@@ -2,9 +2,10 @@
  * Keeps a job from a call that it has no account for. The intake rejects such items, but an account can be created, given away or
  * deleted after a job was accepted.
  */
-import { isCallback } from '../callback.ts';
+
 import type { Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob } from '../job.ts';
+import { isCallback } from '../jobs/callback.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
 import { type Settlement, spendNothing } from '../outcome/settle.ts';
 
 /** Holds the job. The message does not tell whether another tenant has the account. null: the job may be sent. */

@@ -1,5 +1,5 @@
 /**
- * Lane groups. A lane group is a queue at an upstream, with the definitions that apply to it (sql/definitions.sql).
+ * Lane groups. A lane group is a queue at an upstream, with the definitions that apply to it (sql/definitions/definitions.sql).
  * Finding a group locks its queue and its upstream FOR KEY SHARE, so they cannot be deleted before the transaction
  * ends.
  */

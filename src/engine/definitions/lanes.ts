@@ -1,4 +1,4 @@
-/** Finds and creates the lanes of new jobs; see sql/lanes.sql. */
+/** Finds and creates the lanes of new jobs; see sql/claim/lanes.sql. */
 import { column } from '../../db/column.ts';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';

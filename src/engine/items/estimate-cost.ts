@@ -1,6 +1,6 @@
 /**
  * What a job costs under each rate limit. The costs that an item names come first, then the estimates of limits with
- * `cost_from`, then its `cost`. Estimates are made once, when the item is stored; `sql/cost.sql` makes them for jobs that are
+ * `cost_from`, then its `cost`. Estimates are made once, when the item is stored; `sql/windows/cost.sql` makes them for jobs that are
  * older than the rule.
  */
 import { z } from 'zod';

@@ -3,7 +3,7 @@
 import { canonicalJson, exactCanonicalJson } from '../../system/json/canonical-json.ts';
 import { maxKeyLength } from '../../system/request/request-rules.ts';
 import { sha256 } from '../../system/sha256.ts';
-import type { JobState, Method, Verdict } from '../job.ts';
+import type { JobState, Method, Verdict } from '../jobs/job.ts';
 
 /** The error in a key; null: it is legal. Keys are compared code point by code point, without normalisation. */
 export function keyIssue(key: string): string | null {

@@ -4,8 +4,8 @@
  */
 
 import type { Issue } from '../../system/errors.ts';
-import type { Callback } from '../callback.ts';
-import type { BodyKind, CallOptions, JobState, KeySource, Method, Verdict } from '../job.ts';
+import type { Callback } from '../jobs/callback.ts';
+import type { BodyKind, CallOptions, JobState, KeySource, Method, Verdict } from '../jobs/job.ts';
 import type { Costs } from './estimate-cost.ts';
 import type { BodyRules, ExaminedBody } from './examine-body.ts';
 import type { RequestFingerprint } from './idempotency.ts';

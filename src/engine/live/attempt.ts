@@ -2,15 +2,16 @@
  * The attempts of one live call. Each runs as the attempt of a job does, but with the caller's request, and its response goes to
  * the caller (`relay.ts`) instead of the database. An attempt ends when the upstream's response has ended.
  */
+
+import { type LiveSteps, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { Costs } from '../items/estimate-cost.ts';
-import type { ClaimedJob, Method } from '../job.ts';
+import type { ClaimedJob, Method } from '../jobs/job.ts';
 import { buildLiveRequest } from '../outbound/outbound-request.ts';
 import type { SendOptions } from '../outbound/send-request.ts';
 import { costsInAnswer } from '../outcome/costs-in-answer.ts';
 import type { CallResult, UpstreamAnswer } from '../outcome/outcome.ts';
-import { type LiveSteps, type RunAttemptDependencies, runAttempt } from '../run-attempt.ts';
-import type { SettleRow } from '../settle-row.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 import { BodyQueue } from './body-queue.ts';
 import type { LiveExchange, LiveFailure, LiveRequest, Respond } from './exchange.ts';
 import { Relay } from './relay.ts';

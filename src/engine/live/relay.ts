@@ -7,7 +7,7 @@
 import type { TextDecoder } from 'node:util';
 import type { Clock } from '../../system/clock.ts';
 import type { Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob } from '../job.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
 import { AnswerBody, type BodyReader, type KeptBody } from '../outbound/answer-body.ts';
 import { codingsOf } from '../outbound/content-coding.ts';
 import { PieceRedactor } from '../outbound/redact-pieces.ts';

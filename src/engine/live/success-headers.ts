@@ -5,9 +5,9 @@
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
-import type { ClaimedJob } from '../job.ts';
-import { settleHeaders } from '../settle-jobs.ts';
-import { returnUnstarted } from '../settle-row.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import { settleHeaders } from '../settle/settle-jobs.ts';
+import { returnUnstarted } from '../settle/settle-row.ts';
 
 /** Most responses end within this time, and their settle says the same. */
 const patienceMs = 250;

@@ -1,6 +1,6 @@
 /** Decides from its obstacles whether a waiting live call is refused at once, and with which words. */
-import { causeOf } from '../conditions/cause.ts';
-import { type Obstacle, ofService, traitsOf } from '../conditions/obstacle.ts';
+import { causeOf } from '../reports/cause.ts';
+import { type Obstacle, ofService, traitsOf } from '../reports/obstacle.ts';
 import type { Refusal } from './ticket.ts';
 import type { Prospect } from './ticket-store.ts';
 

@@ -1,5 +1,5 @@
 /** The outcome of a live call as it is stored, and whether the call is repeated after it. */
-import type { SettleRow } from '../settle-row.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 import type { Reaction } from '../targets/controller.ts';
 
 /** Without anything of the response but its status, so that no body reaches the database or the log. */

@@ -1,7 +1,7 @@
-/** Writes and reads tickets, each time with one statement (sql/tickets.sql). */
+/** Writes and reads tickets, each time with one statement (sql/claim/tickets.sql). */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { Obstacles } from '../conditions/read-obstacles.ts';
+import type { Obstacles } from '../reports/read-obstacles.ts';
 import type { LiveCall } from './ticket.ts';
 
 export interface NewTicket extends Pick<LiveCall, 'tenant' | 'queue' | 'upstream' | 'partitionKey' | 'cost' | 'costs'> {

@@ -1,9 +1,9 @@
 /** What the gateway and the worker say to each other about a live call. `tickets.ts` gives the call its turn. */
 import type { Upstream } from '../definitions/definitions.ts';
 import type { Costs } from '../items/estimate-cost.ts';
-import type { ClaimedJob } from '../job.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
 import type { SendOptions } from '../outbound/send-request.ts';
-import type { SettleRow } from '../settle-row.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 
 export interface LiveCalls {
   /** Resolves when the call has ended or is refused. Rejects if its ticket cannot be stored, or if `attempt` throws. */

@@ -1,6 +1,6 @@
 /**
  * The live calls of one process, from their arrival to their end. Each has a ticket in the database while it waits
- * (sql/tickets.sql). The worker claims and settles tickets as it does jobs, and reports each step to this class.
+ * (sql/claim/tickets.sql). The worker claims and settles tickets as it does jobs, and reports each step to this class.
  *
  * One loop posts, renews and withdraws tickets, one statement at a time. Another loop asks why tickets still wait, and refuses
  * those that cannot start in time. Both run only while calls wait.
@@ -11,8 +11,8 @@ import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob } from '../job.ts';
-import { returnUnstarted, type SettleRow } from '../settle-row.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import { returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
 import type { Reaction } from '../targets/controller.ts';
 import type { LiveCall, LiveCalls, LiveEnd, LiveTerms, Refusal } from './ticket.ts';
 import { late, refusalOf } from './ticket-refusal.ts';

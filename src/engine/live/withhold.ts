@@ -1,6 +1,6 @@
 /** Decides which responses of a live call stay away from its caller, because the call will probably be repeated. */
 import type { Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob } from '../job.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
 import { contentTypeOf } from '../outcome/answer-text.ts';
 import { matchesHeaders, matchesStatus } from '../outcome/conditions.ts';
 import { isEventStream } from '../outcome/event-stream.ts';

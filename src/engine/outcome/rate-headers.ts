@@ -2,7 +2,7 @@
  * Reads what a response says about the upstream's own quota, in the form that `rate_headers` names. What follows from the
  * quota is decided in `src/engine/targets/quota.ts`.
  */
-import type { ClaimedJob } from '../job.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
 import { type CostUnit, type Headers, listOf, mentionsQuota, type Reset, readers } from './rate-header-forms.ts';
 import { parseHttpDate } from './retry-after.ts';
 

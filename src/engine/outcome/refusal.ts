@@ -3,8 +3,8 @@
  * controller decides it (src/engine/targets/pace.ts). This file decides what then becomes of the job.
  */
 
-import { isCallback } from '../callback.ts';
 import type { Upstream } from '../definitions/definitions.ts';
+import { isCallback } from '../jobs/callback.ts';
 import type { SettledJob, Settlement } from './settle.ts';
 
 /** `repeat` and `end` spend a throttle instead of an attempt; `end`: it was the last one. `keep`: the settlement stays. */

@@ -8,9 +8,9 @@
  * - Nothing is sent again after the upstream may have forgotten the key.
  */
 
-import { callbackAttempts, callbackDelayMs, isCallback } from '../callback.ts';
 import type { Reconcile, Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob, EndedState, Ledger, Method } from '../job.ts';
+import { callbackAttempts, callbackDelayMs, isCallback } from '../jobs/callback.ts';
+import type { ClaimedJob, EndedState, Ledger, Method } from '../jobs/job.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
 import { type CallResult, type Charge, cancelledCode, missingSecretCode, type OutcomeClass } from './outcome.ts';
 import { mayFollowEffect, redirectError, unknownRedirectMessage } from './redirect.ts';

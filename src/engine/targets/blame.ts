@@ -5,7 +5,7 @@
  * A healthy target has no row, so no success is stored. Instead, a refusal is stored until a success has followed it. A refusal
  * that is older than all stored ones was therefore followed by a success.
  */
-import type { SettleRow } from '../settle-row.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 import type { Pace } from './pace-state.ts';
 import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 

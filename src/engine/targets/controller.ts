@@ -3,7 +3,7 @@
  * response means for other calls, and has the last word on the job itself. The settle stores its result if the state is unchanged.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { SettleRow } from '../settle-row.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { grow, throttle } from './cooldown.ts';
 import { excuse, fail, succeed } from './outage.ts';

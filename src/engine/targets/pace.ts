@@ -60,7 +60,7 @@ function eventOf(
   return [{ call, kind, status: row.status, ...times, ...shared }];
 }
 
-/** Under today's definitions. `fn.pace_of` in sql/pace.sql reads the same rate for a claim. */
+/** Under today's definitions. `fn.pace_of` in sql/targets/pace.sql reads the same rate for a claim. */
 function paceOf(target: Target, isEven: boolean, statedRate: number, nowMs: number): Pace {
   const isKnown = (target.pace_until ?? 0) > nowMs;
   const status = isKnown ? target.pace_status : null;

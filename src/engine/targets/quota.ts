@@ -1,6 +1,6 @@
 /**
  * Quotas that an upstream reports in the headers of its responses (`rate_headers`). The target keeps the newest report for all
- * replicas: how much is left, and until when. sql/quota.sql derives from it how many calls may start.
+ * replicas: how much is left, and until when. sql/targets/quota.sql derives from it how many calls may start.
  *
  * Responses arrive in any order. If two calls overlapped, the lower report is the newer one.
  */

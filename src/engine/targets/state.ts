@@ -1,8 +1,8 @@
 /**
  * What the controller reads and writes. Targets, stops and tokens have the names of their columns (src/db/schema.ts), and their
- * times are milliseconds since 1970 by the database's clock. `fn.read_state` in sql/targets.sql supplies the values.
+ * times are milliseconds since 1970 by the database's clock. `fn.read_state` in sql/targets/targets.sql supplies the values.
  */
-import type { SettleRow } from '../settle-row.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 import type { Pace } from './pace-state.ts';
 import type { QuotaWindow } from './quota-window.ts';
 
@@ -45,7 +45,7 @@ export interface Target extends TargetKey {
     failures?: readonly Failure[] | undefined;
     /** Since when jobs that are probably bad have counted as an outage. */
     doubtSinceMs?: number | undefined;
-    /** The probes of this outage by new jobs (sql/outage.sql). */
+    /** The probes of this outage by new jobs (sql/targets/outage.sql). */
     invited?: { readonly count: number; readonly atMs: number; readonly laneId: number } | undefined;
     wave?: Wave | undefined;
     /** When the first throttle since the last success came. */

@@ -9,7 +9,7 @@
  *
  * With OAuth, a refusal first replaces the token. Only the refusal of a new token stops the lane.
  */
-import { messageOfRow } from '../settle-row.ts';
+import { messageOfRow } from '../settle/settle-row.ts';
 import { isSuccess, isToBlame } from './blame.ts';
 import { excuse } from './outage.ts';
 import type { Call, Stop, Token } from './state.ts';
@@ -130,7 +130,7 @@ function hasOldCredentials(token: Token | null, { lane, admittedMs, row }: Call)
   );
 }
 
-/** `fn.resume_lanes` in sql/resume.sql writes the same state for a person. */
+/** `fn.resume_lanes` in sql/targets/resume.sql writes the same state for a person. */
 function resumed(stop: Stop | null, call: Call, at: number): Stop {
   const suspects = suspectsAfter(stop, call);
   const fresh = {

@@ -5,7 +5,7 @@
 import type { Database } from '../../db/database.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import type { StoredUpstream } from '../claim-jobs.ts';
+import type { StoredUpstream } from '../claim/claim-jobs.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
 import { type FetchDependencies, failed, fetchToken } from './fetch-token.ts';
@@ -18,7 +18,7 @@ const busyMs = 20;
 const maxFetches = 64;
 /** So that a token endpoint that hangs leaves room for other upstreams. */
 const ofOneUpstream = 16;
-/** Well below the time that sql/token.sql gives the holder of an expired lease. */
+/** Well below the time that sql/targets/token.sql gives the holder of an expired lease. */
 const rewriteMs = 250;
 
 export interface TokenLoopOptions extends FetchDependencies {

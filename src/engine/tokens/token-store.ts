@@ -1,10 +1,10 @@
-/** Leases wanted tokens, and writes how their fetches ended. The statements are in sql/token.sql. */
+/** Leases wanted tokens, and writes how their fetches ended. The statements are in sql/targets/token.sql. */
 import { v7 as newId } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { asAscii, untranslatableCharacter } from '../../system/storable-text.ts';
-import type { StoredUpstream } from '../claim-jobs.ts';
+import type { StoredUpstream } from '../claim/claim-jobs.ts';
 import type { Failure, Lifetime } from './token-response.ts';
 
 /** The right to fetch one token. Sealed values are in base64. */

@@ -1,4 +1,4 @@
-/** The sizes that accounts give to limits with `by_partition`. The rule itself is in sql/account-limits.sql. */
+/** The sizes that accounts give to limits with `by_partition`. The rule itself is in sql/windows/account-limits.sql. */
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';

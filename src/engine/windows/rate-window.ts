@@ -1,7 +1,7 @@
 /**
  * Rate windows: how much a limit has admitted, how much room is left, and when there is more. Pure; times are
  * microseconds since 1970 on the database's clock. Owns the list of algorithms and the rules that they share; each
- * algorithm has a file in `windows/`. Claims count in the database (`sql/window.sql`); tests check that the two agree.
+ * algorithm has a file in `windows/`. Claims count in the database (`sql/windows/window.sql`); tests check that the two agree.
  */
 import type { z } from 'zod';
 import { type PeriodRule, usPerMs, type WindowAlgorithm, type WindowState } from './algorithm.ts';

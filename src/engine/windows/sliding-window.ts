@@ -1,6 +1,6 @@
 /**
  * At most `limit` starts in every interval of one period, wherever it lies. The period is cut into 100 slots, and `ring` has
- * the cost that was admitted in each. `sql/window-sliding.sql` says why this keeps the bound.
+ * the cost that was admitted in each. `sql/windows/window-sliding.sql` says why this keeps the bound.
  */
 import { type PeriodRule, usPerMs, usPerSecond, type WindowAlgorithm, type WindowState } from './algorithm.ts';
 
@@ -50,7 +50,7 @@ export const slidingWindow: WindowAlgorithm = {
     // What exceeds the capacity takes further rounds, each as long as an admission counts.
     const rounds = Math.ceil(need / rule.limit) - 1;
     const last = need - rounds * rule.limit;
-    // The window is full in these rounds, so calls give back their margins (`sql/window-charges.sql`).
+    // The window is full in these rounds, so calls give back their margins (`sql/windows/window-charges.sql`).
     const countsUs =
       callMs === null ? state.horizonUs : rule.per * usPerSecond + Math.min(callMs, rule.slack_ms) * usPerMs;
     const roundUs = (Math.floor(countsUs / state.widthUs) + 1) * state.widthUs;

@@ -11,7 +11,7 @@ import { commitsHangMessage } from '../../db/silence-watch.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { type Claim, type ClaimRequest, claimJobs } from '../claim-jobs.ts';
+import { type Claim, type ClaimRequest, claimJobs } from '../claim/claim-jobs.ts';
 import { isTicket } from '../live/ticket.ts';
 
 /** The longest pause. A lost notification delays a job by this time at most. */

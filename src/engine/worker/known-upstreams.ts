@@ -1,6 +1,6 @@
 /** Parses the definitions of upstreams that come with a claim. Each version of a definition is parsed once. */
 
-import type { StoredUpstream } from '../claim-jobs.ts';
+import type { StoredUpstream } from '../claim/claim-jobs.ts';
 import { schemas } from '../definitions/check-definitions.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import { withFuseRules } from '../definitions/fuse.ts';

@@ -8,13 +8,13 @@ import type { Database } from '../../db/database.ts';
 import { noteSynchronous } from '../../db/standbys.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
+import { findOrphanedJobs, sweepWorkers } from '../claim/leases.ts';
+import { newSweepCursor, type SweepCursor, sweepStalls } from '../claim/sweep.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
-import { findOrphanedJobs, sweepWorkers } from '../leases.ts';
 import { decideReconciliation } from '../outcome/reconcile.ts';
 import { asksFirst, decideSettlement } from '../outcome/settle.ts';
-import { settleJobs } from '../settle-jobs.ts';
-import { noResponse, returnUnstarted, type SettleRow } from '../settle-row.ts';
-import { newSweepCursor, type SweepCursor, sweepStalls } from '../sweep.ts';
+import { settleJobs } from '../settle/settle-jobs.ts';
+import { noResponse, returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
 import { keepSweeping } from './sweep-loop.ts';
 

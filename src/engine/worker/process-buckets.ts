@@ -1,6 +1,6 @@
-/** The levels of the token buckets of this process, for operators. Claims do the counting (sql/gate.sql). */
+/** The levels of the token buckets of this process, for operators. Claims do the counting (sql/claim/gate.sql). */
 
-import type { ClaimMemory } from '../claim-jobs.ts';
+import type { ClaimMemory } from '../claim/claim-jobs.ts';
 import type { BucketLevel } from './read-workers.ts';
 
 /** While jobs wait, a claim takes each new token within this time. */

@@ -1,8 +1,8 @@
 /** What a worker knows about targets and lanes before the database does. */
 import type { Clock } from '../../system/clock.ts';
 import type { Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob } from '../job.ts';
-import type { SettleRow } from '../settle-row.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 
 /** A success matters for some seconds, and few targets have one in that time. */
 const maxTargets = 10_000;

@@ -10,8 +10,8 @@ import type { Clock } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { settleJobs } from '../settle-jobs.ts';
-import type { SettleRow } from '../settle-row.ts';
+import { settleJobs } from '../settle/settle-jobs.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 import type { Reaction } from '../targets/controller.ts';
 import type { AnswerMemory } from './answer-memory.ts';
 

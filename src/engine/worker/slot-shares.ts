@@ -1,12 +1,12 @@
 /**
  * Measures how the lanes of each upstream use the slots of this worker, so that a claim can share them between its targets
- * (sql/slots.sql). Slow lanes leave twice the slots that the fast ones use, and at least a quarter. If the fast lanes use them all,
+ * (sql/claim/slots.sql). Slow lanes leave twice the slots that the fast ones use, and at least a quarter. If the fast lanes use them all,
  * their room doubles, until each lane has an equal share of the slots' time.
  */
 import type { Clock } from '../../system/clock.ts';
-import type { Shares, SlowLanes } from '../claim-jobs.ts';
-import type { ClaimedJob } from '../job.ts';
-import type { SettleRow } from '../settle-row.ts';
+import type { Shares, SlowLanes } from '../claim/claim-jobs.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
 
 /** As `fn.slow_s`. */
 const shortestSlowMs = 250;

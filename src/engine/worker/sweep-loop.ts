@@ -1,13 +1,13 @@
 /**
- * Deletes idle rows (src/engine/sweep.ts) as fast as they appear. A sweep takes steps of limited size through each table until
+ * Deletes idle rows (src/engine/claim/sweep.ts) as fast as they appear. A sweep takes steps of limited size through each table until
  * nothing is left. After each step, it pauses for as long as the step took, so it uses at most half of one database connection.
  * All replicas sweep, and skip the rows that another one has locked.
  */
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
-import { sweepClaimsAhead } from '../leases.ts';
-import { newSweepCursor, sweepLanes, sweepStops, sweepTargets, sweepWindows } from '../sweep.ts';
+import { sweepClaimsAhead } from '../claim/leases.ts';
+import { newSweepCursor, sweepLanes, sweepStops, sweepTargets, sweepWindows } from '../claim/sweep.ts';
 
 /** The rows of one step, which takes some tens of milliseconds. */
 const max = 1_000;

@@ -1,4 +1,4 @@
-/** Lists the accounts that cannot send before the others (sql/troubled-accounts.sql). */
+/** Lists the accounts that cannot send before the others (sql/reports/troubled-accounts.sql). */
 import type { z } from 'zod';
 import { fn } from '../../db/functions.ts';
 import { readAccounts, type StoredAccount } from '../../engine/accounts/stored-accounts.ts';

@@ -5,10 +5,10 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { JobState } from '../../engine/job.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/job-state.ts';
+import type { JobState } from '../../engine/jobs/job.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
 import type { Suspect } from '../../engine/outcome/suspect.ts';
-import { unpackBody } from '../../engine/packed-body.ts';
+import { unpackBody } from '../../engine/settle/packed-body.ts';
 import { endOfTurn } from '../../system/clock.ts';
 
 /** The response to the job behind one item. */

@@ -6,7 +6,7 @@
  */
 
 import { type Database, DatabaseUnavailableError } from '../../db/database.ts';
-import { waitsOnlyInStoppedLanes } from '../../engine/stopped-lanes.ts';
+import { waitsOnlyInStoppedLanes } from '../../engine/jobs/stopped-lanes.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { jointReads } from '../../system/joint-reads.ts';

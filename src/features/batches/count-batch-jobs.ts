@@ -9,8 +9,8 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { maxCounted } from '../../engine/conditions/cause.ts';
-import type { StoredState } from '../../engine/job-state.ts';
+import type { StoredState } from '../../engine/jobs/job-state.ts';
+import { maxCounted } from '../../engine/reports/cause.ts';
 
 export interface JobCount {
   /** null: their rows are deleted. */

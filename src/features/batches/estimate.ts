@@ -1,9 +1,9 @@
 /** Estimates when stored batches and dry runs will end. Reads the facts for `src/features/batches/eta.ts`. */
 
 import type { Database } from '../../db/database.ts';
-import type { Obstacle } from '../../engine/conditions/obstacle.ts';
-import { readPlannedObstacles } from '../../engine/conditions/read-obstacles.ts';
 import type { RequestedJob } from '../../engine/items/submission.ts';
+import type { Obstacle } from '../../engine/reports/obstacle.ts';
+import { readPlannedObstacles } from '../../engine/reports/read-obstacles.ts';
 import { LongWork } from '../../system/clock.ts';
 import { type CostFactors, type EtaFacts, projectEnd } from './eta.ts';
 import { groupBy, type Work } from './eta-turns.ts';

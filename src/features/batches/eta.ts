@@ -5,7 +5,7 @@
  * The estimate does not include jobs that are submitted later, future failures and cooldowns, or changes of a pace.
  * Times are microseconds since 1970 on the database's clock.
  */
-import { hasEta, type Obstacle } from '../../engine/conditions/obstacle.ts';
+import { hasEta, type Obstacle } from '../../engine/reports/obstacle.ts';
 import type { WindowSize } from '../../engine/windows/account-sizes.ts';
 import { lastStartUs, type PaceInForce } from '../../engine/windows/pace-in-force.ts';
 import {

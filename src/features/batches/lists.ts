@@ -1,8 +1,8 @@
 /** The batches of a tenant, newest first, in pages of limited cost. */
 
-import { type Condition, endedCondition, sampledCondition } from '../../engine/conditions/condition.ts';
-import { readBatchObstacles } from '../../engine/conditions/read-obstacles.ts';
-import { type HeldBy, heldByOf } from '../../engine/conditions/states.ts';
+import { type Condition, endedCondition, sampledCondition } from '../../engine/reports/condition.ts';
+import { readBatchObstacles } from '../../engine/reports/read-obstacles.ts';
+import { type HeldBy, heldByOf } from '../../engine/reports/states.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type BatchDependencies, type BatchProgress, type BatchStatus, batchStatus, getBatch } from './batches.ts';

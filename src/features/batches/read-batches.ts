@@ -4,8 +4,8 @@
  */
 
 import type { Database } from '../../db/database.ts';
-import type { JobState, KeySource, Verdict } from '../../engine/job.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/job-state.ts';
+import type { JobState, KeySource, Verdict } from '../../engine/jobs/job.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
 import type { Issue } from '../../system/errors.ts';
 
 export interface StoredBatch {

@@ -12,7 +12,7 @@ import { fieldsOf, filedNameOf, readFiled, releaseOthers } from '../../engine/de
 import type { Actor } from '../../engine/definitions/pauses.ts';
 import { membersOf } from '../../engine/definitions/sound-fields.ts';
 import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/definitions/stored-definitions.ts';
-import { resumeLanesOfUpstream } from '../../engine/stopped-lanes.ts';
+import { resumeLanesOfUpstream } from '../../engine/jobs/stopped-lanes.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { type AccountChange, publishAccounts, writeAccount } from '../accounts/change-account.ts';

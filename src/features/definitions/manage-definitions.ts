@@ -15,7 +15,7 @@ import {
   type Stored,
 } from '../../engine/definitions/stored-definitions.ts';
 import { defaultQueue } from '../../engine/items/submission.ts';
-import { resumeLanesOfUpstream } from '../../engine/stopped-lanes.ts';
+import { resumeLanesOfUpstream } from '../../engine/jobs/stopped-lanes.ts';
 import { readUpstreamPaces, type UpstreamPace } from '../../engine/windows/read-paces.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
 import {

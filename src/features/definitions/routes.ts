@@ -6,10 +6,10 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { upstreamCondition } from '../../engine/conditions/condition.ts';
-import { readUpstreamObstacles } from '../../engine/conditions/read-obstacles.ts';
 import { type DefinitionKind, definitionName } from '../../engine/definitions/definitions.ts';
 import type { Stored } from '../../engine/definitions/stored-definitions.ts';
+import { upstreamCondition } from '../../engine/reports/condition.ts';
+import { readUpstreamObstacles } from '../../engine/reports/read-obstacles.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';

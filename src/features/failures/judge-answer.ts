@@ -5,9 +5,10 @@
  * Invariant: a job changes only if the parts of the response that are not stored cannot change the result.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { withEvents } from '../../engine/attempt/with-events.ts';
 import type { Upstream } from '../../engine/definitions/definitions.ts';
 import type { RunTerms } from '../../engine/definitions/run-terms.ts';
-import type { ClaimedJob } from '../../engine/job.ts';
+import type { ClaimedJob } from '../../engine/jobs/job.ts';
 import { headersToKeep } from '../../engine/outcome/answer-headers.ts';
 import { contentTypeOf } from '../../engine/outcome/answer-text.ts';
 import { isEventStream } from '../../engine/outcome/event-stream.ts';
@@ -19,7 +20,6 @@ import type { Rule } from '../../engine/outcome/rules.ts';
 import { isUnsafeMethod } from '../../engine/outcome/settle.ts';
 import { findSuspect, type Suspect } from '../../engine/outcome/suspect.ts';
 import { messageOfAnswer } from '../../engine/outcome/upstream-message.ts';
-import { withEvents } from '../../engine/with-events.ts';
 import { sha256 } from '../../system/sha256.ts';
 
 export type JudgedState = 'succeeded' | 'failed' | 'held';

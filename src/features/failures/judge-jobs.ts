@@ -7,13 +7,13 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { isCallback } from '../../engine/callback.ts';
 import type { Upstream } from '../../engine/definitions/definitions.ts';
 import { withFuseRules } from '../../engine/definitions/fuse.ts';
 import type { TermsByUpstream } from '../../engine/definitions/run-terms.ts';
 import { readDefinitions } from '../../engine/definitions/stored-definitions.ts';
-import { unpackBody } from '../../engine/packed-body.ts';
-import { inDecision } from '../../engine/person-decision.ts';
+import { isCallback } from '../../engine/jobs/callback.ts';
+import { inDecision } from '../../engine/jobs/person-decision.ts';
+import { unpackBody } from '../../engine/settle/packed-body.ts';
 import { LongWork } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { asAscii, storableJson, untranslatableCharacter } from '../../system/storable-text.ts';

@@ -1,4 +1,4 @@
-/** Unsuccessful jobs: grouped by cause, or one by one for bulk actions. The SQL is in sql/failures.sql. */
+/** Unsuccessful jobs: grouped by cause, or one by one for bulk actions. The SQL is in sql/reports/failures.sql. */
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';

@@ -20,8 +20,8 @@ import type { TransactionClient } from '../../db/transaction.ts';
 import { ensureLaneGroups } from '../../engine/definitions/lane-groups.ts';
 import { holdLanes } from '../../engine/definitions/lanes.ts';
 import { fingerprint } from '../../engine/items/idempotency.ts';
-import type { JobState } from '../../engine/job.ts';
-import { inDecision } from '../../engine/person-decision.ts';
+import type { JobState } from '../../engine/jobs/job.ts';
+import { inDecision } from '../../engine/jobs/person-decision.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 
 /** The states from which a job can be retried. */

@@ -1,4 +1,4 @@
-/** Reads the history (sql/history.sql). The cost does not depend on the number of jobs or upstreams. */
+/** Reads the history (sql/reports/history.sql). The cost does not depend on the number of jobs or upstreams. */
 import { eq } from 'drizzle-orm';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';

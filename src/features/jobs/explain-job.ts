@@ -1,7 +1,7 @@
 /** Explains why a job has not run. Reads the job, its windows, cooldowns and definitions for `src/features/jobs/explain.ts`. */
 import { validate as isUuid } from 'uuid';
 import { readDefinitionsOfJob } from '../../engine/definitions/stored-definitions.ts';
-import type { JobState } from '../../engine/job.ts';
+import type { JobState } from '../../engine/jobs/job.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type Explanation, explainWait } from './explain.ts';
 import type { JobDependencies } from './jobs.ts';

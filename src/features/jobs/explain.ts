@@ -3,12 +3,12 @@
  * the jobs before it. Obstacles of the whole lane come first. A job that waits only for a free worker slot is runnable.
  */
 
-import { accountsOf, because, causeOf, slotAdvice } from '../../engine/conditions/cause.ts';
-import type { Obstacle, ObstacleOf } from '../../engine/conditions/obstacle.ts';
 import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
 import type { Costs } from '../../engine/items/estimate-cost.ts';
-import type { JobState } from '../../engine/job.ts';
+import type { JobState } from '../../engine/jobs/job.ts';
+import { accountsOf, because, causeOf, slotAdvice } from '../../engine/reports/cause.ts';
+import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
 import { describePace, lastStartUs } from '../../engine/windows/pace-in-force.ts';
 import {
   emptyWindow,

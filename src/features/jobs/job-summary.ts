@@ -5,8 +5,8 @@
 
 import { fn } from '../../db/functions.ts';
 import type { Costs } from '../../engine/items/estimate-cost.ts';
-import type { JobState, KeySource, Ledger, Method } from '../../engine/job.ts';
-import { jobRows, stateOfRows } from '../../engine/job-state.ts';
+import type { JobState, KeySource, Ledger, Method } from '../../engine/jobs/job.ts';
+import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
 import type { Suspect } from '../../engine/outcome/suspect.ts';
 
 export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {

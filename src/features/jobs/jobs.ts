@@ -3,7 +3,7 @@ import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { readStored } from '../../engine/definitions/stored-definitions.ts';
-import { isEnded } from '../../engine/state-machine.ts';
+import { isEnded } from '../../engine/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import {
   readAttempts,

@@ -15,9 +15,9 @@
 
 import type { Database } from '../../db/database.ts';
 import { jobsKind } from '../../db/jobs-kind.ts';
-import { jobsOfBatch } from '../../engine/batch-jobs.ts';
-import type { JobState } from '../../engine/job.ts';
-import { jobRows, stateOfRows } from '../../engine/job-state.ts';
+import { jobsOfBatch } from '../../engine/jobs/batch-jobs.ts';
+import type { JobState } from '../../engine/jobs/job.ts';
+import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
 import { type JobSummary, summaryColumns, summaryJoins } from './job-summary.ts';
 import type { StoredAttempt } from './read-jobs.ts';
 

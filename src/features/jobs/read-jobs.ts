@@ -7,8 +7,8 @@ import { and, eq, getTableColumns, isNull, sql } from 'drizzle-orm';
 import type { Database } from '../../db/database.ts';
 import { hex, orm } from '../../db/orm.ts';
 import { answers, attempts, receipts, reconciliations } from '../../db/schema.ts';
-import type { StoredState } from '../../engine/job-state.ts';
-import { packedExcerptBytes, unpackExcerpt } from '../../engine/packed-body.ts';
+import type { StoredState } from '../../engine/jobs/job-state.ts';
+import { packedExcerptBytes, unpackExcerpt } from '../../engine/settle/packed-body.ts';
 import { type JobSummary, summaryColumns, summaryJoins } from './job-summary.ts';
 
 export interface StoredJob extends JobSummary {

@@ -1,7 +1,7 @@
 /** Builds short lists of queues, upstreams and rate limits for the overview, the most important first. */
-import { limitCondition, upstreamCondition } from '../../engine/conditions/condition.ts';
-import type { Obstacle } from '../../engine/conditions/obstacle.ts';
-import { upstreamState, windowState } from '../../engine/conditions/states.ts';
+import { limitCondition, upstreamCondition } from '../../engine/reports/condition.ts';
+import type { Obstacle } from '../../engine/reports/obstacle.ts';
+import { upstreamState, windowState } from '../../engine/reports/states.ts';
 import type { Snapshot } from './read-snapshot.ts';
 
 export const maxShown = 20;

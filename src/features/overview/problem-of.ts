@@ -1,8 +1,9 @@
 /** The problem that each obstacle is for an operator, with its cure. Pure. */
-import { accountsOf, because, causeOf, timeOfDay } from '../../engine/conditions/cause.ts';
-import type { Obstacle, ObstacleOf } from '../../engine/conditions/obstacle.ts';
+
 import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
 import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
+import { accountsOf, because, causeOf, timeOfDay } from '../../engine/reports/cause.ts';
+import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
 import { instant } from './glance.ts';
 import type { Problem } from './schemas.ts';
 

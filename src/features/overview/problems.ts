@@ -1,7 +1,8 @@
 /** What the person on call reads first: the problems of the service, the most urgent first, and a summary. Pure. */
-import { because, causeOf, heldCause, numberOfJobs, timeOfDay } from '../../engine/conditions/cause.ts';
-import { upstreamCondition } from '../../engine/conditions/condition.ts';
+
 import { type Difference, describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
+import { because, causeOf, heldCause, numberOfJobs, timeOfDay } from '../../engine/reports/cause.ts';
+import { upstreamCondition } from '../../engine/reports/condition.ts';
 import { countJobs } from './glance.ts';
 import { editUpstream, openLimit, problem, problemOf, seeWorkers } from './problem-of.ts';
 import type { EndedJobs, Snapshot } from './read-snapshot.ts';

@@ -1,12 +1,12 @@
 /**
- * The snapshot: a cache of the obstacles and counts of the whole service (sql/snapshot.sql). Reading it is one look-up, whatever
+ * The snapshot: a cache of the obstacles and counts of the whole service (sql/reports/snapshot.sql). Reading it is one look-up, whatever
  * the number of jobs. Instants in it are texts, as PostgreSQL writes them into JSON.
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { Obstacle } from '../../engine/conditions/obstacle.ts';
 import type { Difference } from '../../engine/definitions/difference.ts';
-import type { EndedState } from '../../engine/job.ts';
+import type { EndedState } from '../../engine/jobs/job.ts';
+import type { Obstacle } from '../../engine/reports/obstacle.ts';
 
 interface Jobs {
   readonly upstream: string;

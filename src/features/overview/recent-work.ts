@@ -5,7 +5,7 @@ import type { PgColumn } from 'drizzle-orm/pg-core';
 import type { Database } from '../../db/database.ts';
 import { inSeconds, orm } from '../../db/orm.ts';
 import { attempts, doneJobs } from '../../db/schema.ts';
-import type { EndedState } from '../../engine/job.ts';
+import type { EndedState } from '../../engine/jobs/job.ts';
 import type { OutcomeClass } from '../../engine/outcome/outcome.ts';
 
 export interface RecentWork {

@@ -6,7 +6,7 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { commitsHangSince, type Database, isDiskFull } from '../../db/database.ts';
-import { type Obstacle, ofService } from '../../engine/conditions/obstacle.ts';
+import { type Obstacle, ofService } from '../../engine/reports/obstacle.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
 import { countJobs, countWorkers, glanceAtQueues, glanceAtUpstreams, glanceAtWindows, maxShown } from './glance.ts';
 import type { ProcessLevels } from './levels.ts';

@@ -6,12 +6,12 @@
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import { type Condition, limitCondition } from '../../engine/conditions/condition.ts';
-import { readWindowObstacles } from '../../engine/conditions/read-obstacles.ts';
-import { type Cooldown, windowCooldown, windowState } from '../../engine/conditions/states.ts';
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
 import { readStored, type Stored } from '../../engine/definitions/stored-definitions.ts';
+import { type Condition, limitCondition } from '../../engine/reports/condition.ts';
+import { readWindowObstacles } from '../../engine/reports/read-obstacles.ts';
+import { type Cooldown, windowCooldown, windowState } from '../../engine/reports/states.ts';
 import { readWindowSizes } from '../../engine/windows/account-sizes.ts';
 import {
   emptyWindow,

@@ -7,8 +7,8 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { keyRow } from '../../db/key-row.ts';
 import { keyIssue } from '../../engine/items/idempotency.ts';
-import { jobRows, stateOfRows } from '../../engine/job-state.ts';
-import { packedExcerptBytes, unpackExcerpt } from '../../engine/packed-body.ts';
+import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
+import { packedExcerptBytes, unpackExcerpt } from '../../engine/settle/packed-body.ts';
 import type { Receipt } from './schemas.ts';
 
 /** When a key expires depends on a setting. */

@@ -6,10 +6,10 @@
 
 import type { Database } from '../../db/database.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { callbackAttempts, callbackKey } from '../../engine/callback.ts';
 import { fingerprint } from '../../engine/items/idempotency.ts';
 import { defaultQueue } from '../../engine/items/submission.ts';
-import { noCallOptions } from '../../engine/job.ts';
+import { callbackAttempts, callbackKey } from '../../engine/jobs/callback.ts';
+import { noCallOptions } from '../../engine/jobs/job.ts';
 import type { Logger } from '../../system/logger.ts';
 import { isDone } from '../batches/batch-watches.ts';
 import { type BatchProgress, findLastUnfinished, getBatch } from '../batches/batches.ts';

@@ -1,6 +1,6 @@
 /** Reads the callback of a JSON batch or a stream. It needs no database; `checkCallback` checks the upstream. */
 import type { z } from 'zod';
-import type { Callback } from '../../engine/callback.ts';
+import type { Callback } from '../../engine/jobs/callback.ts';
 import { checkPath } from '../../engine/outbound/outbound-request.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { callbackSchema } from './callback-schemas.ts';

@@ -5,7 +5,7 @@
 
 import { derivedKey, type FingerprintedRequest, fingerprint, keyIssue } from '../../engine/items/idempotency.ts';
 import type { JobTerms, SubmittedItem } from '../../engine/items/submission.ts';
-import type { KeySource } from '../../engine/job.ts';
+import type { KeySource } from '../../engine/jobs/job.ts';
 import { checkItemHeaders, checkPath } from '../../engine/outbound/outbound-request.ts';
 import { base64Rule, isBase64 } from '../../engine/outbound/request-body/base64.ts';
 import type { Issue } from '../../system/errors.ts';

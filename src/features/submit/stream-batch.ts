@@ -8,8 +8,8 @@
  */
 import { v4 as newHolder } from 'uuid';
 import { DatabaseUnavailableError } from '../../db/database.ts';
-import type { Callback } from '../../engine/callback.ts';
 import type { ItemVerdict, RequestKey } from '../../engine/items/submission.ts';
+import type { Callback } from '../../engine/jobs/callback.ts';
 import { type Clock, LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { FairTurns } from '../../system/fair-turns.ts';

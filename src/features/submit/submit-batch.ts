@@ -5,9 +5,9 @@
 
 import type { Database, Queryable } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
-import { type Callback, callbackSecretName } from '../../engine/callback.ts';
 import { readStored } from '../../engine/definitions/stored-definitions.ts';
 import type { BatchVerdict, RequestKey, Submission } from '../../engine/items/submission.ts';
+import { type Callback, callbackSecretName } from '../../engine/jobs/callback.ts';
 import type { WorkJournal } from '../../engine/journal/work-journal.ts';
 import { endOfTurn } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';

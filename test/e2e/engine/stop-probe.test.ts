@@ -1,7 +1,7 @@
 /** A stop that ends by itself: when one job tries again, and what its response means. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { resumeLanesOfUpstream } from '../../../src/engine/stopped-lanes.ts';
+import { resumeLanesOfUpstream } from '../../../src/engine/jobs/stopped-lanes.ts';
 import { stoppedLane, throttledFor, unavailable, useClaims } from '../../support/claims.ts';
 
 const plain401 = { ...stoppedLane, next: { kind: 'stopped', probeSeconds: 60 } } as const;

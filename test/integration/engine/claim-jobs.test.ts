@@ -1,7 +1,7 @@
 /** The claim: order, turns, limits, costs, leases; on a real store, with the database's clock given where time matters. */
 import t from 'tap';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { settleJobs } from '../../../src/engine/settle-jobs.ts';
+import { settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
 import { deleteDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { newWorker, settleRow, useClaims } from '../../support/claims.ts';

@@ -1,7 +1,7 @@
 /** Outages of an upstream (src/engine/targets/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import type { SettleRow } from '../../../src/engine/settle-jobs.ts';
+import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
 import { type Claims, heldUnknown, useClaims } from '../../support/claims.ts';
 import { strictly } from '../../support/patterns.ts';
 

@@ -1,8 +1,8 @@
-/** Stopped lanes (sql/stop.sql): which job asks after a 401, and what its answer means for the lane. */
+/** Stopped lanes (sql/targets/stop.sql): which job asks after a 401, and what its answer means for the lane. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { claimJobs } from '../../../src/engine/claim-jobs.ts';
+import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
 import { type Claims, duringClaim, stoppedLane, useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';

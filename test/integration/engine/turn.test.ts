@@ -1,8 +1,8 @@
-/** The turn (sql/turn.sql): tenants share by cost, then the lanes of each tenant. */
+/** The turn (sql/claim/turn.sql): tenants share by cost, then the lanes of each tenant. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { claimJobs } from '../../../src/engine/claim-jobs.ts';
+import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
 import { type Claims, duringClaim, throttledFor, useClaims, waitsForALock } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';

@@ -1,7 +1,7 @@
 /** The Python of docs/guides/other-languages.md and docs/guides/live-calls.md works against a real service. Needs python3. */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
-import { signCallback } from '../../../src/engine/callback.ts';
+import { signCallback } from '../../../src/engine/jobs/callback.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
 import { longLease, startService } from '../../support/service.ts';

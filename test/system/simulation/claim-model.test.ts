@@ -5,9 +5,9 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { openDatabase } from '../../../src/db/database.ts';
-import { claimJobs } from '../../../src/engine/claim-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/job.ts';
-import { settleJobs } from '../../../src/engine/settle-jobs.ts';
+import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
+import { settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
 import {
   chargeWindow,
   emptyWindow,

@@ -1,8 +1,8 @@
-/** Compares the claims with the obstacles that Sluice reports (sql/obstacles.sql). Throws a Violation where the two disagree. */
+/** Compares the claims with the obstacles that Sluice reports (sql/reports/obstacles.sql). Throws a Violation where the two disagree. */
 import type { Database } from '../../../src/db/database.ts';
 import { fn } from '../../../src/db/functions.ts';
-import type { Claim } from '../../../src/engine/claim-jobs.ts';
-import { type Obstacle, traitsOf } from '../../../src/engine/conditions/obstacle.ts';
+import type { Claim } from '../../../src/engine/claim/claim-jobs.ts';
+import { type Obstacle, traitsOf } from '../../../src/engine/reports/obstacle.ts';
 import { Violation } from './invariants.ts';
 
 export interface WaitingLane {

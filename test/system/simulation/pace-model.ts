@@ -1,6 +1,6 @@
 /** An endless batch against a model of a rate limiter, with the real controller and a model of the claim. It needs no database. */
-import type { ClaimedJob } from '../../../src/engine/job.ts';
-import { noResponse, type SettleRow } from '../../../src/engine/settle-row.ts';
+import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
+import { noResponse, type SettleRow } from '../../../src/engine/settle/settle-row.ts';
 import { refusalKindOf, refusalOf } from '../../../src/engine/targets/blame.ts';
 import { react } from '../../../src/engine/targets/controller.ts';
 import {

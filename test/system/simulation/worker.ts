@@ -3,8 +3,8 @@
  */
 
 import type { Database } from '../../../src/db/database.ts';
-import { type Claim, type ClaimRequest, claimJobs } from '../../../src/engine/claim-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/job.ts';
+import { type Claim, type ClaimRequest, claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
 
 const never = Number.POSITIVE_INFINITY;
 

@@ -1,10 +1,10 @@
 /** Runs one scenario of the scheduler on the real SQL. */
 
 import { fn } from '../../../src/db/functions.ts';
-import { cancelJobs } from '../../../src/engine/cancel-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/job.ts';
-import type { SettleRow } from '../../../src/engine/settle-jobs.ts';
-import { resumeLanesOfUpstream } from '../../../src/engine/stopped-lanes.ts';
+import { cancelJobs } from '../../../src/engine/jobs/cancel-jobs.ts';
+import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
+import { resumeLanesOfUpstream } from '../../../src/engine/jobs/stopped-lanes.ts';
+import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
 import { outlastSizes } from '../../../src/engine/windows/account-sizes.ts';
 import { setWindowPaused, withLimitLock } from '../../../src/engine/windows/steer-rate-windows.ts';
 import { putDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';

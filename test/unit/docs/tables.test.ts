@@ -11,7 +11,7 @@ import {
   retryPolicySchema,
   upstreamSchema,
 } from '../../../src/engine/definitions/definitions.ts';
-import { transitions } from '../../../src/engine/state-machine.ts';
+import { transitions } from '../../../src/engine/jobs/state-machine.ts';
 import { fences, readDocument, section, tableRows } from '../../support/documents.ts';
 
 const configuration = readDocument('docs/reference/configuration.md');

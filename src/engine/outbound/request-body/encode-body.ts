@@ -2,7 +2,7 @@
  * Turns the body of a job into the bytes of its call. The content type selects the encoding of a JSON body. Text and base64
  * are sent byte for byte. The intake runs the same code, so that it rejects a body that could never be sent.
  */
-import type { BodyKind } from '../../job.ts';
+import type { BodyKind } from '../../jobs/job.ts';
 import { BodyError } from './body-error.ts';
 import { encodeForm } from './form.ts';
 import { encodeMultipart } from './multipart.ts';

@@ -5,9 +5,9 @@
 
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { type Callback, type CallbackEvent, callbackEvents } from '../../../engine/callback.ts';
 import { maxTimeoutMs } from '../../../engine/definitions/definitions.ts';
 import { defaultQueue } from '../../../engine/items/submission.ts';
+import { type Callback, type CallbackEvent, callbackEvents } from '../../../engine/jobs/callback.ts';
 import { integerParameter } from '../../../http/list-schemas.ts';
 import { ProblemError } from '../../../system/errors.ts';
 import { callbackSchema } from '../callback-schemas.ts';

@@ -6,7 +6,7 @@ import { fn } from '../../../db/functions.ts';
 import { orm } from '../../../db/orm.ts';
 import { actionCallbacks, batchCallbacks } from '../../../db/schema.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import type { Callback, CallbackEvent } from '../../../engine/callback.ts';
+import type { Callback, CallbackEvent } from '../../../engine/jobs/callback.ts';
 import type { Reported, Wait } from '../needed-actions.ts';
 
 export interface PendingCallback extends Pick<Callback, 'upstream' | 'path'> {

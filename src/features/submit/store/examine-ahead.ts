@@ -1,6 +1,6 @@
 /**
  * Examines items with long bodies before their transaction begins. Reading the bodies can take seconds, and must block neither
- * the event loop nor a transaction. If a limit is added in between, the claim estimates its cost (sql/cost.sql). Only if the
+ * the event loop nor a transaction. If a limit is added in between, the claim estimates its cost (sql/windows/cost.sql). Only if the
  * definitions gave no reason to read the body before, `checkItems` does it on the event loop.
  */
 

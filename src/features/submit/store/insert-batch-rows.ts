@@ -9,10 +9,10 @@ import { textArray, uuidArray } from '../../../db/binary-array.ts';
 import { type ColumnValue, column, shortColumn } from '../../../db/column.ts';
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import type { Callback } from '../../../engine/callback.ts';
 import type { RequestedJob, RequestKey, SubmittedItem } from '../../../engine/items/submission.ts';
-import type { KeySource, Verdict } from '../../../engine/job.ts';
-import type { StoredState } from '../../../engine/job-state.ts';
+import type { Callback } from '../../../engine/jobs/callback.ts';
+import type { KeySource, Verdict } from '../../../engine/jobs/job.ts';
+import type { StoredState } from '../../../engine/jobs/job-state.ts';
 import type { Issue } from '../../../system/errors.ts';
 
 export interface BatchToInsert {

@@ -16,7 +16,7 @@ import { type LaneGroup, withLaneGroups } from '../../../engine/definitions/lane
 import { holdLanes, type LaneKey } from '../../../engine/definitions/lanes.ts';
 import type { KeyVerdict } from '../../../engine/items/idempotency.ts';
 import type { BatchVerdict, ItemVerdict, RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
-import type { Verdict } from '../../../engine/job.ts';
+import type { Verdict } from '../../../engine/jobs/job.ts';
 import type { Issue } from '../../../system/errors.ts';
 import { newId } from './ascending-ids.ts';
 import { insertCallback } from './callback-rows.ts';

@@ -5,8 +5,8 @@
 import type { Queryable } from '../../../db/database.ts';
 import type { KeyVerdict } from '../../../engine/items/idempotency.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
-import type { JobState } from '../../../engine/job.ts';
-import { jobRows, stateOfRows } from '../../../engine/job-state.ts';
+import type { JobState } from '../../../engine/jobs/job.ts';
+import { jobRows, stateOfRows } from '../../../engine/jobs/job-state.ts';
 
 export async function withNamedJobs(
   client: Queryable,

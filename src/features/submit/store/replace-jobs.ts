@@ -1,5 +1,5 @@
 /**
- * Items with `replaces`. Each takes the place of an earlier job of the tenant, which is never sent again (sql/replace.sql).
+ * Items with `replaces`. Each takes the place of an earlier job of the tenant, which is never sent again (sql/jobs/replace.sql).
  *
  * The earlier job is locked before the item gets its verdict, and ends in the same transaction that accepts the item. So
  * exactly one of the two is sent. Jobs are locked before keys and lanes, like in a retry.
@@ -8,7 +8,7 @@
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
-import type { JobState } from '../../../engine/job.ts';
+import type { JobState } from '../../../engine/jobs/job.ts';
 import type { Issue } from '../../../system/errors.ts';
 import type { BatchRow } from './insert-batch-rows.ts';
 

@@ -9,7 +9,7 @@ import { keyRow } from '../../../db/key-row.ts';
 import { RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
 import { firstOfEachKey, type KeyVerdict, type KnownKey, keyVerdicts } from '../../../engine/items/idempotency.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../../engine/job-state.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../../engine/jobs/job-state.ts';
 import { ascendingIds } from './ascending-ids.ts';
 
 /** A verdict per item, and the ids of the jobs to create. null: the item creates no job. */

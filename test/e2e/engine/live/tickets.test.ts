@@ -1,8 +1,8 @@
 /** Live calls through a real worker. Their attempts send nothing, and return the outcomes that a test gives them. */
 import t, { type Test } from 'tap';
+import { resumeUpstreamNow } from '../../../../src/engine/jobs/stopped-lanes.ts';
 import type { LiveCall, LiveEnd } from '../../../../src/engine/live/ticket.ts';
-import type { SettleRow } from '../../../../src/engine/settle-row.ts';
-import { resumeUpstreamNow } from '../../../../src/engine/stopped-lanes.ts';
+import type { SettleRow } from '../../../../src/engine/settle/settle-row.ts';
 import { neverLeft, settleRow, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError } from '../../../support/log.ts';

@@ -1,7 +1,7 @@
 /** Which worker deletes what is past its retention, and how long it pauses, by a clock of the test's own. */
 import { deepStrictEqual } from 'node:assert';
 import t, { type Test } from 'tap';
-import { newSweepCursor, sweepLanes, sweepWindows } from '../../../../src/engine/sweep.ts';
+import { newSweepCursor, sweepLanes, sweepWindows } from '../../../../src/engine/claim/sweep.ts';
 import { retain } from '../../../../src/features/retention/retention-loop.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { newWorker } from '../../../support/claims.ts';

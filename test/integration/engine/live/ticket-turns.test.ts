@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim-jobs.ts';
+import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import { WorkJournal } from '../../../../src/engine/journal/work-journal.ts';
 import { isTicket } from '../../../../src/engine/live/ticket.ts';
 import { postTickets } from '../../../../src/engine/live/ticket-store.ts';

@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
-import type { ClaimedJob } from '../../../../src/engine/job.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
 import { resetWindow, withLimitLock } from '../../../../src/engine/windows/steer-rate-windows.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';

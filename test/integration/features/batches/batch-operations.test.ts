@@ -1,8 +1,8 @@
 /** Lists of batches and their cancel over HTTP. */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/job.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
 import { listBatches } from '../../../../src/features/batches/list-batches.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { waitFor } from '../../../support/client.ts';

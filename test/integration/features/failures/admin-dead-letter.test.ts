@@ -1,7 +1,7 @@
 /** Failures over HTTP: dead letters and failures of a batch, by cause, and what a person does about many of them. */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
 import { actOnFailures } from '../../../../src/features/failures/failures.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
 import { type Answer, type Intake, useIntake } from '../../../support/intake.ts';

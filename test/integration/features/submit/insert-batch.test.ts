@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { claimJobs } from '../../../../src/engine/claim-jobs.ts';
+import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import { ensureLaneGroups } from '../../../../src/engine/definitions/lane-groups.ts';
 import { holdLanes } from '../../../../src/engine/definitions/lanes.ts';
 import { readBatchItems } from '../../../../src/features/batches/read-batches.ts';

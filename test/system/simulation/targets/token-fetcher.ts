@@ -1,6 +1,6 @@
 /** Fetches tokens from the model when src/engine/tokens/token-loop.ts would. It never polls. */
 import type { Database } from '../../../../src/db/database.ts';
-import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
 import { readTokenResponse } from '../../../../src/engine/tokens/token-response.ts';
 import { endFetch, leaseTokens, type TokenLease } from '../../../../src/engine/tokens/token-store.ts';
 import type { Fleet } from '../fleet.ts';

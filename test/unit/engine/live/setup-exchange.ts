@@ -2,7 +2,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import type { Test } from 'tap';
-import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
 import { openExchange } from '../../../../src/engine/live/attempt.ts';
 import type { LiveRequest, LiveResponse } from '../../../../src/engine/live/exchange.ts';
 import type { LiveTerms } from '../../../../src/engine/live/ticket.ts';

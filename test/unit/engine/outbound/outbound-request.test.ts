@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import t from 'tap';
-import type { ClaimedJob } from '../../../../src/engine/job.ts';
+import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
 import {
   buildOutboundRequest,
   buildReconcileRequest,

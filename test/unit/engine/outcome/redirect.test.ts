@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Method } from '../../../../src/engine/job.ts';
+import type { Method } from '../../../../src/engine/jobs/job.ts';
 import { decideSettlement } from '../../../../src/engine/outcome/settle.ts';
 import { messageOfAnswer } from '../../../../src/engine/outcome/upstream-message.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';

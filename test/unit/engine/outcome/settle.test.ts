@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import t from 'tap';
 import type { Upstream } from '../../../../src/engine/definitions/definitions.ts';
+import { isLegalTransition } from '../../../../src/engine/jobs/state-machine.ts';
 import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../src/engine/outcome/outcome.ts';
 import {
   decideSettlement,
@@ -11,7 +12,6 @@ import {
   type SettledJob,
   type Settlement,
 } from '../../../../src/engine/outcome/settle.ts';
-import { isLegalTransition } from '../../../../src/engine/state-machine.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { strictly } from '../../../support/patterns.ts';
 

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { type Obstacle, ofService } from '../../../../src/engine/conditions/obstacle.ts';
 import { type RateLimit, rateLimitSchema } from '../../../../src/engine/definitions/definitions.ts';
+import { type Obstacle, ofService } from '../../../../src/engine/reports/obstacle.ts';
 import {
   chargeWindow,
   emptyWindow,

@@ -1,0 +1,136 @@
+-- The claim decides which jobs a worker may start now. It is one statement in one transaction, so the counts of the rate
+-- windows are committed together with the leases. It skips rows that another claim has locked, and reports that. It
+-- can wait only when it moves due or expired jobs (due.sql).
+--
+-- It offers the free slots to the groups that are due (slots.sql). Each offer starts a contest (contest.sql), which decides
+-- whose turn it is. A claim does not read closed or empty lanes, so its cost depends only on the jobs that it takes. The SET
+-- clauses allow only look-ups by index. If statistics say that the tables are empty, another plan would read every dead
+-- row. docs/internals/architecture.md has the lock order.
+
+-- p_request: ClaimRequest (src/engine/claim/claim-jobs.ts).
+create function fn.claim(p_request jsonb) returns setof fn.claimed language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off
+set enable_bitmapscan = off set jit = off as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_claim fn.claim_state := fn.new_claim(p_request, v_now);
+  began_ms float8 := date_part('epoch', v_now) * 1000;
+  due int[];
+begin
+  if v_claim.size is null then
+    return query select * from fn.about_claim(json_build_object('leaseLost', true, 'memory', v_claim.memory));
+    return;
+  end if;
+  if fn.has_new_origin() and fn.notice_restore(false) then
+    return query select * from fn.about_claim(json_build_object('memory', v_claim.memory));
+    return;
+  end if;
+  v_claim.has_more := fn.move_due_jobs(v_now);
+  v_now := fn.at_us(fn.clock_us());
+  due := array(select g.id from sluice.lane_groups g where g.opens_at <= v_now order by g.opens_at limit fn.max_groups());
+  if due <> '{}' then v_claim := fn.offer_slots(v_claim, due); end if;
+  if cardinality(due) = fn.max_groups() then
+    v_claim.has_more := fn.read_last(due, v_now) < cardinality(due) or v_claim.has_more or v_claim.leases <> '{}';
+    v_claim.retry_at := least(v_claim.retry_at, fn.recheck_at(v_now));
+  end if;
+
+  if exists (select from unnest(v_claim.leases) x where x.prefetched) then
+    insert into sluice.claims_ahead (id, worker_id) values (v_claim.claim_id, v_claim.worker_id);
+  end if;
+  return query select * from fn.leased_jobs(v_claim.leases, v_claim.used);
+  return query
+    select * from fn.about_claim(json_build_object(
+      'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy, 'nextInMs',
+          fn.next_in_ms(v_claim.retry_at, v_now),
+      'tookMs', extract(epoch from clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
+      'wantsToken', current_setting('sluice.wants_token', true) = 'on',
+      'partitioned', array(select g.id from sluice.lane_groups g
+                            where g.id = any (array(select distinct x.group_id from unnest(v_claim.leases) x)) and g.partition_limits <> '{}'),
+      'memory', v_claim.memory, 'upstreams', fn.upstreams_of(v_claim.leases)));
+end $$;
+
+-- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a contest.
+create function fn.max_groups() returns int language sql immutable as $$
+  select 32
+$$;
+
+-- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
+create function fn.new_claim(p jsonb, p_now timestamptz) returns fn.claim_state language plpgsql stable as $$
+declare
+  -- For one claim. The gateway bounds the calls that are open, so every ticket may start.
+  k_max_tickets constant int := 2048;
+  c fn.claim_state;
+begin
+  c.worker_id := p ->> 'workerId';
+  c.claim_id := p ->> 'claimId';
+  c.permit_ms := p ->> 'permitMs';
+  c.free := p ->> 'slots';
+  c.tickets := coalesce(translate(p ->> 'tickets', '[]', '{}'), '{}');
+  c.live_slots := case when c.tickets = '{}' then 0 else k_max_tickets end;
+  c.used := p -> 'used';
+  c.prefetch := p -> 'prefetch';
+  c.prefetching := p -> 'prefetching';
+  c.lanes := coalesce(p -> 'lanes', '{}');
+  c.slow := p -> 'slow';
+  c.bytes := p ->> 'bytes';
+  c.memory := p -> 'memory';
+  -- A claim that reads many more lanes can outlast its own permits.
+  c.lanes_left := 160;
+  c.leases := '{}';
+  c.finished := '{}';
+  c.has_more := false;
+  c.needs_slots := false;
+  c.busy := false;
+  select w.concurrency, fn.slots_of_one_upstream(w.concurrency),
+         exists (select from sluice.queues q where (q.definition->>'reserved_slots')::int > 0)
+    into c.size, c.upstream_slots, c.has_reserved
+    from sluice.workers w where w.id = c.worker_id and w.lease_expires_at > p_now;
+  return c;
+end $$;
+
+-- More groups may be due than a claim reads. So the next claim reads these last. Returns how many are still due.
+create function fn.read_last(p_groups int[], p_now timestamptz) returns int language plpgsql as $$
+begin
+  update sluice.lane_groups x set opens_at = p_now, closed_by = null, closed_name = null
+   where x.id = any (array(select g.id from sluice.lane_groups g where g.id = any (p_groups) and g.opens_at <= p_now
+                              for no key update skip locked));
+  return (select count(*) from sluice.lane_groups g where g.id = any (p_groups) and g.opens_at <= p_now);
+end $$;
+
+create function fn.about_claim(p_about json) returns fn.claimed language plpgsql immutable as $$
+declare
+  row fn.claimed;
+begin
+  row.about := p_about;
+  return row;
+end $$;
+
+-- Milliseconds until another claim may find jobs, because a group opens or a job becomes due or expires. p_retry_at: the earliest
+-- time that this claim has found in groups that stay open.
+create function fn.next_in_ms(p_retry_at timestamptz, p_since timestamptz) returns float8 language plpgsql as $$
+declare
+  v_at timestamptz := least(
+    p_retry_at,
+    (select g.opens_at from sluice.lane_groups g where g.opens_at > p_since and g.closed_by is not null order by g.opens_at limit 1),
+    (select p.due_at from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1),
+    (select r.expires_at from sluice.ready_jobs r where r.expires_at > p_since order by r.expires_at limit 1),
+    (select p.expires_at from sluice.parked_jobs p where p.expires_at > p_since order by p.expires_at limit 1));
+begin
+  return case when v_at < 'infinity' then greatest(0, fn.us_of(v_at) - fn.clock_us()) / 1000.0 end;
+end $$;
+
+-- The definitions of the upstreams of these jobs, each with the accounts that the jobs need.
+create function fn.upstreams_of(p_leases fn.leased[]) returns json language plpgsql as $$
+declare
+  v_groups int[] := array(select distinct x.group_id from unnest(p_leases) x);
+begin
+  if v_groups = '{}' then return '[]'; end if;
+  return (select json_agg(fn.stored_upstream(u, (select fn.accounts_of(u.name::text collate "default", p_leases) from sluice.accounts a
+                                                  where a.upstream = u.name limit 1)))
+            from sluice.upstreams u where u.name in (select g.upstream from sluice.lane_groups g where g.id = any (v_groups)));
+end $$;
+
+-- StoredUpstream (src/engine/claim/claim-jobs.ts).
+create function fn.stored_upstream(u sluice.upstreams, p_accounts json default null) returns json language sql stable as $$
+  select json_build_object('name', u.name, 'updatedAt', date_part('epoch', u.updated_at), 'definition', u.definition, 'accounts', p_accounts)
+$$;

@@ -1,0 +1,265 @@
+-- What keeps the calls of lanes from starting now. fn.obstacles is the only source of this: explain, conditions, problems, states
+-- and the ETA are pure functions of its result (src/engine/reports). It asks the functions that the gates ask, but takes no
+-- lock and changes nothing. obstacle-lanes.sql chooses the lanes.
+
+-- A JSON array of `Obstacle`. p_tenant: the reader, who sees no response to another tenant's job; null: an operator.
+create function fn.obstacles(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns jsonb language plpgsql stable
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+begin
+  return (
+    with finding as (
+      select * from fn.find_in_service(p_now)
+      union all select * from fn.find_in_workers(p_lanes, p_now)
+      union all select * from fn.find_pauses(p_lanes)
+      union all select * from fn.find_in_lanes(p_lanes, p_now)
+      union all select * from fn.find_in_targets(p_lanes, p_tenant, p_now)
+      union all select * from fn.find_unsent(p_lanes, p_now)
+      union all select * from fn.find_in_windows(p_lanes, p_now)),
+    once as (
+      select distinct on (f."is", f.kind, f.name, f.variant, f.partition_key) f::fn.finding as finding,
+             array_agg(f.lane_id) over (partition by f."is", f.kind, f.name, f.variant, f.partition_key) as lanes
+        from finding f order by f."is", f.kind, f.name, f.variant, f.partition_key, f.rank),
+    gathered as (
+      select (array_agg(o.finding order by f.rank, f.partition_key))[1] as first, count(f.partition_key) as partitions,
+             (array_remove(array_agg(f.partition_key order by f.rank, f.partition_key), null))[:20] as partition_keys,
+             jsonb_path_query_array(jsonb_agg(o.lanes order by f.rank) filter (where f."is" = 'stop'), '$[0 to 19][*]') as lanes
+        from once o cross join lateral (select (o.finding).*) f group by f."is", f.kind, f.name, f.variant, f.partition_key is null)
+    select coalesce(jsonb_agg(
+             jsonb_build_object('is', f."is", 'kind', f.kind, 'name', f.name, 'partitions', g.partitions, 'partition_keys', g.partition_keys,
+                                'since', f.since, 'until', f.until, 'job_id', f.job_id)
+             || coalesce(f.details, '{}')
+             || case when f."is" in ('pace', 'concurrency', 'probing') then jsonb_build_object('busy', fn.has_calls(f.kind, f.name))
+                     when f."is" = 'stop' then jsonb_build_object('jobs', (
+                       select coalesce(sum(w.n), 0) from jsonb_array_elements_text(g.lanes) x (id)
+                        cross join lateral fn.lane_work(x.id::bigint, null, null, 1000) w))
+                     else '{}' end
+             order by f.kind desc, f.name, g.partitions > 0, f.rank), '[]')
+      from gathered g cross join lateral (select (g.first).*) f);
+end $$;
+
+create function fn.new_finding(p_is text, p_kind text, p_name text, p_partition_key text, p_details jsonb default null,
+  since timestamptz default null, until timestamptz default null, job_id uuid default null, variant text default null,
+  rank float8 default null, lane_id bigint default null) returns setof fn.finding language sql stable as $$
+  select p_is, p_kind, p_name collate "default", p_partition_key collate "default", since, until, job_id, p_details, variant, rank, lane_id
+$$;
+
+create function fn.find_in_service(p_now timestamptz) returns setof fn.finding language sql stable as $$
+  select f.* from fn.new_finding('restored', 'service', '', null) f where fn.is_restored()
+  union all
+  select f.* from (select count(*) filter (where w.lease_expires_at > p_now) as live, max(w.lease_expires_at) as last_lease,
+                          (array_agg(w.host order by w.lease_expires_at desc))[1] as host from sluice.workers w) w
+   cross join lateral fn.new_finding('no_workers', 'service', '', null, jsonb_build_object('host', w.host), since => w.last_lease) f
+   where w.live = 0
+$$;
+
+create function fn.find_pauses(p_lanes fn.lane_ref[]) returns setof fn.finding language sql stable as $$
+  select f.* from (
+    select 'upstream', u.name, u.updated_at from sluice.upstreams u
+     where u.name = any (array(select l.upstream from unnest(p_lanes) l)) and fn.is_paused(u.definition)
+    union all
+    select 'queue', q.name, q.updated_at from sluice.queues q
+     where q.name = any (array(select l.queue from unnest(p_lanes) l)) and fn.is_paused(q.definition)) x (kind, name, at)
+   cross join lateral fn.pause_finding(x.kind, x.name, null, x.at, false) f
+$$;
+
+create function fn.pause_finding(p_kind text, p_name text, p_partition_key text, p_at timestamptz, p_is_zero boolean)
+returns setof fn.finding language sql stable as $$
+  select f.* from (select) one
+    left join sluice.pauses p on p.kind = p_kind and p.name = p_name collate "C" and p.partition_key = coalesce(p_partition_key, '') collate "C"
+   cross join lateral fn.new_finding('paused', p_kind, p_name, p_partition_key, jsonb_build_object('by', p.by, 'reason', p.reason,
+       'is_zero', p_is_zero),
+                                 since => coalesce(p.at, p_at), variant => p_is_zero::text) f
+$$;
+
+-- Stops, tokens and order.
+create function fn.find_in_lanes(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
+declare
+  v_found record;
+  ref fn.lane_ref;
+  stop sluice.stops;
+  token sluice.tokens;
+  gate fn.gate;
+begin
+  for v_found in
+    select l as ref, g as lane_group, s as stop,
+           (select t.upstream from sluice.tokens t where t.upstream = l.upstream collate "C" order by 1 limit 1) is not null as has_tokens
+      from unnest(p_lanes) l left join lateral fn.lanes_by_id(array[l.id]) lane on true
+      left join sluice.lane_groups g on g.id = lane.group_id left join sluice.stops s on s.lane_id = l.id
+     where l.upstream is not null
+  loop
+    ref := v_found.ref;
+    stop := v_found.stop;
+    continue when stop.lane_id is null and not v_found.has_tokens and (v_found.lane_group).fifo is not true;
+    token := case when v_found.has_tokens then fn.token_of(ref.upstream, coalesce(ref.partition_key, ''), ref.tenant) end;
+    gate := case when stop.lane_id is null then fn.open_gate() else fn.judge_stop(v_found.lane_group, stop, p_now) end;
+    if stop.lane_id is not null and (ref.job_id is null or not fn.passes_stop(stop, ref.job_id))
+       or token.refused_at is not null and ref.tenant is not null then
+      return query select * from fn.stop_finding(ref, stop, token, gate);
+    end if;
+    if token.upstream is not null and token.refused_at is null and (not fn.is_usable(token, p_now) or fn.awaits_refresh(token, ref.id))
+       and (ref.tenant is not null or token.fetch_at is not null) then
+      return query select * from fn.new_finding(
+        'no_token', 'upstream', ref.upstream, nullif(token.partition_key, ''),
+        jsonb_build_object('failures', token.failures, 'error', fn.start_of(token.error, 200)),
+        until => case when token.retry_at > p_now then token.retry_at end, variant => (token.failures > 0)::text, rank => - token.failures);
+    end if;
+    if ref.queue is not null and (v_found.lane_group).fifo and (fn.judge_order(v_found.lane_group, ref.id, gate, p_now)).opens_at is not null then
+      return query select * from fn.new_finding('order', 'queue', ref.queue, ref.partition_key);
+    end if;
+  end loop;
+end $$;
+
+-- A refused token stops a lane even before a claim has stored the stop (fn.stop_for_refusal). Such a lane ranks last, because
+-- `held_by` needs the job of a stored stop.
+create function fn.stop_finding(l fn.lane_ref, s sluice.stops, t sluice.tokens, p_gate fn.gate) returns setof fn.finding
+language sql stable as $$
+  select f.* from (
+    select t.refused_at is not null as refused, coalesce(s.at, t.refused_at) as at,
+           exists (select from fn.account(l.upstream, nullif(l.partition_key, '')) a where a.credentials is not null) as of_account offset 0) x
+   cross join lateral fn.new_finding(
+     case when x.refused or fn.reported_stop_state(s) = 'stopped' then 'stop' else 'checking' end, 'upstream', l.upstream, l.partition_key,
+     jsonb_build_object('refused', x.refused, 'of_account', x.of_account, 'is_resumed', coalesce(s.state = 'resumed', false),
+                        'status', case when x.refused then t.status else s.status end,
+                        'message', case when x.refused then t.error else s.message end,
+                        'room', case when x.refused then 0 else p_gate.calls end,
+                        'has_untried', x.refused or fn.has_other_job(l.id, s.refused)),
+     until => case when not x.refused and fn.reported_stop_state(s) = 'stopped' then s.probe_at end,
+     since => x.at, job_id => s.job_id, variant => x.refused::text || x.of_account::text,
+     rank => coalesce(- fn.ms_of(s.at), 0), lane_id => l.id) f
+$$;
+
+-- The rows that these lanes obey, as fn.judge_targets reads them. account null: the row holds the whole upstream or limit.
+create function fn.targets_of(p_lanes fn.lane_ref[]) returns table (target sluice.targets, account text) language sql stable as $$
+  select shown, k.account from (
+    select distinct k.*, case when k.partition_key = '' then null when k.kind = 'host' then
+        l.partition_key else btrim(k.partition_key) end as account
+      from unnest(p_lanes) l
+     cross join lateral fn.target_keys(l.upstream, l.scope, l.host, l.limits, array['', fn.partition_scope(l.partition_key)]) k) k
+   cross join lateral fn.target(k.kind, k.name, k.partition_key) t cross join lateral fn.with_quota_wait(t) shown
+   where t.kind <> 'limit' or (select r.scope from sluice.rate_limits r where r.name = t.name) = 'fleet'
+$$;
+
+-- Outages, cooldowns, probes and paces.
+create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns setof fn.finding language sql stable as $$
+  select f.* from fn.targets_of(p_lanes) x cross join lateral (select (x.target).*) t
+   cross join lateral (
+     select case when t.reason = 'outage' and (t.until > p_now or t.ramp = 1) then 'outage' when t.until > p_now then
+         'cooldown' else 'probing' end as "is",
+            case when t.until > p_now then 0 else coalesce(fn.probes_left(x.target), 2147483647) end as room
+      where t.until > p_now or fn.limits_calls(x.target) offset 0) c
+    left join lateral (
+      select a.message, a.error from sluice.attempts a
+       where a.job_id = t.job_id and a.status is not distinct from t.status
+         and (p_tenant is null or p_tenant = (select fn.tenant_of(j.tenant) from sluice.jobs j where j.id = t.job_id))
+       order by a.number desc limit 1) a on true
+   cross join lateral fn.new_finding(
+     c."is", case t.kind when 'limit' then 'limit' else 'upstream' end, t.name, x.account,
+     jsonb_build_object('reason', t.reason, 'status', t.status, 'header', t.header, 'message', fn.start_of(a.message, 200),
+                        'error', fn.start_of(a.error, 200), 'room', c.room, 'after_cooldown', t.ramp is not null,
+                        'is_answered', coalesce(t.ramp > 1, false), 'closed_until', t.until),
+     since => coalesce(case t.reason when 'outage' then t.outage_since end, t.at),
+     until => case when t.until > p_now then t.until end, job_id => t.job_id,
+     variant => case c."is" when 'probing' then (t.ramp is null)::text end,
+     -- An account and its host give one finding, so the row with less room must come first.
+     rank => case when c.room < 1 then - fn.ms_of(t.until) else c.room end) f
+  union all
+  select f.* from (select l.upstream, l.scope from unnest(p_lanes) l
+                   union
+                   select u.name::text collate "default", '' from sluice.upstreams u
+                    where u.name = any (array(select l.upstream from unnest(p_lanes) l)) and fn.pace_mode(u) = 'even') s
+   cross join lateral (select * from fn.paces_in_force(p_now) y
+                        where y.upstream = s.upstream collate "C" and y.partition_key = s.scope collate "C" offset 0) p
+   cross join lateral fn.new_finding(
+     case when p.max_in_flight is null then 'pace' else 'concurrency' end, 'upstream', p.upstream, case when s.scope <> '' then btrim(s.scope) end,
+     jsonb_build_object('per_second', p.per_second, 'status', p.status)
+       || case when p.max_in_flight is null then '{}' else jsonb_build_object(
+            'max_in_flight', p.max_in_flight, 'room', (select fn.probes_left(t) from fn.target('upstream', p.upstream, s.scope) t)) end,
+     since => p.since, until => case when p.max_in_flight is null then p.next_at end, variant => (p.status is null)::text,
+     rank => p.per_second) f
+$$;
+
+-- The newest call to each upstream that could not be sent, among the last calls of these jobs: those that failed lately with no
+-- success since, and those that are retried next. An account may have a host and credentials of its own.
+create function fn.find_unsent(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language sql stable as $$
+  select distinct on (j.upstream) f.*
+    from (select (x.target).failed_job as job_id from fn.targets_of(p_lanes) x where (x.target).changed_at > p_now - interval '1 hour'
+          union
+          (select p.job_id from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 100)) x
+   cross join lateral (select * from sluice.attempts y where y.job_id = x.job_id order by y.number desc limit 1) a
+   cross join lateral (select y.upstream, y.partition_key from sluice.jobs y
+                        where y.id = x.job_id and a.outcome = 'not_sent' and a.error is not null offset 0) j
+    left join lateral fn.account(j.upstream, nullif(j.partition_key, '')) account on true
+   cross join lateral fn.new_finding('unsent', 'upstream', j.upstream, account.partition_key, jsonb_build_object('error',
+       fn.start_of(a.error, 400)),
+                                 since => a.ended_at, job_id => a.job_id) f
+   where exists (select from unnest(p_lanes) l
+                  where l.upstream = j.upstream collate "C" and coalesce(l.partition_key = account.partition_key collate "C", true))
+   order by j.upstream, a.ended_at desc
+$$;
+
+-- Windows that are paused, have no room for the next job of any of these lanes, have enough calls in flight, or save their room.
+-- A limit with the scope `process` has no stored window; a row may be left from before it had that scope.
+create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language sql stable as $$
+  with asked as materialized (
+    select r.name, case when r.by_partition then l.partition_key end as account, count(l.id) > 0 as has_lanes,
+           coalesce(min(case when l.id is not null then fn.next_cost(l.id, r, l.partition_key) end), 1) as cost,
+           bool_or((select bool_or(x.is_saved) from fn.awaited_limits(l.id, p_now) x where x.name = r.name)) as is_saved
+      from unnest(p_lanes) l join sluice.rate_limits r on r.name = any (l.limits) group by 1, 2)
+  select f.* from asked a join sluice.rate_limits r on r.name = a.name
+   cross join lateral (select fn.sized(r, coalesce(a.account, '')) as rule offset 0) own
+    left join sluice.rate_windows w
+      on r.scope = 'fleet' and w.limit_name = a.name and w.partition_key = case when r.by_partition then a.account else '' end collate "C"
+   cross join lateral (
+     select coalesce(fn.is_window_paused(w, own.rule), false) as is_paused,
+            case when w.limit_name is not null and (own.rule)."limit" > 0
+                 then fn.opens_at(fn.window_roll(w, own.rule, fn.us_of(p_now)), own.rule, fn.us_of(p_now), a.cost) end as opens_at,
+            case when a.has_lanes and r.max_in_flight is not null then fn.in_flight(a.name, a.account) end as calls offset 0) x
+   cross join lateral (
+     select * from fn.pause_finding('limit', a.name, case when r."limit" is distinct from 0 then a.account end, r.updated_at,
+                                    coalesce((own.rule)."limit" = 0, false)) where x.is_paused
+     union all
+     select * from fn.new_finding('full', 'limit', a.name, a.account, until => x.opens_at, rank => fn.ms_of(x.opens_at),
+                              variant => (x.opens_at > p_now + interval '2 seconds')::text)
+      where not x.is_paused and x.opens_at > p_now and x.opens_at < 'infinity'
+     union all
+     select * from fn.new_finding('in_flight', 'limit', a.name, a.account, jsonb_build_object('calls', x.calls)) where x.calls >= r.max_in_flight
+     union all
+     select * from fn.new_finding('saved', 'limit', a.name, null)
+      -- is_saved null: no lane waits for this limit. A window without a row is empty, so a note that it was full is outdated.
+      where (a.is_saved or a.is_saved is not null and w.limit_name is not null)
+        and (x.is_paused or x.opens_at > p_now or x.calls >= r.max_in_flight) is not true) f
+$$;
+
+-- The limits for whose room a claim has left this lane waiting. Saved room is not stored, so only this shows it. A group keeps
+-- the reason of one of its lanes, often of the one that saves the room, and its other open lanes wait with that one.
+create function fn.awaited_limits(p_lane bigint, p_now timestamptz) returns table (name text, is_saved boolean) language sql stable as $$
+  select x.closed_name, x.closed_by = 'saved'
+    from fn.lanes_by_id(array[p_lane]) l join sluice.lane_groups g on g.id = any (array[l.group_id])
+   cross join lateral (
+     select l.closed_by, l.closed_name, l.opens_at
+     union all
+     select g.closed_by, g.closed_name, g.opens_at where l.closed_by is null or l.opens_at <= p_now) x
+   where x.closed_by = 'saved' or x.closed_by = any (fn.waits_for_room()) and x.opens_at > p_now
+$$;
+
+-- The cost of the first job of a lane under one limit. null: it has none.
+create function fn.next_cost(p_lane bigint, r sluice.rate_limits, p_partition_key text) returns bigint language plpgsql stable as $$
+declare
+  h fn.held_window;
+begin
+  h.rule := case when r.by_partition and r.cost_from is not null then fn.sized(r, p_partition_key) else r end;
+  return (fn.next_costs(p_lane, array[h]))[1];
+end $$;
+
+-- Whether a job of this upstream or limit is due or running.
+create function fn.has_calls(p_kind text, p_name text) returns boolean language plpgsql stable as $$
+begin
+  return exists (
+    select from sluice.lane_groups g
+     where case p_kind when 'upstream' then g.upstream = p_name else p_name = any (g.shared_limits || g.partition_limits) end
+       and (exists (select from sluice.running_jobs r where r.group_id = g.id)
+            or exists (select from ((select x.id from sluice.lanes x where x.group_id = g.id and x.closed_by is null limit 100)
+                                    union all
+                                    (select x.id from sluice.lanes x where x.group_id = g.id and x.closed_by <> 'empty' limit 100)) l
+                        cross join lateral (select from sluice.ready_jobs r where r.lane_id = l.id limit 1) r)));
+end $$;

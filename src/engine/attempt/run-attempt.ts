@@ -1,0 +1,269 @@
+/**
+ * One attempt, as a pipeline: builds the request, sends it, decides what the response means, and returns the row for the
+ * settle. If the outcome of an earlier call is unknown and the upstream supports it, the attempt sends a reconcile call
+ * instead. It uses no database and never throws: every error becomes an outcome.
+ */
+import { randomBytes } from 'node:crypto';
+import type { Clock } from '../../system/clock.ts';
+import { type FaultPoints, noFaultPoints } from '../../system/fault-points.ts';
+import type { Logger } from '../../system/logger.ts';
+import type { SecretSources } from '../credentials/credential-header.ts';
+import type { NotSent, ReadSecret } from '../credentials/fill-secrets.ts';
+import type { SecretWatch } from '../credentials/secret-watch.ts';
+import { refuseUnknownAccount } from '../credentials/unknown-account.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import { callbackSecretName, isCallback, signCallback } from '../jobs/callback.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import { buildOutboundRequest, buildReconcileRequest, type OutboundRequest } from '../outbound/outbound-request.ts';
+import type { Sender, SendOptions } from '../outbound/send-request.ts';
+import { headersToKeep } from '../outcome/answer-headers.ts';
+import { contentTypeOf, isReadAsIs } from '../outcome/answer-text.ts';
+import { costsInAnswer } from '../outcome/costs-in-answer.ts';
+import { isEventStream } from '../outcome/event-stream.ts';
+import { excerptBytes, upToCharacter } from '../outcome/excerpt.ts';
+import { failedAsInOutage, gaveUpEarly } from '../outcome/outage.ts';
+import { type CallResult, missingSecretCode, type UpstreamAnswer } from '../outcome/outcome.ts';
+import { costsByUnit, readQuota } from '../outcome/rate-headers.ts';
+import { decideReconciliation } from '../outcome/reconcile.ts';
+import { ifRefused } from '../outcome/refusal.ts';
+import { asksFirst, decideSettlement, refuseLateResend, type Settlement } from '../outcome/settle.ts';
+import { findSuspect } from '../outcome/suspect.ts';
+import { messageOfAnswer } from '../outcome/upstream-message.ts';
+import { packBody } from '../settle/packed-body.ts';
+import type { ResponseToStore, SettleRow } from '../settle/settle-row.ts';
+import { withEvents } from './with-events.ts';
+
+export interface RunAttemptDependencies extends SecretSources {
+  readonly sender: Sender;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly faultPoints?: FaultPoints;
+  /** undefined: no secret comes from a file. */
+  readonly secretWatch?: SecretWatch | undefined;
+  /** undefined: tracing is off. */
+  readonly tracer?: CallTracer | undefined;
+}
+
+/** Records calls as spans (see `trace-calls.ts`). Must not throw. */
+export interface CallTracer {
+  start(job: ClaimedJob, upstream: Upstream): Promise<CallTrace>;
+}
+
+export interface CallTrace {
+  /** Sent as a header of the call. */
+  readonly traceparent: string;
+  end(row: SettleRow): void;
+}
+
+/** The steps in which a live call differs from a job. Nothing of its response is stored. */
+export interface LiveSteps {
+  build(readSecret: ReadSecret): OutboundRequest | NotSent;
+  /** Adds what was found in the body as it passed. */
+  read(sent: CallResult): CallResult;
+}
+
+/**
+ * Runs one attempt of a claimed job to its end. If Sluice itself fails on the way, it logs the error and records the
+ * outcome `unknown`, because the call may have been sent. Other calls of the process continue.
+ */
+export async function runAttempt(
+  job: ClaimedJob,
+  upstream: Upstream,
+  terms: SendOptions,
+  deps: RunAttemptDependencies,
+  live?: LiveSteps,
+): Promise<SettleRow> {
+  const trace = await deps.tracer?.start(job, upstream);
+  const row = await makeAttempt(job, upstream, terms, deps, trace?.traceparent ?? newTraceparent(), live);
+  trace?.end(row);
+  return row;
+}
+
+async function makeAttempt(
+  job: ClaimedJob,
+  upstream: Upstream,
+  terms: SendOptions,
+  deps: RunAttemptDependencies,
+  traceparent: string,
+  live: LiveSteps | undefined,
+): Promise<SettleRow> {
+  const { clock, faultPoints = noFaultPoints } = deps;
+  const asks = asksFirst(job, upstream);
+  const decide = asks ? decideReconciliation : decideSettlement;
+  const context = () => ({ random01: Math.random(), nowWallMs: clock.wallMs() });
+  const endedAfterMs = () => clock.monotonicMs() - terms.startedAtMs;
+  try {
+    const refused = refuseUnknownAccount(job, upstream) ?? (asks ? null : refuseLateResend(job, upstream));
+    if (refused !== null) return { ...toRow(job, upstream, refused, noCall), permitUnused: true };
+    const watched = deps.secretWatch?.watchCall();
+    const { readSecret } = watched ?? deps;
+    const built = asks
+      ? buildReconcileRequest(job, upstream, readSecret, traceparent, deps.vault)
+      : (live?.build(readSecret) ?? buildOutboundRequest(job, upstream, readSecret, traceparent, deps.vault));
+    const request = 'kind' in built || !isCallback(job) || asks ? built : signed(built, job, deps);
+    const sent = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
+    const isStream = sent.kind === 'answered' && isEventStream(contentTypeOf(sent.answer));
+    const result = live?.read(sent) ?? (isStream ? await readStream(sent, job, upstream) : sent);
+    const decided = decide(job, upstream, result, context());
+    const afterMs = endedAfterMs();
+    const isOutdated = watched !== undefined && (await watched.usedOldValue());
+    const settlement = isOutdated && decided.next.kind === 'stopped' ? withoutStop(decided) : decided;
+    const answer = result.kind === 'answered' ? result.answer : null;
+    const response = answer === null || asks || live ? null : await responseToStore(answer, upstream, settlement);
+    const row = toRow(job, upstream, settlement, { result, response, endedAfterMs: afterMs });
+    return answer === null ? row : withQuota(row, job, upstream, answer, clock);
+  } catch (err) {
+    deps.logger.error({ err, job_id: job.jobId, epoch: job.epoch }, 'a call ended with an internal error');
+    const result = { kind: 'no_answer', reason: 'aborted', error: brokenText, sentAfterMs: 0 } as const;
+    const settlement = decide(job, upstream, result, context());
+    return toRow(job, upstream, settlement, { result, response: null, endedAfterMs: endedAfterMs() });
+  }
+}
+
+/** The refusal of a secret that has changed since says nothing about the lane. */
+function withoutStop(settlement: Settlement): Settlement {
+  return { ...settlement, next: { kind: 'ready' }, answeredWithoutThrottle: false };
+}
+
+async function send(
+  request: OutboundRequest,
+  terms: SendOptions,
+  sender: Sender,
+  faultPoints: FaultPoints,
+): Promise<CallResult> {
+  await faultPoints.pass('send.before');
+  const result = await sender.send(request, terms);
+  if (result.kind === 'answered') await faultPoints.pass('answer.read');
+  return result;
+}
+
+async function readStream(
+  result: Extract<CallResult, { kind: 'answered' }>,
+  { settleFrom }: ClaimedJob,
+  { rules }: Upstream,
+): Promise<CallResult> {
+  const pointers = Object.values(settleFrom ?? {}).flat();
+  return { ...result, answer: await withEvents(result.answer, { rules, pointers }) };
+}
+
+function signed(request: OutboundRequest, { idempotencyKey }: ClaimedJob, deps: RunAttemptDependencies) {
+  const secret = deps.readSecret(callbackSecretName);
+  if (secret !== undefined) return signCallback(request, idempotencyKey, secret, deps.clock.wallMs());
+  const error = `the environment variable ${callbackSecretName} is not set in this process (${missingSecretCode})`;
+  return { kind: 'not_sent', code: missingSecretCode, error } as const;
+}
+
+/**
+ * The part of a response to store, as the upstream's definition demands. If the response does not end or hold the job, this is at
+ * most its start.
+ */
+async function responseToStore(
+  answer: UpstreamAnswer,
+  { answers }: Upstream,
+  { next, outcome, rule, unmet }: Settlement,
+): Promise<ResponseToStore> {
+  const headers = headersToKeep(answer, answers);
+  if (answers.keep === 'none') return { contentType: null, headers, packed: null, missing: 'none' };
+  const type = contentTypeOf(answer).slice(0, longestContentType);
+  // The response that holds a job can be judged again.
+  const isLast = next.kind === 'done' || next.kind === 'held';
+  const isConverted = !isReadAsIs(answer.body, type);
+  return {
+    contentType: type === 'application/json' ? null : type,
+    headers,
+    isConverted,
+    message: outcome === 'success' ? null : (unmet ?? messageOfAnswer(answer, rule, outcome)),
+    suspect: outcome === 'success' && rule === null ? findSuspect(answer) : null,
+    packed: await packBody(isLast ? answer.body : upToCharacter(answer.body, excerptBytes), isConverted),
+    missing: answer.complete ? null : 'incomplete',
+  };
+}
+
+/** Longer than any registered media type with its parameters. */
+const longestContentType = 255;
+
+const brokenText = 'internal error; see the log of the service';
+
+/** Adds the quota that the response reports. If a throttle has no time, it lasts until the reset. */
+function withQuota(
+  row: SettleRow,
+  job: ClaimedJob,
+  upstream: Upstream,
+  { headers }: UpstreamAnswer,
+  clock: Clock,
+): SettleRow {
+  const { rate_headers, retry } = upstream;
+  if (rate_headers === 'off') return row;
+  const context = { nowMs: clock.wallMs(), callMs: row.endedAfterMs ?? 0, capMs: retry.retry_after_cap_s * 1000 };
+  const quota = readQuota(rate_headers, headers, { ...context, ...costsByUnit(job) });
+  if (quota === null) return row;
+  const { throttle } = row;
+  if (throttle === null || throttle.delayMs !== null || quota.calls !== 0 || quota.resetMs <= 0)
+    return { ...row, quota };
+  return { ...row, quota, throttle: { delayMs: quota.resetMs, header: quota.header } };
+}
+
+/** Drawn for many calls at once, because each draw is slow. */
+let randomHex = '';
+
+/** W3C Trace Context, version 00: a new trace for each call, marked as not recorded. */
+function newTraceparent(): string {
+  const hex = randomHex || randomBytes(24 * 256).toString('hex');
+  randomHex = hex.slice(48);
+  return `00-${hex.slice(0, 32)}-${hex.slice(32, 48)}-00`;
+}
+
+interface EndedCall {
+  /** null: no call was made. */
+  readonly result: CallResult | null;
+  readonly response: ResponseToStore | null;
+  readonly endedAfterMs: number | null;
+}
+
+const noCall: EndedCall = { result: null, response: null, endedAfterMs: null };
+
+function toRow(
+  job: ClaimedJob,
+  upstream: Upstream,
+  settlement: Settlement,
+  { result, response, endedAfterMs }: EndedCall,
+): SettleRow {
+  const answer = result?.kind === 'answered' ? result.answer : null;
+  const failed =
+    result !== null &&
+    failedAsInOutage(result, settlement) &&
+    !gaveUpEarly(job, upstream, settlement, endedAfterMs ?? 0);
+  return {
+    jobId: job.jobId,
+    epoch: job.epoch,
+    upstream: job.upstream,
+    laneId: job.laneId,
+    status: answer?.status ?? null,
+    sentAfterMs: result !== null && 'sentAfterMs' in result ? result.sentAfterMs : null,
+    endedAfterMs,
+    excerpt: response?.missing === 'none' ? null : (answer?.excerpt ?? null),
+    truncated: answer?.truncated ?? false,
+    sha256: answer?.sha256 ?? null,
+    response,
+    // The response to a reconcile call contains no costs.
+    costs: answer === null || settlement.reconciliation !== null ? null : costsInAnswer(job.settleFrom, answer),
+    quota: null,
+    outage: failed ? upstream.outage : null,
+    ifRefused: ifRefused(job, upstream, settlement, answer?.status ?? null),
+    // Without an attempt and without a reconcile call, no request left.
+    permitUnused: settlement.outcome === null && settlement.reconciliation === null,
+    // Written out, because a spread takes longer than all the rest here.
+    next: settlement.next,
+    outcome: settlement.outcome,
+    charge: settlement.charge,
+    throttle: settlement.throttle,
+    rule: settlement.rule,
+    retryAfterMs: settlement.retryAfterMs,
+    retryAfterCapped: settlement.retryAfterCapped,
+    answeredWithoutThrottle: settlement.answeredWithoutThrottle,
+    mayHaveHadEffect: settlement.mayHaveHadEffect,
+    outcomeUnknown: settlement.outcomeUnknown,
+    reconciliation: settlement.reconciliation,
+    error: settlement.error,
+  };
+}

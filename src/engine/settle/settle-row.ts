@@ -1,0 +1,89 @@
+/** One ended call as the worker has judged it by itself. The controller (src/engine/targets) may still change where its job goes. */
+import type { Upstream } from '../definitions/definitions.ts';
+import type { Costs } from '../items/estimate-cost.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import type { QuotaLeft } from '../outcome/rate-headers.ts';
+import type { IfRefused } from '../outcome/refusal.ts';
+import { type Settlement, spendNothing } from '../outcome/settle.ts';
+import type { Suspect } from '../outcome/suspect.ts';
+import { upstreamMessage } from '../outcome/upstream-message.ts';
+
+/** What is stored of a response besides its excerpt. */
+export interface ResponseToStore {
+  /** Its Content-Type; null: application/json. */
+  readonly contentType: string | null;
+  /** JSON text of the headers that an answer keeps; null: there are none. */
+  readonly headers?: string | null;
+  /** The result of `packBody`, which replaces the excerpt. null: the excerpt has the whole body. */
+  readonly packed: Buffer | null;
+  /** The text has another charset or a byte order mark. The excerpt is then stored too, because receipts keep no content type. */
+  readonly isConverted?: boolean;
+  /** What the upstream says about a call that did not succeed. */
+  readonly message?: string | null;
+  /** Of a success that no rule has decided: what looks like an error in it. */
+  readonly suspect?: Suspect | null | undefined;
+  /** `none`: the upstream's definition wants nothing stored. null: everything is. */
+  readonly missing: 'incomplete' | 'none' | null;
+}
+
+/** One ended call, and what was decided about it. Durations start before the claim query left. */
+export interface SettleRow extends Settlement {
+  readonly jobId: string;
+  readonly epoch: number;
+  readonly upstream: string;
+  /** Absent: the outcome says nothing about the lane or its target. */
+  readonly laneId?: number;
+  /** The HTTP status of the response, also for a reconcile call. */
+  readonly status: number | null;
+  readonly sentAfterMs: number | null;
+  readonly endedAfterMs: number | null;
+  readonly excerpt: string | null;
+  readonly truncated: boolean;
+  /** In hex. */
+  readonly sha256: string | null;
+  /** null: there was no response, or it answered a reconcile call. */
+  readonly response: ResponseToStore | null;
+  /** The upstream's definition of an outage, if the call failed as calls do in an outage. */
+  readonly outage: Upstream['outage'];
+  /** What becomes of the job if its 503 is a refusal; null: it cannot be one. */
+  readonly ifRefused: IfRefused | null;
+  /** With `ifRefused` or `outage`: how long ago the target last accepted a call of this worker. */
+  readonly acceptedAgoMs?: number;
+  /** Of the OAuth token of the call, if it had one. */
+  readonly tokenVersion?: number;
+  /** It is the outcome of a live call, and ends no job. */
+  readonly isLive?: boolean;
+  /** The call surely never left, so the permit goes back to its windows. */
+  readonly permitUnused: boolean;
+  /** What the call has cost, by rate limit. null: the response does not say it. */
+  readonly costs: Costs | null;
+  /** The quota that the response reports, or null. */
+  readonly quota: QuotaLeft | null;
+}
+
+/** The fields of a row without a response. */
+export const noResponse = {
+  status: null,
+  sentAfterMs: null,
+  endedAfterMs: null,
+  excerpt: null,
+  truncated: false,
+  sha256: null,
+  response: null,
+  outage: null,
+  ifRefused: null,
+  permitUnused: false,
+  costs: null,
+  quota: null,
+} as const;
+
+/** Returns a job to its position as if it had not been claimed. */
+export function returnUnstarted(job: Pick<ClaimedJob, 'jobId' | 'epoch' | 'upstream' | 'outcomeUnknown'>): SettleRow {
+  const { jobId, epoch, upstream } = job;
+  return { ...noResponse, ...spendNothing(job, null), jobId, epoch, upstream, permitUnused: true };
+}
+
+/** The upstream's own message about the call; null: there is none. */
+export function messageOfRow({ response, excerpt }: SettleRow): string | null {
+  return response?.message ?? upstreamMessage(excerpt);
+}

@@ -1,9 +1,14 @@
 -- The values that the functions of the claim and of the settle pass to each other.
 
+-- How often claims come for lanes that wait, and how long before a start they come at least (beat.sql).
+create type fn.beat as (length_us int, lead_us int);
+
 -- Whether a lane, or all lanes of a group, may start a call now, whatever it costs (gate.sql). fn.both combines several gates.
 create type fn.gate as (
   calls bigint,           -- the calls that may still start
-  permit_ms float8,       -- how long after its admission a call may start; null: no rate limit applies
+  permit_ms float8,       -- how long after its start time a call may leave; null: no rate limit applies
+  ends_us bigint,         -- when the first fixed window ends, and all permits with it
+  horizon_us bigint,      -- earlier starts can be booked; null: none can
   opens_at timestamptz,   -- null: open
   closed_by text,         -- why it is closed
   closed_name text,
@@ -39,6 +44,9 @@ create type fn.waiter as (
 -- A rate limit and the state of one of its windows. Its row is locked, or it does not exist yet (is_new).
 create type fn.held_window as (
   rule sluice.rate_limits, state sluice.rate_windows, is_new boolean, is_changed boolean,
+  now_us bigint,          -- the time of `state`
+  permit_ms float8,       -- of the calls of this turn, at most
+  is_awaited boolean,     -- a job whose turn is earlier waits for its next room; null: none does
   calls_allowed bigint,          -- how many more calls may be in flight; null: any number
   saved bigint,           -- room for jobs whose turn is earlier
   budget bigint,          -- the most that a turn takes, unless its first job costs more; null: no bound
@@ -65,6 +73,7 @@ create type fn.member as (
   has_sizes boolean,      -- accounts may size its windows (account-limits.sql)
   has_hosts boolean,      -- accounts of the upstream have addresses of their own
   has_targets boolean,    -- its lanes may belong to different targets (targets.sql)
+  beat fn.beat,           -- null: it books only what its pace needs
   pace_mode text,         -- `auto` or `even`; null: no pace is in force at the upstream
   is_paced boolean        -- all its lanes share the pace of the whole upstream
 );
@@ -77,7 +86,7 @@ create type fn.contest as (
 );
 
 -- A ready job that a claim may take.
-create type fn.candidate as (at tid, rank int, seq bigint, job_id uuid, cost int, bytes int, costs jsonb);
+create type fn.candidate as (at tid, rank int, seq bigint, job_id uuid, cost int, bytes int, costs jsonb, expires_at timestamptz);
 
 -- A ready job that a claim takes.
 -- settle_from: JSON pointers by rate limit, to where the response says what the call has cost. null: it does not say it.
@@ -86,7 +95,6 @@ create type fn.picked_job as (at tid, permit_ms float8, charges text, settle_fro
 -- What a job costs in its windows (cost.sql).
 create type fn.price as (
   costs bigint[],         -- one element per window
-  charges text,           -- for the lease
   turn float8,            -- what the job adds to the virtual time of its lane
   is_too_large boolean    -- a window never has room for it
 );
@@ -94,6 +102,7 @@ create type fn.price as (
 -- How much one lane may take in a turn.
 create type fn.allowance as (
   jobs int, bytes bigint,
+  bookings int,           -- how many of the jobs have a slot, and so may start later
   lanes int,              -- how many lanes share these jobs
   lead float8,            -- how far the next lane is ahead; null: there is none
   tickets uuid[]          -- in a lane of tickets: those that this claim may take; null: it is a lane of jobs
@@ -102,12 +111,13 @@ create type fn.allowance as (
 -- What a turn takes from one lane. Costs have one element per window: first the shared ones, then the lane's.
 create type fn.lane_result as (
   picks fn.picked_job[], costs bigint[],
+  windows fn.held_window[],  -- with these costs charged
+  can_book boolean,       -- another turn could book the next job
   next_costs bigint[],    -- of the first job that is left; null: none was seen
   turn float8,            -- what the jobs add to the virtual time of the lane
   bytes bigint, is_drained boolean, is_closed boolean, tracks_in_flight boolean, busy boolean, retry_at timestamptz,
   is_held_back boolean,   -- its order or its pace has closed it
-  left_tickets int,       -- tickets of other workers whose turn it is …
-  left_costs bigint[]     -- … and the room that they need
+  left_tickets int        -- tickets of other workers whose turn it is, and for which `windows` have saved room
 );
 
 -- What a turn takes from a flow.
@@ -135,6 +145,7 @@ create type fn.claim_state as (
   worker_id uuid,
   claim_id uuid,          -- marks the prefetched jobs until the worker starts them
   permit_ms float8,       -- how long the worker needs from the claim to the start of a call
+  beat fn.beat,
   size int,               -- all slots of the worker
   upstream_slots int,     -- the most slots of one upstream
   has_reserved boolean,   -- some queue has reserved slots

@@ -16,6 +16,7 @@ declare
   v_claim fn.claim_state := fn.new_claim(p_request, v_now);
   began_ms float8 := date_part('epoch', v_now) * 1000;
   due int[];
+  next_us bigint;
 begin
   if v_claim.size is null then
     return query select * from fn.about_claim(json_build_object('leaseLost', true, 'memory', v_claim.memory));
@@ -38,15 +39,17 @@ begin
     insert into sluice.claims_ahead (id, worker_id) values (v_claim.claim_id, v_claim.worker_id);
   end if;
   return query select * from fn.leased_jobs(v_claim.leases, v_claim.used);
+  next_us := fn.next_claim_us(v_claim.retry_at, v_now);
   return query
     select * from fn.about_claim(json_build_object(
-      'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy, 'nextInMs',
-          fn.next_in_ms(v_claim.retry_at, v_now),
+      'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy,
+      'nextInMs', case when next_us is not null then greatest(0, next_us - fn.clock_us()) / 1000.0 end,
+      'nextIsBeat', coalesce(next_us % (v_claim.beat).length_us = 0, false),
       'tookMs', extract(epoch from clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
       'wantsToken', current_setting('sluice.wants_token', true) = 'on',
       'partitioned', array(select g.id from sluice.lane_groups g
                             where g.id = any (array(select distinct x.group_id from unnest(v_claim.leases) x)) and g.partition_limits <> '{}'),
-      'memory', v_claim.memory, 'upstreams', fn.upstreams_of(v_claim.leases)));
+      'memory', v_claim.memory, 'upstreams', fn.upstreams_of(v_claim.leases), 'endedAtMs', fn.clock_us() / 1000.0));
 end $$;
 
 -- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a contest.
@@ -64,6 +67,7 @@ begin
   c.worker_id := p ->> 'workerId';
   c.claim_id := p ->> 'claimId';
   c.permit_ms := p ->> 'permitMs';
+  c.beat := row((p #>> '{beat,lengthMs}')::float8 * 1000, (p #>> '{beat,leadMs}')::float8 * 1000);
   c.free := p ->> 'slots';
   c.tickets := coalesce(translate(p ->> 'tickets', '[]', '{}'), '{}');
   c.live_slots := case when c.tickets = '{}' then 0 else k_max_tickets end;
@@ -105,9 +109,9 @@ begin
   return row;
 end $$;
 
--- Milliseconds until another claim may find jobs, because a group opens or a job becomes due or expires. p_retry_at: the earliest
+-- When another claim may find jobs, because a group opens or a job becomes due or expires. p_retry_at: the earliest
 -- time that this claim has found in groups that stay open.
-create function fn.next_in_ms(p_retry_at timestamptz, p_since timestamptz) returns float8 language plpgsql as $$
+create function fn.next_claim_us(p_retry_at timestamptz, p_since timestamptz) returns bigint language plpgsql as $$
 declare
   v_at timestamptz := least(
     p_retry_at,
@@ -116,7 +120,7 @@ declare
     (select r.expires_at from sluice.ready_jobs r where r.expires_at > p_since order by r.expires_at limit 1),
     (select p.expires_at from sluice.parked_jobs p where p.expires_at > p_since order by p.expires_at limit 1));
 begin
-  return case when v_at < 'infinity' then greatest(0, fn.us_of(v_at) - fn.clock_us()) / 1000.0 end;
+  return case when v_at < 'infinity' then fn.us_of(v_at) end;
 end $$;
 
 -- The definitions of the upstreams of these jobs, each with the accounts that the jobs need.

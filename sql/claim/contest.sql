@@ -50,7 +50,7 @@ begin
     end if;
 
     v_result := fn.serve_flow(v_member, v_flow, fn.windows_of(v_contest.windows, v_member.lane_group, active),
-                       case when active = 1 then jobs else least(jobs, greatest(1, quantum)) end, p_claim, v_contest.now_us);
+                       case when active = 1 then jobs else least(jobs, greatest(1, quantum)) end, starts, p_claim, v_contest.now_us);
     p_claim.busy := p_claim.busy or v_result.busy;
     p_claim.retry_at := least(p_claim.retry_at, v_result.retry_at);
     starts := least(starts, cardinality(v_result.picks));

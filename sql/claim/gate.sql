@@ -27,6 +27,8 @@ begin
   end if;
   a.calls := least(a.calls, b.calls);
   a.permit_ms := least(a.permit_ms, b.permit_ms);
+  a.ends_us := least(a.ends_us, b.ends_us);
+  a.horizon_us := greatest(a.horizon_us, b.horizon_us);
   a.tracks_in_flight := a.tracks_in_flight or b.tracks_in_flight;
   -- A stop has checked that its lane has another job. That need not hold for the job that a cooldown excludes.
   if b.probe_needs_other_job or a.probe_excludes is null then a.probe_excludes := b.probe_excludes; end if;
@@ -196,6 +198,7 @@ create function fn.roll_windows(p_held fn.held_window[], p_now_us bigint) return
 begin
   for i in 1 .. cardinality(p_held) loop
     p_held[i].state := fn.window_roll(p_held[i].state, p_held[i].rule, p_now_us);
+    p_held[i].now_us := p_now_us;
   end loop;
   return p_held;
 end $$;
@@ -217,6 +220,7 @@ begin
     continue when r.scope = 'process';
     if fn.is_window_paused(w, r) then return fn.closed_gate('infinity', 'window', r.name); end if;
     gate.permit_ms := least(gate.permit_ms, fn.window_permit_ms(w, r, p_now_us, p_wanted_ms));
+    if r."limit" is not null then gate.ends_us := least(gate.ends_us, fn.window_ends_us(w, r, p_now_us)); end if;
   end loop;
   return gate;
 end $$;
@@ -227,14 +231,13 @@ language sql immutable as $$
   select coalesce(fn.at_us(fn.window_opens_us(w, r, p_now_us, p_cost)), 'infinity')
 $$;
 
--- The window after these calls were admitted.
-create function fn.charge(h fn.held_window, p_now_us bigint, p_permit_ms float8, p_cost bigint, p_calls int) returns fn.held_window
-language plpgsql immutable as $$
+-- The windows, ready to be charged for calls with at most this permit.
+create function fn.with_permit(p_held fn.held_window[], p_permit_ms float8) returns fn.held_window[] language plpgsql immutable as $$
 begin
-  h.state := fn.window_charge(h.state, h.rule, p_now_us, p_permit_ms, p_cost);
-  h.calls_allowed := h.calls_allowed - p_calls;
-  h.is_changed := true;
-  return h;
+  for i in 1 .. cardinality(p_held) loop
+    p_held[i].permit_ms := p_permit_ms;
+  end loop;
+  return p_held;
 end $$;
 
 create function fn.store_window(w sluice.rate_windows, p_is_new boolean default false) returns void language plpgsql as $$
@@ -245,25 +248,9 @@ begin
   end if;
   update sluice.rate_windows x
      set algorithm = w.algorithm, width_us = w.width_us, horizon_us = w.horizon_us, ring = w.ring, head = w.head, tail = w.tail,
-         used = w.used, anchor_at = w.anchor_at, level = w.level, permit_ms = w.permit_ms, turns = w.turns, full_until = w.full_until
+         used = w.used, anchor_at = w.anchor_at, level = w.level, permit_ms = w.permit_ms, turns = w.turns, full_until = w.full_until,
+         booked_until = w.booked_until
    where x.limit_name = w.limit_name and x.partition_key = w.partition_key;
-end $$;
-
--- How a lease records its charge in each window, so that it can be corrected later: `s` (shared) or `p` (of the partition
--- key), the time of the charge in microseconds, and the name of the limit, as in `s:1790000000000000:stripe`. fn.price_of adds
--- the cost. null: the window is a bucket of the worker, or counts no starts.
-create function fn.charge_marks(p_held fn.held_window[], p_now_us bigint, p_permit_ms float8) returns text[]
-language plpgsql immutable as $$
-declare
-  marks text[] := '{}';
-  r sluice.rate_limits;
-begin
-  for i in 1 .. cardinality(p_held) loop
-    r := p_held[i].rule;
-    marks := marks || case when r.scope = 'fleet' and r."limit" is not null then
-                        concat_ws(':', case when r.by_partition then 'p' else 's' end, fn.window_charged_us(r, p_now_us, p_permit_ms), r.name) end;
-  end loop;
-  return marks;
 end $$;
 
 -- The number of calls in flight under a limit, or under one of its partitions.

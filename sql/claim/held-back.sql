@@ -131,8 +131,11 @@ create function fn.note_call_times(p_ended fn.ended[], p_now timestamptz) return
 begin
   update sluice.lanes x set call_s = c.call_s
     from (select l.id, e.call_s
-            from (select y.lane_id, y.group_id, date_part('epoch', p_now - min(y.admitted_at)) as call_s,
-                         bool_or(y.next <> 'ready') as was_called from unnest(p_ended) y
+            from (select y.lane_id, y.group_id, bool_or(y.next <> 'ready') as was_called,
+                         -- The outcome of a call that no other waits for can be written late.
+                         date_part('epoch', max(case when y.tracked or y.sent_at is null then p_now - y.admitted_at
+                                                     else y.ended_at - y.sent_at end)) as call_s
+                    from unnest(p_ended) y
                    where y.charges is null or y.unused is not true group by 1, 2) e
             join sluice.lane_groups g on g.id = any (array[e.group_id]) join sluice.lanes l on l.id = any (array[e.lane_id])
            where g.fifo or l.call_s is null and e.was_called

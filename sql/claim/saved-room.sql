@@ -12,7 +12,7 @@ create function fn.free_room(h fn.held_window) returns bigint language sql immut
 $$;
 
 -- What a job with these costs waits for. Its gate is open if it fits, or waits only for a bucket of this worker.
-create function fn.wait_for_room(p_windows fn.held_window[], p_costs bigint[], p_now_us bigint) returns fn.wait
+create function fn.wait_for_room(p_windows fn.held_window[], p_costs bigint[], p_now_us bigint, p_beat fn.beat default null) returns fn.wait
 language plpgsql immutable as $$
 declare
   -- The job that saves room may be cancelled or paused at any time, and nothing else reports that.
@@ -36,6 +36,7 @@ begin
                  when fn.free_room(v_window) < p_costs[nth] then fn.closed_gate(v_now + k_saved_recheck, 'saved', (v_window.rule).name)
                  when v_window.calls_allowed < 1 then fn.closed_gate(fn.recheck_at(v_now), 'in_flight', (v_window.rule).name) end;
     continue when gate.opens_at is null;
+    if opens > v_now and fn.is_bookable(v_window.rule) then gate.opens_at := fn.claim_at(p_beat, opens, p_now_us); end if;
     if gate.closed_by = 'saved' and v_window.kept > 0 then
       gate.opens_at := least(gate.opens_at, fn.opens_at(v_window.state, v_window.rule, p_now_us, p_costs[nth] + v_window.saved + v_window.kept));
     end if;
@@ -66,21 +67,11 @@ begin
     h := p_windows[i];
     if is_overdue and p_wait.starts_at = v_now then h.calls_allowed := h.calls_allowed - 1; end if;
     if fn.still_counts(h, p_now_us, starts_us) then
+      h.is_awaited := true;
       h.saved := greatest(h.saved, fn.window_room(h.state, h.rule) + p_costs[i]
                                    - fn.window_room(fn.window_roll(h.state, h.rule, starts_us), h.rule));
     end if;
     p_windows[i] := h;
-  end loop;
-  return p_windows;
-end $$;
-
--- The windows with room saved for tickets that only other workers can take.
-create function fn.leave_room(p_windows fn.held_window[], p_costs bigint[], p_tickets int) returns fn.held_window[]
-language plpgsql immutable as $$
-begin
-  for i in 1 .. cardinality(p_windows) loop
-    p_windows[i].saved := p_windows[i].saved + p_costs[i];
-    p_windows[i].calls_allowed := p_windows[i].calls_allowed - p_tickets;
   end loop;
   return p_windows;
 end $$;

@@ -2,8 +2,9 @@
 -- windows. Windows of partition keys are stored here. The contest stores the windows that all lanes share.
 
 -- The gate of the result says why the flow cannot go on. It is open if the flow can, or if only this worker must wait.
-create function fn.serve_flow(p_member fn.member, p_flow fn.flow, p_windows fn.held_window[], p_jobs int, p_claim fn.claim_state, p_now_us bigint)
-returns fn.flow_result language plpgsql as $$
+-- p_slots: how many of the jobs get a slot at once.
+create function fn.serve_flow(p_member fn.member, p_flow fn.flow, p_windows fn.held_window[], p_jobs int, p_slots int,
+  p_claim fn.claim_state, p_now_us bigint) returns fn.flow_result language plpgsql as $$
 declare
   -- Lanes behind this many blocked ones do not get the room that those cannot use.
   k_max_blocked constant int := 4;
@@ -42,9 +43,10 @@ begin
     p_member.has_lane_gates := p_member.has_lane_gates or gate.probe_excludes is not null;
   end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, p_claim.permit_ms));
-  if p_member.is_paced then
-    gate := fn.within_permit(fn.both(gate, fn.judge_pace(p_member, '', v_now, p_claim.permit_ms)), v_group.upstream, v_now);
-  end if;
+  v_result.windows := fn.with_permit(p_windows, gate.permit_ms);
+  if fn.may_book(p_member, p_windows) then p_member.beat := p_claim.beat; end if;
+  gate.horizon_us := fn.horizon_us(p_member.beat, p_now_us);
+  if p_member.is_paced then gate := fn.both(gate, fn.judge_pace(p_member, '', v_now, p_claim.permit_ms)); end if;
   v_result.busy := gate.busy;
   v_result.gate := gate;
   if (gate.busy or gate.closed_by = 'pace') and p_flow.contested <> '{}' then
@@ -53,7 +55,7 @@ begin
   if gate.busy or gate.opens_at is not null then return v_result; end if;
   v_result.gate := fn.open_gate();
   gate.tracks_in_flight := gate.tracks_in_flight or p_member.tracks_in_flight;
-  p_jobs := greatest(1, least(p_jobs, gate.calls, fn.least_room(p_windows)));
+  p_jobs := greatest(1, fn.jobs_with_room(p_windows, least(p_jobs, gate.calls), gate.horizon_us));
   max_lanes := greatest(k_max_blocked, least(p_jobs, p_claim.lanes_left));
   lanes := array(select x from sluice.lanes x where x.group_id = v_group.id and x.tenant = p_flow.tenant and x.closed_by is null
                     and (v_result.needs_slots is not true or (slow_slots[fn.slowness(x.id, x.call_s, v_slow, p_claim.lanes)] < 1) is not true)
@@ -74,6 +76,7 @@ begin
   for nth in 1 .. cardinality(lanes) loop
     v_lane := lanes[nth];
     v_allowance.jobs := p_jobs - cardinality(v_result.picks);
+    v_allowance.bookings := p_slots - cardinality(v_result.picks);
     v_allowance.bytes := p_claim.bytes - v_result.bytes;
     -- The next turn judges when the paced calls of the next lane start, and how many probes are left for it.
     if v_allowance.jobs < 1 or v_allowance.bytes <= 0 or v_lane.virtual_time > front or nth > 1
@@ -101,6 +104,8 @@ begin
         p_claim.permit_ms, p_now_us);
     v_result.busy := v_result.busy or v_taken.busy;
     v_result.retry_at := least(v_result.retry_at, v_taken.retry_at);
+    v_result.windows := coalesce(v_taken.windows, v_result.windows);
+    v_result.left_tickets := v_result.left_tickets + v_taken.left_tickets;
     if v_taken.picks <> '{}' then
       v_result.picks := v_result.picks || v_taken.picks;
       v_result.bytes := v_result.bytes + v_taken.bytes;
@@ -117,14 +122,8 @@ begin
       v_result.tracks_in_flight := v_result.tracks_in_flight or v_taken.tracks_in_flight;
       if p_member.has_hosts and v_taken.tracks_in_flight then shares_probes := fn.shares_probes(v_lane.id); end if;
       for nth_window in 1 .. cardinality(p_windows) loop
-        v_result.windows[nth_window] := fn.charge(v_result.windows[nth_window], p_now_us, gate.permit_ms, v_taken.costs[nth_window],
-            cardinality(v_taken.picks));
         v_result.costs[nth_window] := v_result.costs[nth_window] + v_taken.costs[nth_window];
       end loop;
-    end if;
-    if v_taken.left_tickets > 0 then
-      v_result.left_tickets := v_result.left_tickets + v_taken.left_tickets;
-      v_result.windows := fn.leave_room(v_result.windows, v_taken.left_costs, v_taken.left_tickets);
     end if;
     if (v_taken.busy or v_taken.is_held_back) and p_flow.contested <> '{}' then
       v_result.windows := fn.add_waiters(v_result.windows, p_flow.contested, v_group,
@@ -148,7 +147,7 @@ begin
         v_result.has_more := true;
         exit;
       end if;
-      wait := fn.wait_for_room(v_result.windows, v_taken.next_costs, p_now_us);
+      wait := fn.wait_for_room(v_result.windows, v_taken.next_costs, p_now_us, p_member.beat);
       v_result.windows := fn.save_room(v_result.windows, v_taken.next_costs, wait, v_group.served_at, p_now_us);
       v_result.retry_at := least(v_result.retry_at, wait.retry_at);
       if blocked = 0 or coalesce((wait.gate).opens_at, '-infinity') < (v_result.gate).opens_at then v_result.gate := wait.gate; end if;
@@ -197,7 +196,7 @@ begin
       own_us := greatest(p_now_us, fn.clock_us());
       own := fn.count_in_flight(fn.roll_windows(own, own_us));
       gate := fn.both(fn.both(gate, fn.judge_windows(own, own_us, p_permit_ms)), fn.judge_lane(p_member, p_lane, fn.at_us(own_us), p_permit_ms));
-      if gate.starts_at is not null then gate := fn.within_permit(gate, v_group.upstream, fn.at_us(own_us)); end if;
+      own := fn.with_permit(own, gate.permit_ms);
       if p_member.has_tokens and gate.opens_at is null then gate := fn.both(gate, fn.judge_token(v_group, p_lane, fn.at_us(own_us))); end if;
     end if;
     v_taken.busy := own is null or gate.busy;
@@ -212,20 +211,21 @@ begin
     end loop;
     -- The first job of a FIFO lane can return to a position before the mark (take.sql), and so can a ticket.
     if v_group.fifo or p_allowance.tickets is not null then p_lane.from_until := null; end if;
-    v_taken := fn.take(p_lane, gate, p_shared || own, p_allowance, fn.charge_marks(p_shared, p_now_us,
-        p_gate.permit_ms) || fn.charge_marks(own, own_us, gate.permit_ms),
-                 fn.at_us(p_now_us));
-    v_taken.retry_at := retry_at;
+    v_taken := fn.take(p_lane, gate, p_shared || own, p_allowance, p_now_us);
+    v_taken.retry_at := least(v_taken.retry_at, retry_at);
+    if own <> '{}' then
+      own := v_taken.windows[shared + 1:];
+      v_taken.windows := v_taken.windows[:shared];
+    end if;
     if gate.starts_at is not null and v_taken.picks <> '{}' then
       perform fn.charge_paces(p_member, p_lane, v_taken.picks[cardinality(v_taken.picks)].starts_at, fn.at_us(own_us));
     end if;
     for nth in 1 .. cardinality(own) loop
       exit when v_taken.picks = '{}';
-      own[nth] := fn.charge_sibling_turn(fn.charge(own[nth], own_us, gate.permit_ms, v_taken.costs[shared + nth],
-          cardinality(v_taken.picks)), p_flow, v_taken.costs[shared + nth]);
+      own[nth] := fn.charge_sibling_turn(own[nth], p_flow, v_taken.costs[shared + nth]);
     end loop;
-    if own <> '{}' and v_taken.next_costs is not null and v_taken.left_tickets = 0 then
-      wait := fn.wait_for_room(own, v_taken.next_costs[shared + 1:], own_us);
+    if own <> '{}' and v_taken.next_costs is not null and v_taken.left_tickets = 0 and v_taken.can_book is not true then
+      wait := fn.wait_for_room(own, v_taken.next_costs[shared + 1:], own_us, p_member.beat);
       own := fn.note_full(own, v_taken.next_costs[shared + 1:], own_us);
       gate := wait.gate;
     end if;
@@ -250,15 +250,15 @@ create function fn.nothing_taken() returns fn.lane_result language sql immutable
       tracks_in_flight => false, busy => false, is_held_back => false, left_tickets => 0)
 $$;
 
--- The most jobs that these windows can admit. null: there is no window.
-create function fn.least_room(p_windows fn.held_window[]) returns bigint language plpgsql immutable as $$
+-- The most of p_jobs that these windows can admit until this horizon.
+create function fn.jobs_with_room(p_windows fn.held_window[], p_jobs bigint, p_horizon_us bigint) returns bigint language plpgsql immutable as $$
 declare
-  room bigint;
+  h fn.held_window;
 begin
-  for i in 1 .. cardinality(p_windows) loop
-    room := least(room, fn.free_room(p_windows[i]), p_windows[i].calls_allowed);
+  foreach h in array p_windows loop
+    p_jobs := least(p_jobs, h.calls_allowed, case when fn.free_room(h) < p_jobs then fn.room_until(h, p_horizon_us) end);
   end loop;
-  return room;
+  return greatest(0, p_jobs);
 end $$;
 
 create function fn.is_over_budget(p_windows fn.held_window[], p_costs bigint[]) returns boolean language plpgsql immutable as $$

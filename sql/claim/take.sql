@@ -7,23 +7,23 @@
 --
 -- A ticket of another worker keeps its turn: it uses up room as if it were taken, but stays in its lane (tickets.sql).
 
--- p_windows: all windows of the lane; p_marks: their fn.charge_marks. A lane takes its share of the jobs, or more while it is
--- behind the next lane.
-create function fn.take(p_lane sluice.lanes, p_gate fn.gate, p_windows fn.held_window[], p_allowance fn.allowance, p_marks text[],
-    p_now timestamptz)
+-- p_windows: all windows of the lane, which the result has with their charges. A lane takes its share of the jobs, or more while it
+-- is behind the next lane.
+create function fn.take(p_lane sluice.lanes, p_gate fn.gate, p_windows fn.held_window[], p_allowance fn.allowance, p_now_us bigint)
 returns fn.lane_result language plpgsql as $$
 declare
   -- So many tickets of other workers are read in addition. Their workers take them within milliseconds.
   k_max_left constant int := 64;
+  v_now timestamptz := fn.at_us(p_now_us);
   v_taken fn.lane_result := fn.nothing_taken();
   picks fn.picked_job[] := '{}';  -- PostgreSQL appends to a variable in place, but copies the whole array in a field of `v_taken`
   windows int := cardinality(p_windows);
   share int := ceil(p_allowance.jobs::float8 / p_allowance.lanes);
-  max_jobs int := least(p_allowance.jobs, p_gate.calls, share + coalesce(p_allowance.lead, 0));
+  max_jobs int := fn.jobs_with_room(p_windows, least(p_allowance.jobs, p_gate.calls, share + coalesce(p_allowance.lead, 0))::bigint, p_gate.horizon_us);
   calls_left bigint := p_gate.calls;  -- that the gate and `max_in_flight` allow, less the tickets that were left
   entries_before bigint := fn.entries_read();
   entries bigint;
-  marked boolean := coalesce(p_lane.from_until > p_now, false);
+  marked boolean := coalesce(p_lane.from_until > v_now, false);
   at_rank int := case when marked then p_lane.from_rank else -2147483648 end;
   at_seq bigint := case when marked then p_lane.from_seq else -1 end;
   found_jobs fn.candidate[];
@@ -40,12 +40,16 @@ declare
   turn float8 := 0;
   bytes bigint := 0;
   fits boolean;
+  marks text;
+  is_booking boolean := false;  -- the jobs that start now are charged, all together
+  from_us bigint := coalesce(fn.us_of(p_gate.starts_at), p_now_us);
+  start_us bigint;
+  ends_us bigint;
 begin
   foreach v_window in array p_windows loop
     rooms := rooms || fn.free_room(v_window);
     budgets := budgets || case when (v_window.rule).by_partition or p_allowance.lead is null then v_window.budget
                                else least(v_window.budget, fn.turn_capacity(v_window.rule) / (4 * p_allowance.lanes)) end;
-    max_jobs := greatest(0, least(max_jobs, v_window.calls_allowed, fn.free_room(v_window)));
     calls_left := least(calls_left, v_window.calls_allowed);
     estimates := estimates or (v_window.rule).cost_from is not null;
     if (v_window.rule).settle_from is not null then
@@ -63,9 +67,9 @@ begin
   end if;
   found_jobs := array(
     select fn.new_candidate(at => x.ctid, rank => x.rank, seq => x.seq, job_id => x.job_id, cost => x.cost,
-        bytes => coalesce(octet_length(b.body), 0), costs => b.costs)
+        bytes => coalesce(octet_length(b.body), 0), costs => b.costs, expires_at => x.expires_at)
       from sluice.ready_jobs x cross join lateral (select y.body, y.costs from sluice.jobs y where y.id = x.job_id offset 0) b
-     where x.lane_id = p_lane.id and (x.rank, x.seq) > (at_rank, at_seq) and (x.expires_at is null or x.expires_at > p_now)
+     where x.lane_id = p_lane.id and (x.rank, x.seq) > (at_rank, at_seq) and (x.expires_at is null or x.expires_at > v_now)
        and x.seq > coalesce(p_gate.after_seq, -1)
      order by x.rank, x.seq
      limit max_jobs + 1 + coalesce(cardinality(p_gate.probe_excludes), 0) + case when p_allowance.tickets is null then 0 else k_max_left end
@@ -79,10 +83,11 @@ begin
   foreach v_job in array found_jobs loop
     if estimates or v_job.cost is distinct from priced.cost or v_job.costs is distinct from priced.costs then
       priced := v_job;
-      price := fn.price_of(v_job, p_windows, p_marks);
+      price := fn.price_of(v_job, p_windows);
+      marks := fn.charge_marks(p_windows, null, price.costs);
     end if;
     if price.is_too_large then
-      perform fn.end_jobs(fn.take_ready(array[v_job.job_id]), 'failed', 'cost_exceeds_limit', p_now);
+      perform fn.end_jobs(fn.take_ready(array[v_job.job_id]), 'failed', 'cost_exceeds_limit', v_now);
       continue;
     end if;
     if p_allowance.tickets is not null and v_job.job_id <> all (p_allowance.tickets) then
@@ -96,24 +101,38 @@ begin
         v_taken.next_costs := price.costs;
         exit;
       end if;
-      v_taken.left_costs := coalesce(v_taken.left_costs, array_fill(0, array[windows]));
       for nth in 1 .. windows loop
+        p_windows[nth].calls_allowed := p_windows[nth].calls_allowed - 1;
         continue when (p_windows[nth].rule).scope = 'process';
         rooms[nth] := rooms[nth] - price.costs[nth];
-        v_taken.left_costs[nth] := v_taken.left_costs[nth] + price.costs[nth];
+        p_windows[nth].saved := p_windows[nth].saved + price.costs[nth];
       end loop;
       v_taken.left_tickets := v_taken.left_tickets + 1;
       calls_left := calls_left - 1;
       max_jobs := least(max_jobs, calls_left);
       continue;
     end if;
+    fits := not is_booking and p_gate.starts_at is null;
+    for nth in 1 .. windows loop
+      fits := fits and taken[nth] + price.costs[nth] <= rooms[nth];
+    end loop;
+    if not fits and p_gate.horizon_us is not null then
+      if not is_booking and picks <> '{}' then p_windows := fn.charge(p_windows, null, taken, cardinality(picks)); end if;
+      is_booking := true;
+      start_us := fn.next_start_us(p_windows, price.costs, from_us);
+      ends_us := least(p_gate.ends_us, fn.us_of(v_job.expires_at));
+      if from_us >= ends_us then v_taken.retry_at := fn.at_us(ends_us); end if;
+      fits := start_us < least(p_gate.horizon_us, ends_us);
+      v_taken.can_book := fits and picks <> '{}';
+      fits := fits and (cardinality(picks) < p_allowance.bookings or p_gate.starts_at is not null);
+    end if;
     -- The first job may have any size, or it would never run.
-    fits := cardinality(picks) < max_jobs and (bytes = 0 or bytes + v_job.bytes <= p_allowance.bytes)
+    fits := fits and cardinality(picks) < max_jobs and (bytes = 0 or bytes + v_job.bytes <= p_allowance.bytes)
         and (cardinality(picks) < share or turn < p_allowance.lead);
     for nth in 1 .. windows loop
-      fits := fits and taken[nth] + price.costs[nth] <= rooms[nth]
+      fits := fits
               and (picks = '{}' or budgets[nth] is null or taken[nth] + price.costs[nth] <= budgets[nth]
-                   or turn < p_allowance.lead and taken[nth] + price.costs[nth] <= coalesce(p_windows[nth].budget, rooms[nth]));
+                   or turn < p_allowance.lead and taken[nth] + price.costs[nth] <= coalesce(p_windows[nth].budget, 2147483647));
     end loop;
     if fits is not true then
       -- The memory of the claim is used up. Otherwise this job would be the first of the next turn.
@@ -125,24 +144,30 @@ begin
     for nth in 1 .. windows loop
       taken[nth] := taken[nth] + price.costs[nth];
     end loop;
-    picks := picks || fn.new_picked_job(at => v_job.at, permit_ms => p_gate.permit_ms, charges => price.charges,
-        settle_from => settle_from, starts_at => fn.paced_start(p_gate, cardinality(picks)));
+    if is_booking then
+      marks := fn.charge_marks(p_windows, start_us, price.costs);
+      p_windows := fn.charge(p_windows, start_us, price.costs, 1);
+      from_us := start_us + coalesce(p_gate.spacing_s * 1e6, 0)::bigint;
+    end if;
+    picks := picks || fn.new_picked_job(at => v_job.at, charges => marks, settle_from => settle_from, starts_at => fn.at_us(start_us),
+        permit_ms => case when is_booking then fn.booked_permit_ms(p_gate, start_us, p_now_us) else p_gate.permit_ms end);
     turn := turn + price.turn;
     bytes := bytes + v_job.bytes;
     at_rank := v_job.rank;
     at_seq := v_job.seq;
   end loop;
+  v_taken.windows := case when is_booking or picks = '{}' then p_windows else fn.charge(p_windows, null, taken, cardinality(picks)) end;
   v_taken.picks := picks;
   v_taken.costs := taken;
   v_taken.turn := turn;
   v_taken.bytes := bytes;
   v_taken.tracks_in_flight := p_gate.tracks_in_flight;
   entries := fn.entries_read() - entries_before;
-  if p_lane.from_until > p_now and found_jobs = '{}' then
+  if p_lane.from_until > v_now and found_jobs = '{}' then
     -- No job is left behind the mark, so the next search starts at the front.
     update sluice.lanes x set from_until = null where x.id = p_lane.id;
   elsif entries > 5000 + 10 * cardinality(found_jobs) then
-    perform fn.mark_after(p_lane, at_rank, at_seq, entries, p_now);
+    perform fn.mark_after(p_lane, at_rank, at_seq, entries, v_now);
   end if;
   return v_taken;
 end $$;

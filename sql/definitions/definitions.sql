@@ -99,7 +99,8 @@ end $$;
 -- Waits until the current claims at these upstreams have ended. Returns how long their permits can last, in milliseconds.
 create function fn.outlast_claims(p_upstreams text[]) returns int language sql as $$
   select fn.pass_upstreams(p_upstreams);
-  select case when p_upstreams = '{}' then 0 else greatest(40, max(w.permit_ms)) end
+  select case when p_upstreams = '{}' then 0 else greatest(max(fn.permits_last_ms(w)), 40 + fn.ms_until_booked(
+           (select max(t.last_start_at) from sluice.targets t where t.name = any (p_upstreams) and t.pace_since is not null))) end
     from sluice.lane_groups g join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits)
    where g.upstream = any (p_upstreams);
 $$;

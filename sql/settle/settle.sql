@@ -4,10 +4,8 @@
 
 -- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must decide first:
 -- because it has not seen these outcomes (p_changes null) and they can change something, or because its state is outdated.
--- `has_woken`: room returns earlier than the last claim has reported (window-charges.sql).
 -- p_request: SettleRequest (src/engine/settle/settle-jobs.ts).
-create function fn.settle(p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb, out ids json, out state text,
-  out has_woken boolean)
+create function fn.settle(p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb, out ids json, out state text)
 language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
 declare
@@ -36,7 +34,7 @@ begin
     perform fn.store_verdicts(p_changes, v_now);
     perform fn.store_stops(p_changes);
   end if;
-  has_woken := fn.settle_side_effects(ended, v_now);
+  perform fn.settle_side_effects(ended, v_now);
   if p_changes is not null then perform fn.store_targets(p_changes); end if;
   if cardinality(settled) < cardinality(outcomes) then
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
@@ -176,22 +174,20 @@ begin
 end $$;
 
 -- What the ended calls mean for other jobs. Most calls mean nothing for them, so this reads only the outcomes.
--- Returns whether a window has room earlier than the last claim has reported.
-create function fn.settle_side_effects(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql as $$
+create function fn.settle_side_effects(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   returned bigint[];
   tracked bigint[];
   corrected bigint[];
   has_charges boolean;
-  released bigint[];
 begin
   select array_agg(distinct x.lane_id) filter (where x.next <> 'done'), array_agg(distinct x.lane_id) filter (where x.tracked),
          array_agg(distinct x.lane_id) filter (where x.charges is not null and (x.unused or x.costs is not null)), count(x.charges) > 0
     into returned, tracked, corrected, has_charges from unnest(p_ended) x;
-  if has_charges then released := fn.correct_charges(p_ended, p_now); end if;
+  if has_charges then perform fn.correct_charges(p_ended, p_now); end if;
   -- In one call, so that it locks the lanes in their order.
-  if coalesce(tracked, corrected, released) is not null then
-    perform fn.wake_rivals(returned || tracked || corrected || released);
+  if coalesce(tracked, corrected) is not null then
+    perform fn.wake_rivals(returned || tracked || corrected);
   elsif returned is not null then
     perform fn.wake_lanes(returned);
   end if;
@@ -200,7 +196,6 @@ begin
     perform fn.cancel_returned(array(select x.job_id from unnest(p_ended) x where x.next not in ('done', 'held')),
                                (select min(x.admitted_at) from unnest(p_ended) x), p_now);
   end if;
-  return released is not null;
 end $$;
 
 -- Records outcomes of jobs that were taken over, with the attempts that were given up as unknown. If the result of a settle

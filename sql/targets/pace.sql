@@ -1,6 +1,6 @@
 -- The pace: the rate at which the fleet spreads its calls to a target. The controller sets it (src/engine/targets/pace.ts).
 --
--- A claim gives each call a start time a few milliseconds ahead, and the worker waits for it. So the gaps between the calls do
+-- A claim books a start time for each call (book.sql), and the worker waits for it. So the gaps between the calls do
 -- not depend on how long each claim takes. Under `even`, the pace of the whole upstream applies to all its targets.
 
 -- The paces that hold calls back now. next_at: the earliest start of the next call.
@@ -51,11 +51,11 @@ begin
   return t;
 end $$;
 
--- The calls that the pace of a scope lets a claim admit. They start between a quarter and five eighths of the shortest permit
--- from now: late enough for the claim to reach the worker, and early enough to be sent. p_wanted_ms: as in fn.judge_windows.
+-- The calls that the pace of a scope lets a claim book. The first starts late enough for the claim to reach the worker. So a pace
+-- books some milliseconds ahead even without a beat. p_wanted_ms: as in fn.judge_windows.
 create function fn.judge_pace(m fn.member, p_partition text, p_now timestamptz, p_wanted_ms float8) returns fn.gate language plpgsql as $$
 declare
-  lead interval := least(500, greatest(40, p_wanted_ms)) / 4 * interval '1 millisecond';
+  lead interval := least(396, greatest(40, p_wanted_ms)) / 4 * interval '1 millisecond';
   gate fn.gate := fn.open_gate();
   p sluice.targets;
 begin
@@ -65,25 +65,13 @@ begin
   if p.per_second is null then return gate; end if;
   gate.spacing_s := 1 / p.per_second;
   gate.starts_at := greatest(p_now + lead, p.last_start_at + gate.spacing_s * interval '1 second');
-  if gate.starts_at > p_now + 2.5 * lead then return fn.closed_gate(gate.starts_at - 2 * lead, 'pace', (m.lane_group).upstream); end if;
-  gate.calls := 1 + floor(date_part('epoch', p_now + 2.5 * lead - gate.starts_at) / gate.spacing_s);
+  gate.horizon_us := greatest(fn.us_of(p_now + 2.5 * lead) + 1, fn.horizon_us(m.beat, fn.us_of(p_now)));
+  gate.calls := ceil((gate.horizon_us - fn.us_of(gate.starts_at)) / (gate.spacing_s * 1e6));
+  if gate.calls < 1 then
+    return fn.closed_gate(least(gate.starts_at - 2 * lead, fn.claim_at(m.beat, gate.starts_at, fn.us_of(p_now))), 'pace', (m.lane_group).upstream);
+  end if;
   return gate;
 end $$;
-
--- The gate without the paced calls that would start after their permit, which ends with a fixed window.
-create function fn.within_permit(gate fn.gate, p_upstream text, p_now timestamptz) returns fn.gate language plpgsql stable as $$
-declare
-  ends timestamptz := p_now + gate.permit_ms * interval '1 millisecond';
-begin
-  if gate.starts_at >= ends then return fn.both(gate, fn.closed_gate(ends, 'pace', p_upstream)); end if;
-  gate.calls := least(gate.calls, ceil(date_part('epoch', ends - gate.starts_at) / gate.spacing_s));
-  return gate;
-end $$;
-
--- When the call with this index starts. null: at once.
-create function fn.paced_start(p_gate fn.gate, p_index int) returns timestamptz language sql stable as $$
-  select p_gate.starts_at + p_index * p_gate.spacing_s * interval '1 second'
-$$;
 
 -- Records the last start that a lane has taken, in the pace of its target, and in that of its group if that is another one.
 create function fn.charge_paces(m fn.member, l sluice.lanes, p_last timestamptz, p_now timestamptz) returns void language plpgsql as $$

@@ -219,6 +219,7 @@ begin
     t.version := txid_current();
     t.changed_at := fn.at_us(fn.clock_us());
     insert into sluice.targets select t.* on conflict do nothing;
+    if t.until > greatest(old.until, t.changed_at) then perform fn.recall_target(t.kind, t.name, t.partition_key); end if;
     -- Calls are counted only while a quota is short or a pace limits them. Skips locked rows, because a settle deletes them.
     update sluice.running_jobs r set counted = true
      where (change ->> 'begins_count')::boolean and r.job_id = any (array(
@@ -292,6 +293,7 @@ begin
             select max((fn.ends_of_batch(j.batch_id)).last_seq) from jsonb_array_elements_text(c -> 'holds') h
               join sluice.jobs j on j.id = any (array[h::uuid]))) else '{}' end)).*
     from jsonb_array_elements(p -> 'stops') c where c ? 'state';
+  perform fn.recall(null, null, (c ->> 'lane_id')::bigint) from jsonb_array_elements(p -> 'stops') c where c ->> 'state' <> 'resumed';
 end $$;
 
 -- ---------------------------------------------------------------------------------------------- other writers
@@ -304,7 +306,8 @@ language sql as $$
       on conflict (name, partition_key, kind) do update
      set version = excluded.version, until = excluded.until, ramp = coalesce(excluded.ramp, t.ramp), reason = excluded.reason,
          status = null, header = null, job_id = null, at = excluded.at
-   where t.until < excluded.until
+   where t.until < excluded.until;
+  select fn.recall_target('limit', p_limit, p_partition);
 $$;
 
 -- A limit by partition has begun or ceased to cover a group of this upstream, so its jobs have other targets. A throttle of the old

@@ -65,5 +65,5 @@ begin
     select l.id from unnest(v_groups) g (id)
      cross join lateral (select * from sluice.lanes x where x.group_id = g.id and x.partition_key = p_partition offset 0) l
      where l.closed_by is distinct from 'empty'));
-  return (select coalesce(max(w.permit_ms), 0) from sluice.rate_windows w where w.limit_name = any (p_limits) and w.partition_key = p_partition);
+  return (select coalesce(max(fn.permits_last_ms(w)), 0) from sluice.rate_windows w where w.limit_name = any (p_limits) and w.partition_key = p_partition);
 end $$;

@@ -2,16 +2,15 @@
 
 -- A job adds to the virtual time of its lane the largest share that it takes from any window of all lanes, in units of the
 -- smallest such window. Without such a window, it adds 1.
-create function fn.price_of(j fn.candidate, p_windows fn.held_window[], p_marks text[]) returns fn.price language plpgsql as $$
+create function fn.price_of(j fn.candidate, p_windows fn.held_window[]) returns fn.price language plpgsql as $$
 declare
-  price fn.price := row(fn.costs_of(j, p_windows), null, 1, false);
+  price fn.price := row(fn.costs_of(j, p_windows), 1, false);
   unit bigint := fn.turn_unit(p_windows);
   r sluice.rate_limits;
 begin
   for i in 1 .. cardinality(p_windows) loop
     r := p_windows[i].rule;
     price.is_too_large := price.is_too_large or price.costs[i] > fn.window_largest_cost(r);
-    price.charges := nullif(concat_ws(',', price.charges, p_marks[i] || ':' || price.costs[i]), '');
     if not r.by_partition then price.turn := greatest(price.turn, price.costs[i]::float8 * unit / fn.turn_capacity(r)); end if;
   end loop;
   return price;
@@ -33,7 +32,7 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   j fn.candidate;
 begin
-  select x.ctid, x.rank, x.seq, x.job_id, x.cost, 0, (select y.costs from sluice.jobs y where y.id = x.job_id) into j
+  select x.ctid, x.rank, x.seq, x.job_id, x.cost, 0, (select y.costs from sluice.jobs y where y.id = x.job_id), x.expires_at into j
     from sluice.ready_jobs x where x.lane_id = p_lane and (x.expires_at is null or x.expires_at > v_now) order by x.rank, x.seq limit 1;
   return case when found then fn.costs_of(j, p_windows) end;
 end $$;

@@ -3,20 +3,17 @@
 --
 -- Each lease ends once, so each charge changes once at most. A settle that is repeated, or that follows a takeover, finds no lease.
 
--- Updates the windows of these leases, in the order of their names. Returns the lanes whose calls make room earlier than a closed
--- lane or group expects. null: there is none.
-create function fn.correct_charges(p_ended fn.ended[], p_now timestamptz) returns bigint[] language plpgsql as $$
+-- Updates the windows of these leases, in the order of their names.
+create function fn.correct_charges(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   v_has_margins boolean := fn.has_margins(p_ended, p_now);
   charged record;
   stored sluice.rate_windows;
   corrected sluice.rate_windows;
   released sluice.rate_windows;
-  lanes bigint[];
 begin
   for charged in
-    select x.name, x.partition_key, array_agg(distinct (x.lease).lane_id) as lanes,
-           array_agg(row(x.us, x.cost, x.actual, x.lease)::fn.ended_charge) as charges
+    select x.name, x.partition_key, array_agg(row(x.us, x.cost, x.actual, x.lease)::fn.ended_charge) as charges
       from (select c.*, e as lease, case when c.of_partition then l.partition_key else '' end as partition_key,
                    case when e.unused then 0 else (e.costs ->> c.name)::bigint end as actual
               from unnest(p_ended) e cross join lateral fn.read_charges(e.charges, e.cost) c join sluice.lanes l on l.id = e.lane_id
@@ -29,11 +26,7 @@ begin
     corrected := fn.correct_costs(stored, charged.charges);
     released := case when fn.returns_margins(stored, p_now) then fn.release_margins(corrected, charged.charges) else corrected end;
     if released is distinct from stored then perform fn.store_window(released); end if;
-    if released.ring <> corrected.ring and fn.is_awaited_after(stored, fn.at_us(fn.sliding_first_gain_us(corrected, released))) then
-      lanes := lanes || charged.lanes;
-    end if;
   end loop;
-  return lanes;
 end $$;
 
 -- The charges of a lease (fn.charge_marks) as rows. p_cost: the cost in windows for which the charge names none.
@@ -105,18 +98,4 @@ begin
     w := fn.sliding_move(w, moved.from_step, moved.to_step, moved.cost);
   end loop;
   return w;
-end $$;
-
--- Whether a group or a lane under this window waits for room until after this time. Claims close them while they hold the window,
--- so the holder of the window sees them all.
-create function fn.is_awaited_after(w sluice.rate_windows, p_at timestamptz) returns boolean language plpgsql as $$
-declare
-  v_groups int[] := fn.groups_under(array[w.limit_name::text]);
-begin
-  return exists (
-    select from unnest(v_groups) u (id) cross join lateral (
-      select g.closed_by, g.opens_at from sluice.lane_groups g where g.id = u.id
-      union all
-      select l.closed_by, l.opens_at from sluice.lanes l where l.group_id = u.id and l.partition_key = w.partition_key offset 0) x
-     where x.closed_by = any (fn.waits_for_room()) and x.opens_at > p_at);
 end $$;

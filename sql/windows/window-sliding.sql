@@ -15,8 +15,8 @@ returns sluice.rate_windows language plpgsql immutable as $$
 declare
   v_width bigint := r.per_seconds::bigint * 10000;
   v_horizon bigint := r.per_seconds::bigint * 1000000 + (40 + r.slack_ms)::bigint * 1000;
-  -- Permits end half a period from now at the latest.
-  v_slots int := v_horizon / v_width + 50 + 3;
+  -- Permits end half a period after the start at the latest.
+  v_slots int := (v_horizon + fn.max_booking_us()) / v_width + 50 + 3;
   v_tail bigint;
   v_slot int;
 begin
@@ -113,18 +113,6 @@ begin
   w.ring[v_source] := w.ring[v_source] - cost;
   w.ring[v_target] := w.ring[v_target] + cost;
   return w;
-end $$;
-
--- When the first of the charges leaves that have moved between these two states of a ring.
-create function fn.sliding_first_gain_us(old sluice.rate_windows, w sluice.rate_windows) returns bigint language plpgsql immutable as $$
-declare
-  v_slot int;
-begin
-  for k in 0 .. (w.head - w.tail)::int loop
-    v_slot := (w.tail + k) % array_length(w.ring, 1) + 1;
-    if w.ring[v_slot] > old.ring[v_slot] then return (w.tail + k + 1) * w.width_us + w.horizon_us; end if;
-  end loop;
-  return null;
 end $$;
 
 create function fn.sliding_frees_us(w sluice.rate_windows, r sluice.rate_limits, need bigint) returns bigint

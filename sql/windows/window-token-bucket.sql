@@ -1,6 +1,6 @@
 -- token_bucket: at most burst + rate x (t + permit) starts in every interval of length t.
 -- `level` is the number of tokens at `anchor_at`; `used` is how many are missing, rounded up. The level is below 0 after calls that
--- have cost more than was charged for them.
+-- have cost more than was charged for them, and before booked starts.
 
 create function fn.bucket_size(r sluice.rate_limits) returns bigint language sql immutable as $$
   select case when r.burst > 0 then r.burst::bigint
@@ -30,10 +30,15 @@ end $$;
 
 create function fn.bucket_add(w sluice.rate_windows, r sluice.rate_limits, charged_us bigint, cost bigint)
 returns sluice.rate_windows language sql immutable as $$
-  -- A refund is reduced by the inflow since the charge, because the bucket might have overflowed without the charge.
-  -- A charge never takes the level below 0, because a count from another algorithm can exceed the bucket.
-  select fn.bucket_fill(w, r, w.level - case when cost > 0 then least(cost, greatest(0, w.level))
-                                             else least(0, cost + fn.bucket_inflow(r, charged_us, fn.us_of(w.anchor_at))) end)
+  select fn.bucket_fill(w, r, case
+    -- A refund is reduced by the inflow from the charge until now, or until the last booked start. Without the charge, the bucket
+    -- might have overflowed.
+    when cost <= 0 then w.level - least(0, cost + fn.bucket_inflow(r, charged_us, fn.us_of(greatest(w.anchor_at, w.booked_until))))
+    -- A booking also takes what overflows until its start.
+    when charged_us > fn.us_of(w.anchor_at)
+      then least(w.level, fn.bucket_size(r) - fn.bucket_inflow(r, fn.us_of(w.anchor_at), charged_us)) - cost
+    -- A count from another algorithm can exceed the bucket.
+    else w.level - least(cost, greatest(0, w.level)) end)
 $$;
 
 create function fn.bucket_frees_us(w sluice.rate_windows, r sluice.rate_limits, now_us bigint, need bigint) returns bigint

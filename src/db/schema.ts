@@ -417,6 +417,8 @@ export const rateWindows = sluice.table(
     turns: jsonb('turns'),
     /** Until then, jobs compete for its room (sql/claim/saved-room.sql). */
     fullUntil: instant('full_until'),
+    /** The latest booked start (sql/windows/book.sql). */
+    bookedUntil: instant('booked_until'),
   },
   // Not unique, because the check would scan every dead version of a row until vacuum removes it. Writers hold an
   // advisory lock when they create a row.

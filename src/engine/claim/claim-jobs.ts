@@ -20,12 +20,20 @@ export interface ClaimRequest {
    * How long it takes from the claim to the start of a call. Permits last at least as long, where the limit allows it.
    */
   readonly permitMs?: number;
+  /** undefined: the claim books only the next starts of a pace. */
+  readonly beat?: Beat;
   /** Memory that the worker has for bodies, in bytes; it gets one job at least. */
   readonly bytes?: number;
   /** A function, because most requests are only made to see whether the worker can take anything. */
   readonly shares?: () => Shares;
   /** Of the live calls that wait in this worker (`live/tickets.ts`). undefined: there are none. */
   readonly tickets?: () => readonly string[];
+}
+
+/** A claim books the starts until `leadMs` after the next multiple of `lengthMs` (sql/claim/beat.sql). Both together are at most 250. */
+export interface Beat {
+  readonly lengthMs: number;
+  readonly leadMs: number;
 }
 
 /** How the targets of upstreams use the slots of a worker (`worker/slot-shares.ts`). */
@@ -64,10 +72,14 @@ export interface Claim {
   readonly upstreams: readonly StoredUpstream[];
   /** The time until another claim can return jobs, in milliseconds; null: nothing is known to wait for a time. */
   readonly nextInMs: number | null;
+  /** That time is a beat, so the claim may come later by a part of the lead. */
+  readonly nextIsBeat: boolean;
   /** How long the database worked on it. */
   readonly tookMs: number;
   /** When it began, by the database's clock; null: it has read no lane. */
   readonly beganAtMs: number | null;
+  /** A time of that clock before the result was sent. */
+  readonly endedAtMs: number | null;
   /** Another claim held what this one wanted: come back after a moment. */
   readonly busy: boolean;
   /** Another claim would return more jobs at once. */
@@ -114,8 +126,10 @@ const emptyClaim: Claim = {
   memory: {},
   upstreams: [],
   nextInMs: null,
+  nextIsBeat: false,
   tookMs: 0,
   beganAtMs: null,
+  endedAtMs: null,
   busy: false,
   more: false,
   short: false,
@@ -152,6 +166,7 @@ function requestJson(request: ClaimRequest, claimId: string): string {
     claimId,
     slots,
     permitMs,
+    beat: request.beat,
     bytes,
     memory,
     used: byGroup('slots'),

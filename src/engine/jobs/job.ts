@@ -94,7 +94,7 @@ export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
   readonly settleFrom: Readonly<Record<string, readonly string[]>> | null;
   /** How long after the claim was sent the call may start, in milliseconds; null: no rate limit applies. */
   readonly permitMs: number | null;
-  /** When a pace lets the call start, in milliseconds since 1970 by the database's clock; null: at once. */
+  /** The booked start, before which the call must not leave, in milliseconds since 1970 by the database's clock; null: at once. */
   readonly startsAtMs: number | null;
   readonly slotWaitMs: number;
   readonly laneId: number;

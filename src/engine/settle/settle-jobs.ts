@@ -29,8 +29,6 @@ export interface SettleOptions {
   readonly onlyExpired?: boolean;
   /** Called after the write, if the controller has seen the outcomes. */
   readonly onReaction?: (reaction: Reaction) => void;
-  /** Called after the write, if a rate window has room earlier than the last claim has reported. */
-  readonly onEarlierRoom?: (() => void) | undefined;
   /** For the jitter of cooldowns. Default: `Math.random`. */
   readonly random?: () => number;
 }
@@ -106,7 +104,6 @@ async function writeRows(
     );
   }
   if (reaction !== undefined) options.onReaction?.(reaction);
-  if (result.has_woken) options.onEarlierRoom?.();
   return new Set(result.ids);
 }
 
@@ -125,7 +122,6 @@ interface SettleRequest {
 interface Result {
   readonly ids: readonly string[] | null;
   readonly state: string | null;
-  readonly has_woken?: boolean | null;
 }
 
 function requestOf(

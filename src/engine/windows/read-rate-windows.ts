@@ -28,6 +28,8 @@ export interface StoredWindow extends WindowName {
   readonly returnsMargins: boolean;
   /** How long the latest permit was valid; null: there was none. */
   readonly permitMs: number | null;
+  /** Its count includes calls that start later. */
+  readonly hasBookings: boolean;
   readonly inFlight: number;
   readonly waitingJobs: number;
 }
@@ -71,6 +73,7 @@ export function readWindows(database: Database, names: readonly WindowName[]): P
          join sluice.lanes l on l.group_id = c.id and (not c.by_partition or l.partition_key = c.partition_key))
      select a.limit_name as limit, a.partition_key as "partitionKey", ${fn}.clock_us() as "nowUs", ${windowStateJson} as state,
             coalesce(w.paused, false) as paused, a.size, w.permit_ms as "permitMs",
+            ${fn}.ms_until_booked(w.booked_until) > 0 as "hasBookings",
             ${fn}.returns_margins(w, ${fn}.at_us(${fn}.clock_us())) as "returnsMargins",
             (select count(*) from lanes l join sluice.running_jobs j on j.lane_id = l.id where l.ordinal = a.ordinal) as "inFlight",
             (select count(*) from lanes l join sluice.ready_jobs j on j.lane_id = l.id where l.ordinal = a.ordinal) as "waitingJobs"
@@ -87,6 +90,15 @@ export async function longestPermitMs(database: Database, limit: string): Promis
     .from(rateWindows)
     .where(eq(rateWindows.limitName, limit));
   return row?.longest ?? permitMs;
+}
+
+/** For how long from now a call can still leave that a limit has admitted. */
+export async function permitsLastMs(database: Database, limit: string): Promise<number> {
+  const [row] = await database.query<{ ms: number | null }>(
+    `select max(${fn}.permits_last_ms(w)) as ms from sluice.rate_windows w where w.limit_name = $1`,
+    [limit],
+  );
+  return row?.ms ?? permitMs;
 }
 
 /** The interval of one period with the most starts. */

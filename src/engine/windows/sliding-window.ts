@@ -28,8 +28,8 @@ export const slidingWindow: WindowAlgorithm = {
   roll(state, rule, nowUs) {
     const widthUs = slotUs(rule);
     const horizon = horizonUs(rule);
-    // Permits end half a period from now at the latest.
-    const slots = Math.floor(horizon / widthUs) + slotsPerPeriod / 2 + 3;
+    // Permits end half a period after the start at the latest, which can be booked 250 ms ahead.
+    const slots = Math.floor((horizon + 250 * usPerMs) / widthUs) + slotsPerPeriod / 2 + 3;
     if (state.widthUs !== widthUs || state.horizonUs !== horizon || state.ring.length < slots) {
       return rebuild(state, { widthUs, horizonUs: horizon, slots }, nowUs);
     }

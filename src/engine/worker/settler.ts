@@ -53,8 +53,6 @@ export interface SettlerOptions {
   readonly memory: AnswerMemory;
   /** Called after each write. `stale`: outcomes of jobs that another worker has taken over. */
   readonly onSettled: (rows: readonly SettleRow[], stale: readonly SettleRow[], reaction?: Reaction) => void;
-  /** A write has made a rate window open earlier than the last claim has reported. */
-  readonly onEarlierRoom?: () => void;
   /** The database refuses this outcome. It is tried again. */
   readonly onRefused: (row: SettleRow) => void;
 }
@@ -220,12 +218,12 @@ export class Settler {
   }
 
   async #write(rows: readonly SettleRow[]): Promise<void> {
-    const { database, workerId, memory, onSettled, onEarlierRoom } = this.#options;
+    const { database, workerId, memory, onSettled } = this.#options;
     let reaction: Reaction | undefined;
     const onReaction = (decided: Reaction) => {
       reaction = decided;
     };
-    const settled = await settleJobs(database, workerId, rows, { onReaction, onEarlierRoom });
+    const settled = await settleJobs(database, workerId, rows, { onReaction });
     this.#writing = [];
     memory.give(rows.reduce((bytes, row) => bytes + bodyBytes(row), 0));
     onSettled(

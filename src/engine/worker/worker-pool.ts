@@ -176,10 +176,6 @@ export class WorkerPool {
       workerId,
       memory: this.#answers,
       onSettled: (rows, stale, reaction) => this.#onSettled(rows, stale, reaction),
-      onEarlierRoom: () => {
-        this.wake();
-        options.notifyWorkers?.();
-      },
       onRefused: (row) => {
         this.#responses.written(leaseOf(row));
         if (!this.#held.get(leaseOf(row))?.isUnsafe) this.#freeSlot(leaseOf(row));

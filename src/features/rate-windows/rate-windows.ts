@@ -30,6 +30,7 @@ import {
   fullestInterval,
   listWindowNames,
   longestPermitMs,
+  permitsLastMs,
   readWindows,
   type StoredWindow,
 } from '../../engine/windows/read-rate-windows.ts';
@@ -145,7 +146,7 @@ function toView(
     algorithm: rule.algorithm,
     capacity: rule.limit === 0 ? 0 : windowCapacity(rule),
     per: rule.per,
-    used: state.used,
+    used: window.hasBookings ? Math.min(state.used, windowCapacity(rule) ?? Infinity) : state.used,
     remaining: room === unlimitedRoom ? null : room,
     windowStartedAt: startedAtUs === null ? null : new Date(startedAtUs / 1000),
     resetsAt: growsAtUs === null ? null : new Date(Math.ceil(growsAtUs / 1000)),
@@ -230,7 +231,7 @@ export async function pauseRateWindow(
   await requireStoredWindow(deps.database, target.limit);
   const name = await oneWindow(deps, target);
   await steer(deps, name, (client) => setWindowPaused(client, name, true, actor));
-  await deps.clock.sleep(await longestPermitMs(deps.database, target.limit));
+  await deps.clock.sleep(await permitsLastMs(deps.database, target.limit));
   return getRateWindow(deps, name);
 }
 

@@ -225,7 +225,7 @@ export class World {
     const reported = outcome === 'success' && actual !== undefined ? Object.keys(claimed.settleFrom ?? {}) : [];
     const costs = reported.length === 0 ? null : Object.fromEntries(reported.map((name) => [name, actual!]));
     const fields = { status: 200, ...settlements[outcome], ...times, costs };
-    await this.#store.settle([claimed], fields, worker.id, { onEarlierRoom: () => this.fleet.notify() });
+    await this.#store.settle([claimed], fields, worker.id);
     for (const [name, entry] of entries) {
       if (fields.status !== null && fields.status < 500)
         entry.arrivesByUs = Math.min(entry.arrivesByUs, this.fleet.nowUs);

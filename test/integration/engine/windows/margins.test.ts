@@ -4,13 +4,14 @@
  */
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
+import { fn } from '../../../../src/db/functions.ts';
 import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import type { SettleRow } from '../../../../src/engine/settle/settle-jobs.ts';
 import { resetWindow, withLimitLock } from '../../../../src/engine/windows/steer-rate-windows.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
-import { neverLeft, settleRow, useClaims } from '../../../support/claims.ts';
+import { neverLeft, useClaims } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { seed } from '../../../support/seed.ts';
 
@@ -27,7 +28,7 @@ const takenOver = {
 /** One limit at a time covers all jobs. Times are milliseconds since `begin`. */
 async function setup(t: Test) {
   const store = await useClaims(t, { max: 1 });
-  const { database, workerId } = store;
+  const { database } = store;
   const definitions = { ...definitionDependencies(database), clock: { ...systemClock, sleep: async () => {} } };
   await store.putUpstream('api');
   let beginUs = Date.parse('2050-01-01T00:00:00Z') * 1_000;
@@ -53,19 +54,10 @@ async function setup(t: Test) {
       await change(fields);
     },
     reset: () => withLimitLock(database, name, (client) => resetWindow(client, name, null)),
-    /** Returns whether the workers must claim again. */
+    /** Also makes the next claim look at the window, which a claim on the beat does in time by itself. */
     async end(jobs: readonly ClaimedJob[], fields: Partial<SettleRow>) {
-      let wakes = false;
-      const onEarlierRoom = () => {
-        wakes = true;
-      };
-      await settleJobs(
-        database,
-        workerId,
-        jobs.map((job) => settleRow(job, fields)),
-        { onEarlierRoom },
-      );
-      return wakes;
+      await store.settle(jobs, fields);
+      await database.query(`select ${fn}.wake_all(array(select id from sluice.lane_groups))`);
     },
     /** When a worker is told to come back. */
     async opensAtMs() {
@@ -118,8 +110,8 @@ t.test('a call leaves a full window one period after its response, or after its 
       await store.begin({ by_partition });
       const { jobs } = await store.claim(32);
       await store.at(500);
-      const wakes = await store.end(jobs, fields);
-      t.same([await store.opensAtMs(), wakes], [leavesMs, leavesMs < 1_075], `${what}, by_partition ${by_partition}`);
+      await store.end(jobs, fields);
+      t.equal(await store.opensAtMs(), leavesMs, `${what}, by_partition ${by_partition}`);
     }
   }
 });
@@ -131,7 +123,7 @@ t.test('a window that is not full is not written by a settle', async (t) => {
   const { jobs } = await store.claim(32);
   const version = () => store.database.query('select xmin::text, xmax::text from sluice.rate_windows');
   const before = await version();
-  t.equal(await store.end(jobs, fast), false);
+  await store.end(jobs, fast);
   t.same(await version(), before);
 });
 
@@ -147,10 +139,10 @@ t.test('each call releases only its own charge, and only once', async (t) => {
   await t.test('a settle that is repeated, and one after a takeover', async (t) => {
     await store.begin({ limit: 4 });
     const [first, second, third] = (await store.claim(32)).jobs;
-    t.equal(await store.end([first!], fast), true);
+    await store.end([first!], fast);
     await store.opensAtMs();
     await store.end([first!], fast);
-    t.equal(await store.end([second!], { ...fast, endedAfterMs: 7 }), false, 'no earlier room, so no wake-up');
+    await store.end([second!], { ...fast, endedAfterMs: 7 });
     await store.end([third!], takenOver);
     await store.end([third!], fast);
     t.equal(await released(), 2);

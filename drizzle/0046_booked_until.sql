@@ -1,0 +1,1 @@
+ALTER TABLE "sluice"."rate_windows" ADD COLUMN "booked_until" timestamp with time zone;

@@ -1,0 +1,116 @@
+-- Books starts: finds the earliest time at which a job fits into all its windows and its pace, and charges the windows for that
+-- time. A call that starts now is a booking without a delay.
+--
+-- A window stays at the time of the claim. A booking overdraws it by room that surely returns until the start. So a later claim
+-- finds no room before that start, also if its version knows no bookings. docs/internals/design.md has the proof.
+
+-- Whether room that has yet to return can be booked. A fixed window returns all its room at once, so one claim serves it anyway.
+create function fn.is_bookable(r sluice.rate_limits) returns boolean language sql immutable as $$
+  select r.algorithm in ('sliding_window', 'token_bucket') and r.scope = 'fleet' and r."limit" is not null
+$$;
+
+-- The next room is not for this turn if other jobs wait for it. Nor can it be known after the clock was set back.
+create function fn.can_book(h fn.held_window) returns boolean language plpgsql immutable as $$
+begin
+  return fn.is_bookable(h.rule) and h.saved = 0 and h.is_awaited is null and h.waiters is null and coalesce(cardinality(h.rivals), 0) <= 1
+     and ((h.state).anchor_at > fn.at_us(h.now_us)) is not true;
+end $$;
+
+-- The most that a turn can take from a window, if it books up to this time. null: it books nothing.
+create function fn.room_until(h fn.held_window, p_horizon_us bigint) returns bigint language plpgsql immutable as $$
+begin
+  if p_horizon_us is null or not fn.can_book(h) then return fn.free_room(h); end if;
+  if (h.rule).algorithm = 'token_bucket' then return floor((h.state).level + fn.bucket_inflow(h.rule, h.now_us, p_horizon_us)); end if;
+  return (h.rule)."limit" - (fn.sliding_roll(h.state, h.rule, p_horizon_us)).used;
+end $$;
+
+-- The earliest start, from p_from_us on, at which all windows have room for these costs. null: this turn cannot book it.
+create function fn.next_start_us(p_windows fn.held_window[], p_costs bigint[], p_from_us bigint) returns bigint
+language plpgsql immutable as $$
+declare
+  h fn.held_window;
+begin
+  for i in 1 .. cardinality(p_windows) loop
+    h := p_windows[i];
+    continue when p_costs[i] <= fn.free_room(h);
+    if not fn.can_book(h) then return null; end if;
+    p_from_us := greatest(p_from_us, fn.window_frees_us(h.state, h.rule, h.now_us, p_costs[i]));
+  end loop;
+  return p_from_us;
+end $$;
+
+-- The windows after these calls were admitted. p_start_us null: they start now.
+create function fn.charge(p_windows fn.held_window[], p_start_us bigint, p_costs bigint[], p_calls int) returns fn.held_window[]
+language plpgsql immutable as $$
+declare
+  h fn.held_window;
+begin
+  for i in 1 .. cardinality(p_windows) loop
+    h := p_windows[i];
+    h.state := fn.window_charge(h.state, h.rule, fn.counted_from_us(h, p_start_us), h.permit_ms, p_costs[i]);
+    if p_start_us is not null then h.state.booked_until := greatest((h.state).booked_until, fn.at_us(p_start_us)); end if;
+    h.calls_allowed := h.calls_allowed - p_calls;
+    h.is_changed := true;
+    p_windows[i] := h;
+  end loop;
+  return p_windows;
+end $$;
+
+-- A fixed window opens with the claim, because another lane may start a call before the booked one.
+create function fn.counted_from_us(h fn.held_window, p_start_us bigint) returns bigint language sql immutable as $$
+  select case when (h.rule).algorithm in ('sliding_window', 'token_bucket') then greatest(h.now_us, p_start_us) else h.now_us end
+$$;
+
+-- How a lease records its charge in each window, so that it can be corrected later: `s` (shared) or `p` (of the partition
+-- key), the time of the charge in microseconds, the name of the limit and the cost, as in `s:1790000000000000:stripe:1`.
+-- It leaves out the buckets of the worker, and windows that count no starts.
+create function fn.charge_marks(p_windows fn.held_window[], p_start_us bigint, p_costs bigint[]) returns text
+language plpgsql immutable as $$
+declare
+  marks text;
+  h fn.held_window;
+  v_from_us bigint;
+begin
+  for i in 1 .. cardinality(p_windows) loop
+    h := p_windows[i];
+    continue when (h.rule).scope <> 'fleet' or (h.rule)."limit" is null;
+    v_from_us := fn.counted_from_us(h, p_start_us);
+    marks := concat_ws(',', marks, concat_ws(':', case when (h.rule).by_partition then 'p' else 's' end,
+                                             fn.window_charged_us(h.rule, v_from_us, h.permit_ms), (h.rule).name, p_costs[i]));
+  end loop;
+  return marks;
+end $$;
+
+-- For how long after p_now_us a call with this start may leave, in milliseconds. null: no rate limit applies.
+create function fn.booked_permit_ms(p_gate fn.gate, p_start_us bigint, p_now_us bigint) returns float8 language sql immutable as $$
+  select least(p_gate.permit_ms + (p_start_us - p_now_us) / 1000::float8, (p_gate.ends_us - p_now_us) / 1000::float8)
+$$;
+
+-- Milliseconds until a booked start. 0: it has passed, or there is none.
+create function fn.ms_until_booked(p_start timestamptz) returns int language sql as $$
+  select ceil(least(fn.max_booking_us(), greatest(0, fn.us_of(p_start) - fn.clock_us())) / 1000.0)::int
+$$;
+
+-- For how long from now a call can still leave that this window has admitted, in milliseconds.
+create function fn.permits_last_ms(w sluice.rate_windows) returns int language sql as $$
+  select w.permit_ms + fn.ms_until_booked(w.booked_until)
+$$;
+
+-- Makes all workers return the booked calls that this closure may cover (src/db/notices.ts). null: any. PostgreSQL sends the
+-- notification with the commit, so that it also arrives if the writer dies.
+create function fn.recall(p_upstreams text[], p_partition text, p_lane bigint) returns void language plpgsql as $$
+begin
+  -- A payload has at most 8,000 bytes.
+  perform pg_notify('sluice_recall', json_strip_nulls(json_build_object(
+    'upstreams', case when cardinality(p_upstreams) <= 64 then p_upstreams end, 'partitionKey', p_partition, 'laneId', p_lane))::text);
+end $$;
+
+-- After a cooldown of this row of `targets` has begun or grown.
+create function fn.recall_target(p_kind text, p_name text, p_scope text) returns void language plpgsql as $$
+declare
+  v_groups int[] := case when p_kind = 'limit' then fn.groups_under(array[p_name collate "default"]) end;
+begin
+  perform fn.recall(case when p_kind = 'limit' then array(select distinct g.upstream::text from sluice.lane_groups g where g.id = any (v_groups))
+                         else array[p_name] end,
+                    case when p_kind = 'host' or p_scope = '' then null when p_scope = ' ' then '' else p_scope end, null);
+end $$;

@@ -1,0 +1,140 @@
+/** Claims on a beat book starts ahead (sql/windows/book.sql). Only the test moves the clock, and only when a claim asks for it. */
+import fc from 'fast-check';
+import t, { type Test } from 'tap';
+import { fn } from '../../../../src/db/functions.ts';
+import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';
+import { neverLeft } from '../../../support/claims.ts';
+import { definitionDependencies } from '../../../support/definitions.ts';
+import { seed } from '../../../support/seed.ts';
+import { countOf, useSteppedClaims } from '../../../support/stepped-claims.ts';
+
+const beat = { lengthMs: 100, leadMs: 80 };
+const bucket = { limit: 60, per: 1, algorithm: 'token_bucket', burst: 2, upstreams: ['api'] };
+
+/** It may leave at any time in between. Times are milliseconds since the test began. */
+type Call = ClaimedJob & { readonly fromMs: number; readonly untilMs: number };
+
+async function setup(t: Test) {
+  const store = await useSteppedClaims(t);
+  const beginMs = (await store.clockUs()) / 1000;
+  let nowMs = 0;
+  const pass = (ms: number) => {
+    nowMs += Math.ceil(ms * 1000) / 1000;
+    return store.setClock(Math.round((beginMs + nowMs) * 1000));
+  };
+  const book = async () => {
+    const claim = await claimJobs(store.database, { workerId: store.workerId, slots: 64, beat });
+    const calls = claim.jobs.map((job): Call => {
+      return {
+        ...job,
+        fromMs: job.startsAtMs === null ? nowMs : job.startsAtMs - beginMs,
+        untilMs: nowMs + job.permitMs!,
+      };
+    });
+    return { ...claim, calls };
+  };
+  /** The calls that start within this time. */
+  const follow = async (ms: number) => {
+    const calls: Call[] = [];
+    let claims = 0;
+    for (; nowMs < ms; claims += 1) {
+      const claim = await book();
+      calls.push(...claim.calls);
+      if (!claim.more && !claim.short) await pass(Math.max(1, claim.nextInMs ?? ms));
+    }
+    return { claims, calls: calls.filter(({ fromMs }) => fromMs < ms) };
+  };
+  return { ...store, beginMs, pass, book, follow };
+}
+
+t.test('one claim books the starts until the lead after the next beat', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { ...bucket, limit: 20 });
+  await store.addJobs({ count: 20 });
+  const timesOf = (calls: Call[]) => calls.map(({ fromMs, untilMs }) => `${Math.round(fromMs)}-${Math.round(untilMs)}`);
+  const first = await store.book();
+  t.same(timesOf(first.calls), ['0-40', '0-40', '50-90', '100-140', '150-190']);
+  t.same([first.nextInMs, first.nextIsBeat], [100, true]);
+  const view = await getRateWindow(definitionDependencies(store.database), { limit: 'api', partitionKey: '' });
+  t.same([view.used, view.remaining], [2, 0]);
+  t.same(await store.database.query(`select ${fn}.outlast_claims('{api}') as ms`), [{ ms: 191 }], 'a change waits');
+  await store.pass(100);
+  t.same(timesOf((await store.book()).calls), ['200-240', '250-290']);
+});
+
+for (const [name, upstream, limit, partitions] of [
+  ['a small bucket', {}, bucket, ['']],
+  ['an even pace', { pace: 'even' }, { ...bucket, burst: 60 }, ['']],
+  ['a bucket for each account', {}, { ...bucket, limit: 20, burst: 1, by_partition: true }, ['a', 'b', 'c']],
+] as const) {
+  t.test(`${name} gets its quota from ten claims a second`, async (t) => {
+    const store = await setup(t);
+    await store.putUpstream('api', upstream);
+    await store.putLimit('api', limit);
+    await store.putLimit('wide', { ...bucket, limit: 1000, burst: 1000 });
+    for (const partitionKey of partitions) await store.addJobs({ count: 80, partitionKey });
+    const { calls, claims } = await store.follow(1000);
+    t.equal(claims, 10);
+    t.ok(calls.length >= 59 && calls.length <= 62, `${calls.length} calls`);
+  });
+}
+
+t.test('tenants take turns at booked starts, by their costs', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { ...bucket, burst: 5 });
+  await store.addJobs({ count: 130, tenant: 'cheap' });
+  await store.addJobs({ count: 30, tenant: 'large', cost: 5 });
+  const { calls } = await store.follow(2000);
+  const shares = [countOf(calls, { tenant: 'cheap' }), 5 * countOf(calls, { tenant: 'large' })];
+  t.ok(Math.min(...shares) >= 55, `${shares}`);
+});
+
+t.test('the bookings of a slow upstream waste no room of a small bucket that it shares', async (t) => {
+  const store = await setup(t);
+  await store.putUpstream('search');
+  await store.putLimit('all', { ...bucket, upstreams: ['api', 'search'] });
+  await store.putLimit('search', { ...bucket, limit: 10, burst: 1, upstreams: ['search'] });
+  for (const upstream of ['api', 'search']) await store.addJobs({ count: 80, upstream });
+  const { calls } = await store.follow(1000);
+  const searches = countOf(calls, { upstream: 'search' });
+  t.ok(calls.length >= 57 && searches >= 8, `${searches} of ${calls.length} calls`);
+});
+
+t.test('no start is booked after the job expires, or under a limit on calls in flight', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { ...bucket, limit: 20 });
+  await store.addJobs({ count: 9, expiresAt: `to_timestamp(${(store.beginMs + 70) / 1000})` });
+  t.equal((await store.book()).calls.length, 3);
+  await store.pass(1000);
+  await store.putLimit('api', { ...bucket, max_in_flight: 20 });
+  await store.addJobs({ count: 9 });
+  t.equal((await store.book()).calls.length, 2);
+});
+
+t.test('the bounds hold wherever calls leave within their permits, and whichever are returned', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('bucket', { ...bucket, limit: 50, burst: 4, by_partition: true });
+  await store.putLimit('sliding', { limit: 60, per: 1, upstreams: ['api'] });
+  for (const partitionKey of ['a', 'b']) {
+    for (const cost of [1, 3, 1, 2]) await store.addJobs({ count: 30, partitionKey, cost });
+  }
+  const sent: Call[] = [];
+  for (const [ms, returned] of fc.sample(fc.tuple(fc.nat(120), fc.nat(6)), { seed, numRuns: 70, unbiased: true })) {
+    const { calls } = await store.book();
+    if (calls.length > 0 && returned > 0) await store.settle(calls.splice(0, returned), neverLeft);
+    sent.push(...calls);
+    await store.pass(ms);
+  }
+  t.ok(sent.filter(({ startsAtMs }) => startsAtMs !== null).length > 20, 'calls were booked');
+  const costWithin = (calls: Call[], beginMs: number, endMs: number) =>
+    calls.reduce((sum, { fromMs, untilMs, cost }) => sum + (untilMs >= beginMs && fromMs <= endMs ? cost : 0), 0);
+  t.ok(Math.max(...sent.map(({ untilMs }) => costWithin(sent, untilMs, untilMs + 1024))) <= 60);
+  const excesses = sent.flatMap(({ partitionKey, untilMs }) => {
+    const own = sent.filter((call) => call.partitionKey === partitionKey);
+    const ends = own.map(({ fromMs }) => Math.max(fromMs, untilMs));
+    return ends.map((endMs) => costWithin(own, untilMs, endMs) - 4 - (50 * (endMs - untilMs + 40)) / 1000);
+  });
+  t.ok(Math.max(...excesses) < 0.001, `${Math.max(...excesses)} above the bound of the bucket`);
+});

@@ -80,7 +80,7 @@ function paceOf(target: Target, isEven: boolean, statedRate: number, nowMs: numb
 
 function keepPace(target: Target, p: Pace, nowMs: number): void {
   const { per_second, max_in_flight, status, until_s, ...learned } = p;
-  const isForgotten = hasLearnedNothing(p);
+  const isForgotten = hasLearnedNothing(p) || (per_second === null && until_s <= nowMs / 1000);
   target.per_second = per_second;
   target.pace_in_flight = max_in_flight;
   target.pace_status = status;

@@ -122,7 +122,7 @@ declare
     union
     select l.id from sluice.lane_groups g cross join lateral (
       select x.id, x.closed_by from sluice.lanes x
-       where x.group_id = g.id and x.closed_by <> 'empty' and x.opens_at = 'infinity' limit k_max) l
+       where x.group_id = g.id and x.closed_by <> 'empty' order by x.opens_at desc limit k_max) l
      where g.upstream = any (p_upstreams) and l.closed_by = 'stopped' and exists (select from sluice.stops offset k_max)) end;
 begin
   return array(

@@ -80,7 +80,7 @@ begin
 end $$;
 
 -- The state that the API reports. If no other job with the same credentials can try, the lane counts as stopped,
--- also during a probe.
+-- also during a probe and its backoff.
 create function fn.reported_stop_state(s sluice.stops) returns text language plpgsql stable as $$
 declare
   v_next uuid;
@@ -88,7 +88,9 @@ begin
   if s.state = 'asking' and exists (select from sluice.running_jobs r where r.job_id = any (s.refused) and r.admitted_at >= s.probe_at) then
     return 'stopped';
   end if;
-  if s.state <> 'asking' or not fn.has_other_job(s.lane_id, '{}') then return s.state; end if;
+  if s.state <> 'asking' then return s.state; end if;
+  if not fn.has_other_job(s.lane_id, '{}')
+     and not exists (select from sluice.parked_jobs p where p.job_id = any (s.refused) and p.state = 'scheduled') then return s.state; end if;
   select r.job_id into v_next from sluice.ready_jobs r where r.lane_id = s.lane_id and r.job_id <> all (s.refused) order by r.rank, r.seq limit 1;
   if found and not fn.passes_stop(s, v_next) or exists (select from sluice.running_jobs r where r.lane_id = s.lane_id) then return s.state; end if;
   return 'stopped';

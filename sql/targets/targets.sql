@@ -96,7 +96,7 @@ begin
                  'spent', r.attempts_used + r.throttles, 'throttles', r.throttles,
                  'createdMs', case when r.counted or r.is_refused then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
                  'passesStop', case when r.counted then (select fn.passes_stop(s, r.job_id) from sluice.stops s where s.lane_id = r.lane_id) end,
-                 'maxAttempts', case when r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
+                 'maxAttempts', case when r.counted or r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
                  'firstRefusals', case when r.is_refused and r.calls > 0 then fn.first_refusals(r.job_id, r.calls) end)
           from lease r),
       'lanes', (select fn.lane_states(x.ids, coalesce(x.refused, '{}'), p_jobs, v_now) from lane x),
@@ -108,7 +108,8 @@ create function fn.ms_of(t timestamptz) returns float8 language sql immutable as
 $$;
 
 -- The first refusal of each kind since the job was accepted, or since a person retried it. A stop counts only if it was the
--- job's last call: after another response, the credentials have ended again. p_calls: its earlier calls.
+-- job's last call: after another response, the credentials have ended again. The probe of a stop does not count.
+-- p_calls: its earlier calls.
 create function fn.first_refusals(p_job uuid, p_calls int) returns json language plpgsql stable as $$
 begin
   return (
@@ -117,7 +118,8 @@ begin
                                                      'lastEndedMs', fn.ms_of(x.last_ended_at)))
       from (select distinct on (k.kind) k.kind, a.*, max(a.ended_at) over (partition by k.kind) as last_ended_at from sluice.attempts a
              cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
-                                             when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls then 'stop'
+                                             when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls
+                                                  and coalesce(a.error, '') not like '%(stop_probe)' then 'stop'
                                              when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
              where a.job_id = p_job and k.kind is not null
                and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')

@@ -24,6 +24,7 @@ import {
   type SettledJob,
   type Settlement,
   spendNothing,
+  stoppedBy,
   throttleOf,
 } from './settle.ts';
 
@@ -89,7 +90,7 @@ function decideAnswer(
     return {
       ...asked(job, 'unclear'),
       ...answered,
-      next: triedTooOften(job, upstream) ? heldUnknown : { kind: 'stopped' },
+      next: triedTooOften(job, upstream) ? heldUnknown : stoppedBy(upstream, rule),
       error,
     };
   return { ...unclear(job, upstream, { delayMs: requestedDelayMs(retryAfter) ?? backoff(), error }), ...answered };

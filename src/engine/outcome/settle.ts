@@ -238,11 +238,8 @@ function decideAnswer(
       );
     case 'throttle':
       return throttled(job, upstream, { rule, retryAfter });
-    case 'stop': {
-      const probeSeconds = rule === null ? firstProbeSeconds : upstream.rules[rule]?.probe_s;
-      const next: Next = { kind: 'stopped', ...(probeSeconds !== undefined && { probeSeconds }) };
-      return { ...withoutAnswer(job, 'rejected', null), ...answered, next, charge: 'none' };
-    }
+    case 'stop':
+      return { ...withoutAnswer(job, 'rejected', null), ...answered, next: stoppedBy(upstream, rule), charge: 'none' };
     case 'retry': {
       const next = retryOrEnd(job, upstream, { firstSentAgeMs: job.firstSentAgeMs ?? 0, delayMs });
       return { ...withoutAnswer(job, 'error', null), ...answered, next, mayHaveHadEffect: true };
@@ -255,6 +252,12 @@ function decideAnswer(
       return { ...withoutAnswer(job, 'rejected', null), ...answered, ...refused, next };
     }
   }
+}
+
+/** @param rule null: a plain 401 */
+export function stoppedBy({ rules }: Upstream, rule: number | null): Next {
+  const probeSeconds = rule === null ? firstProbeSeconds : rules[rule]?.probe_s;
+  return { kind: 'stopped', ...(probeSeconds !== undefined && { probeSeconds }) };
 }
 
 /** Whether a call may have had its effect although the response is an error, and must not simply be repeated. */

@@ -68,7 +68,7 @@ export function succeed(level: Target, { admittedMs, nowMs, calls, row }: Call):
   if (calls > 0 || nowMs > (level.memory.doubtSinceMs ?? 0) + doubtMemoryMs) level.memory.doubtSinceMs = undefined;
 }
 
-/** A call that failed in an outage spends no attempt and does not end its job. A held job stays held. */
+/** A call that failed in an outage, or as the probe of a stop, spends no attempt and does not end its job. A held job stays held. */
 export function excuse(call: Call): void {
   const { row } = call;
   if (isOnlyCall(call)) return;

@@ -173,16 +173,16 @@ export interface Lease {
   readonly laneId: number;
   readonly seq: number;
   readonly admittedMs: number;
-  /** When the job was accepted. It is read only for refused calls, and for calls that may be the try of a stop. */
+  /** These two are read only for refused calls, and for calls that may be the try of a stop. */
   readonly createdMs: number | null;
+  readonly maxAttempts: number | null;
   /** It is later than the batches that the stop holds, and has other headers. */
   readonly passesStop: boolean | null;
   /** Of the job's earlier calls. */
   readonly calls: number;
   readonly spent: number;
   readonly throttles: number;
-  /** These two are read only for refused calls. */
-  readonly maxAttempts: number | null;
+  /** Read only for refused calls. */
   readonly firstRefusals: Partial<Record<RefusalKind, Refusal>> | null;
 }
 

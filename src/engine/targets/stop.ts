@@ -31,6 +31,8 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
     // The next probe gets a new token.
     if (token !== null && !hasOldCredentials(token, call) && (token.quietUntilMs ?? 0) <= nowMs)
       Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: nowMs + quietMs });
+    // `fn.first_refusals` reads the code, so that this refusal never counts against the job.
+    if (!stop.refused.includes(jobId)) call.row = { ...row, error: 'the lane is still stopped (stop_probe)' };
     return firstProbe(call).probe_at === null ? { ...stop, probe_at: null } : postponeProbe(stop, call);
   }
   if (stop?.state === 'stopped') {
@@ -80,14 +82,12 @@ export function accept(
       (row.outcome === 'rejected' || row.outcome === 'error') &&
       (row.status ?? 500) < 500 &&
       row.outage === null);
-  if (stop !== null && !isAccepted && isProbe(stop, call)) {
-    if (row.throttle !== null) call.row = { ...row, next: { kind: 'ready' }, charge: 'none' };
-    else if (row.outage !== null) excuse(call);
-    return { stop: postponeProbe(stop, call), failed: [] };
-  }
+  const hasProbed = stop !== null && isProbe(stop, call) && (row.outcome ?? row.reconciliation) !== null;
+  if (hasProbed && (!isAccepted || row.outcome === 'error')) excuse(call);
+  if (hasProbed && !isAccepted) return { stop: postponeProbe(stop, call), failed: [] };
   if (!isAccepted || hasOldCredentials(token, call)) return { stop, failed: [] };
   if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
-  if (stop !== null && isProbe(stop, call)) return { stop: null, failed: [] };
+  if (hasProbed) return { stop: null, failed: [] };
   if (stop?.state === 'stopped' || (stop?.state === 'asking' && call.passesStop)) {
     const opens = !stop.later_jobs_pass && seq > (stop.last_seq ?? Infinity);
     return {

@@ -2,13 +2,15 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { resumeLanesOfUpstream } from '../../../src/engine/jobs/stopped-lanes.ts';
-import { stoppedLane, throttledFor, unavailable, useClaims } from '../../support/claims.ts';
+import { exhausted } from '../../../src/engine/outcome/settle.ts';
+import { jobIds, neverLeft, stoppedLane, throttledFor, unavailable, useClaims } from '../../support/claims.ts';
 
 const plain401 = { ...stoppedLane, next: { kind: 'stopped', probeSeconds: 60 } } as const;
 
-async function setup(t: Test, count: number, refusal: typeof stoppedLane = plain401) {
+async function setup(t: Test, count: number, refusal: typeof stoppedLane = plain401, queue = {}) {
   const store = await useClaims(t);
   await store.putUpstream('api');
+  await store.putQueue('default', queue);
   await store.addJobs({ count });
   let nowUs = (Date.now() + 600_000) * 1000;
   const claimAfter = async (seconds: number, slots = 10) => {
@@ -69,4 +71,74 @@ t.test('a try that gets a 503 or a throttle spends nothing, and is repeated late
   ]);
   t.strictSame(await shown(), stop);
   t.equal((await claimAfter(240)).length, 1);
+});
+
+const lastError = { outcome: 'error', status: 500, next: exhausted } as const;
+
+t.test('a try with an error that is no sign of an outage spends nothing, and fails no job', async (t) => {
+  const { store, claimAfter } = await setup(t, 4);
+  await store.settle(await claimAfter(60), lastError);
+  await store.settle(await claimAfter(120), { ...lastError, status: 425 });
+  t.strictSame(
+    (await claimAfter(5)).map(({ attemptsUsed }) => attemptsUsed),
+    [0, 0, 0, 0],
+  );
+});
+
+t.test('a try that may have taken effect is the only call of a job with one attempt', async (t) => {
+  const { store, claimAfter } = await setup(t, 1);
+  await store.database.query('update sluice.jobs set max_attempts = 1');
+  await store.settle(await claimAfter(60), lastError);
+  t.equal((await claimAfter(900)).length, 0);
+});
+
+t.test('a try that never left is repeated at once', async (t) => {
+  const { store, claimAfter } = await setup(t, 4);
+  await store.settle(await claimAfter(60), neverLeft);
+  t.equal((await claimAfter(2)).length, 1);
+});
+
+t.test('the stop stays visible while its only job waits for a backoff', async (t) => {
+  const { store, claimAfter, shown } = await setup(t, 1);
+  const stop = await shown();
+  await store.settle(await claimAfter(60), unavailable);
+  t.strictSame(await shown(), stop);
+});
+
+t.test('in a FIFO lane, the first job makes every try', async (t) => {
+  const { store, claimAfter } = await setup(t, 3, plain401, { ordering: 'fifo' });
+  const [first, ...others] = await jobIds(store);
+  const called = [];
+  for (const response of [plain401, unavailable, {}, {}, {}]) {
+    const jobs = await claimAfter(900);
+    called.push(...jobs.map(({ jobId }) => jobId));
+    await store.settle(jobs, response);
+  }
+  t.strictSame(called, [first, first, first, ...others]);
+});
+
+t.test('a stop that waits for its try is found among 1,000 newer stops', async (t) => {
+  const { store, claimAfter } = await setup(t, 4);
+  await claimAfter(1);
+  await store.database.query(
+    `insert into sluice.stops (lane_id, state, job_id, at)
+     select lane_id + n, state, job_id, at from sluice.stops, generate_series(1, 1000) n`,
+  );
+  const found = await store.database.query(
+    `select from unnest(${fn}.troubled_lanes('{api}', '{}', null, now())) l where l.id is not null`,
+  );
+  t.equal(found.length, 1);
+});
+
+t.test('the jobs that have tried do not fail if the API accepts one call and then refuses again', async (t) => {
+  const { store, claimAfter } = await setup(t, 8);
+  const tried = [];
+  for (let nth = 0; nth < 3; nth++) {
+    const jobs = await claimAfter(900);
+    tried.push(jobs[0]!.jobId);
+    await store.settle(jobs, plain401);
+  }
+  await store.settle(await claimAfter(900));
+  await store.settle(await claimAfter(2), plain401);
+  t.strictSame(await store.database.query('select state from sluice.done_jobs where job_id = any ($1)', [tried]), []);
 });

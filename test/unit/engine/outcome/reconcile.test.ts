@@ -108,7 +108,7 @@ t.test('401 stops the lane, and the outcome is as unknown as before', async (t) 
   t.match(
     settlement,
     strictly({
-      next: { kind: 'stopped' },
+      next: { kind: 'stopped', probeSeconds: 60 },
       reconciliation: 'unclear',
       outcome: null,
       charge: 'none',

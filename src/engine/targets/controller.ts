@@ -89,11 +89,8 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     const [target, host] = [targets.ofLane(lane), targets.hostOf(lane)];
     const kind = refusalKindOf(row);
     if (kind === 'throttle') {
-      throttle(
-        target,
-        lane.limits.flatMap((limit) => (limit.sharesCooldown ? targets.get(limit) : [])),
-        call,
-      );
+      const sharing = lane.limits.flatMap((limit) => (limit.sharesCooldown ? targets.get(limit) : []));
+      throttle(target, sharing, call);
       continue;
     }
     if (!current.has(call)) continue;
@@ -137,35 +134,26 @@ function isFollowed(calls: readonly Call[], nth: number): boolean {
 
 function reactInLanes(calls: readonly Call[]): Pick<Reaction, 'stops' | 'tokens' | 'failed'> {
   const stops = new Map(calls.map(({ lane }) => [lane, lane.stop]));
-  const tokens = new Map<string, { before: Token; after: Token }>();
+  const tokens = new Map<string, Token>();
   const failed: string[] = [];
   for (const call of calls) {
-    const { lane } = call;
+    const { lane, row } = call;
     const key = `${lane.upstream}/${lane.token?.partition_key}`;
-    if (lane.token !== null && !tokens.has(key)) tokens.set(key, { before: lane.token, after: { ...lane.token } });
-    const token = call.row.tokenVersion === undefined ? null : (tokens.get(key)?.after ?? null);
+    const token = row.tokenVersion === undefined ? null : (tokens.get(key) ?? (lane.token && { ...lane.token }));
     const stop = stops.get(lane) ?? null;
-    const next =
-      refusalKindOf(call.row) === 'stop' ? { stop: refuse(stop, token, call), failed: [] } : accept(stop, token, call);
-    stops.set(lane, next.stop);
-    failed.push(...next.failed);
+    stops.set(lane, refusalKindOf(row) === 'stop' ? refuse(stop, token, call) : accept(stop, token, call, failed));
+    if (token !== null && !isDeepStrictEqual(token, lane.token)) tokens.set(key, token);
   }
-  return {
-    stops: [...stops].filter(([lane, stop]) => stop !== lane.stop).map(([lane, stop]) => ({ lane, stop })),
-    tokens: [...tokens.values()]
-      .filter(({ before, after }) => !isDeepStrictEqual(before, after))
-      .map(({ after }) => after),
-    failed,
-  };
+  const changed = [...stops].filter(([lane, stop]) => stop !== lane.stop).map(([lane, stop]) => ({ lane, stop }));
+  return { stops: changed, tokens: [...tokens.values()], failed };
 }
 
 /** Copies of the targets, which the rules change. */
 class Drafts {
-  readonly #stored: ReadonlyMap<string, Target>;
   readonly #drafts = new Map<string, { before: Target; after: Target }>();
 
   constructor(stored: readonly Target[]) {
-    this.#stored = new Map(stored.map((target) => [nameOf(target), target]));
+    for (const target of stored) this.get(target, target);
   }
 
   ofLane({ upstream, scope }: Lane): Target {
@@ -181,10 +169,10 @@ class Drafts {
     return [this.ofLane(lane), this.hostOf(lane), ...lane.limits.map((limit) => this.get(limit))];
   }
 
-  get(key: TargetKey): Target {
-    const name = nameOf(key);
+  get(key: TargetKey, stored?: Target): Target {
+    const name = `${key.kind}/${key.name}/${key.partition_key}`;
     if (!this.#drafts.has(name)) {
-      const before = this.#stored.get(name) ?? healthyTarget(key);
+      const before = stored ?? healthyTarget(key);
       this.#drafts.set(name, { before, after: { ...before, memory: { ...before.memory } } });
     }
     return this.#drafts.get(name)!.after;
@@ -193,8 +181,4 @@ class Drafts {
   changes(): Reaction['targets'] {
     return [...this.#drafts.values()].filter(({ before, after }) => JSON.stringify(before) !== JSON.stringify(after));
   }
-}
-
-function nameOf({ kind, name, partition_key }: TargetKey): string {
-  return `${kind}/${name}/${partition_key}`;
 }

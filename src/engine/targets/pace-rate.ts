@@ -40,8 +40,9 @@ const callsPerCheapRefusal = 80;
 /** Above the refused rate, the excess grows by the factor e this many times in such a return. So a doubled quota takes under half of one. */
 const escapeSpeed = 10;
 
-export function beginSearch(p: Pace, e: PaceEvent): void {
-  Object.assign(p, { ceiling: null, best_rate: 0, round_calls: 0 });
+export function beginPace(p: Pace, e: PaceEvent, status: number | null): void {
+  const debt = e.kind === 'throttled' ? p.debt : 0;
+  Object.assign(p, { status, debt, max_in_flight: null, ceiling: null, best_rate: 0, round_calls: 0 });
   beginRound(p, e.statedRate < Infinity ? e.statedRate : firstRate, e.nowS);
 }
 

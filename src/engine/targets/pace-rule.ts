@@ -21,7 +21,7 @@ import {
   isTesting,
   looksRandom,
 } from './pace-noise.ts';
-import { beginSearch, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
+import { beginPace, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
 import { endGap, mayBeOutage } from './pace-refusal.ts';
 import type { Pace, PaceEvent } from './pace-state.ts';
 
@@ -70,11 +70,6 @@ export function stepPace(p: Pace, e: PaceEvent, isJobsOwn: boolean): boolean {
   else if (!isOutdated) refuse(p, e);
   remember(p, e.nowS);
   return p.accepted_s !== null;
-}
-
-/** Such a pace needs no row. */
-export function hasLearnedNothing(p: Pace): boolean {
-  return p.per_second === null && p.debt === 0 && p.noise === 0 && p.longest_gap_s === 0;
 }
 
 function refuse(p: Pace, e: PaceEvent): void {
@@ -153,11 +148,6 @@ function isCheap(p: Pace, e: PaceEvent): boolean {
 function takeAsRandom(p: Pace, e: PaceEvent, perAccepted: number): void {
   Object.assign(p, { noise: p.noise + perAccepted, debt: -maxNoiseCredit, until_s: e.nowS + noiseMemoryS });
   endPace(p);
-}
-
-function beginPace(p: Pace, e: PaceEvent, status: number | null): void {
-  Object.assign(p, { status, debt: e.kind === 'throttled' ? p.debt : 0, max_in_flight: null });
-  beginSearch(p, e);
 }
 
 function endPace(p: Pace): void {

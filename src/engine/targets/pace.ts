@@ -2,7 +2,7 @@
 import { isOwnRefusal, isSuccess } from './blame.ts';
 import { backoffMs } from './cooldown.ts';
 import { pauseUntilS } from './pace-refusal.ts';
-import { hasLearnedNothing, stepPace } from './pace-rule.ts';
+import { stepPace } from './pace-rule.ts';
 import { nothingLearned, type Pace, type PaceEvent } from './pace-state.ts';
 import type { Call, Target } from './state.ts';
 
@@ -80,7 +80,8 @@ function paceOf(target: Target, isEven: boolean, statedRate: number, nowMs: numb
 
 function keepPace(target: Target, p: Pace, nowMs: number): void {
   const { per_second, max_in_flight, status, until_s, ...learned } = p;
-  const isForgotten = hasLearnedNothing(p) || (per_second === null && until_s <= nowMs / 1000);
+  const hasLearned = p.debt !== 0 || p.noise > 0 || p.longest_gap_s > 0;
+  const isForgotten = per_second === null && (!hasLearned || until_s <= nowMs / 1000);
   target.per_second = per_second;
   target.pace_in_flight = max_in_flight;
   target.pace_status = status;

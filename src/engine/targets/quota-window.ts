@@ -49,11 +49,7 @@ export function windowAfter(old: QuotaWindow | undefined, quota: QuotaLeft, call
   return { ...window, isTrial: false, lengthMs: null, guessesFromMs: call.endedMs + pauseAfterWrongGuessMs };
 }
 
-export function resetOf(window: QuotaWindow): number {
-  return Math.min(window.endsByMs, guessedEndMs(window));
-}
-
-function guessedEndMs({ atMs, seenMs, spanMs, isTrial, lengthMs }: QuotaWindow): number {
+export function guessedEndMs({ atMs, seenMs, spanMs, isTrial, lengthMs }: QuotaWindow): number {
   const guessMs = isTrial ? spanMs : lengthMs;
   return atMs === null || guessMs === null || guessMs < spanMs ? Infinity : Math.ceil(seenMs + guessMs);
 }

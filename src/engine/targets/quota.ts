@@ -5,7 +5,7 @@
  * Responses arrive in any order. If two calls overlapped, the lower report is the newer one.
  */
 import type { QuotaLeft } from '../outcome/rate-headers.ts';
-import { type CallTimes, resetOf, windowAfter } from './quota-window.ts';
+import { type CallTimes, guessedEndMs, windowAfter } from './quota-window.ts';
 import type { Call, QuotaMemory, Target, TokensLeft } from './state.ts';
 
 /** The order of the calls can differ from the order of their admission, by the length of a permit. */
@@ -98,7 +98,7 @@ function keep(target: Target, { left, tokens }: Amounts, memory: QuotaMemory, ca
   const { row, jobId } = call;
   // Retry-After takes precedence over the reset.
   const latestMs = times.endedMs + (row.throttle?.delayMs ?? Infinity);
-  const until = Math.min(resetOf(window), latestMs);
+  const until = Math.min(window.endsByMs, guessedEndMs(window), latestMs);
   target.memory.quota = memory;
   target.quota_left = window.isTrial ? Math.max(0, left - 1) : left;
   target.quota_tokens =

@@ -68,12 +68,8 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   return resumed(next, call, nowMs);
 }
 
-/** The stop after a response that is no refusal. `failed`: the refused jobs that it shows to be to blame. */
-export function accept(
-  stop: Stop | null,
-  token: Token | null,
-  call: Call,
-): { stop: Stop | null; failed: readonly string[] } {
+/** The stop after a response that is no refusal. Adds to `failed` the refused jobs that it shows to be to blame. */
+export function accept(stop: Stop | null, token: Token | null, call: Call, failed: string[]): Stop | null {
   const { row, lane, seq } = call;
   // A 5xx, a throttle or a timeout says nothing about the credentials.
   const isAccepted =
@@ -84,25 +80,23 @@ export function accept(
       row.outage === null);
   const hasProbed = stop !== null && isProbe(stop, call) && (row.outcome ?? row.reconciliation) !== null;
   if (hasProbed && (!isAccepted || row.outcome === 'error')) excuse(call);
-  if (hasProbed && !isAccepted) return { stop: postponeProbe(stop, call), failed: [] };
-  if (!isAccepted || hasOldCredentials(token, call)) return { stop, failed: [] };
+  if (hasProbed && !isAccepted) return postponeProbe(stop, call);
+  if (!isAccepted || hasOldCredentials(token, call)) return stop;
   if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
-  if (hasProbed) return { stop: null, failed: [] };
+  if (hasProbed) return null;
   if (stop?.state === 'stopped' || (stop?.state === 'asking' && call.passesStop)) {
     const opens = !stop.later_jobs_pass && seq > (stop.last_seq ?? Infinity);
-    return {
-      stop: opens ? { ...stop, state: 'stopped', holds: undefined, later_jobs_pass: true, last_seq: seq - 1 } : stop,
-      failed: [],
-    };
+    return opens ? { ...stop, state: 'stopped', holds: undefined, later_jobs_pass: true, last_seq: seq - 1 } : stop;
   }
-  if (stop === null || call.admittedMs < stop.at) return { stop, failed: [] };
+  if (stop === null || call.admittedMs < stop.at) return stop;
   // The credentials may have been corrected since, by a PUT or, before a later submission, by a restart. The refused jobs then get
   // one more call, unless that would break their order. A refused live call has ended already.
   const isLater = !lane.isFifo && !row.isLive && (call.createdMs ?? 0) > stop.at;
   const mayBeCorrected = (lane.credentialsMs ?? 0) > stop.at || isLater;
-  const failed = mayBeCorrected ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
-  if (token !== null && failed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
-  return { stop: null, failed };
+  const blamed = mayBeCorrected ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
+  if (token !== null && blamed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
+  failed.push(...blamed);
+  return null;
 }
 
 function isProbe({ state, probe_at, refused }: Stop, { admittedMs, passesStop, jobId }: Call): boolean {
@@ -132,17 +126,9 @@ function hasOldCredentials(token: Token | null, { lane, admittedMs, row }: Call)
 
 /** `fn.resume_lanes` in sql/targets/resume.sql writes the same state for a person. */
 function resumed(stop: Stop | null, call: Call, at: number): Stop {
-  const suspects = suspectsAfter(stop, call);
-  const fresh = {
-    state: 'resumed',
-    last_seq: null,
-    holds: undefined,
-    later_jobs_pass: false,
-    refused: [],
-    tries: 0,
-    probe_at: null,
-  } as const;
-  return { ...(stop ?? evidenceOf(call)), ...fresh, suspects, at };
+  const { job_id, status, message } = stop ?? evidenceOf(call);
+  const fresh = { state: 'resumed', last_seq: null, later_jobs_pass: false, refused: [], tries: 0 } as const;
+  return { job_id, status, message, ...fresh, suspects: suspectsAfter(stop, call), at };
 }
 
 function suspectsAfter(stop: Stop | null, { jobId }: Call): string[] {

@@ -3,6 +3,7 @@ import { checkDefinition } from '../../../../src/engine/definitions/check-defini
 import { decideReconciliation } from '../../../../src/engine/outcome/reconcile.ts';
 import { findRuling, rulesSchema } from '../../../../src/engine/outcome/rules.ts';
 import { decideSettlement } from '../../../../src/engine/outcome/settle.ts';
+import { definitionsOf } from '../../../support/api-presets.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -252,4 +253,10 @@ t.test('in a rule with both waits, retry_after applies if retry_after_ms finds n
   const rules = [{ then: 'throttle', retry_after: 30, retry_after_ms: '/ms' }];
   const waitOf = (ms: unknown) => settle(rules, answer(429, { ms })).retryAfterMs;
   t.same([200, 'soon', undefined].map(waitOf), [200, 30_000, 30_000]);
+});
+
+t.test('under the preset for Meta, a stop by a 401 still ends by itself', async (t) => {
+  const rules = definitionsOf('meta').upstreams.meta!.rules as object[];
+  for (const code of [102, 190])
+    t.strictSame(settle(rules, answer(401, { error: { code } })).next, { kind: 'stopped', probeSeconds: 60 });
 });

@@ -221,10 +221,19 @@ create type fn.ended_charge as (
   lease fn.ended
 );
 
--- A job that waits, on its way between two tables (waiting-jobs.sql).
+-- A job that waits, on its way into a table of states (states.sql). These two types are not the row types of the tables,
+-- because a later version may add columns while this one runs.
 create type fn.waiting_job as (
   job_id uuid, lane_id bigint, rank int, seq bigint, cost int, expires_at timestamptz, epoch int, calls int, attempts_used int,
-  throttles int, first_sent_at timestamptz, outcome_unknown boolean, reconcile_failures int
+  throttles int, first_sent_at timestamptz, outcome_unknown boolean, reconcile_failures int,
+  eligible_at timestamptz,   -- from when it may start; null: a person decides
+  reason text, cause bigint  -- why it is parked
+);
+
+-- A job that ends, with the names of done_jobs.
+create type fn.done_job as (
+  job_id uuid, epoch int, calls int, attempts_used int, throttles int, first_sent_at timestamptz, outcome_unknown boolean,
+  status int, state text, evidence text, reason text, message text, cause bigint, answer_missing text, suspect jsonb
 );
 
 -- An unsuccessful job that is not dismissed.
@@ -256,7 +265,7 @@ declare
 begin
   foreach v_type in array array[
     'fn.candidate', 'fn.contest', 'fn.ended', 'fn.flow', 'fn.flow_result', 'fn.gate', 'fn.held_window', 'fn.lane_result',
-    'fn.leased', 'fn.picked_job', 'fn.waiting_job']::regtype[]
+    'fn.leased', 'fn.picked_job', 'fn.waiting_job', 'fn.done_job']::regtype[]
   loop
     execute (select format('create function fn.%I(%s) returns %s language sql immutable as %L', 'new_' || t.typname,
                            string_agg(format('%I %s default null', a.attname, a.atttypid::regtype), ', ' order by a.attnum), v_type,

@@ -31,30 +31,20 @@ end $$;
 create function fn.promote_due_jobs(p_now timestamptz, p_max int) returns int language plpgsql
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
-  v_lanes bigint[];
-  v_count int;
+  due uuid[];
 begin
   with oldest as materialized (
     select d.job_id, d.lane_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now
      order by d.due_at limit p_max for update skip locked),
   newest as materialized (
     select d.job_id, d.lane_id, d.due_at from sluice.parked_jobs d where d.due_at <= p_now and d.due_at > (select max(o.due_at) from oldest o)
-     order by d.due_at desc limit p_max / 10 for update skip locked),
-  due as materialized (
-    select unnest(l.jobs) as job_id
+     order by d.due_at desc limit p_max / 10 for update skip locked)
+  select array(
+    select unnest(l.jobs)
       from (select d.lane_id, array_agg(d.job_id) as jobs from (table oldest union all table newest) d group by d.lane_id offset 0) l
-     where fn.try_lock_to_open(l.lane_id)),
-  gone as (
-    delete from sluice.parked_jobs p using due where p.job_id = any (array[due.job_id]) returning p.*),
-  put as (
-    insert into sluice.ready_jobs (lane_id, rank, seq, job_id, cost, expires_at, eligible_at, epoch, calls, attempts_used,
-                                   throttles, first_sent_at, outcome_unknown, reconcile_failures)
-    select g.lane_id, g.rank, g.seq, g.job_id, g.cost, g.expires_at, g.due_at, g.epoch, g.calls, g.attempts_used,
-           g.throttles, g.first_sent_at, g.outcome_unknown, g.reconcile_failures
-      from gone g returning lane_id)
-  select array_agg(distinct put.lane_id), count(*) into v_lanes, v_count from put;
-  if v_lanes is not null then perform fn.wake_lanes(v_lanes); end if;
-  return v_count;
+     where fn.try_lock_to_open(l.lane_id)) into due;
+  if due <> '{}' then perform fn.wake_lanes(fn.make_ready(fn.take_parked(due))); end if;
+  return cardinality(due);
 end $$;
 
 -- Takes the locks that fn.wake_lanes needs for a lane, without waiting. false: another transaction has them. An intake of

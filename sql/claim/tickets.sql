@@ -75,13 +75,15 @@ begin
   values ((p_fields ->> 'id')::uuid, v_tenant, fn.ticket_batch(), v_lane, fn.ticket_rank(), nextval('sluice.job_seq'), p_fields ->> 'queue',
           p_fields ->> 'upstream', v_partition, p_fields ->> 'id', 'given', 'GET', '', (p_fields ->> 'cost')::int, nullif(p_fields -> 'costs', 'null'))
       on conflict (id) do update set lane_id = excluded.lane_id returning * into job;
+  -- The lock waits for a transaction that is taking the ticket out.
+  perform from sluice.ready_jobs r where r.lane_id = v_lane and r.rank = job.rank and r.seq = job.seq for key share;
+  if found then return v_lane; end if;
   -- The ticket runs if the result of a claim was lost.
   if fn.stopped_twin(v_lane) is not null or exists (select from sluice.running_jobs r where r.job_id = job.id) then return v_lane; end if;
-  insert into sluice.ready_jobs (lane_id, rank, seq, job_id, cost, expires_at, eligible_at, epoch, calls, throttles)
-  select v_lane, job.rank, job.seq, job.id, job.cost, p_expires, fn.at_us(fn.clock_us()), (p_fields ->> 'epoch')::int,
-         coalesce(max(a.number), 0), count(*) filter (where a.charged = 'throttle')
-    from sluice.attempts a where a.job_id = job.id
-      on conflict do nothing;
+  perform fn.make_ready(array[fn.new_waiting_job(job_id => job.id, lane_id => v_lane, rank => job.rank, seq => job.seq,
+      cost => job.cost, expires_at => p_expires, eligible_at => fn.at_us(fn.clock_us()), epoch => (p_fields ->> 'epoch')::int,
+      calls => max(a.number), throttles => (count(*) filter (where a.charged = 'throttle'))::int)])
+    from sluice.attempts a where a.job_id = job.id;
   return v_lane;
 end $$;
 

@@ -71,6 +71,9 @@ create function fn.store_judged(p_verdicts jsonb) returns void language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
+  ended_again fn.done_job[];
+  held fn.waiting_job[];
+  ended fn.done_job[];
   released bigint[];
   succeeded uuid[];
   failed uuid[];
@@ -83,37 +86,33 @@ begin
        set rule = v.rule, message = v.message, error = case when v."from" = 'succeeded' then a.error end,
            outcome = case v."to" when 'succeeded' then 'success' when 'failed' then 'rejected' else 'unknown' end
       from v where a.job_id = any (array[v."jobId"]) and a.number = v.calls),
-  ended_again as (
-    update sluice.done_jobs d
-       set state = v."to", reason = case when v."to" = 'failed' then 'rejected_by_upstream' end, evidence = 'response',
-           message = v.message, suspect = v.suspect, answer_missing = v.missing, outcome_unknown = false,
-           cause = case when v."to" = 'failed' then fn.cause(d.job_id, 'rejected_by_upstream', v.status, v.message) end
-      from v where d.job_id = any (array[v."jobId"]) and 'held' not in (v."from", v."to")),
   doubted as (
     delete from sluice.done_jobs d using v where d.job_id = any (array[v."jobId"]) and v."to" = 'held'
     returning d.job_id, d.epoch, d.calls, d.attempts_used, d.throttles, d.first_sent_at, v.status, v.message, v."laneId"),
   moved as (
     update sluice.jobs j set lane_id = d."laneId" from doubted d where j.id = any (array[d.job_id])
     returning j.lane_id, j.rank, j.seq, j.cost, d.*),
-  held as (
-    insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cost, parked_at, epoch, calls, attempts_used, throttles,
-                                    first_sent_at, outcome_unknown, cause)
-    select p.job_id, p.lane_id, p.rank, p.seq, 'held', 'outcome_unknown', p.cost, v_now, p.epoch, p.calls, p.attempts_used, p.throttles,
-           p.first_sent_at, true, fn.cause(p.job_id, 'outcome_unknown', p.status, p.message)
-      from moved p),
   confirmed as (
     delete from sluice.parked_jobs p using v where p.job_id = any (array[v."jobId"]) and v."from" = 'held'
-    returning p.job_id, p.lane_id, p.epoch, p.calls, p.attempts_used, p.throttles, p.first_sent_at, v.status, v.suspect, v.missing),
-  ended as (
-    insert into sluice.done_jobs (job_id, state, evidence, status, ended_at, epoch, calls, attempts_used, throttles, first_sent_at,
-                                  suspect, answer_missing)
-    select c.job_id, 'succeeded', 'response', c.status, v_now, c.epoch, c.calls, c.attempts_used, c.throttles, c.first_sent_at,
-           c.suspect, c.missing
-      from confirmed c)
-  select array(select distinct c.lane_id from confirmed c),
+    returning p.job_id, p.lane_id, p.epoch, p.calls, p.attempts_used, p.throttles, p.first_sent_at, v.status, v.suspect, v.missing)
+  select array(select fn.new_done_job(job_id => v."jobId", state => v."to", evidence => 'response', message => v.message,
+                   suspect => v.suspect, answer_missing => v.missing, reason => case when v."to" = 'failed' then 'rejected_by_upstream' end,
+                   cause => case when v."to" = 'failed' then fn.cause(v."jobId", 'rejected_by_upstream', v.status, v.message) end)
+                 from v where 'held' not in (v."from", v."to")),
+         array(select fn.new_waiting_job(job_id => p.job_id, lane_id => p.lane_id, rank => p.rank, seq => p.seq, cost => p.cost,
+                   epoch => p.epoch, calls => p.calls, attempts_used => p.attempts_used, throttles => p.throttles,
+                   first_sent_at => p.first_sent_at, outcome_unknown => true, reason => 'outcome_unknown',
+                   cause => fn.cause(p.job_id, 'outcome_unknown', p.status, p.message))
+                 from moved p),
+         array(select fn.new_done_job(job_id => c.job_id, state => 'succeeded', evidence => 'response', status => c.status,
+                   epoch => c.epoch, calls => c.calls, attempts_used => c.attempts_used, throttles => c.throttles,
+                   first_sent_at => c.first_sent_at, suspect => c.suspect, answer_missing => c.missing)
+                 from confirmed c),
+         array(select distinct c.lane_id from confirmed c),
          array(select v."jobId" from v where v."to" = 'succeeded' and v."from" <> 'succeeded'),
          array(select v."jobId" from v where v."to" = 'failed')
-    into released, succeeded, failed;
+    into ended_again, held, ended, released, succeeded, failed;
+  perform fn.end_jobs_again(ended_again), fn.park(held), fn.end_jobs(ended, v_now);
   if released <> '{}' then perform fn.wake_lanes(released); end if;
   perform fn.tell_ended('succeeded', null, succeeded);
   perform fn.tell_ended('failed', 'rejected_by_upstream', failed);

@@ -57,10 +57,9 @@ begin
     -- Only the worker knows the time of the send, so use the admission.
     v_waiting.first_sent_at := coalesce(v_waiting.first_sent_at, v_running.admitted_at);
   end if;
-  insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
-                                first_sent_at, outcome_unknown)
-  values (v_job, 'succeeded', null, 'receipt', p_status, v_now, v_waiting.epoch + 1, v_waiting.calls, v_waiting.attempts_used, v_waiting.throttles,
-          v_waiting.first_sent_at, false);
+  perform fn.end_jobs(array[fn.new_done_job(job_id => v_job, state => 'succeeded', evidence => 'receipt', status => p_status,
+      epoch => v_waiting.epoch + 1, calls => v_waiting.calls, attempts_used => v_waiting.attempts_used,
+      throttles => v_waiting.throttles, first_sent_at => v_waiting.first_sent_at)], v_now);
   insert into sluice.receipts (job_id, tenant, idempotency_key, state, evidence, attempts, status, excerpt, truncated, sha256,
                                note, first_sent_at, ended_at)
   values (v_job, p_tenant, p_key, 'succeeded', 'receipt', v_waiting.calls, p_status, p_excerpt, p_truncated, p_sha256, p_note,

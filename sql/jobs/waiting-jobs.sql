@@ -1,5 +1,5 @@
 -- Jobs that wait are in one of two tables: ready_jobs, or parked_jobs (scheduled and held jobs). These functions take them
--- out of there, and put them where they go next. In between, a job is a value of the type fn.waiting_job. Jobs that run or
+-- out of there, and pass them on to states.sql. In between, a job is a value of the type fn.waiting_job. Jobs that run or
 -- have ended are left alone.
 
 -- Parked jobs first, in a statement of their own: a job that falls due meanwhile is waited for, and then found ready.
@@ -19,7 +19,8 @@ begin
     delete from sluice.parked_jobs p where p.job_id = any (p_jobs) returning p.*)
   select array_agg(fn.new_waiting_job(job_id => g.job_id, lane_id => g.lane_id, rank => g.rank, seq => g.seq, cost => g.cost,
       expires_at => g.expires_at, epoch => g.epoch, calls => g.calls, attempts_used => g.attempts_used, throttles => g.throttles,
-      first_sent_at => g.first_sent_at, outcome_unknown => g.outcome_unknown, reconcile_failures => g.reconcile_failures))
+      first_sent_at => g.first_sent_at, outcome_unknown => g.outcome_unknown, reconcile_failures => g.reconcile_failures,
+      eligible_at => g.due_at))
     into taken from gone g;
   return coalesce(taken, '{}');
 end $$;
@@ -41,23 +42,29 @@ begin
   return coalesce(taken, '{}');
 end $$;
 
--- Parks jobs: `scheduled` until p_due, or `held` until a person decides (p_due null). A held job does not expire.
+-- Parks jobs alike: `scheduled` until p_due, or `held` until a person decides (p_due null). A held job does not expire.
 create function fn.park(p_jobs fn.waiting_job[], p_state text, p_reason text, p_due timestamptz) returns void language plpgsql as $$
+declare
+  parked fn.waiting_job[];
+  job fn.waiting_job;
 begin
-  insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, due_at, cost, expires_at, parked_at, epoch, calls,
-                                  attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures)
-  select j.job_id, j.lane_id, j.rank, j.seq, p_state, p_reason, p_due, j.cost, case when p_state = 'scheduled' then j.expires_at end,
-         fn.at_us(fn.clock_us()), j.epoch, j.calls, j.attempts_used, j.throttles, j.first_sent_at, j.outcome_unknown, j.reconcile_failures
-    from unnest(p_jobs) j;
+  foreach job in array coalesce(p_jobs, '{}') loop
+    job.reason := p_reason;
+    job.eligible_at := p_due;
+    if p_state = 'held' then job.expires_at := null; end if;
+    parked := parked || job;
+  end loop;
+  perform fn.park(parked);
 end $$;
 
--- Ends jobs without a call. Returns their ids. Tickets just vanish (tickets.sql).
+-- Ends jobs alike, without a call. Returns their ids. Tickets just vanish (tickets.sql).
 create function fn.end_jobs(p_jobs fn.waiting_job[], p_state text, p_reason text, p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   ids uuid[] := array(select j.job_id from unnest(p_jobs) j where j.rank <> fn.ticket_rank());
 begin
-  insert into sluice.done_jobs (job_id, state, reason, ended_at, epoch, calls, attempts_used, throttles, first_sent_at, outcome_unknown)
-  select j.job_id, p_state, p_reason, p_now, j.epoch + 1, j.calls, j.attempts_used, j.throttles, j.first_sent_at, j.outcome_unknown
+  perform fn.end_jobs(array_agg(fn.new_done_job(job_id => j.job_id, state => p_state, reason => p_reason, epoch => j.epoch + 1,
+      calls => j.calls, attempts_used => j.attempts_used, throttles => j.throttles, first_sent_at => j.first_sent_at,
+      outcome_unknown => j.outcome_unknown)), p_now)
     from unnest(p_jobs) j where j.rank <> fn.ticket_rank();
   perform fn.tell_ended(p_state, p_reason, ids);
   return ids;

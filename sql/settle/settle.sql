@@ -1,5 +1,5 @@
 -- The settle writes the outcomes of many calls at once. A row leaves running_jobs only if job, worker and epoch match, and
--- appears in exactly one other table in the same statement. A job that goes back keeps its position. If the worker has lost
+-- appears in exactly one other table in the same transaction. A job that goes back keeps its position. If the worker has lost
 -- its lease on a job, its outcome is only recorded with the attempt, which is `unknown`.
 
 -- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must decide first:
@@ -74,7 +74,7 @@ end $$;
 -- Moves the jobs out of running_jobs and writes their attempts.
 create function fn.end_leases(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns fn.ended[] language plpgsql as $$
 declare
-  ended fn.ended[];
+  written record;
 begin
   with job as (
     delete from sluice.running_jobs r using unnest(p_outcomes) o
@@ -104,31 +104,6 @@ begin
               coalesce(r.admitted_at + o.ended_after_ms * interval '1 millisecond', p_now) as ended_at,
               o.retry_after_ms, o.capped, o.truncated, o.sha256, o.error, o.excerpt, o.message, o.rule,
               o.content_type, o.headers, o.missing, o.suspect, r.outcome_unknown and o.effect as is_repeat),
-  done as (
-    insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
-                                  first_sent_at, outcome_unknown, message, cause, answer_missing, suspect)
-    select j.job_id, j.state, j.reason, j.evidence, case when j.verdict is null then j.status end, p_now, j.epoch, j.calls,
-           j.attempts_used, j.throttles, j.first_sent_at, j.outcome_unknown,
-           case when j.state = 'failed' then coalesce(j.message, j.error) end,
-           case when j.state = 'failed' then fn.cause(j.job_id, j.reason, j.status, coalesce(j.message, j.error)) end,
-           j.missing, j.suspect
-      from job j where j.goes_to = 'done'),
-  ready as (
-    insert into sluice.ready_jobs (lane_id, rank, seq, job_id, cost, expires_at, eligible_at, epoch, calls, attempts_used, throttles,
-                                   first_sent_at, outcome_unknown, reconcile_failures)
-    select j.lane_id, j.rank, j.seq, j.job_id, j.cost, j.expires_at,
-           case when j.outcome is null and j.verdict is null then j.eligible_at else p_now end, j.epoch, j.calls, j.attempts_used,
-           j.throttles, j.first_sent_at, j.outcome_unknown, j.reconcile_failures
-      from job j where j.goes_to = 'ready'),
-  parked as (
-    insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, due_at, cost, expires_at, epoch, calls, attempts_used,
-                                    throttles, first_sent_at, outcome_unknown, reconcile_failures, cause)
-    select j.job_id, j.lane_id, j.rank, j.seq, j.goes_to, case when j.next <> j.goes_to then 'upstream_changed' else j.reason end,
-           case when j.goes_to = 'scheduled' then p_now + j.delay_ms * interval '1 millisecond' end, j.cost, j.expires_at, j.epoch,
-           j.calls, j.attempts_used, j.throttles, j.first_sent_at, j.outcome_unknown,
-           case when j.goes_to = 'scheduled' then j.reconcile_failures else 0 end,
-           case when j.next = 'held' then fn.cause(j.job_id, j.reason, j.status, coalesce(j.message, j.error)) end
-      from job j where j.goes_to in ('scheduled', 'held')),
   repeated as (
     insert into sluice.repeated_jobs (job_id)
     select j.job_id from job j where j.is_repeat and (select x.method from sluice.jobs x where x.id = j.job_id) in ('POST', 'PATCH')
@@ -148,9 +123,29 @@ begin
       from job j where j.outcome is not null)
   select coalesce(array_agg(fn.new_ended(job_id => j.job_id, lane_id => j.lane_id, group_id => j.group_id, next => j.next,
       admitted_at => j.admitted_at, tracked => j.counted, cost => j.cost, charges => j.charges, costs => j.costs,
-      unused => j.unused, sent_at => j.sent_at, ended_at => j.ended_at, status => j.status)), '{}')
-    into ended from job j;
-  return ended;
+      unused => j.unused, sent_at => j.sent_at, ended_at => j.ended_at, status => j.status)), '{}') as ended,
+    fn.end_jobs(array_agg(fn.new_done_job(job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,
+      calls => j.calls, attempts_used => j.attempts_used, throttles => j.throttles, first_sent_at => j.first_sent_at,
+      outcome_unknown => j.outcome_unknown, answer_missing => j.missing, suspect => j.suspect,
+      status => case when j.verdict is null then j.status end,
+      message => case when j.state = 'failed' then coalesce(j.message, j.error) end,
+      cause => case when j.state = 'failed' then fn.cause(j.job_id, j.reason, j.status, coalesce(j.message, j.error)) end))
+      filter (where j.goes_to = 'done'), p_now),
+    fn.make_ready(array_agg(fn.new_waiting_job(job_id => j.job_id, lane_id => j.lane_id, rank => j.rank, seq => j.seq, cost => j.cost,
+      expires_at => j.expires_at, epoch => j.epoch, calls => j.calls, attempts_used => j.attempts_used, throttles => j.throttles,
+      first_sent_at => j.first_sent_at, outcome_unknown => j.outcome_unknown, reconcile_failures => j.reconcile_failures,
+      eligible_at => case when j.outcome is null and j.verdict is null then j.eligible_at else p_now end))
+      filter (where j.goes_to = 'ready')),
+    fn.park(array_agg(fn.new_waiting_job(job_id => j.job_id, lane_id => j.lane_id, rank => j.rank, seq => j.seq, cost => j.cost,
+      expires_at => j.expires_at, epoch => j.epoch, calls => j.calls, attempts_used => j.attempts_used, throttles => j.throttles,
+      first_sent_at => j.first_sent_at, outcome_unknown => j.outcome_unknown,
+      reconcile_failures => case when j.goes_to = 'scheduled' then j.reconcile_failures end,
+      eligible_at => case when j.goes_to = 'scheduled' then p_now + j.delay_ms * interval '1 millisecond' end,
+      reason => case when j.next <> j.goes_to then 'upstream_changed' else j.reason end,
+      cause => case when j.next = 'held' then fn.cause(j.job_id, j.reason, j.status, coalesce(j.message, j.error)) end))
+      filter (where j.goes_to in ('scheduled', 'held')))
+    into written from job j;
+  return written.ended;
 end $$;
 
 -- Stores the bodies that are too long for the rows of their attempts, including the bodies of late responses.

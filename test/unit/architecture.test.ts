@@ -88,10 +88,30 @@ t.test('imports go down only', async (t) => {
   }
 });
 
+const sqlFiles = readdirSync(join(root, 'sql'), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.sql'))
+  .map((name) => ({ path: `sql/${name.replaceAll('\\', '/')}`, code: readFileSync(join(root, 'sql', name), 'utf8') }));
+
+t.test('a job enters each table of states through one function', async (t) => {
+  const writers = (pattern: string) =>
+    [...sqlFiles, ...src].flatMap(({ path, code }) =>
+      [...code.matchAll(new RegExp(pattern, 'gi'))].map(
+        ({ index }) => [...code.slice(0, index).matchAll(/^create function fn\.(\w+)/gm)].at(-1)?.[1] ?? path,
+      ),
+    );
+  const functions = { ready: 'make_ready', parked: 'park', running: 'lease', done: 'end_jobs' };
+  for (const [table, name] of Object.entries(functions)) {
+    t.strictSame(writers(String.raw`\b(insert|merge)(\s+into\s+|\(\s*)\S*${table}_?jobs\b`), [name], table);
+  }
+  t.strictSame(
+    writers(String.raw`\bupdate[\s(]+\S*(parked|done)_?jobs\b((?!\bwhere\b)[^;])*[\s,]state\s*[=:]`),
+    ['end_jobs_again'],
+    'changes of the state within a table',
+  );
+});
+
 t.test('every database function that is called exists, and each is called', async (t) => {
-  const sql = readdirSync(join(root, 'sql'), { recursive: true })
-    .filter((name) => name.endsWith('.sql'))
-    .map((name) => readFileSync(join(root, 'sql', name), 'utf8'));
+  const sql = sqlFiles.map(({ code }) => code);
   const namesIn = (texts: readonly string[], pattern: RegExp) =>
     new Set(texts.flatMap((text) => [...text.matchAll(pattern)].map((match) => match[1]!)));
   const created = namesIn(sql, /^create (?:function|type) fn\.(\w+)/gm);

@@ -195,20 +195,10 @@ const moveText = `
            expires_at = case when j.expires_at > c.now then j.expires_at end
       from gone g join asked a on a.job_id = g.job_id cross join clock c
      where j.id = g.job_id
-    returning j.id, j.lane_id, j.rank, j.seq, j.cost, j.run_at, j.expires_at, j.run_at > c.now as later),
-  ready as (
-    insert into sluice.ready_jobs (lane_id, rank, seq, job_id, cost, expires_at, eligible_at, epoch, calls, first_sent_at,
-                                   outcome_unknown)
-    select j.lane_id, j.rank, j.seq, j.id, j.cost, j.expires_at, c.now, g.epoch, g.calls,
-           case when not $3 then g.first_sent_at end, g.outcome_unknown
-      from job j join gone g on g.job_id = j.id cross join clock c where j.later is not true
-    returning lane_id),
-  scheduled as (
-    insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, due_at, cost, expires_at, epoch, calls, first_sent_at,
-                                    outcome_unknown)
-    select j.id, j.lane_id, j.rank, j.seq, 'scheduled', j.run_at, j.cost, j.expires_at, g.epoch, g.calls,
-           case when not $3 then g.first_sent_at end, g.outcome_unknown
-      from job j join gone g on g.job_id = j.id where j.later
-    returning lane_id)
-  select ${fn}.wake_lanes(array_agg(w.lane_id))
-    from (select distinct r.lane_id from ready r union select s.lane_id from scheduled s) w`;
+    returning j.lane_id, j.run_at > c.now as later,
+              ${fn}.new_waiting_job(job_id => j.id, lane_id => j.lane_id, rank => j.rank, seq => j.seq, cost => j.cost,
+                expires_at => j.expires_at, eligible_at => greatest(j.run_at, c.now), epoch => g.epoch, calls => g.calls,
+                first_sent_at => case when not $3 then g.first_sent_at end, outcome_unknown => g.outcome_unknown) as waiting)
+  select ${fn}.make_ready(array_agg(j.waiting) filter (where j.later is not true)),
+         ${fn}.park(array_agg(j.waiting) filter (where j.later)), ${fn}.wake_lanes(array_agg(distinct j.lane_id))
+    from job j`;

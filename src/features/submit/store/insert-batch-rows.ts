@@ -192,17 +192,9 @@ const insertText = `
       from batch b
      cross join ${unnest({ ...rowArrays, ...Object.fromEntries(ofJobs.map(({ name, array }) => [name, array])) })}
      where i.verdict is null
-    returning id, lane_id, rank, seq, cost, run_at, expires_at, created_at),
-  ready as (
-    insert into sluice.ready_jobs (lane_id, rank, seq, job_id, cost, expires_at, eligible_at)
-    select j.lane_id, j.rank, j.seq, j.id, j.cost, j.expires_at, j.created_at
-      from job j where j.run_at is null or j.run_at <= j.created_at
-    returning lane_id),
-  parked as (
-    insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, due_at, cost, expires_at)
-    select j.id, j.lane_id, j.rank, j.seq, 'scheduled', j.run_at, j.cost, j.expires_at
-      from job j where j.run_at > j.created_at
-    returning job_id),
+    returning id, run_at > created_at as later,
+              ${fn}.new_waiting_job(job_id => id, lane_id => lane_id, rank => rank, seq => seq, cost => cost,
+                                    expires_at => expires_at, eligible_at => greatest(run_at, created_at)) as waiting),
   stored_item as (
     insert into sluice.stored_items (batch_id, index, idempotency_key, key_source, verdict, job_id, job_state, errors, line, label)
     select ${batchId}, ${first} + i.ordinal - 1, i.key, ${keySource}, coalesce(i.verdict, 'accepted'), i.job_id,
@@ -213,9 +205,11 @@ const insertText = `
       from batch b cross join ${unnest({ ...rowArrays, ...itemArrays })}
      -- With the first condition, PostgreSQL reads no item of a JSON batch that was accepted completely.
      where (select ${isStream} or ${verdict} <> '{}') and (${isStream} or i.verdict is not null)),
-  woken as materialized (
-    select array_agg(r.lane_id) as lanes from (select distinct lane_id from ready) r)
-  select (select array_agg(p.job_id) from parked p) as parked,
+  written as materialized (
+    select ${fn}.make_ready(array_agg(j.waiting) filter (where j.later is not true)) as lanes,
+           ${fn}.park(array_agg(j.waiting) filter (where j.later)), array_agg(j.id) filter (where j.later) as parked
+      from job j)
+  select w.parked,
          case when ${opensLanes} and w.lanes is not null then ${fn}.wake_lanes(w.lanes) end,
          case when ${opensLanes} and w.lanes is not null then ${fn}.invite_probes(w.lanes) end
-    from woken w`;
+    from written w`;

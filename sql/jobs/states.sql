@@ -1,0 +1,54 @@
+-- The only functions that make a job ready, park it or end it. Only fn.lease makes it running. A rule that holds for every job
+-- that enters a state belongs here, and test/unit/architecture.test.ts checks that no statement goes around these functions.
+--
+-- The caller has created the jobs, or has deleted their last state, in the same transaction. It also wakes their lanes, because
+-- it must lock all its lanes in one order. A null counter of a waiting job means 0. The functions are strict, so the null
+-- that array_agg returns for no rows costs no call.
+
+-- Returns the lanes that have gained a job; null: none.
+create function fn.make_ready(p_jobs fn.waiting_job[]) returns bigint[] language plpgsql strict as $$
+declare
+  lanes bigint[];
+begin
+  with ready as (
+    insert into sluice.ready_jobs (lane_id, rank, seq, job_id, cost, expires_at, eligible_at, epoch, calls, attempts_used, throttles,
+                                   first_sent_at, outcome_unknown, reconcile_failures)
+    select j.lane_id, j.rank, j.seq, j.job_id, j.cost, j.expires_at, j.eligible_at, coalesce(j.epoch, 0), coalesce(j.calls, 0),
+           coalesce(j.attempts_used, 0), coalesce(j.throttles, 0), j.first_sent_at, j.outcome_unknown is true,
+           coalesce(j.reconcile_failures, 0)
+      from unnest(p_jobs) j returning lane_id)
+  select array_agg(l.lane_id) into lanes from (select distinct r.lane_id from ready r) l;
+  return lanes;
+end $$;
+
+-- A job is `scheduled` until its `eligible_at`. Without that time, it is `held` until a person decides.
+create function fn.park(p_jobs fn.waiting_job[]) returns void language plpgsql strict as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+begin
+  insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cause, due_at, cost, expires_at, parked_at, epoch, calls,
+                                  attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures)
+  select j.job_id, j.lane_id, j.rank, j.seq, case when j.eligible_at is null then 'held' else 'scheduled' end, j.reason, j.cause,
+         j.eligible_at, j.cost, j.expires_at, v_now, coalesce(j.epoch, 0), coalesce(j.calls, 0), coalesce(j.attempts_used, 0),
+         coalesce(j.throttles, 0), j.first_sent_at, j.outcome_unknown is true, coalesce(j.reconcile_failures, 0)
+    from unnest(p_jobs) j;
+end $$;
+
+create function fn.end_jobs(p_jobs fn.done_job[], p_now timestamptz) returns void language plpgsql strict as $$
+begin
+  insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
+                                first_sent_at, outcome_unknown, message, cause, answer_missing, suspect)
+  select j.job_id, j.state, j.reason, j.evidence, j.status, p_now, j.epoch, j.calls, j.attempts_used, j.throttles,
+         j.first_sent_at, j.outcome_unknown is true, j.message, j.cause, j.answer_missing, j.suspect
+    from unnest(p_jobs) j;
+end $$;
+
+-- Gives ended jobs another result. They keep their time, status and counters. The rows stay, so that a retry that waits for
+-- their locks still finds them.
+create function fn.end_jobs_again(p_jobs fn.done_job[]) returns void language plpgsql strict as $$
+begin
+  update sluice.done_jobs d
+     set state = j.state, reason = j.reason, evidence = j.evidence, outcome_unknown = j.outcome_unknown is true, message = j.message,
+         cause = j.cause, answer_missing = j.answer_missing, suspect = j.suspect
+    from unnest(p_jobs) j where d.job_id = any (array[j.job_id]);
+end $$;

@@ -13,6 +13,10 @@ export function spread(runs: readonly number[]): Spread {
   return { median: percentile(sorted, 50), least: sorted[0]!, most: sorted.at(-1)!, runs };
 }
 
+export function mean(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0) / values.length;
+}
+
 /** Nearest rank, of figures in ascending order. */
 export function percentile(sorted: readonly number[], percent: number): number {
   return sorted[Math.max(0, Math.ceil((sorted.length * percent) / 100) - 1)]!;

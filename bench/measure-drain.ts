@@ -42,6 +42,7 @@ export interface Drain {
   /** Start of all keys. */
   readonly label: string;
   readonly count: number;
+  readonly queue?: string;
   /** Between the last batch and the resume. */
   readonly beforeStart?: () => Promise<void>;
 }
@@ -55,10 +56,11 @@ export async function drainOnce({
   name,
   label,
   count,
+  queue,
   beforeStart,
 }: Drain): Promise<Run> {
   await setPaused(service, name, true);
-  await submitAll(service, batches(name, label, count));
+  await submitAll(service, batches(name, label, count, { defaults: { queue } }));
   await beforeStart?.();
   const before = await readCounters(target, servicePid, upstream.pid);
   const callsBefore = await upstream.count();

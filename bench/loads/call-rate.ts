@@ -7,7 +7,7 @@ import { declareUpstream } from '../service-client.ts';
 import type { Options, Scene } from './scene.ts';
 import { alternate, bothBuilds, Figures } from './speed.ts';
 
-export async function callRate(scene: Scene, { previous, runs, jobs, slots = 64 }: Options): Promise<void> {
+export async function callRate(scene: Scene, { previous, runs = 3, jobs, slots = 64 }: Options): Promise<void> {
   const { stage } = scene;
   const withKeys = new Figures(scene, 'calls per second, with keys');
   const withoutKeys = new Figures(scene, 'calls per second, without keys');

@@ -7,7 +7,7 @@ import type { Options, Scene } from './scene.ts';
 const calls = 100;
 const maxRatio = 1.3;
 
-export async function liveLatency(scene: Scene, { runs }: Options): Promise<void> {
+export async function liveLatency(scene: Scene, { runs = 3 }: Options): Promise<void> {
   const p50 = async (contender: Contender) => percentile(await latencyOf(scene.stage, contender, calls), 50);
   const ofJobs: number[] = [];
   const added: number[] = [];

@@ -1,6 +1,7 @@
 /**
  * `npm run bench -- load NAME` measures speed, memory or the share of a quota under one kind of load. It prints each goal with
- * its figure, and exits with 1 if a goal is missed. The figures depend on the machine, so CI runs none of these loads.
+ * its figure, and exits with 1 if a goal is missed. A table only shows figures.
+ * The figures depend on the machine, so CI runs none of these loads.
  */
 import { resolve } from 'node:path';
 import { Argument, Command } from 'commander';
@@ -8,9 +9,13 @@ import { buildRelease, previousVersion } from '../../test/support/releases/previ
 import { wholeNumber } from '../plan.ts';
 import { load } from '../results.ts';
 import { onStage } from '../stage.ts';
+import { statementLibrary } from '../statement-costs.ts';
 import { attack } from './attack.ts';
 import { callRate } from './call-rate.ts';
 import { distantDatabase } from './distant-database.ts';
+import { everydayRates } from './everyday-rates.ts';
+import { interruptions } from './interruptions.ts';
+import { laneSpeed } from './lane-speed.ts';
 import { liveLatency } from './live-latency.ts';
 import { liveLimit } from './live-limit.ts';
 import { liveMemory } from './live-memory.ts';
@@ -28,6 +33,9 @@ import { troubledAccounts } from './troubled-accounts.ts';
 const loads: Record<string, [measure: (scene: Scene, options: Options) => Promise<void>, summary: string]> = {
   speed: [speed, 'intake, calls and latency, beside the previous release'],
   'call-rate': [callRate, 'calls with and without idempotency keys, beside the previous release'],
+  'everyday-rates': [everydayRates, 'table: quota used and cost to PostgreSQL at 60 calls a second'],
+  interruptions: [interruptions, 'table: calls after a 429, and jobs in doubt after a kill'],
+  'lane-speed': [laneSpeed, 'table: drain, FIFO, max_in_flight and time to call; needs pgbouncer'],
   'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
   overload: [overload, 'calls under a rate limit while large batches arrive'],
   attack: [attack, "a tenant's waits while another tenant floods the service"],
@@ -51,7 +59,11 @@ const command = new Command('npm run bench -- load')
   .option('--dist <path>', 'the dist folder of another build to measure')
   .option('--previous <path>', 'a built checkout to compare with (default: the previous release)')
   .option('--slots <number>', 'slots of each replica', wholeNumber(1))
-  .option('--runs <number>', 'rounds of speed, call-rate and live-latency', wholeNumber(1), 3)
+  .option('--runs <number>', 'rounds of speed, call-rate and live-latency (default: 3), or of a table', wholeNumber(1))
+  .option('--beside <path>', 'the dist folder of a build that a table compares with (default: none)')
+  .option('--rows <names>', 'rows of a table, with commas between them')
+  .option('--seconds <number>', 'length of a round of everyday-rates (default: 12) or lane-speed (1)', wholeNumber(1))
+  .option('--replicas <number>', 'replicas of a table (default: 3; lane-speed: 1)', wholeNumber(1))
   .option('--jobs <number>', 'jobs of call-rate; rows of the smaller table of run-growth', wholeNumber(1), 20_000)
   .option('--keys <number>', 'accounts of troubled-accounts', wholeNumber(1), 5_000)
   .option('--waiting <number>', 'jobs that wait in other lanes during speed', wholeNumber(1), 200_000)
@@ -64,12 +76,16 @@ const { dist, previous, ...sizes } = command.opts<Omit<Options, 'previous'> & { 
 const name = command.args[0]!;
 const [measure] = loads[name]!;
 
-await onStage(longestMinutes + sizes.minutes, async (stage) => {
-  if (dist !== undefined) stage.dist = resolve(dist);
-  const scene = new Scene(stage);
-  console.log(`${name}, ${stage.dist}, load ${load()}`);
-  await measure(scene, { ...sizes, previous: () => resolve(previous ?? buildRelease(scene, previousVersion)) });
-  process.exitCode = scene.failed ? 1 : 0;
-});
+await onStage(
+  longestMinutes + sizes.minutes,
+  async (stage) => {
+    if (dist !== undefined) stage.dist = resolve(dist);
+    const scene = new Scene(stage);
+    console.log(`${name}, ${stage.dist}, load ${load()}`);
+    await measure(scene, { ...sizes, previous: () => resolve(previous ?? buildRelease(scene, previousVersion)) });
+    process.exitCode = scene.failed ? 1 : 0;
+  },
+  measure === everydayRates ? { preload: statementLibrary } : {},
+);
 // A client may still be sending a batch to a service that is gone.
 process.exit();

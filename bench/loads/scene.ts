@@ -19,7 +19,11 @@ export interface Options {
   readonly keys: number;
   readonly waiting: number;
   readonly pinned: number;
-  readonly runs: number;
+  readonly runs: number | undefined;
+  readonly beside: string | undefined;
+  readonly rows: string | undefined;
+  readonly seconds: number | undefined;
+  readonly replicas: number | undefined;
   readonly slots: number | undefined;
   readonly jobs: number;
   readonly minutes: number;
@@ -103,7 +107,7 @@ function favour(pid: number): void {
   try {
     setPriority(pid, -10);
   } catch {
-    console.log('the upstream has no priority, so it sees calls late on a busy machine');
+    console.error('the upstream has no priority, so it sees calls late on a busy machine');
   }
 }
 

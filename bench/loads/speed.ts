@@ -31,7 +31,7 @@ interface Build {
   readonly dist: string;
 }
 
-export async function speed(scene: Scene, { previous, runs, waiting, pinned }: Options): Promise<void> {
+export async function speed(scene: Scene, { previous, runs = 3, waiting, pinned }: Options): Promise<void> {
   const { stage } = scene;
   const builds = bothBuilds(stage, previous());
   const taken = new Figures(scene, 'items taken in per second');

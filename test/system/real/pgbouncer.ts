@@ -1,9 +1,9 @@
 /** PgBouncer in front of the tests' PostgreSQL. */
-import type { Test } from 'tap';
+import type { Scope } from '../../support/scope.ts';
 import { startRealServer } from './real-server.ts';
 
 /** Returns the URL that reaches the same database, as the same role, through the pooler. */
-export async function startPgBouncer(t: Test, connectionString: string, settings: string): Promise<string> {
+export async function startPgBouncer(t: Scope, connectionString: string, settings: string): Promise<string> {
   const url = new URL(connectionString);
   const { port } = await startRealServer(t, 'pgbouncer', ({ port }) => ({
     // It does not run as root. It reads its file before it changes the user.

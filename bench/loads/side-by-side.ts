@@ -1,0 +1,126 @@
+/**
+ * Measures this checkout and the build of `--beside` in turns, and prints a Markdown table. Each build has its own database,
+ * replicas and simulated API. They stay up, and warm, while the other build has its turn.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Replica } from '../../src/cli/demo/replica.ts';
+import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
+import { TestClient } from '../../test/support/client.ts';
+import { startPgBouncer } from '../../test/system/real/pgbouncer.ts';
+import { inWords, mean, pairRatios, spreadInWords } from '../figures.ts';
+import type { BenchDatabase } from '../stage.ts';
+import type { Options, Scene } from './scene.ts';
+
+export interface Side {
+  readonly target: BenchDatabase;
+  /** Declared as `api`. */
+  readonly upstream: UpstreamProcess;
+  replicas: readonly Replica[];
+  client: TestClient;
+  /** Kills all replicas, and starts new ones. */
+  crash(): Promise<void>;
+}
+
+/** Figures by their label. */
+export type Sample = Readonly<Record<string, number>>;
+
+export interface Row {
+  readonly name: string;
+  /** Default of `--runs`. */
+  readonly runs: number;
+  /** Runs only if `--rows` names it. */
+  readonly isOptional?: boolean;
+  /** Behind PgBouncer in transaction mode, with a direct connection for notifications. */
+  readonly isPooled?: boolean;
+  /** Begins with a round that does not count. */
+  readonly warmsUp?: boolean;
+  /** Must leave the replicas idle. @param id a new name for upstreams, limits and keys */
+  measure(side: Side, id: string, round: number): Promise<Sample>;
+}
+
+type Setup = Options & { readonly env?: Readonly<Record<string, string>> };
+
+export async function sideBySide(scene: Scene, setup: Setup, all: readonly Row[]): Promise<void> {
+  const rows = setup.rows?.split(',').map((name) => findRow(all, name)) ?? all.filter((row) => !row.isOptional);
+  const builds = setup.beside === undefined ? [scene.stage.dist] : [scene.stage.dist, setup.beside];
+  const comparison = setup.beside === undefined ? [] : ['other build', 'ratio of means', 'median ratio of rounds'];
+  const header = ['row', 'rounds', 'mean (range) of', 'this build', ...comparison];
+  printCells(header);
+  printCells(header.map(() => '---'));
+  for (const isPooled of new Set(rows.map((row) => row.isPooled))) {
+    const sides: Side[] = [];
+    for (const dist of builds) sides.push(await startSide(scene, setup, dist, isPooled));
+    for (const row of rows) if (row.isPooled === isPooled) await measureRow(row, sides, setup.runs);
+    await Promise.all(sides.flatMap(({ replicas }) => replicas.map((replica) => replica.stop())));
+  }
+}
+
+function findRow(all: readonly Row[], name: string): Row {
+  const found = all.find((row) => row.name === name);
+  if (found === undefined) throw new Error(`There is no row ${name}. Rows: ${all.map((row) => row.name).join()}`);
+  return found;
+}
+
+async function startSide(scene: Scene, setup: Setup, dist: string, isPooled = false): Promise<Side> {
+  const { stage } = scene;
+  const target = await stage.createEmptyDatabase(newName());
+  const env = { ...setup.env };
+  if (setup.slots !== undefined) env.SLUICE_CONCURRENCY = String(setup.slots);
+  if (isPooled) {
+    env.DATABASE_URL = await startPgBouncer(scene, target.connectionString, 'pool_mode = transaction');
+    env.SLUICE_DIRECT_URL = target.connectionString;
+  }
+  const start = async () => {
+    stage.dist = dist;
+    const replicas = await Promise.all(
+      Array.from({ length: setup.replicas ?? 3 }, () => stage.startService(target, { env, warns: true })),
+    );
+    return { replicas, client: new TestClient(replicas[0]!.url) };
+  };
+  const started = await start();
+  return {
+    ...started,
+    target,
+    upstream: await scene.startUpstream(started.client, 'api'),
+    async crash(this: Side) {
+      for (const replica of this.replicas) replica.kill('SIGKILL');
+      Object.assign(this, await start());
+    },
+  };
+}
+
+async function measureRow(row: Row, sides: readonly Side[], runs = row.runs): Promise<void> {
+  if (row.warmsUp) for (const side of sides) await row.measure(side, newName(), 0);
+  const turns = sides.map((side) => ({ side, samples: [] as Sample[] }));
+  for (let round = 0; round < runs; round += 1) {
+    const id = newName();
+    for (const { side, samples } of round % 2 === 0 ? turns : turns.toReversed()) {
+      samples.push(await row.measure(side, id, round));
+    }
+  }
+  for (const label of Object.keys(turns[0]!.samples[0]!)) {
+    const series = turns.map(({ samples }) => samples.map((sample) => sample[label]!));
+    printCells([row.name, String(runs), label, ...series.map(describe), ...ratios(series[0]!, series[1])]);
+  }
+}
+
+function describe(values: readonly number[]): string {
+  const range = values.length > 1 ? ` (${inWords(Math.min(...values))} to ${inWords(Math.max(...values))})` : '';
+  return inWords(mean(values)) + range;
+}
+
+function ratios(own: readonly number[], other: readonly number[] | undefined): string[] {
+  if (other === undefined) return [];
+  return [
+    mean(other) === 0 ? '-' : inWords(mean(own) / mean(other)),
+    other.length === 1 || other.includes(0) ? '-' : spreadInWords(pairRatios(own, other)),
+  ];
+}
+
+function printCells(cells: readonly string[]): void {
+  console.log(`| ${cells.join(' | ')} |`);
+}
+
+function newName(): string {
+  return `n${randomUUID().slice(0, 8)}`;
+}

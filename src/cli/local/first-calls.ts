@@ -3,7 +3,7 @@
  * Until one succeeds, at most ten may have failed or be in flight. Throttled calls do not count.
  */
 import { messageOfRow, type SettleRow } from '../../engine/settle/settle-row.ts';
-import type { Valve } from '../../engine/worker/worker-pool.ts';
+import type { Valve } from '../../engine/worker/outcomes.ts';
 
 /** The number of failed calls, and the last of them. */
 export interface FirstFailures {

@@ -62,7 +62,7 @@ interface Ticket {
   /** What the caller gets if the time runs out. */
   refusal: Refusal;
   /** These two belong to its last attempt. */
-  cancel: { aborted: boolean };
+  permit: { abort(): void } | undefined;
   isWithheld: boolean;
 }
 
@@ -98,12 +98,12 @@ export class Tickets implements LiveCalls {
         checkAtMs: Infinity,
         isOverdue: false,
         refusal: late(0),
-        cancel: { aborted: false },
+        permit: undefined,
         isWithheld: true,
       };
       this.#tickets.set(ticket.id, ticket);
       call.signal.addEventListener('abort', () => {
-        ticket.cancel.aborted = true;
+        ticket.permit?.abort();
         this.#review(ticket);
       });
       void clock.sleep(Math.max(shortestWaitMs, call.waitMs), ticket.over.signal).then(() => {
@@ -124,11 +124,11 @@ export class Tickets implements LiveCalls {
   }
 
   /** A claim has brought this ticket. `ended` must follow. */
-  admitted({ jobId }: ClaimedJob, cancel: { aborted: boolean }): void {
+  admitted({ jobId }: ClaimedJob, permit: { abort(): void }): void {
     this.#posted.delete(jobId);
     const ticket = this.#tickets.get(jobId);
-    if (ticket === undefined) cancel.aborted = true;
-    else Object.assign(ticket, { state: 'running', cancel, isWithheld: true });
+    if (ticket === undefined) permit.abort();
+    else Object.assign(ticket, { state: 'running', permit, isWithheld: true });
   }
 
   /** Never rejects. */

@@ -13,11 +13,10 @@ import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type Claim, type ClaimRequest, claimJobs } from '../claim/claim-jobs.ts';
 import { isTicket } from '../live/ticket.ts';
+import { nextWakeUpMs } from './next-wake-up.ts';
 
 /** The longest pause. A lost notification delays a job by this time at most. */
 const pollMs = 5_000;
-/** The pause if another claim holds the same rows: about as long as a claim takes. */
-const busyMs = 2;
 const longestPauseMs = 1_000;
 /** A claim that takes longer counts as failing, for example behind a lock. */
 const slowClaimMs = 5_000;
@@ -152,18 +151,15 @@ export class ClaimLoop {
     onClaim({ ...claim, ...started });
     const starts = claim.jobs.filter((job) => !job.prefetched && !isTicket(job)).length;
     this.#kept = claim.short && !claim.more ? request.slots - starts : 0;
-    const canTake = this.#options.demand(this.#kept) !== null;
-    // Calls that ended during the claim have not woken this loop, and no call may be left to wake it.
-    if (needsSlot && this.#freed && canTake) return 0;
-    const mayHaveMore = claim.more || (claim.short && claim.jobs.length > 0 && canTake);
-    if (mayHaveMore && (request.slots > 0 || claim.jobs.some(isTicket))) return 0;
-    if (claim.busy) return busyMs * (0.5 + Math.random());
-    const inMs = claim.nextInMs;
-    const pollsMs = this.#recheck === null ? pollMs * (0.8 + 0.4 * Math.random()) : recheckMs;
-    if (inMs === null || (request.slots === 0 && request.tickets === undefined)) return pollsMs;
-    // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.
-    const onTheWayMs = clock.monotonicMs() - started.startedAtMs - claim.tookMs;
-    return Math.min(Math.max(0.5, inMs - onTheWayMs), pollsMs);
+    return nextWakeUpMs({
+      request,
+      claim,
+      canTake: this.#options.demand(this.#kept) !== null,
+      hasFreedSlot: this.#freed,
+      roundTripMs: clock.monotonicMs() - started.startedAtMs - claim.tookMs,
+      pollMs: this.#recheck === null ? pollMs * (0.8 + 0.4 * Math.random()) : recheckMs,
+      random01: Math.random(),
+    });
   }
 
   #now(): Pick<TimedClaim, 'startedAtMs' | 'startedWallMs'> {

@@ -1,4 +1,4 @@
-/** What a worker knows about targets and lanes before the database does. */
+/** When each target last accepted a call of this worker. */
 import type { Clock } from '../../system/clock.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob } from '../jobs/job.ts';
@@ -18,33 +18,18 @@ export function targetOf(job: ClaimedJob, upstream: Upstream | undefined, partit
 export class SeenResponses {
   readonly #clock: Clock;
   readonly #acceptedAtMs = new Map<string, number>();
-  /** By lease: responses that close a lane, named by its id, or a target. */
-  readonly #closures = new Map<string, { readonly closes: number | string; writtenAtMs: number }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Returns the row to write. The database does not record successes until a call is refused, so a failure brings the last one. */
-  note(lease: string, target: string, row: SettleRow): SettleRow {
-    const closes = row.next.kind === 'stopped' ? row.laneId! : row.throttle && target;
-    if (closes !== null) this.#closures.set(lease, { closes, writtenAtMs: Infinity });
+  note(target: string, row: SettleRow): SettleRow {
     if (row.outcome === 'success') {
       if (this.#acceptedAtMs.size >= maxTargets) this.#acceptedAtMs.clear();
       this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
     }
     const acceptedAtMs = row.ifRefused === null && row.outage === null ? undefined : this.#acceptedAtMs.get(target);
     return acceptedAtMs === undefined ? row : { ...row, acceptedAgoMs: this.#clock.monotonicMs() - acceptedAtMs };
-  }
-
-  written(lease: string): void {
-    const closure = this.#closures.get(lease);
-    if (closure !== undefined) closure.writtenAtMs = this.#clock.monotonicMs();
-  }
-
-  /** Lanes and targets with a refusal that a claim of this time may not have seen. Call it once for each claim. */
-  closedSince(claimedAtMs: number): ReadonlySet<number | string> {
-    for (const [lease, { writtenAtMs }] of this.#closures) if (writtenAtMs <= claimedAtMs) this.#closures.delete(lease);
-    return new Set(Array.from(this.#closures.values(), ({ closes }) => closes));
   }
 }

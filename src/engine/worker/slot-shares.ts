@@ -7,6 +7,7 @@ import type { Clock } from '../../system/clock.ts';
 import type { Shares, SlowLanes } from '../claim/claim-jobs.ts';
 import type { ClaimedJob } from '../jobs/job.ts';
 import type { SettleRow } from '../settle/settle-row.ts';
+import type { ClaimedCall } from './claimed-calls.ts';
 
 /** As `fn.slow_s`. */
 const shortestSlowMs = 250;
@@ -37,8 +38,6 @@ export class SlotShares {
   readonly #size: number;
   /** Only upstreams whose jobs have had partition keys. */
   readonly #uses = new Map<string, Use>();
-  /** Since when the worker has each job. */
-  readonly #held = new Map<ClaimedJob, number>();
 
   constructor(clock: Clock, size: number) {
     this.#clock = clock;
@@ -50,11 +49,6 @@ export class SlotShares {
     if (job.partitionKey !== null && !this.#uses.has(job.upstream)) {
       this.#uses.set(job.upstream, { periods: [newPeriod(nowMs), newPeriod(nowMs)], fastSlots: 0, atMs: nowMs });
     }
-    this.#held.set(job, nowMs);
-  }
-
-  given(job: ClaimedJob): void {
-    this.#held.delete(job);
   }
 
   ended({ upstream, laneId }: ClaimedJob, { sentAfterMs, endedAfterMs, outcome }: SettleRow): void {
@@ -71,15 +65,18 @@ export class SlotShares {
   }
 
   /** @param prefetching groups whose jobs the worker prefetches */
-  describe(prefetching: readonly number[]): Shares {
+  describe(prefetching: readonly number[], calls: Iterable<ClaimedCall>): Shares {
     const nowMs = this.#clock.monotonicMs();
     const hasSlowCalls = new Set<string>();
     for (const [name, use] of this.#uses) {
       if (this.#now(use).periods.some(({ slowLanes }) => slowLanes.size > 0)) hasSlowCalls.add(name);
     }
-    // In the order of their claims, so the first job of a lane is its oldest.
-    for (const [{ upstream }, sinceMs] of this.#held) {
-      if (nowMs - sinceMs < shortestSlowMs) break;
+    for (const {
+      kind,
+      job: { upstream },
+      sinceMs,
+    } of calls) {
+      if (kind === 'live' || nowMs - sinceMs < shortestSlowMs) continue;
       const use = this.#uses.get(upstream);
       if (use !== undefined && nowMs - sinceMs >= slowFromMs(use)) hasSlowCalls.add(upstream);
     }
@@ -89,7 +86,10 @@ export class SlotShares {
       if (lanes !== null) slow[name] = lanes;
     }
     const lanes: Shares['lanes'] = {};
-    for (const [{ laneId, groupId, upstream }, sinceMs] of this.#held) {
+    // The first job of a lane is its oldest.
+    for (const { kind, job, sinceMs } of calls) {
+      const { laneId, groupId, upstream } = job;
+      if (kind === 'live') continue;
       if (prefetching.includes(groupId) && !Object.hasOwn(slow, upstream)) continue;
       const [jobs, seconds] = lanes[laneId] ?? [0, (nowMs - sinceMs) / 1000];
       lanes[laneId] = [jobs + 1, seconds];

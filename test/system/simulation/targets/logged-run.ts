@@ -40,7 +40,7 @@ export async function runLogged(t: Test, { jobs, seconds, slots = 32, definition
     for (const [job, { call, endsUs }] of running) {
       if (endsUs > nowUs) continue;
       const times = { sentAfterMs: 0, endedAfterMs: call.takesS * 1000, random01: dice.next() };
-      await store.settle([job], responses.note(job.jobId, 'api', rowOf(job, parsed, call, times)));
+      await store.settle([job], responses.note('api', rowOf(job, parsed, call, times)));
       running.delete(job);
       worker.release(job);
       worker.wake();

@@ -174,9 +174,9 @@ export class TargetWorld {
   #end(worker: Worker, claimed: ClaimedJob, call: Call, answer: Answer, sentAfterMs: number): void {
     const endedMs = this.fleet.nowMs;
     const times = { sentAfterMs, endedAfterMs: endedMs - call.admittedMs, random01: this.#dice.next() };
-    const { id, target, of } = call.job;
+    const { target, of } = call.job;
     const read = rowOf(claimed, this.#upstream, answer, times);
-    const row = this.#responses.get(worker)!.note(id, target, of.live ? rowOfTicket(read) : read);
+    const row = this.#responses.get(worker)!.note(target, of.live ? rowOfTicket(read) : read);
     if (!this.#unwritten.has(worker)) {
       this.#unwritten.set(worker, []);
       this.fleet.after(writeMs, () => this.#write(worker));

@@ -1,0 +1,203 @@
+/**
+ * The calls that a worker has claimed, each with its phase. Only this class takes and frees their slots and memory.
+ *
+ * What a crash leaves in doubt is bounded (`isDoubtBounded`). A job that is unsafe to repeat has a slot from the moment at which
+ * the database takes it for called until its outcome is written. Other jobs leave when their call ends, and `next-claim.ts`
+ * limits their unwritten outcomes.
+ */
+import type { Clock } from '../../system/clock.ts';
+import type { MemoryBudget } from '../../system/memory-budget.ts';
+import type { Upstream } from '../definitions/definitions.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import { maxPrefetched } from './claim-pace.ts';
+import type { Permit } from './permit.ts';
+import { Slots } from './slots.ts';
+
+/** Shares the memory budget with the tenants, whose names have no slash. */
+const memoryOwner = '/worker';
+
+/** A job has a slot in every phase but the first. A live call needs none. */
+export type Phase =
+  | 'waiting'
+  /** An unsafe job that was prefetched waits for `releaseJob`. */
+  | 'releasing'
+  | 'calling'
+  /** It keeps its slot until its outcome is written. */
+  | 'ended';
+
+export interface ClaimedCall {
+  readonly kind: 'job' | 'live';
+  readonly job: ClaimedJob;
+  readonly lease: string;
+  readonly target: string;
+  /** undefined: its upstream is no longer defined, so the job goes back. */
+  readonly upstream: Upstream | undefined;
+  readonly upstreamVersion: number | undefined;
+  readonly permit: Permit;
+  /** Since when the worker has the job. */
+  readonly sinceMs: number;
+  /** Until when the job may wait for its slot. */
+  readonly goodUntilMs: number;
+  /** The claim that prefetched the job. null: it was claimed for a free slot. */
+  readonly prefetchId: string | null;
+  /** See `unsafe-to-repeat.ts`. */
+  readonly isUnsafe: boolean;
+  phase: Phase;
+}
+
+export interface ClaimedCallsOptions {
+  readonly clock: Clock;
+  readonly concurrency: number;
+  readonly memory: MemoryBudget;
+  /** Makes the call. `remove` must follow. */
+  readonly run: (call: ClaimedCall) => void;
+  /** These jobs got no slot, and are removed. `late`: because they waited too long. */
+  readonly onUnstarted: (calls: readonly ClaimedCall[], late: boolean) => void;
+  readonly onSlotFreed: () => void;
+}
+
+export class ClaimedCalls {
+  readonly #options: ClaimedCallsOptions;
+  /** By lease, not by job: the worker may claim a job again while a call under its lost lease still ends. */
+  readonly #calls = new Map<string, ClaimedCall>();
+  /** Leases from claims whose result was lost. Each takes a slot until its return is written. */
+  readonly #unknown = new Set<string>();
+  readonly #slots: Slots<ClaimedCall>;
+  #ended = 0;
+  #onIdle: (() => void) | undefined;
+
+  constructor(options: ClaimedCallsOptions) {
+    this.#options = options;
+    this.#slots = new Slots({
+      clock: options.clock,
+      size: options.concurrency,
+      groupOf: ({ job }) => job,
+      start: options.run,
+      goodUntilMs: ({ goodUntilMs }) => goodUntilMs,
+      giveBack: (calls, late) => {
+        for (const call of calls) this.#forget(call);
+        options.onUnstarted(calls, late);
+      },
+    });
+  }
+
+  /** In the order of their claims. */
+  [Symbol.iterator](): Iterator<ClaimedCall> {
+    return this.#calls.values();
+  }
+
+  get(lease: string): ClaimedCall | undefined {
+    return this.#calls.get(lease);
+  }
+
+  get unfinished(): number {
+    return this.#calls.size - this.#ended;
+  }
+
+  get slotsUsed(): number {
+    return this.#slots.used;
+  }
+
+  get freeSlots(): number {
+    return Math.max(0, this.#slots.free - this.#unknown.size);
+  }
+
+  /** Memory for more bodies. A worker without calls may always take one job. */
+  get freeBytes(): number {
+    return Math.max(this.#calls.size === 0 ? 1 : 0, this.#options.memory.roomFor(memoryOwner));
+  }
+
+  get groups(): Slots<ClaimedCall>['groups'] {
+    return this.#slots.groups;
+  }
+
+  get isDoubtBounded(): boolean {
+    let [jobs, unsafe] = [0, 0];
+    for (const { kind, isUnsafe, job, phase } of this.#calls.values()) {
+      if (kind === 'job') jobs += 1;
+      if (isUnsafe && !(job.prefetched && phase === 'waiting')) unsafe += 1;
+    }
+    return unsafe <= this.#options.concurrency && jobs <= this.#options.concurrency + maxPrefetched;
+  }
+
+  /** Runs live calls at once, and jobs when they have a slot. Prefetched jobs need `release` first. */
+  add(calls: readonly ClaimedCall[]): void {
+    const unsafe: ClaimedCall[] = [];
+    const safe: ClaimedCall[] = [];
+    const prefetched: ClaimedCall[] = [];
+    for (const call of calls) {
+      this.#calls.set(call.lease, call);
+      this.#options.memory.add(memoryOwner, bytesOf(call));
+      if (call.kind === 'live') this.#options.run(call);
+      else if (call.job.prefetched) prefetched.push(call);
+      else (call.isUnsafe ? unsafe : safe).push(call);
+    }
+    this.#slots.addFirst(unsafe);
+    this.#slots.add(safe, prefetched);
+  }
+
+  addUnknown(lease: string): void {
+    this.#unknown.add(lease);
+  }
+
+  release(claimId: string): void {
+    this.#slots.release(({ prefetchId }) => prefetchId === claimId);
+  }
+
+  /** These calls go back unspent, unless they have left. */
+  recall(which: (call: ClaimedCall) => boolean): void {
+    for (const call of this.#calls.values()) if (which(call)) call.permit.recall();
+    this.#slots.clear(which);
+  }
+
+  keepUntilWritten(call: ClaimedCall): void {
+    call.phase = 'ended';
+    this.#ended += 1;
+    if (this.unfinished === 0) this.#onIdle?.();
+  }
+
+  /** Frees the slots that waited for these outcomes. */
+  written(rows: readonly Lease[]): void {
+    if (this.#ended + this.#unknown.size === 0) return;
+    for (const lease of rows.map(leaseOf)) {
+      const call = this.#calls.get(lease);
+      if (call?.phase === 'ended') this.remove(call);
+      if (this.#unknown.delete(lease)) this.#options.onSlotFreed();
+    }
+  }
+
+  /** Frees the slot and the memory of a call that has ended. */
+  remove(call: ClaimedCall): void {
+    this.#forget(call);
+    if (call.kind === 'live') return;
+    this.#slots.ended(call);
+    this.#options.onSlotFreed();
+  }
+
+  /** Whether all calls ended within `ms`. */
+  async idleWithin(ms: number): Promise<boolean> {
+    if (this.unfinished === 0) return true;
+    const over = new AbortController();
+    this.#onIdle = () => over.abort();
+    await this.#options.clock.sleep(ms, over.signal);
+    this.#onIdle = undefined;
+    return this.unfinished === 0;
+  }
+
+  #forget(call: ClaimedCall): void {
+    this.#calls.delete(call.lease);
+    if (call.phase === 'ended') this.#ended -= 1;
+    this.#options.memory.give(memoryOwner, bytesOf(call));
+    if (this.unfinished === 0) this.#onIdle?.();
+  }
+}
+
+type Lease = Pick<ClaimedJob, 'jobId' | 'epoch'>;
+
+export function leaseOf({ jobId, epoch }: Lease): string {
+  return `${jobId}/${epoch}`;
+}
+
+function bytesOf({ job: { body } }: ClaimedCall): number {
+  return body?.length ?? 0;
+}

@@ -1,0 +1,188 @@
+/**
+ * Stands between the claim loop and the claimed calls. It describes the worker's room to each claim, and gives the claimed jobs
+ * their permits. After a lost claim or lease, it makes the calls agree with the leases in the database again.
+ */
+import type { Database } from '../../db/database.ts';
+import type { Clock } from '../../system/clock.ts';
+import type { Logger } from '../../system/logger.ts';
+import type { ClaimMemory, ClaimRequest } from '../claim/claim-jobs.ts';
+import { heldJobs } from '../claim/leases.ts';
+import type { WorkJournal } from '../journal/work-journal.ts';
+import { isTicket } from '../live/ticket.ts';
+import type { Tickets } from '../live/tickets.ts';
+import { returnUnstarted } from '../settle/settle-row.ts';
+import type { TokenLoop } from '../tokens/token-loop.ts';
+import type { AnswerMemory } from './answer-memory.ts';
+import type { TimedClaim } from './claim-loop.ts';
+import type { ClaimPace } from './claim-pace.ts';
+import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
+import type { Closures } from './closures.ts';
+import { DatabaseTime } from './database-time.ts';
+import type { Heartbeat } from './heartbeat.ts';
+import type { JobRunner } from './job-runner.ts';
+import type { KnownUpstreams } from './known-upstreams.ts';
+import { type GroupLoad, nextClaim } from './next-claim.ts';
+import type { Valve } from './outcomes.ts';
+import { Permit } from './permit.ts';
+import { targetOf } from './seen-responses.ts';
+import type { Settler } from './settler.ts';
+import type { SlotShares } from './slot-shares.ts';
+import { isUnsafeToRepeat } from './unsafe-to-repeat.ts';
+
+export interface DispatcherParts {
+  readonly database: Database;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly journal: WorkJournal;
+  readonly workerId: string;
+  readonly leaseSeconds: number;
+  readonly valve?: Valve | undefined;
+  readonly calls: ClaimedCalls;
+  readonly closures: Closures;
+  readonly upstreams: KnownUpstreams;
+  readonly pace: ClaimPace;
+  readonly shares: SlotShares;
+  readonly answers: AnswerMemory;
+  readonly heartbeat: Heartbeat;
+  readonly settler: Settler;
+  readonly tickets: Tickets;
+  readonly tokens: TokenLoop;
+  readonly jobRunner: JobRunner;
+}
+
+export class Dispatcher {
+  readonly #parts: DispatcherParts;
+  readonly #databaseTime = new DatabaseTime();
+  #claimMemory: ClaimMemory = {};
+  #isClosed = false;
+
+  constructor(parts: DispatcherParts) {
+    this.#parts = parts;
+  }
+
+  get claimMemory(): ClaimMemory {
+    return this.#claimMemory;
+  }
+
+  /** The next claim, or null if the worker can take nothing. */
+  request(keptSlots: number): ClaimRequest | null {
+    const { workerId, calls, pace, shares, answers, settler, tickets, valve } = this.#parts;
+    const bytes = calls.freeBytes;
+    const demand = nextClaim({
+      freeSlots: calls.freeSlots,
+      keptSlots,
+      hasMemory: bytes > 0 && !answers.isFull,
+      unfinished: calls.unfinished,
+      unwritten: settler.unwritten,
+      maxJobs: valve?.maxJobs ?? Infinity,
+      hasTickets: tickets.wantsClaim,
+      groups: this.#groupLoads(),
+    });
+    if (demand === null) return null;
+    const takesJobs = demand.slots > 0 || demand.groups.length > 0;
+    return {
+      workerId,
+      slots: demand.slots,
+      groups: demand.groups,
+      permitMs: pace.permitMs,
+      bytes: takesJobs ? bytes : Infinity,
+      memory: this.#claimMemory,
+      shares: () =>
+        shares.describe(
+          pace.groups.filter((id) => pace.prefetch(id) > 0),
+          calls,
+        ),
+      ...(tickets.wantsClaim && { tickets: () => tickets.postedIds }),
+    };
+  }
+
+  /** Starts the calls of a claim without waiting for them. */
+  dispatch(claim: TimedClaim): void {
+    const { calls, closures, settler, jobRunner, logger } = this.#parts;
+    this.#learnFrom(claim);
+    // If a job was claimed again, its earlier call has lost its lease.
+    const ids = new Set(claim.jobs.map(({ jobId }) => jobId));
+    for (const { job, permit } of calls) if (ids.has(job.jobId)) permit.abort();
+    const isClosed = closures.since(claim.startedAtMs);
+    const admitted: ClaimedCall[] = [];
+    for (const call of this.#toCalls(claim)) {
+      if (this.#isClosed || isClosed(call)) settler.add(returnUnstarted(call.job));
+      else admitted.push(call);
+    }
+    if (admitted.length === 0) return;
+    calls.add(admitted);
+    if (claim.prefetchId !== null) void jobRunner.releasePrefetched(claim.prefetchId, admitted);
+    if (!calls.isDoubtBounded) logger.error('the worker has claimed more jobs than its slots allow');
+  }
+
+  /** Returns the calls that wait, and those of a claim in progress. */
+  close(): void {
+    this.#isClosed = true;
+    this.#parts.calls.recall(({ phase }) => phase === 'waiting');
+  }
+
+  /** The lease has expired. Ends the calls of jobs that other workers may have taken over. No other worker repeats a live call. */
+  abortLostCalls(held: ReadonlyMap<string, number> | null): void {
+    const { calls } = this.#parts;
+    for (const { kind, job, permit } of calls) if (kind === 'job' && held?.get(job.jobId) !== job.epoch) permit.abort();
+  }
+
+  /** Returns the jobs of claims whose result was lost. */
+  async returnUnknown(): Promise<void> {
+    const { database, workerId, calls, settler } = this.#parts;
+    // Read before the query, because its result still has jobs that end in the meantime.
+    const known = new Set([...Array.from(calls, ({ lease }) => lease), ...settler.rows.map(leaseOf)]);
+    for (const [jobId, epoch] of await heldJobs(database, workerId)) {
+      if (known.has(leaseOf({ jobId, epoch }))) continue;
+      calls.addUnknown(leaseOf({ jobId, epoch }));
+      settler.add(returnUnstarted({ jobId, epoch, upstream: '', outcomeUnknown: false }));
+    }
+  }
+
+  #groupLoads(): GroupLoad[] {
+    const { calls, pace } = this.#parts;
+    const claimed = new Map(calls.groups.map((group) => [group.groupId, group]));
+    return [...new Set([...claimed.keys(), ...pace.groups])].map((groupId) => {
+      const { slots = 0, waiting = 0 } = claimed.get(groupId) ?? {};
+      return { groupId, slots, waiting, prefetchSize: pace.prefetch(groupId) };
+    });
+  }
+
+  #learnFrom(claim: TimedClaim): void {
+    const { clock, heartbeat, pace, journal, tokens } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    this.#claimMemory = claim.memory;
+    heartbeat.reportBuckets();
+    pace.claimed(nowMs - claim.startedAtMs);
+    if (claim.beganAtMs !== null) this.#databaseTime.claimed(claim.startedAtMs, claim.beganAtMs);
+    journal.claimed(claim.jobs, nowMs - claim.startedAtMs);
+    if (claim.wantsToken) tokens.wake();
+  }
+
+  #toCalls(claim: TimedClaim): ClaimedCall[] {
+    const { clock, heartbeat, pace, leaseSeconds } = this.#parts;
+    const { startedAtMs, startedWallMs } = claim;
+    const admission = { clock, heartbeat, databaseTime: this.#databaseTime, startedAtMs, startedWallMs };
+    const upstreams = this.#parts.upstreams.read(claim.upstreams);
+    const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
+    const nowMs = clock.monotonicMs();
+    return claim.jobs.map((job) => {
+      const kind = isTicket(job) ? 'live' : 'job';
+      const upstream = upstreams.get(job.upstream);
+      return {
+        kind,
+        job,
+        lease: leaseOf(job),
+        target: targetOf(job, upstream, claim.partitioned),
+        upstream,
+        upstreamVersion: versions.get(job.upstream),
+        permit: new Permit(job, admission),
+        sinceMs: nowMs,
+        goodUntilMs: startedAtMs + (job.permitMs ?? pace.unlimitedMs(job.groupId)),
+        prefetchId: job.prefetched ? claim.prefetchId : null,
+        isUnsafe: kind === 'job' && upstream !== undefined && isUnsafeToRepeat(job, upstream, leaseSeconds),
+        phase: 'waiting',
+      };
+    });
+  }
+}

@@ -1,0 +1,87 @@
+/** Makes the calls of jobs that have a slot. A prefetched job must first be released in the database (`claim/leases.ts`). */
+import type { Database } from '../../db/database.ts';
+import { type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
+import { releaseJob, releasePrefetched, releasePrefetchedExcept } from '../claim/leases.ts';
+import type { SpareConnections } from '../outbound/spare-connections.ts';
+import { returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
+import type { AnswerMemory } from './answer-memory.ts';
+import type { ClaimPace, PrefetchCost } from './claim-pace.ts';
+import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';
+import type { ConnectAhead } from './connect-ahead.ts';
+import type { Outcomes } from './outcomes.ts';
+import type { SlotShares } from './slot-shares.ts';
+
+export interface JobRunnerParts extends RunAttemptDependencies {
+  readonly database: Database;
+  readonly workerId: string;
+  readonly calls: ClaimedCalls;
+  readonly pace: ClaimPace;
+  readonly shares: SlotShares;
+  readonly answers: AnswerMemory;
+  readonly connectAhead: ConnectAhead;
+  readonly outcomes: Outcomes;
+}
+
+export class JobRunner {
+  readonly #parts: JobRunnerParts;
+
+  constructor(parts: JobRunnerParts) {
+    this.#parts = parts;
+  }
+
+  async run(call: ClaimedCall): Promise<void> {
+    const { database, workerId, pace, shares, answers, outcomes } = this.#parts;
+    const { job, permit } = call;
+    shares.taken(job);
+    pace.started(job.groupId, prefetchCostOf(call));
+    if (job.prefetched && call.isUnsafe) {
+      call.phase = 'releasing';
+      if (!(await this.#isReleased(releaseJob(database, workerId, job)))) permit.recall();
+    }
+    call.phase = 'calling';
+    if (job.startsAtMs !== null) await permit.untilStart(pace.permitMs);
+    const row = await this.#attempt(call);
+    answers.end(call);
+    pace.ended(job.groupId, !row.permitUnused);
+    shares.ended(job, row);
+    outcomes.ended(call, row);
+  }
+
+  /** Allows the prefetched jobs of a claim to start. If this cannot be written, they go back when their time is over. */
+  async releasePrefetched(claimId: string, claimed: readonly ClaimedCall[]): Promise<void> {
+    const { database, workerId, calls } = this.#parts;
+    // A group of safe jobs can bring unsafe ones at any time.
+    const unsafe = claimed.filter(({ job, isUnsafe }) => job.prefetched && isUnsafe).map(({ job }) => job);
+    const release =
+      unsafe.length === 0
+        ? releasePrefetched(database, workerId, claimId)
+        : releasePrefetchedExcept(database, workerId, claimId, unsafe);
+    if (await this.#isReleased(release)) calls.release(claimId);
+  }
+
+  #attempt(call: ClaimedCall): Promise<SettleRow> {
+    const { answers, connectAhead } = this.#parts;
+    const { job, upstream, permit } = call;
+    if (upstream === undefined || permit.isWithdrawn) return Promise.resolve(returnUnstarted(job));
+    const terms = {
+      startedAtMs: permit.claimedAtMs,
+      mayStillSend: () => permit.maySend(),
+      signal: permit,
+      mayGrow: (bytes: number, readOn: () => void) => answers.grow(call, bytes, readOn),
+      onRoute: (spares: SpareConnections) => connectAhead.called(job, call.upstreamVersion, spares),
+    };
+    return runAttempt(job, upstream, terms, this.#parts);
+  }
+
+  #isReleased(release: Promise<boolean>): Promise<boolean> {
+    return release.catch((err: unknown) => {
+      this.#parts.logger.warn({ err }, 'prefetched jobs could not be released; they go back unstarted');
+      return false;
+    });
+  }
+}
+
+function prefetchCostOf({ job, isUnsafe }: ClaimedCall): PrefetchCost {
+  if (isUnsafe) return 'unsafe';
+  return job.permitMs === null ? 'cheap' : 'holds_quota';
+}

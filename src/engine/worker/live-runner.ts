@@ -1,0 +1,46 @@
+/** Lets the caller of a claimed ticket make its live call (`live/tickets.ts`). */
+import type { Database } from '../../db/database.ts';
+import type { Clock } from '../../system/clock.ts';
+import type { Logger } from '../../system/logger.ts';
+import { reportSuccessHeaders } from '../live/success-headers.ts';
+import type { Tickets } from '../live/tickets.ts';
+import type { ClaimPace } from './claim-pace.ts';
+import type { ClaimedCall } from './claimed-calls.ts';
+import type { Outcomes } from './outcomes.ts';
+
+export interface LiveRunnerParts {
+  readonly database: Database;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly workerId: string;
+  readonly notifyWorkers?: () => void;
+  readonly pace: ClaimPace;
+  readonly tickets: Tickets;
+  readonly outcomes: Outcomes;
+}
+
+export class LiveRunner {
+  readonly #parts: LiveRunnerParts;
+
+  constructor(parts: LiveRunnerParts) {
+    this.#parts = parts;
+  }
+
+  async run(call: ClaimedCall): Promise<void> {
+    const { tickets, outcomes } = this.#parts;
+    const { job, upstream, permit } = call;
+    let isRunning = true;
+    call.phase = 'calling';
+    tickets.admitted(job, permit);
+    if (job.startsAtMs !== null) await permit.untilStart(this.#parts.pace.permitMs);
+    const row = await tickets.attempt(job, upstream, {
+      startedAtMs: permit.claimedAtMs,
+      mayStillSend: () => permit.maySend(),
+      signal: permit,
+      onSuccessHeaders: (status) => void reportSuccessHeaders(this.#parts, job, status, () => isRunning),
+    });
+    isRunning = false;
+    tickets.ended(row);
+    outcomes.ended(call, row);
+  }
+}

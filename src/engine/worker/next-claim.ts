@@ -1,0 +1,53 @@
+/** Decides what a worker asks for in its next claim. Pure. */
+import type { GroupSlots } from '../claim/claim-jobs.ts';
+import { maxPrefetched } from './claim-pace.ts';
+
+/** With so many outcomes that are not written, the worker claims nothing. They fill two writes. */
+export const maxUnwritten = 1_024;
+
+export interface Load {
+  readonly freeSlots: number;
+  /** Free slots that the last claim left to other groups. */
+  readonly keptSlots: number;
+  /** For more bodies, and for their responses. */
+  readonly hasMemory: boolean;
+  readonly unfinished: number;
+  readonly unwritten: number;
+  /** See `Valve`. */
+  readonly maxJobs: number;
+  readonly hasTickets: boolean;
+  readonly groups: readonly GroupLoad[];
+}
+
+export interface GroupLoad {
+  readonly groupId: number;
+  readonly slots: number;
+  /** How many jobs wait for a slot, and how many should. */
+  readonly waiting: number;
+  readonly prefetchSize: number;
+}
+
+export interface Demand {
+  readonly slots: number;
+  readonly groups: readonly GroupSlots[];
+}
+
+/** null: the worker can take nothing. Live calls need a claim even if it can take no job. */
+export function nextClaim(load: Load): Demand | null {
+  if (load.unwritten >= maxUnwritten) return null;
+  return demandJobs(load) ?? (load.hasTickets ? { slots: 0, groups: [] } : null);
+}
+
+/** Prefetches jobs of a group only if half of the prefetched ones are used. */
+function demandJobs(load: Load): Demand | null {
+  if (!load.hasMemory) return null;
+  const slots = Math.min(load.freeSlots, load.maxJobs - load.unfinished - load.unwritten);
+  let room = load.maxJobs === Infinity ? maxPrefetched : 0;
+  for (const { waiting } of load.groups) room -= waiting;
+  const groups = load.groups.map(({ groupId, slots: used, waiting, prefetchSize }) => {
+    const prefetch = waiting <= prefetchSize / 2 ? Math.max(0, Math.min(room, prefetchSize - waiting)) : 0;
+    room -= prefetch;
+    return { groupId, slots: used, prefetch };
+  });
+  return slots <= load.keptSlots && groups.every(({ prefetch }) => prefetch === 0) ? null : { slots, groups };
+}

@@ -1,0 +1,32 @@
+/** Decides how long a worker pauses after a claim. Pure. A notification or a free slot can end the pause early. */
+import type { Claim, ClaimRequest } from '../claim/claim-jobs.ts';
+import { isTicket } from '../live/ticket.ts';
+
+/** The pause if another claim holds the same rows: about as long as a claim takes. */
+const busyMs = 2;
+
+export interface AfterClaim {
+  readonly request: Pick<ClaimRequest, 'slots' | 'tickets' | 'beat'>;
+  readonly claim: Pick<Claim, 'jobs' | 'more' | 'short' | 'busy' | 'nextInMs' | 'nextIsBeat'>;
+  /** The worker has room for more. */
+  readonly canTake: boolean;
+  /** A slot became free during the claim. */
+  readonly hasFreedSlot: boolean;
+  /** The time of the claim without the work of the database. */
+  readonly roundTripMs: number;
+  /** The longest pause. */
+  readonly pollMs: number;
+  readonly random01: number;
+}
+
+export function nextWakeUpMs(after: AfterClaim): number {
+  const { request, claim, canTake, roundTripMs, pollMs, random01 } = after;
+  // Calls that ended during the claim have not woken the loop, and no call may be left to wake it.
+  if ((claim.short || request.slots === 0) && after.hasFreedSlot && canTake) return 0;
+  const mayHaveMore = claim.more || (claim.short && claim.jobs.length > 0 && canTake);
+  if (mayHaveMore && (request.slots > 0 || claim.jobs.some(isTicket))) return 0;
+  if (claim.busy) return busyMs * (0.5 + random01);
+  if (claim.nextInMs === null || (request.slots === 0 && request.tickets === undefined)) return pollMs;
+  // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.
+  return Math.min(Math.max(0.5, claim.nextInMs - roundTripMs), pollMs);
+}

@@ -1,0 +1,153 @@
+/**
+ * Follows an outcome from the end of its call to its write. It decides how soon the settler writes it, when the slot is free,
+ * and whether a claim follows. It decides nothing about the job.
+ */
+import type { Clock } from '../../system/clock.ts';
+import type { Logger } from '../../system/logger.ts';
+import type { WorkJournal } from '../journal/work-journal.ts';
+import type { Tickets } from '../live/tickets.ts';
+import { returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
+import type { Reaction } from '../targets/controller.ts';
+import type { ClaimLoop } from './claim-loop.ts';
+import type { ClaimPace } from './claim-pace.ts';
+import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
+import { type Closures, stopsOthers } from './closures.ts';
+import { maxUnwritten } from './next-claim.ts';
+import { SeenResponses } from './seen-responses.ts';
+import type { Settler } from './settler.ts';
+
+/** Holds calls back until the outcomes of earlier ones are known. */
+export interface Valve {
+  /** The most jobs that the worker may have claimed and not settled. Infinity: the valve is open. */
+  readonly maxJobs: number;
+  /** Called with outcomes after they were written. */
+  settled(rows: readonly SettleRow[]): void;
+}
+
+export interface OutcomesParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly journal: WorkJournal;
+  readonly valve?: Valve | undefined;
+  readonly notifyWorkers?: () => void;
+  readonly calls: ClaimedCalls;
+  readonly closures: Closures;
+  readonly pace: ClaimPace;
+  readonly claims: ClaimLoop;
+  readonly settler: Settler;
+  readonly tickets: Tickets;
+}
+
+export class Outcomes {
+  readonly #parts: OutcomesParts;
+  readonly #responses: SeenResponses;
+  /** Outcomes of calls that counted as in flight. Their write can make room for another job. */
+  readonly #counted = new WeakSet<SettleRow>();
+
+  constructor(parts: OutcomesParts) {
+    this.#parts = parts;
+    this.#responses = new SeenResponses(parts.clock);
+  }
+
+  ended(call: ClaimedCall, outcome: SettleRow): void {
+    const { calls, closures, pace, settler, journal, logger } = this.#parts;
+    const { job, permit } = call;
+    const noted = this.#responses.note(call.target, permit.checkTimes(outcome));
+    const row = job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version };
+    if (row.outcome === null && job.permitMs !== null && !permit.isWithdrawn) {
+      // A prefetched job has only waited too long for its slot.
+      if (!job.prefetched) pace.expired();
+      journal.permitsExpired(1);
+    }
+    journal.callEnded(job, row);
+    if (job.counted) this.#counted.add(row);
+    // The database gives out more jobs of an upstream until it has the outcome that stops them.
+    const keepsSlot = call.isUnsafe || stopsOthers(row);
+    settler.add(row, keepsSlot || job.counted);
+    if (logger.isLevelEnabled('debug')) this.#logAttempt(call, row);
+    if (keepsSlot) calls.keepUntilWritten(call);
+    else calls.remove(call);
+    if (stopsOthers(row)) closures.read(call, row);
+  }
+
+  unstarted(calls: readonly ClaimedCall[], late: boolean): void {
+    if (late) this.#parts.journal.permitsExpired(calls.length);
+    for (const { job } of calls) this.#parts.settler.add(returnUnstarted(job));
+  }
+
+  /** The database refuses this outcome, maybe for a long time. Only an unsafe job keeps its slot. */
+  refused(row: SettleRow): void {
+    const { calls, closures } = this.#parts;
+    const call = calls.get(leaseOf(row));
+    if (call === undefined) return;
+    if (stopsOthers(row)) closures.written(call, row);
+    if (!call.isUnsafe) calls.remove(call);
+  }
+
+  /** @param stale outcomes of jobs that another worker has taken over */
+  written(rows: readonly SettleRow[], stale: readonly SettleRow[], reaction?: Reaction): void {
+    const { calls, claims, settler, tickets, valve, notifyWorkers } = this.#parts;
+    const decided = reaction?.rows ?? rows;
+    const written = [...rows, ...stale];
+    this.#report(decided, stale, reaction);
+    tickets.settled(stale.length === 0 ? decided : [...decided, ...stale], reaction?.stops ?? []);
+    if (valve !== undefined && valve.maxJobs !== Infinity) {
+      valve.settled(rows);
+      claims.wake();
+    }
+    for (const row of written) if (stopsOthers(row)) this.#closureWritten(row, reaction);
+    calls.written(written);
+    // Claims may have waited for this write, or for the memory of these responses.
+    if (settler.unwritten + written.length >= maxUnwritten || rows.some(({ response }) => response?.packed))
+      claims.slotFreed();
+    if (rows.some((row) => this.#counted.has(row))) claims.wake();
+    // A returned job may be ready at once, or earlier than the next planned claim. A corrected cost can make room for any worker,
+    // and so can the end of a stop.
+    if (decided.some((row) => row.next.kind !== 'done' || row.costs !== null) || reaction?.stops.length) {
+      claims.wake();
+      notifyWorkers?.();
+    }
+  }
+
+  #closureWritten(row: SettleRow, reaction: Reaction | undefined): void {
+    const { calls, closures, journal } = this.#parts;
+    const call = calls.get(leaseOf(row));
+    if (call === undefined) return;
+    closures.written(call, row);
+    const stop = reaction?.stops.find(({ lane }) => lane.id === row.laneId)?.stop;
+    if (row.tokenVersion !== undefined && row.next.kind === 'stopped' && stop && stop.state !== 'resumed')
+      journal.tokenRefused(call.job, row);
+  }
+
+  #report(decided: readonly SettleRow[], stale: readonly SettleRow[], reaction: Reaction | undefined): void {
+    const { journal, logger } = this.#parts;
+    journal.settled(decided);
+    for (const { name, partition_key, per_second, pace_status, pace_in_flight } of reaction?.slowed ?? []) {
+      const rate = { per_second: per_second!, status: pace_status, max_in_flight: pace_in_flight ?? undefined };
+      journal.paceLowered({ upstream: name, partition_key, ...rate });
+    }
+    if (stale.length > 0)
+      logger.warn({ jobs: stale.map((row) => row.jobId) }, 'results of jobs that were taken over were dropped');
+  }
+
+  #logAttempt({ job, permit }: ClaimedCall, row: SettleRow): void {
+    this.#parts.logger.debug(
+      {
+        job_id: job.jobId,
+        batch_id: job.batchId,
+        queue: job.queue,
+        upstream: job.upstream,
+        attempt: job.calls + 1,
+        epoch: job.epoch,
+        outcome: row.outcome,
+        reconciliation: row.reconciliation,
+        status: row.status,
+        next: row.next,
+        slot_wait_ms: Math.round(job.slotWaitMs),
+        sent_after_ms: row.sentAfterMs,
+        took_ms: Math.round(this.#parts.clock.monotonicMs() - permit.claimedAtMs),
+      },
+      'attempt',
+    );
+  }
+}

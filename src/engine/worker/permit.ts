@@ -1,0 +1,85 @@
+/**
+ * Says whether a claimed call may leave now. It owns the clocks of the call, and makes the last check before the write.
+ * It is also the signal that ends the call, because an AbortSignal for each call is slow.
+ */
+import type { Clock } from '../../system/clock.ts';
+import type { ClaimedJob } from '../jobs/job.ts';
+import type { SettleRow } from '../settle/settle-row.ts';
+import type { DatabaseTime } from './database-time.ts';
+
+/** The wall clock counts whole milliseconds, so a span differs by this much from the monotonic clock without a suspension. */
+const wallClockErrorMs = 2;
+
+/** What the permits of one claim share. */
+export interface Admission {
+  readonly clock: Clock;
+  readonly databaseTime: DatabaseTime;
+  readonly heartbeat: { hasHeldSince(monotonicMs: number): boolean };
+  /** Before the claim was sent, by both clocks. */
+  readonly startedAtMs: number;
+  readonly startedWallMs: number;
+}
+
+type Terms = Pick<ClaimedJob, 'permitMs' | 'startsAtMs' | 'token'>;
+
+export class Permit {
+  readonly #terms: Terms;
+  readonly #admission: Admission;
+  #state: 'granted' | 'recalled' | 'aborted' = 'granted';
+
+  constructor(terms: Terms, admission: Admission) {
+    this.#terms = terms;
+    this.#admission = admission;
+  }
+
+  get claimedAtMs(): number {
+    return this.#admission.startedAtMs;
+  }
+
+  get aborted(): boolean {
+    return this.#state === 'aborted';
+  }
+
+  get isWithdrawn(): boolean {
+    return this.#state !== 'granted';
+  }
+
+  /** The call must not start, but goes on if it has. */
+  recall(): void {
+    if (this.#state === 'granted') this.#state = 'recalled';
+  }
+
+  /** Ends the call, also if it has started. */
+  abort(): void {
+    this.#state = 'aborted';
+  }
+
+  /** A start lies within `maxMs`, unless the database's clock has jumped. */
+  untilStart(maxMs: number): Promise<void> {
+    const { clock, databaseTime } = this.#admission;
+    const waitMs = databaseTime.toMonotonicMs(this.#terms.startsAtMs ?? 0) - clock.monotonicMs();
+    return clock.sleep(Math.min(Math.max(0, waitMs), maxMs));
+  }
+
+  /** The last check before the write. */
+  maySend(): boolean {
+    const { clock, databaseTime, heartbeat, startedAtMs, startedWallMs } = this.#admission;
+    const { permitMs, token } = this.#terms;
+    if (this.isWithdrawn || !heartbeat.hasHeldSince(startedAtMs)) return false;
+    const nowMs = clock.monotonicMs();
+    if (token?.usableUntilMs != null && nowMs >= databaseTime.toMonotonicMs(token.usableUntilMs)) return false;
+    // The longer time counts: the monotonic clock stops while a machine is suspended, and the wall clock can be set back.
+    return permitMs === null || Math.max(nowMs - startedAtMs, clock.wallMs() - startedWallMs) < permitMs;
+  }
+
+  /**
+   * The times of a call end its count in a rate window early. They are too low if the machine was suspended. Such a call gets
+   * the start 0, which means "not measured".
+   */
+  checkTimes(row: SettleRow): SettleRow {
+    if (this.#terms.permitMs === null || row.sentAfterMs === null) return row;
+    const { clock, startedAtMs, startedWallMs } = this.#admission;
+    const lostMs = clock.wallMs() - startedWallMs - (clock.monotonicMs() - startedAtMs);
+    return lostMs > wallClockErrorMs ? { ...row, sentAfterMs: 0 } : row;
+  }
+}

@@ -36,6 +36,13 @@ begin
   return fn.one_try(g, s, gate, p_now);
 end $$;
 
+-- Whether a claim has closed the lane until the probe of its stop. That time promises nothing to its jobs.
+create function fn.waits_for_probe(p_lane bigint) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.stops s join sluice.lanes l on l.id = s.lane_id
+                  where s.lane_id = p_lane and l.closed_by = 'stopped' and l.opens_at >= s.probe_at);
+end $$;
+
 -- Limits this gate to one call at a time.
 create function fn.one_try(g sluice.lane_groups, s sluice.stops, p_gate fn.gate, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare

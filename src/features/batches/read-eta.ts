@@ -129,7 +129,8 @@ function readLanes(
      cap as materialized (select greatest(50, $9 / greatest(1, count(*)))::int as rows from lane)
      select l.id, g.queue, g.upstream, l.partition_key as "partitionKey", l.tenant, w.n as count, w.cost,
             ${fn}.weight_of((select q.definition from sluice.queues q where q.name = g.queue)) as weight,
-            (l.closed_by <> 'empty' and l.opens_at = 'infinity' or g.closed_by <> 'rest' and g.opens_at = 'infinity') is true as "isClosed",
+            (l.closed_by <> 'empty' and l.opens_at = 'infinity' or g.closed_by <> 'rest' and g.opens_at = 'infinity'
+             or l.closed_by = 'stopped' and ${fn}.waits_for_probe(l.id)) is true as "isClosed",
             coalesce(${fn}.cost_factors(l.id), '{}') as "costFactors",
             case when a.n is not null then json_build_object('count', a.n, 'cost', a.cost) end as ahead
        from lane x

@@ -72,6 +72,7 @@ export const summaryColumns = `
   case when parked.job_id is not null then parked.due_at
        when ready.eligible_at is not null and lane.closed_by = 'token' and coalesce(lane_group.closed_by, 'rest') = 'rest'
          then greatest(clock_timestamp(), (${fn}.token_of(job.upstream, job.partition_key, job.tenant)).retry_at)
+       when lane.closed_by = 'stopped' and ${fn}.waits_for_probe(lane.id) then null
        else nullif(greatest(ready.eligible_at,
                             case when lane.closed_by is not null and lane.opens_at > clock_timestamp() then lane.opens_at end,
                             case when lane_group.opens_at > clock_timestamp() then lane_group.opens_at end,

@@ -14,6 +14,7 @@ import type { AccountRef } from '../credentials/vault.ts';
 import { accountRefOfFiled, compareDefinitions, type Difference, type FiledKind } from './difference.ts';
 import { membersOf } from './sound-fields.ts';
 import { asRead } from './stored-definitions.ts';
+import { fromStoredForm, toStoredForm } from './stored-form.ts';
 
 export type Filed = typeof filed.$inferSelect;
 
@@ -41,10 +42,13 @@ export async function readFiled(
     .select()
     .from(filed)
     .where(and(eq(filed.kind, kind), anyOf(filed.name, names)));
-  return new Map(rows.map((row) => [row.name, row]));
+  return new Map(
+    rows.map((row) => [row.name, { ...row, wanted: fromStoredForm(row.wanted), agreed: fromStoredForm(row.agreed) }]),
+  );
 }
 
-export async function writeFiled(client: TransactionClient, row: Filed): Promise<void> {
+export async function writeFiled(client: TransactionClient, given: Filed): Promise<void> {
+  const row = { ...given, wanted: toStoredForm(given.wanted), agreed: toStoredForm(given.agreed) };
   await orm(client)
     .insert(filed)
     .values(row)

@@ -23,6 +23,7 @@ import {
   rateLimitSchema,
   type Upstream,
 } from './definitions.ts';
+import { fromStoredForm, toStoredForm } from './stored-form.ts';
 
 export interface DefinitionOf {
   upstreams: Upstream;
@@ -155,7 +156,7 @@ export async function writeStored<K extends DefinitionKind>(
   revision: number,
 ): Promise<Stored<K>> {
   const definition = kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
-  const set = { definition, revision, updatedAt: clockTime };
+  const set = { definition: toStoredForm(definition), revision, updatedAt: clockTime };
   const table = kind === 'queues' ? queues : upstreams;
   const [row] =
     kind === 'rate_limits'
@@ -267,5 +268,5 @@ async function selectStored<K extends DefinitionKind>(
 
 /** Adds fields that are newer than the stored row, and removes fields of a newer version of the service. */
 function parse<K extends DefinitionKind>(kind: K, stored: unknown): DefinitionOf[K] {
-  return schemas[kind].strip().parse(stored) as DefinitionOf[K];
+  return schemas[kind].strip().parse(fromStoredForm(stored)) as DefinitionOf[K];
 }

@@ -5,6 +5,7 @@ import { schemas } from '../definitions/check-definitions.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import { withFuseRules } from '../definitions/fuse.ts';
 import type { TermsByUpstream } from '../definitions/run-terms.ts';
+import { fromStoredForm } from '../definitions/stored-form.ts';
 
 /** If there are more, all are parsed again. */
 const maxKept = 1_000;
@@ -29,7 +30,7 @@ export class KnownUpstreams {
     const kept = this.#kept.get(name);
     if (kept?.updatedAt === updatedAt) return kept.upstream;
     // Fields of another version of the service are left out, and those that are missing get their defaults.
-    const parsed = withFuseRules(schemas.upstreams.strip().parse(definition) as Upstream);
+    const parsed = withFuseRules(schemas.upstreams.strip().parse(fromStoredForm(definition)) as Upstream);
     const upstream = this.#mayIgnoreKeys ? { ...parsed, mayIgnoreKeys: true, ...this.#runTerms?.get(name) } : parsed;
     if (this.#kept.size >= maxKept) this.#kept.clear();
     this.#kept.set(name, { updatedAt, upstream });

@@ -1,8 +1,10 @@
 /** A stop that ends by itself: when one job tries again, and what its response means. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
+import { readStored } from '../../../src/engine/definitions/stored-definitions.ts';
 import { resumeLanesOfUpstream } from '../../../src/engine/jobs/stopped-lanes.ts';
 import { exhausted } from '../../../src/engine/outcome/settle.ts';
+import { KnownUpstreams } from '../../../src/engine/worker/known-upstreams.ts';
 import { jobIds, neverLeft, stoppedLane, throttledFor, unavailable, useClaims } from '../../support/claims.ts';
 
 const plain401 = { ...stoppedLane, next: { kind: 'stopped', probeSeconds: 60 } } as const;
@@ -141,4 +143,18 @@ t.test('the jobs that have tried do not fail if the API accepts one call and the
   await store.settle(await claimAfter(900));
   await store.settle(await claimAfter(2), plain401);
   t.strictSame(await store.database.query('select state from sluice.done_jobs where job_id = any ($1)', [tried]), []);
+});
+
+t.test('stored rules have no probe_s, which earlier releases refuse, but reads and workers get it', async (t) => {
+  const store = await useClaims(t);
+  const rules = [
+    { status: 403, then: 'stop' },
+    { status: 402, then: 'stop', probe_s: 300 },
+  ];
+  await store.putUpstream('api', { rules });
+  await store.addJobs({ count: 1 });
+  const { upstreams } = await store.claim(1);
+  t.notMatch(JSON.stringify(upstreams), /probe_s/);
+  t.strictSame(new KnownUpstreams().read(upstreams).get('api')!.rules, rules);
+  t.strictSame((await readStored(store.database, 'upstreams', 'api'))!.definition.rules, rules);
 });

@@ -31,7 +31,7 @@ end $$;
 -- Whether the lanes of a group can book without harm to others. p_windows: those that they share.
 -- - A booked call counts as in flight, so it would waste the room of `max_in_flight`.
 -- - A pace or a small bucket loses the time until a booked start. That is harmless only if all its jobs wait for the same gates:
---   those of one whole upstream.
+--   all limits cover just one whole upstream.
 create function fn.may_book(m fn.member, p_windows fn.held_window[]) returns boolean language plpgsql immutable as $$
 declare
   r sluice.rate_limits;

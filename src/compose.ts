@@ -217,6 +217,7 @@ async function start(
         tracer,
         memory,
         notifyWorkers,
+        recalls: notices,
         ...embedding?.worker,
       })
     : undefined;

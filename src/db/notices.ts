@@ -4,9 +4,12 @@
  * A hint is never part of that transaction, because PostgreSQL commits transactions with a NOTIFY one at a time, on the whole
  * server. Each process sends at most one hint per `mergeMs`.
  * Hints can be lost while a connection is down. So the callbacks are also called after every connect, and workers poll.
+ *
+ * The same connection receives the recalls of booked calls, which `fn.recall` sends.
  */
 import { randomUUID } from 'node:crypto';
 import type pg from 'pg';
+import { z } from 'zod';
 import type { Clock } from '../system/clock.ts';
 import type { Logger } from '../system/logger.ts';
 import { Client } from './client.ts';
@@ -14,6 +17,7 @@ import { clientConfig, type Database } from './database.ts';
 
 /** Replicas of the version before `sql/` listen here too, and take any payload but `intake` for work. */
 const channel = 'sluice_work';
+const recallChannel = 'sluice_recall';
 /** Begins the payloads of this version; the id of the sender follows. */
 const marker = 'by ';
 const mergeMs = 25;
@@ -27,6 +31,18 @@ export interface WorkHints {
   readonly notifyWorkers?: (() => void) | undefined;
 }
 
+/** Which booked calls must go back. A missing member matches any call. An empty partition key matches calls without one. */
+const recallSchema = z
+  .object({ upstreams: z.array(z.string()), partitionKey: z.string(), laneId: z.number() })
+  .partial();
+export type Recall = z.infer<typeof recallSchema>;
+
+export interface Recalls {
+  readonly isListening: boolean;
+  /** The loss of the connection recalls all booked calls. */
+  onRecall(callback: (recall: Recall) => void): void;
+}
+
 export interface NoticesOptions {
   /** Sends the hints. */
   readonly database: Database;
@@ -38,11 +54,13 @@ export interface NoticesOptions {
   readonly heartbeatMs?: number;
 }
 
-export class Notices {
+export class Notices implements Recalls {
   readonly #options: NoticesOptions;
   readonly #payload = `${marker}${randomUUID()}`;
   readonly #onWork: Array<() => void> = [];
   readonly #onOldWork: Array<() => void> = [];
+  readonly #onRecall: Array<(recall: Recall) => void> = [];
+  #isListening = false;
   readonly #stopping = new AbortController();
   #listening: Promise<void> | undefined;
   #sending: Promise<void> | undefined;
@@ -51,6 +69,14 @@ export class Notices {
 
   constructor(options: NoticesOptions) {
     this.#options = options;
+  }
+
+  get isListening(): boolean {
+    return this.#isListening;
+  }
+
+  onRecall(callback: (recall: Recall) => void): void {
+    this.#onRecall.push(callback);
   }
 
   /** Called when there may be work, from this process or another one. */
@@ -136,12 +162,16 @@ export class Notices {
       wake.abort();
     });
     client.on('end', () => wake.abort());
-    client.on('notification', ({ payload }) => this.#hear(payload ?? ''));
+    client.on('notification', ({ channel: heardOn, payload = '' }) => {
+      if (heardOn === recallChannel) this.#recall(parseRecall(payload));
+      else this.#hear(payload);
+    });
     const stop = () => wake.abort();
     this.#stopping.signal.addEventListener('abort', stop);
     try {
       await client.connect();
-      await client.query(`SET idle_session_timeout = 0; LISTEN ${channel}`);
+      await client.query(`SET idle_session_timeout = 0; LISTEN ${recallChannel}; LISTEN ${channel}`);
+      this.#isListening = true;
       onListening();
       this.#hear('');
       while (!this.#stopping.signal.aborted) {
@@ -151,6 +181,9 @@ export class Notices {
         await checkChannel(client);
       }
     } finally {
+      const wasListening = this.#isListening;
+      this.#isListening = false;
+      if (wasListening) this.#recall({});
       this.#stopping.signal.removeEventListener('abort', stop);
       // If a statement still waits for its answer, this cuts the socket, so a dead connection cannot delay it.
       await client.end().catch(() => undefined);
@@ -163,8 +196,21 @@ export class Notices {
     if (!payload.startsWith(marker)) this.#call(this.#onOldWork);
   }
 
+  #recall(recall: Recall): void {
+    for (const callback of this.#onRecall) callback(recall);
+  }
+
   #call(callbacks: ReadonlyArray<() => void>): void {
     for (const callback of callbacks) callback();
+  }
+}
+
+/** A payload that this version cannot read recalls all booked calls, which is always safe. */
+function parseRecall(payload: string): Recall {
+  try {
+    return recallSchema.parse(JSON.parse(payload));
+  } catch {
+    return {};
   }
 }
 

@@ -1,6 +1,7 @@
 /** A worker pool in the test's own process, on a real store and with real calls to an upstream on loopback. */
 
 import { type Database, openDatabase } from '../../src/db/database.ts';
+import type { Recalls } from '../../src/db/notices.ts';
 import type { CallTracer } from '../../src/engine/attempt/run-attempt.ts';
 import type { SecretWatch } from '../../src/engine/credentials/secret-watch.ts';
 import type { Vault } from '../../src/engine/credentials/vault.ts';
@@ -24,6 +25,8 @@ export interface WorkerOptions {
   readonly leaseSeconds?: number;
   /** Looks for jobs five times a second. Otherwise, with no connection that listens, it may take five seconds to find one. */
   readonly awake?: boolean;
+  /** Default: no notifications arrive. */
+  readonly recalls?: Recalls | undefined;
   /** Stands between the worker and the real sender. */
   readonly around?: (sender: Sender) => Sender;
   readonly faultPoints?: FaultPoints;
@@ -69,6 +72,7 @@ export async function startWorker(t: Scope, options: WorkerOptions): Promise<Wor
     faultPoints,
     journal,
     tracer: trace?.(database),
+    recalls: options.recalls,
     chores,
     memory,
   });

@@ -44,9 +44,22 @@ export interface RunAttemptDependencies extends SecretSources {
   readonly tracer?: CallTracer | undefined;
 }
 
+export interface AttemptTerms extends SendOptions {
+  /** undefined: the call starts at once. */
+  readonly booking?: Booking | undefined;
+}
+
+/** The request is built before the wait, because a late start costs quota. */
+export interface Booking {
+  /** It is no part of the call's duration. */
+  readonly waitMs: number;
+  /** false: the call was recalled. */
+  untilStart(): Promise<boolean>;
+}
+
 /** Records calls as spans (see `trace-calls.ts`). Must not throw. */
 export interface CallTracer {
-  start(job: ClaimedJob, upstream: Upstream): Promise<CallTrace>;
+  start(job: ClaimedJob, upstream: Upstream, booking?: Booking): Promise<CallTrace>;
 }
 
 export interface CallTrace {
@@ -69,11 +82,11 @@ export interface LiveSteps {
 export async function runAttempt(
   job: ClaimedJob,
   upstream: Upstream,
-  terms: SendOptions,
+  terms: AttemptTerms,
   deps: RunAttemptDependencies,
   live?: LiveSteps,
 ): Promise<SettleRow> {
-  const trace = await deps.tracer?.start(job, upstream);
+  const trace = await deps.tracer?.start(job, upstream, terms.booking);
   const row = await makeAttempt(job, upstream, terms, deps, trace?.traceparent ?? newTraceparent(), live);
   trace?.end(row);
   return row;
@@ -82,7 +95,7 @@ export async function runAttempt(
 async function makeAttempt(
   job: ClaimedJob,
   upstream: Upstream,
-  terms: SendOptions,
+  terms: AttemptTerms,
   deps: RunAttemptDependencies,
   traceparent: string,
   live: LiveSteps | undefined,
@@ -106,12 +119,13 @@ async function makeAttempt(
     const result = live?.read(sent) ?? (isStream ? await readStream(sent, job, upstream) : sent);
     const decided = decide(job, upstream, result, context());
     const afterMs = endedAfterMs();
+    const callMs = afterMs - (terms.booking?.waitMs ?? 0);
     const isOutdated = watched !== undefined && (await watched.usedOldValue());
     const settlement = isOutdated && decided.next.kind === 'stopped' ? withoutStop(decided) : decided;
     const answer = result.kind === 'answered' ? result.answer : null;
     const response = answer === null || asks || live ? null : await responseToStore(answer, upstream, settlement);
-    const row = toRow(job, upstream, settlement, { result, response, endedAfterMs: afterMs });
-    return answer === null ? row : withQuota(row, job, upstream, answer, clock);
+    const row = toRow(job, upstream, settlement, { result, response, endedAfterMs: afterMs, callMs });
+    return answer === null ? row : withQuota(row, job, upstream, answer, clock, callMs);
   } catch (err) {
     deps.logger.error({ err, job_id: job.jobId, epoch: job.epoch }, 'a call ended with an internal error');
     const result = { kind: 'no_answer', reason: 'aborted', error: brokenText, sentAfterMs: 0 } as const;
@@ -127,10 +141,11 @@ function withoutStop(settlement: Settlement): Settlement {
 
 async function send(
   request: OutboundRequest,
-  terms: SendOptions,
+  terms: AttemptTerms,
   sender: Sender,
   faultPoints: FaultPoints,
 ): Promise<CallResult> {
+  if (terms.booking !== undefined && !(await terms.booking.untilStart())) return { kind: 'permit_expired' };
   await faultPoints.pass('send.before');
   const result = await sender.send(request, terms);
   if (result.kind === 'answered') await faultPoints.pass('answer.read');
@@ -191,10 +206,11 @@ function withQuota(
   upstream: Upstream,
   { headers }: UpstreamAnswer,
   clock: Clock,
+  callMs: number,
 ): SettleRow {
   const { rate_headers, retry } = upstream;
   if (rate_headers === 'off') return row;
-  const context = { nowMs: clock.wallMs(), callMs: row.endedAfterMs ?? 0, capMs: retry.retry_after_cap_s * 1000 };
+  const context = { nowMs: clock.wallMs(), callMs, capMs: retry.retry_after_cap_s * 1000 };
   const quota = readQuota(rate_headers, headers, { ...context, ...costsByUnit(job) });
   if (quota === null) return row;
   const { throttle } = row;
@@ -218,6 +234,8 @@ interface EndedCall {
   readonly result: CallResult | null;
   readonly response: ResponseToStore | null;
   readonly endedAfterMs: number | null;
+  /** The same time without the wait for a booked start. */
+  readonly callMs?: number;
 }
 
 const noCall: EndedCall = { result: null, response: null, endedAfterMs: null };
@@ -226,13 +244,11 @@ function toRow(
   job: ClaimedJob,
   upstream: Upstream,
   settlement: Settlement,
-  { result, response, endedAfterMs }: EndedCall,
+  { result, response, endedAfterMs, callMs = 0 }: EndedCall,
 ): SettleRow {
   const answer = result?.kind === 'answered' ? result.answer : null;
   const failed =
-    result !== null &&
-    failedAsInOutage(result, settlement) &&
-    !gaveUpEarly(job, upstream, settlement, endedAfterMs ?? 0);
+    result !== null && failedAsInOutage(result, settlement) && !gaveUpEarly(job, upstream, settlement, callMs);
   return {
     jobId: job.jobId,
     epoch: job.epoch,

@@ -40,8 +40,9 @@ export function traceCalls(tracer: Tracer, database: Database): CallTracer {
     return submitter;
   };
   return {
-    async start(job, upstream) {
+    async start(job, upstream, booking) {
       const { parent, links } = await submitterOf(job.batchId);
+      await booking?.untilStart();
       const attributes = attributesOf(job, upstream);
       const span = tracer.startSpan(job.method, { kind: SpanKind.CLIENT, links: [...links], attributes }, parent);
       const { traceId, spanId, traceFlags } = span.spanContext();

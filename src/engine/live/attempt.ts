@@ -3,12 +3,11 @@
  * the caller (`relay.ts`) instead of the database. An attempt ends when the upstream's response has ended.
  */
 
-import { type LiveSteps, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
+import { type AttemptTerms, type LiveSteps, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { Costs } from '../items/estimate-cost.ts';
 import type { ClaimedJob, Method } from '../jobs/job.ts';
 import { buildLiveRequest } from '../outbound/outbound-request.ts';
-import type { SendOptions } from '../outbound/send-request.ts';
 import { costsInAnswer } from '../outcome/costs-in-answer.ts';
 import type { CallResult, UpstreamAnswer } from '../outcome/outcome.ts';
 import type { SettleRow } from '../settle/settle-row.ts';
@@ -62,7 +61,7 @@ async function makeCall(
   const context = { job, upstream, clock, queue, respond, onSuccessHeaders: terms.onSuccessHeaders };
   let relay: Relay | undefined;
   let result: CallResult | undefined;
-  const options: SendOptions = {
+  const options: AttemptTerms = {
     ...terms,
     signal: {
       get aborted() {

@@ -1,8 +1,9 @@
 /** What the gateway and the worker say to each other about a live call. `tickets.ts` gives the call its turn. */
+
+import type { AttemptTerms } from '../attempt/run-attempt.ts';
 import type { Upstream } from '../definitions/definitions.ts';
 import type { Costs } from '../items/estimate-cost.ts';
 import type { ClaimedJob } from '../jobs/job.ts';
-import type { SendOptions } from '../outbound/send-request.ts';
 import type { SettleRow } from '../settle/settle-row.ts';
 
 export interface LiveCalls {
@@ -26,7 +27,7 @@ export interface LiveCall {
   attempt(job: ClaimedJob, upstream: Upstream, terms: LiveTerms): Promise<LiveAttempt>;
 }
 
-export interface LiveTerms extends SendOptions {
+export interface LiveTerms extends AttemptTerms {
   /** The headers of a success have arrived. Its body may take minutes. */
   onSuccessHeaders(status: number): void;
 }

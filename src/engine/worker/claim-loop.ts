@@ -13,6 +13,7 @@ import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type Claim, type ClaimRequest, claimJobs } from '../claim/claim-jobs.ts';
 import { isTicket } from '../live/ticket.ts';
+import { noTurn, turnAfter } from './beat.ts';
 import { nextWakeUpMs } from './next-wake-up.ts';
 
 /** The longest pause. A lost notification delays a job by this time at most. */
@@ -58,6 +59,7 @@ export class ClaimLoop {
   #freed = false;
   /** Free slots that the last claim did not use although jobs wait. They are for jobs of other groups. */
   #kept = 0;
+  #turn = noTurn;
   /** When the claim in progress began. */
   #claimingSinceMs: number | null = null;
   /** When to compare leases next, and until when a lost claim may still lease jobs; null: no claim was lost. */
@@ -151,7 +153,9 @@ export class ClaimLoop {
     onClaim({ ...claim, ...started });
     const starts = claim.jobs.filter((job) => !job.prefetched && !isTicket(job)).length;
     this.#kept = claim.short && !claim.more ? request.slots - starts : 0;
+    this.#turn = turnAfter(this.#turn, claim, started.startedAtMs);
     return nextWakeUpMs({
+      turn: this.#turn,
       request,
       claim,
       canTake: this.#options.demand(this.#kept) !== null,

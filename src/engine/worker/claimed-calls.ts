@@ -21,6 +21,8 @@ export type Phase =
   | 'waiting'
   /** An unsafe job that was prefetched waits for `releaseJob`. */
   | 'releasing'
+  /** It waits for its start time. */
+  | 'booked'
   | 'calling'
   /** It keeps its slot until its outcome is written. */
   | 'ended';
@@ -34,8 +36,6 @@ export interface ClaimedCall {
   readonly upstream: Upstream | undefined;
   readonly upstreamVersion: number | undefined;
   readonly permit: Permit;
-  /** Since when the worker has the job. */
-  readonly sinceMs: number;
   /** Until when the job may wait for its slot. */
   readonly goodUntilMs: number;
   /** The claim that prefetched the job. null: it was claimed for a free slot. */

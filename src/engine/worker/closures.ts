@@ -2,9 +2,14 @@
  * The closed lanes and targets that this process knows of, and that a claim may not have seen. A closure withdraws the permits
  * that it covers, so their last check refuses the write. It also covers the calls of a claim that is still in progress.
  */
+
+import type { Recall } from '../../db/notices.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { SettleRow } from '../settle/settle-row.ts';
 import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';
+
+/** More notifications between two claims count as one that covers all booked calls. */
+const maxHeard = 100;
 
 /** Whether other calls of the lane or the target must not start after this outcome. */
 export function stopsOthers({ throttle, ifRefused, next, quota }: SettleRow): boolean {
@@ -16,6 +21,7 @@ export class Closures {
   readonly #calls: Pick<ClaimedCalls, 'recall'>;
   /** By lease: responses that close a lane, named by its id, or a target. */
   readonly #read = new Map<string, { readonly closes: number | string; writtenAtMs: number }>();
+  #heard: { readonly recall: Recall; readonly atMs: number }[] = [];
 
   constructor(clock: Clock, calls: Pick<ClaimedCalls, 'recall'>) {
     this.#clock = clock;
@@ -25,30 +31,48 @@ export class Closures {
   /** This process has read an outcome that stops others. */
   read(call: ClaimedCall, row: SettleRow): void {
     const closes = row.next.kind === 'stopped' ? call.job.laneId : row.throttle && call.target;
-    if (closes !== null) this.#read.set(call.lease, { closes, writtenAtMs: Infinity });
-    if (row.throttle !== null) this.#calls.recall(({ target }) => target === call.target);
-    this.#returnWaiting(call, row);
+    if (closes === null) {
+      this.#returnWaiting(call);
+      return;
+    }
+    this.#read.set(call.lease, { closes, writtenAtMs: Infinity });
+    this.#calls.recall(({ job, target }) => job.laneId === closes || target === closes);
+  }
+
+  /** Some process has stored a cooldown or a stop. */
+  heard(recall: Recall): void {
+    const atMs = this.#clock.monotonicMs();
+    if (this.#heard.push({ recall, atMs }) > maxHeard) this.#heard = [{ recall: {}, atMs }];
+    this.#calls.recall((call) => covers(recall, call));
   }
 
   /** From now on, the database decides. Claims may have brought more jobs until now. */
-  written(call: ClaimedCall, row: SettleRow): void {
+  written(call: ClaimedCall): void {
     const closure = this.#read.get(call.lease);
     if (closure !== undefined) closure.writtenAtMs = this.#clock.monotonicMs();
-    this.#returnWaiting(call, row);
+    else this.#returnWaiting(call);
   }
 
   /** Says which calls of a claim of this time must go back. Call it once for each claim. */
   since(claimedAtMs: number): (call: ClaimedCall) => boolean {
     for (const [lease, { writtenAtMs }] of this.#read) if (writtenAtMs <= claimedAtMs) this.#read.delete(lease);
     const closed = new Set(Array.from(this.#read.values(), ({ closes }) => closes));
-    return ({ job, target }) => closed.has(job.laneId) || closed.has(target);
+    this.#heard = this.#heard.filter(({ atMs }) => atMs >= claimedAtMs);
+    return (call) =>
+      closed.has(call.job.laneId) || closed.has(call.target) || this.#heard.some(({ recall }) => covers(recall, call));
   }
 
-  #returnWaiting(call: ClaimedCall, { next }: SettleRow): void {
-    this.#calls.recall(
-      ({ phase, job, target }) =>
-        (phase === 'waiting' || phase === 'releasing') &&
-        (next.kind === 'stopped' ? job.laneId === call.job.laneId : target === call.target),
-    );
+  /** The target may close, as after a 503. Booked calls keep their starts, because a pace would lose that time. */
+  #returnWaiting(call: ClaimedCall): void {
+    this.#calls.recall(({ phase, target }) => target === call.target && (phase === 'waiting' || phase === 'releasing'));
   }
+}
+
+function covers({ upstreams, partitionKey, laneId }: Recall, { job, permit }: ClaimedCall): boolean {
+  return (
+    permit.isBooked &&
+    (upstreams === undefined || upstreams.includes(job.upstream)) &&
+    (partitionKey === undefined || partitionKey === (job.partitionKey ?? '')) &&
+    (laneId === undefined || laneId === job.laneId)
+  );
 }

@@ -1,18 +1,46 @@
 /**
- * Converts times of the database to this process's monotonic clock, so that paced calls of all replicas keep their distance.
- * A claim begins some time after it was sent, so the claim with the smallest difference was delayed least, as in NTP.
+ * Converts times of the database to this process's monotonic clock. A claim begins after it was sent, and ends before its result
+ * arrives. So each claim bounds the offset of the clocks from both sides, and the least delayed claims give the best bounds.
  */
-const recentClaims = 15;
+
+/** Clocks that NTP corrects drift by a millisecond at most in this time. */
+const recentMs = 2_000;
+
+export interface ClaimTimes {
+  /** By the monotonic clock. */
+  readonly sentAtMs: number;
+  readonly arrivedAtMs: number;
+  /** By the database's clock. */
+  readonly beganAtMs: number;
+  readonly endedAtMs: number;
+}
+
+interface Bound {
+  readonly offsetMs: number;
+  readonly atMs: number;
+}
 
 export class DatabaseTime {
-  #offsetsMs: number[] = [];
+  /** In both lists, the first bound is the oldest and the best. */
+  #lower: Bound[] = [];
+  #upper: Bound[] = [];
 
-  /** @param beganAtMs by the database's clock */
-  claimed(sentAtMs: number, beganAtMs: number): void {
-    this.#offsetsMs = [beganAtMs - sentAtMs, ...this.#offsetsMs].slice(0, recentClaims);
+  claimed({ sentAtMs, arrivedAtMs, beganAtMs, endedAtMs }: ClaimTimes): void {
+    const [lowerMs, upperMs] = [endedAtMs - arrivedAtMs, beganAtMs - sentAtMs];
+    // A bound outside the new ones is either worse, or wrong since a clock has jumped.
+    const isUseful = ({ offsetMs, atMs }: Bound) =>
+      arrivedAtMs - atMs < recentMs && lowerMs < offsetMs && offsetMs < upperMs;
+    this.#lower = [...this.#lower.filter(isUseful), { offsetMs: lowerMs, atMs: arrivedAtMs }];
+    this.#upper = [...this.#upper.filter(isUseful), { offsetMs: upperMs, atMs: arrivedAtMs }];
   }
 
-  toMonotonicMs(databaseMs: number): number {
-    return databaseMs - Math.min(...this.#offsetsMs);
+  /** For a start: from then on, the database's clock has surely reached this time. */
+  latestMs(databaseMs: number): number {
+    return databaseMs - (this.#lower[0]?.offsetMs ?? -Infinity);
+  }
+
+  /** For an end: until then, the database's clock has surely not reached this time. */
+  earliestMs(databaseMs: number): number {
+    return databaseMs - (this.#upper[0]?.offsetMs ?? Infinity);
   }
 }

@@ -3,6 +3,7 @@
  * their permits. After a lost claim or lease, it makes the calls agree with the leases in the database again.
  */
 import type { Database } from '../../db/database.ts';
+import type { Recalls } from '../../db/notices.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import type { ClaimMemory, ClaimRequest } from '../claim/claim-jobs.ts';
@@ -13,6 +14,7 @@ import type { Tickets } from '../live/tickets.ts';
 import { returnUnstarted } from '../settle/settle-row.ts';
 import type { TokenLoop } from '../tokens/token-loop.ts';
 import type { AnswerMemory } from './answer-memory.ts';
+import { chooseBeat } from './beat.ts';
 import type { TimedClaim } from './claim-loop.ts';
 import type { ClaimPace } from './claim-pace.ts';
 import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
@@ -29,6 +31,9 @@ import type { Settler } from './settler.ts';
 import type { SlotShares } from './slot-shares.ts';
 import { isUnsafeToRepeat } from './unsafe-to-repeat.ts';
 
+/** For how long the beat stays short after jobs that could start at once have found no slot. */
+const shortOfSlotsMs = 300;
+
 export interface DispatcherParts {
   readonly database: Database;
   readonly clock: Clock;
@@ -37,6 +42,7 @@ export interface DispatcherParts {
   readonly workerId: string;
   readonly leaseSeconds: number;
   readonly valve?: Valve | undefined;
+  readonly recalls?: Recalls | undefined;
   readonly calls: ClaimedCalls;
   readonly closures: Closures;
   readonly upstreams: KnownUpstreams;
@@ -54,6 +60,7 @@ export class Dispatcher {
   readonly #parts: DispatcherParts;
   readonly #databaseTime = new DatabaseTime();
   #claimMemory: ClaimMemory = {};
+  #shortUntilMs = -Infinity;
   #isClosed = false;
 
   constructor(parts: DispatcherParts) {
@@ -66,7 +73,7 @@ export class Dispatcher {
 
   /** The next claim, or null if the worker can take nothing. */
   request(keptSlots: number): ClaimRequest | null {
-    const { workerId, calls, pace, shares, answers, settler, tickets, valve } = this.#parts;
+    const { workerId, calls, pace, shares, answers, settler, tickets, valve, recalls, clock } = this.#parts;
     const bytes = calls.freeBytes;
     const demand = nextClaim({
       freeSlots: calls.freeSlots,
@@ -85,6 +92,7 @@ export class Dispatcher {
       slots: demand.slots,
       groups: demand.groups,
       permitMs: pace.permitMs,
+      beat: chooseBeat(pace.permitMs, !recalls?.isListening || clock.monotonicMs() < this.#shortUntilMs),
       bytes: takesJobs ? bytes : Infinity,
       memory: this.#claimMemory,
       shares: () =>
@@ -100,6 +108,7 @@ export class Dispatcher {
   dispatch(claim: TimedClaim): void {
     const { calls, closures, settler, jobRunner, logger } = this.#parts;
     this.#learnFrom(claim);
+    settler.flush();
     // If a job was claimed again, its earlier call has lost its lease.
     const ids = new Set(claim.jobs.map(({ jobId }) => jobId));
     for (const { job, permit } of calls) if (ids.has(job.jobId)) permit.abort();
@@ -115,16 +124,18 @@ export class Dispatcher {
     if (!calls.isDoubtBounded) logger.error('the worker has claimed more jobs than its slots allow');
   }
 
-  /** Returns the calls that wait, and those of a claim in progress. */
+  /** Returns the calls that wait for a slot or a start, and the calls of a claim in progress. */
   close(): void {
     this.#isClosed = true;
-    this.#parts.calls.recall(({ phase }) => phase === 'waiting');
+    this.#parts.calls.recall(({ phase }) => phase === 'waiting' || phase === 'booked');
+    this.#parts.settler.flush();
   }
 
   /** The lease has expired. Ends the calls of jobs that other workers may have taken over. No other worker repeats a live call. */
   abortLostCalls(held: ReadonlyMap<string, number> | null): void {
     const { calls } = this.#parts;
     for (const { kind, job, permit } of calls) if (kind === 'job' && held?.get(job.jobId) !== job.epoch) permit.abort();
+    calls.recall(({ phase }) => phase === 'booked');
   }
 
   /** Returns the jobs of claims whose result was lost. */
@@ -154,7 +165,12 @@ export class Dispatcher {
     this.#claimMemory = claim.memory;
     heartbeat.reportBuckets();
     pace.claimed(nowMs - claim.startedAtMs);
-    if (claim.beganAtMs !== null) this.#databaseTime.claimed(claim.startedAtMs, claim.beganAtMs);
+    const { startedAtMs: sentAtMs, beganAtMs, endedAtMs } = claim;
+    if (beganAtMs !== null && endedAtMs !== null)
+      this.#databaseTime.claimed({ sentAtMs, arrivedAtMs: nowMs, beganAtMs, endedAtMs });
+    // Booked calls must not take slots from calls that could start now.
+    if (claim.short && claim.jobs.every(({ startsAtMs }) => startsAtMs === null))
+      this.#shortUntilMs = nowMs + shortOfSlotsMs;
     journal.claimed(claim.jobs, nowMs - claim.startedAtMs);
     if (claim.wantsToken) tokens.wake();
   }
@@ -162,13 +178,14 @@ export class Dispatcher {
   #toCalls(claim: TimedClaim): ClaimedCall[] {
     const { clock, heartbeat, pace, leaseSeconds } = this.#parts;
     const { startedAtMs, startedWallMs } = claim;
-    const admission = { clock, heartbeat, databaseTime: this.#databaseTime, startedAtMs, startedWallMs };
+    const arrivedAtMs = clock.monotonicMs();
+    const admission = { clock, heartbeat, databaseTime: this.#databaseTime, startedAtMs, startedWallMs, arrivedAtMs };
     const upstreams = this.#parts.upstreams.read(claim.upstreams);
     const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
-    const nowMs = clock.monotonicMs();
     return claim.jobs.map((job) => {
       const kind = isTicket(job) ? 'live' : 'job';
       const upstream = upstreams.get(job.upstream);
+      const permit = new Permit(job, admission);
       return {
         kind,
         job,
@@ -176,9 +193,8 @@ export class Dispatcher {
         target: targetOf(job, upstream, claim.partitioned),
         upstream,
         upstreamVersion: versions.get(job.upstream),
-        permit: new Permit(job, admission),
-        sinceMs: nowMs,
-        goodUntilMs: startedAtMs + (job.permitMs ?? pace.unlimitedMs(job.groupId)),
+        permit,
+        goodUntilMs: startedAtMs + (job.permitMs ?? permit.bookedWaitMs + pace.unlimitedMs(job.groupId)),
         prefetchId: job.prefetched ? claim.prefetchId : null,
         isUnsafe: kind === 'job' && upstream !== undefined && isUnsafeToRepeat(job, upstream, leaseSeconds),
         phase: 'waiting',

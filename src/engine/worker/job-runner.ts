@@ -33,17 +33,16 @@ export class JobRunner {
     const { database, workerId, pace, shares, answers, outcomes } = this.#parts;
     const { job, permit } = call;
     shares.taken(job);
-    pace.started(job.groupId, prefetchCostOf(call));
     if (job.prefetched && call.isUnsafe) {
       call.phase = 'releasing';
       if (!(await this.#isReleased(releaseJob(database, workerId, job)))) permit.recall();
     }
-    call.phase = 'calling';
-    if (job.startsAtMs !== null) await permit.untilStart(pace.permitMs);
+    if (permit.isBooked) call.phase = 'booked';
+    else this.#begin(call);
     const row = await this.#attempt(call);
     answers.end(call);
-    pace.ended(job.groupId, !row.permitUnused);
-    shares.ended(job, row);
+    if (call.phase === 'calling') pace.ended(job.groupId, !row.permitUnused);
+    shares.ended(job, row, permit.bookedWaitMs);
     outcomes.ended(call, row);
   }
 
@@ -67,10 +66,23 @@ export class JobRunner {
       startedAtMs: permit.claimedAtMs,
       mayStillSend: () => permit.maySend(),
       signal: permit,
+      booking: permit.isBooked ? { waitMs: permit.bookedWaitMs, untilStart: () => this.#untilStart(call) } : undefined,
       mayGrow: (bytes: number, readOn: () => void) => answers.grow(call, bytes, readOn),
       onRoute: (spares: SpareConnections) => connectAhead.called(job, call.upstreamVersion, spares),
     };
     return runAttempt(job, upstream, terms, this.#parts);
+  }
+
+  async #untilStart(call: ClaimedCall): Promise<boolean> {
+    const starts = await call.permit.untilStart();
+    if (starts && call.phase === 'booked') this.#begin(call);
+    return starts;
+  }
+
+  /** The speed of calls counts from here, so a booked wait does not make them look slow. */
+  #begin(call: ClaimedCall): void {
+    call.phase = 'calling';
+    this.#parts.pace.started(call.job.groupId, prefetchCostOf(call));
   }
 
   #isReleased(release: Promise<boolean>): Promise<boolean> {

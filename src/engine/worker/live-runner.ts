@@ -4,7 +4,6 @@ import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { reportSuccessHeaders } from '../live/success-headers.ts';
 import type { Tickets } from '../live/tickets.ts';
-import type { ClaimPace } from './claim-pace.ts';
 import type { ClaimedCall } from './claimed-calls.ts';
 import type { Outcomes } from './outcomes.ts';
 
@@ -14,7 +13,6 @@ export interface LiveRunnerParts {
   readonly logger: Logger;
   readonly workerId: string;
   readonly notifyWorkers?: () => void;
-  readonly pace: ClaimPace;
   readonly tickets: Tickets;
   readonly outcomes: Outcomes;
 }
@@ -30,13 +28,18 @@ export class LiveRunner {
     const { tickets, outcomes } = this.#parts;
     const { job, upstream, permit } = call;
     let isRunning = true;
-    call.phase = 'calling';
+    call.phase = permit.isBooked ? 'booked' : 'calling';
     tickets.admitted(job, permit);
-    if (job.startsAtMs !== null) await permit.untilStart(this.#parts.pace.permitMs);
+    const untilStart = async () => {
+      const starts = await permit.untilStart();
+      if (starts) call.phase = 'calling';
+      return starts;
+    };
     const row = await tickets.attempt(job, upstream, {
       startedAtMs: permit.claimedAtMs,
       mayStillSend: () => permit.maySend(),
       signal: permit,
+      booking: permit.isBooked ? { waitMs: permit.bookedWaitMs, untilStart } : undefined,
       onSuccessHeaders: (status) => void reportSuccessHeaders(this.#parts, job, status, () => isRunning),
     });
     isRunning = false;

@@ -1,13 +1,19 @@
 /** Decides how long a worker pauses after a claim. Pure. A notification or a free slot can end the pause early. */
 import type { Claim, ClaimRequest } from '../claim/claim-jobs.ts';
 import { isTicket } from '../live/ticket.ts';
+import type { BeatTurn } from './beat.ts';
 
 /** The pause if another claim holds the same rows: about as long as a claim takes. */
 const busyMs = 2;
+/** On a beat, the other claim books the same starts, and the lead leaves time. */
+const busyOnBeatMs = 10;
+/** A claim before its beat books nothing. So it aims at a time up to this much later, because round trips vary. */
+const afterBeatMs = 10;
 
 export interface AfterClaim {
   readonly request: Pick<ClaimRequest, 'slots' | 'tickets' | 'beat'>;
   readonly claim: Pick<Claim, 'jobs' | 'more' | 'short' | 'busy' | 'nextInMs' | 'nextIsBeat'>;
+  readonly turn: Pick<BeatTurn, 'isOnBeat' | 'wasEmpty'>;
   /** The worker has room for more. */
   readonly canTake: boolean;
   /** A slot became free during the claim. */
@@ -20,13 +26,17 @@ export interface AfterClaim {
 }
 
 export function nextWakeUpMs(after: AfterClaim): number {
-  const { request, claim, canTake, roundTripMs, pollMs, random01 } = after;
+  const { request, claim, turn, canTake, roundTripMs, pollMs, random01 } = after;
   // Calls that ended during the claim have not woken the loop, and no call may be left to wake it.
   if ((claim.short || request.slots === 0) && after.hasFreedSlot && canTake) return 0;
   const mayHaveMore = claim.more || (claim.short && claim.jobs.length > 0 && canTake);
   if (mayHaveMore && (request.slots > 0 || claim.jobs.some(isTicket))) return 0;
-  if (claim.busy) return busyMs * (0.5 + random01);
+  if (claim.busy) return (turn.isOnBeat ? busyOnBeatMs : busyMs) * (0.5 + random01);
   if (claim.nextInMs === null || (request.slots === 0 && request.tickets === undefined)) return pollMs;
   // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.
-  return Math.min(Math.max(0.5, claim.nextInMs - roundTripMs), pollMs);
+  const earlierMs = claim.nextIsBeat ? Math.max(0, roundTripMs - afterBeatMs) : roundTripMs;
+  // Workers do not race for a beat: one that got nothing lets the others go first. But only it can claim its live calls.
+  const yields = claim.nextIsBeat && turn.wasEmpty && request.tickets === undefined;
+  const laterMs = yields ? (request.beat?.leadMs ?? 0) / 3 : 0;
+  return Math.min(Math.max(0.5, claim.nextInMs - earlierMs + laterMs), pollMs);
 }

@@ -8,6 +8,7 @@ import type { WorkJournal } from '../journal/work-journal.ts';
 import type { Tickets } from '../live/tickets.ts';
 import { returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
 import type { Reaction } from '../targets/controller.ts';
+import { beatMs } from './beat.ts';
 import type { ClaimLoop } from './claim-loop.ts';
 import type { ClaimPace } from './claim-pace.ts';
 import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
@@ -63,7 +64,9 @@ export class Outcomes {
     if (job.counted) this.#counted.add(row);
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
     const keepsSlot = call.isUnsafe || stopsOthers(row);
-    settler.add(row, keepsSlot || job.counted);
+    const isUrgent = keepsSlot || job.counted;
+    if (!isUrgent && this.#mayWait(call, row)) settler.defer(row, beatMs);
+    else settler.add(row, isUrgent);
     if (logger.isLevelEnabled('debug')) this.#logAttempt(call, row);
     if (keepsSlot) calls.keepUntilWritten(call);
     else calls.remove(call);
@@ -80,7 +83,7 @@ export class Outcomes {
     const { calls, closures } = this.#parts;
     const call = calls.get(leaseOf(row));
     if (call === undefined) return;
-    if (stopsOthers(row)) closures.written(call, row);
+    if (stopsOthers(row)) closures.written(call);
     if (!call.isUnsafe) calls.remove(call);
   }
 
@@ -109,11 +112,17 @@ export class Outcomes {
     }
   }
 
+  /** The outcomes of booked jobs are written together after the next claim, unless other calls may depend on them. */
+  #mayWait({ kind, permit }: ClaimedCall, { next, costs, outage }: SettleRow): boolean {
+    const isOpen = (this.#parts.valve?.maxJobs ?? Infinity) === Infinity;
+    return permit.isBooked && kind === 'job' && next.kind === 'done' && costs === null && outage === null && isOpen;
+  }
+
   #closureWritten(row: SettleRow, reaction: Reaction | undefined): void {
     const { calls, closures, journal } = this.#parts;
     const call = calls.get(leaseOf(row));
     if (call === undefined) return;
-    closures.written(call, row);
+    closures.written(call);
     const stop = reaction?.stops.find(({ lane }) => lane.id === row.laneId)?.stop;
     if (row.tokenVersion !== undefined && row.next.kind === 'stopped' && stop && stop.state !== 'resumed')
       journal.tokenRefused(call.job, row);

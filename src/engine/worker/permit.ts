@@ -5,6 +5,7 @@
 import type { Clock } from '../../system/clock.ts';
 import type { ClaimedJob } from '../jobs/job.ts';
 import type { SettleRow } from '../settle/settle-row.ts';
+import { maxBookingMs } from './beat.ts';
 import type { DatabaseTime } from './database-time.ts';
 
 /** The wall clock counts whole milliseconds, so a span differs by this much from the monotonic clock without a suspension. */
@@ -18,18 +19,35 @@ export interface Admission {
   /** Before the claim was sent, by both clocks. */
   readonly startedAtMs: number;
   readonly startedWallMs: number;
+  /** When its result arrived. */
+  readonly arrivedAtMs: number;
 }
 
 type Terms = Pick<ClaimedJob, 'permitMs' | 'startsAtMs' | 'token'>;
 
 export class Permit {
+  /** The call must not leave before this time of the monotonic clock. */
+  readonly startsAtMs: number;
   readonly #terms: Terms;
   readonly #admission: Admission;
   #state: 'granted' | 'recalled' | 'aborted' = 'granted';
+  #endWait: (() => void) | undefined;
 
   constructor(terms: Terms, admission: Admission) {
     this.#terms = terms;
     this.#admission = admission;
+    const { databaseTime, arrivedAtMs } = admission;
+    const bookedMs = terms.startsAtMs === null ? arrivedAtMs : databaseTime.latestMs(terms.startsAtMs);
+    // A later start means that the database's clock was set back during the claim.
+    this.startsAtMs = Math.min(Math.max(arrivedAtMs, bookedMs), arrivedAtMs + maxBookingMs);
+  }
+
+  get isBooked(): boolean {
+    return this.#terms.startsAtMs !== null;
+  }
+
+  get bookedWaitMs(): number {
+    return this.startsAtMs - this.#admission.arrivedAtMs;
   }
 
   get claimedAtMs(): number {
@@ -47,18 +65,27 @@ export class Permit {
   /** The call must not start, but goes on if it has. */
   recall(): void {
     if (this.#state === 'granted') this.#state = 'recalled';
+    this.#endWait?.();
   }
 
   /** Ends the call, also if it has started. */
   abort(): void {
     this.#state = 'aborted';
+    this.#endWait?.();
   }
 
-  /** A start lies within `maxMs`, unless the database's clock has jumped. */
-  untilStart(maxMs: number): Promise<void> {
-    const { clock, databaseTime } = this.#admission;
-    const waitMs = databaseTime.toMonotonicMs(this.#terms.startsAtMs ?? 0) - clock.monotonicMs();
-    return clock.sleep(Math.min(Math.max(0, waitMs), maxMs));
+  /** Resolves with true at the start, or with false as soon as the permit is withdrawn. */
+  async untilStart(): Promise<boolean> {
+    const { clock } = this.#admission;
+    while (!this.isWithdrawn) {
+      const waitMs = this.startsAtMs - clock.monotonicMs();
+      if (waitMs <= 0) return true;
+      await new Promise<void>((resolve) => {
+        this.#endWait = resolve;
+        void clock.sleep(waitMs).then(resolve);
+      });
+    }
+    return false;
   }
 
   /** The last check before the write. */
@@ -67,7 +94,8 @@ export class Permit {
     const { permitMs, token } = this.#terms;
     if (this.isWithdrawn || !heartbeat.hasHeldSince(startedAtMs)) return false;
     const nowMs = clock.monotonicMs();
-    if (token?.usableUntilMs != null && nowMs >= databaseTime.toMonotonicMs(token.usableUntilMs)) return false;
+    if (nowMs < this.startsAtMs) return false;
+    if (token?.usableUntilMs != null && nowMs >= databaseTime.earliestMs(token.usableUntilMs)) return false;
     // The longer time counts: the monotonic clock stops while a machine is suspended, and the wall clock can be set back.
     return permitMs === null || Math.max(nowMs - startedAtMs, clock.wallMs() - startedWallMs) < permitMs;
   }

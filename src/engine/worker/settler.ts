@@ -63,6 +63,8 @@ export class Settler {
   /** Ends the pause after a large write. */
   readonly #hurry: WakeSignal;
   #waiting: SettleRow[] = [];
+  /** When the waiting outcomes must be written. */
+  #dueAtMs = Infinity;
   /** Parts of a refused group. They are written first. */
   #parts: SettleRow[][] = [];
   #refused: Refused[] = [];
@@ -113,9 +115,17 @@ export class Settler {
   /** @param urgent other calls depend on this outcome, so it is written without a pause */
   add(row: SettleRow, urgent = false): void {
     if (urgent || row.next.kind !== 'done') this.#hurry.set();
-    this.#waiting.push(row);
-    this.#options.memory.add(bodyBytes(row));
-    this.#wake.set();
+    this.#keep(row, -Infinity);
+  }
+
+  /** Keeps an outcome for the next write, but no longer than `maxMs`. */
+  defer(row: SettleRow, maxMs: number): void {
+    this.#keep(row, this.#options.clock.monotonicMs() + maxMs);
+  }
+
+  /** Writes the deferred outcomes. */
+  flush(): void {
+    if (this.#waiting.length > 0) this.#writeBy(-Infinity);
   }
 
   /**
@@ -139,20 +149,34 @@ export class Settler {
     signal.removeEventListener('abort', giveUp);
   }
 
+  #keep(row: SettleRow, untilMs: number): void {
+    this.#waiting.push(row);
+    this.#options.memory.add(bodyBytes(row));
+    this.#writeBy(untilMs);
+  }
+
+  #writeBy(atMs: number): void {
+    if (atMs >= this.#dueAtMs) return;
+    this.#dueAtMs = atMs;
+    this.#wake.set();
+  }
+
   async #run(): Promise<void> {
     const { clock } = this.#options;
     let failures = 0;
     let nextAtMs = 0;
     while (true) {
       const again = this.#takeDueRefused();
-      if (again === undefined && this.#parts.length === 0 && this.#waiting.length === 0) {
+      const isDue = this.#waiting.length > 0 && (this.#stopped || this.#dueAtMs <= clock.monotonicMs());
+      if (again === undefined && this.#parts.length === 0 && !isDue) {
         if (this.#stopped) return;
-        await this.#wake.wait(this.#untilRefusedMs());
+        await this.#wake.wait(this.#untilDueMs());
         continue;
       }
       await this.#hurry.wait(this.#stopped ? 0 : Math.max(0, nextAtMs - clock.monotonicMs()));
       const rows =
         again !== undefined ? [again.row] : (this.#parts.pop() ?? this.#waiting.splice(0, rowsOfWrite(this.#waiting)));
+      if (this.#waiting.length === 0) this.#dueAtMs = Infinity;
       this.#writing = rows;
       this.#writeBeganMs = clock.monotonicMs();
       this.#behindSinceMs ??= this.#writeBeganMs;
@@ -206,9 +230,9 @@ export class Settler {
     return at === -1 ? undefined : this.#refused.splice(at, 1)[0];
   }
 
-  #untilRefusedMs(): number {
+  #untilDueMs(): number {
     const now = this.#options.clock.monotonicMs();
-    return Math.max(0, Math.min(...this.#refused.map(({ againAtMs }) => againAtMs)) - now);
+    return Math.max(0, Math.min(this.#dueAtMs, ...this.#refused.map(({ againAtMs }) => againAtMs)) - now);
   }
 
   /** New outcomes do not end this pause. The shutdown of the worker makes it short. */

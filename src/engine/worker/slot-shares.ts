@@ -51,10 +51,14 @@ export class SlotShares {
     }
   }
 
-  ended({ upstream, laneId }: ClaimedJob, { sentAfterMs, endedAfterMs, outcome }: SettleRow): void {
+  ended(
+    { upstream, laneId }: ClaimedJob,
+    { sentAfterMs, endedAfterMs, outcome }: SettleRow,
+    bookedWaitMs: number,
+  ): void {
     const use = this.#uses.get(upstream);
     if (use === undefined || endedAfterMs === null || outcome === null) return;
-    const ms = endedAfterMs - (sentAfterMs ?? 0);
+    const ms = endedAfterMs - (sentAfterMs ?? bookedWaitMs);
     const [period] = this.#now(use).periods;
     // A refusal is fast, whatever the other calls of its lane take.
     if (outcome === 'success' && ms < (period.fastest?.ms ?? Infinity)) period.fastest = { ms, laneId };
@@ -74,11 +78,11 @@ export class SlotShares {
     for (const {
       kind,
       job: { upstream },
-      sinceMs,
+      permit,
     } of calls) {
-      if (kind === 'live' || nowMs - sinceMs < shortestSlowMs) continue;
+      if (kind === 'live' || nowMs - permit.startsAtMs < shortestSlowMs) continue;
       const use = this.#uses.get(upstream);
-      if (use !== undefined && nowMs - sinceMs >= slowFromMs(use)) hasSlowCalls.add(upstream);
+      if (use !== undefined && nowMs - permit.startsAtMs >= slowFromMs(use)) hasSlowCalls.add(upstream);
     }
     const slow: Shares['slow'] = {};
     for (const name of hasSlowCalls) {
@@ -87,11 +91,11 @@ export class SlotShares {
     }
     const lanes: Shares['lanes'] = {};
     // The first job of a lane is its oldest.
-    for (const { kind, job, sinceMs } of calls) {
+    for (const { kind, job, permit } of calls) {
       const { laneId, groupId, upstream } = job;
       if (kind === 'live') continue;
       if (prefetching.includes(groupId) && !Object.hasOwn(slow, upstream)) continue;
-      const [jobs, seconds] = lanes[laneId] ?? [0, (nowMs - sinceMs) / 1000];
+      const [jobs, seconds] = lanes[laneId] ?? [0, Math.max(0, nowMs - permit.startsAtMs) / 1000];
       lanes[laneId] = [jobs + 1, seconds];
     }
     return { prefetching: Object.fromEntries(prefetching.map((groupId) => [groupId, 1])), lanes, slow };

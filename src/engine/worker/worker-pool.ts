@@ -5,6 +5,7 @@
 import { hostname } from 'node:os';
 import { v7 as uuidv7 } from 'uuid';
 import type { Database } from '../../db/database.ts';
+import type { Recalls } from '../../db/notices.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Issue } from '../../system/errors.ts';
 import { noFaultPoints } from '../../system/fault-points.ts';
@@ -54,6 +55,8 @@ export interface WorkerPoolOptions extends RunAttemptDependencies {
   readonly memory: MemoryBudget;
   /** Called when other replicas may claim jobs that this one has returned. */
   readonly notifyWorkers?: () => void;
+  /** undefined: no notifications arrive. */
+  readonly recalls?: Recalls | undefined;
   /** See `KnownUpstreams`. */
   readonly mayIgnoreKeys?: boolean | undefined;
   /** Only with `mayIgnoreKeys`, which every run has. */
@@ -151,6 +154,7 @@ export class WorkerPool {
     const outcomes = new Outcomes(parts);
     const runners = { job: new JobRunner({ ...parts, outcomes }), live: new LiveRunner({ ...parts, outcomes }) };
     this.#dispatcher = new Dispatcher({ ...parts, jobRunner: runners.job });
+    options.recalls?.onRecall((recall) => parts.closures.heard(recall));
   }
 
   /** Registers the worker and starts claiming. Throws if PostgreSQL cannot be reached. */

@@ -1,0 +1,46 @@
+/** Decides how far ahead a worker books starts, and remembers how it fared on the last beat (sql/claim/beat.sql). Pure. */
+import type { Beat, Claim } from '../claim/claim-jobs.ts';
+
+export const beatMs = 100;
+const shortBeatMs = 20;
+/** As `fn.max_booking_us`. */
+export const maxBookingMs = 250;
+/** The lead covers a claim that comes late, and the way of its result. */
+const lead = { minMs: 80, beyondPermitMs: 40 };
+
+/** @param isShort book only as far ahead as a permit lasts */
+export function chooseBeat(permitMs: number, isShort: boolean): Beat {
+  const lengthMs = isShort ? shortBeatMs : beatMs;
+  const leadMs = isShort
+    ? Math.max(lengthMs, permitMs - lengthMs)
+    : Math.max(lead.minMs, permitMs + lead.beyondPermitMs);
+  return { lengthMs, leadMs: Math.floor(Math.min(maxBookingMs - lengthMs, leadMs)) };
+}
+
+export interface BeatTurn {
+  /** From when on a claim belongs to the next beat, by the monotonic clock. */
+  readonly dueAtMs: number;
+  /** The last claim belonged to a beat. */
+  readonly isOnBeat: boolean;
+  /** The next claim continues it, because rows were locked or jobs were left. */
+  readonly goesOn: boolean;
+  /** The claims of the last beat have brought nothing, so another worker probably serves the lanes. */
+  readonly wasEmpty: boolean;
+}
+
+export const noTurn: BeatTurn = { dueAtMs: Infinity, isOnBeat: false, goesOn: false, wasEmpty: false };
+
+export function turnAfter(
+  turn: BeatTurn,
+  claim: Pick<Claim, 'jobs' | 'busy' | 'more' | 'nextInMs' | 'nextIsBeat' | 'tookMs'>,
+  sentAtMs: number,
+): BeatTurn {
+  const begins = sentAtMs >= turn.dueAtMs;
+  const isOnBeat = begins || turn.goesOn;
+  return {
+    dueAtMs: claim.nextIsBeat ? sentAtMs + claim.tookMs + (claim.nextInMs ?? Infinity) : Infinity,
+    isOnBeat,
+    goesOn: isOnBeat && (claim.busy || claim.more),
+    wasEmpty: isOnBeat ? claim.jobs.length === 0 && (begins || turn.wasEmpty) : turn.wasEmpty,
+  };
+}

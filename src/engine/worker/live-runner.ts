@@ -12,7 +12,6 @@ export interface LiveRunnerParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly workerId: string;
-  readonly notifyWorkers?: () => void;
   readonly tickets: Tickets;
   readonly outcomes: Outcomes;
 }
@@ -43,7 +42,6 @@ export class LiveRunner {
       onSuccessHeaders: (status) => void reportSuccessHeaders(this.#parts, job, status, () => isRunning),
     });
     isRunning = false;
-    tickets.ended(row);
-    outcomes.ended(call, row);
+    tickets.ended(outcomes.ended(call, row));
   }
 }

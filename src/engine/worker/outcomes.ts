@@ -50,7 +50,8 @@ export class Outcomes {
     this.#responses = new SeenResponses(parts.clock);
   }
 
-  ended(call: ClaimedCall, outcome: SettleRow): void {
+  /** Returns the row that will be written. */
+  ended(call: ClaimedCall, outcome: SettleRow): SettleRow {
     const { calls, closures, pace, settler, journal, logger } = this.#parts;
     const { job, permit } = call;
     const noted = this.#responses.note(call.target, permit.checkTimes(outcome));
@@ -71,6 +72,7 @@ export class Outcomes {
     if (keepsSlot) calls.keepUntilWritten(call);
     else calls.remove(call);
     if (stopsOthers(row)) closures.read(call, row);
+    return row;
   }
 
   unstarted(calls: readonly ClaimedCall[], late: boolean): void {

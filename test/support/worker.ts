@@ -9,7 +9,7 @@ import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { createSender, type Sender } from '../../src/engine/outbound/send-request.ts';
 import { WorkerPool } from '../../src/engine/worker/worker-pool.ts';
 import { createChores } from '../../src/features/chores.ts';
-import { systemClock } from '../../src/system/clock.ts';
+import { type Clock, systemClock } from '../../src/system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../src/system/fault-points.ts';
 import type { Logger } from '../../src/system/logger.ts';
 import { MemoryBudget } from '../../src/system/memory-budget.ts';
@@ -25,6 +25,8 @@ export interface WorkerOptions {
   readonly leaseSeconds?: number;
   /** Looks for jobs five times a second. Otherwise, with no connection that listens, it may take five seconds to find one. */
   readonly awake?: boolean;
+  /** Of the worker, not of its sender. */
+  readonly clock?: Clock;
   /** Default: no notifications arrive. */
   readonly recalls?: Recalls | undefined;
   /** Stands between the worker and the real sender. */
@@ -61,7 +63,7 @@ export async function startWorker(t: Scope, options: WorkerOptions): Promise<Wor
   const sender = createSender({ clock: systemClock, connectionsPerOrigin: concurrency, faultPoints });
   const pool = new WorkerPool({
     database,
-    clock: systemClock,
+    clock: options.clock ?? systemClock,
     logger,
     sender: around(sender),
     concurrency,

@@ -3,7 +3,7 @@ import t from 'tap';
 import { DatabaseUnavailableError } from '../../../../src/db/database.ts';
 import { AnswerMemory } from '../../../../src/engine/worker/answer-memory.ts';
 import { Settler } from '../../../../src/engine/worker/settler.ts';
-import { systemClock } from '../../../../src/system/clock.ts';
+import { endOfTurn, systemClock } from '../../../../src/system/clock.ts';
 import type { FaultPoints } from '../../../../src/system/fault-points.ts';
 import { MemoryBudget } from '../../../../src/system/memory-budget.ts';
 import { settleRow, useClaims } from '../../../support/claims.ts';
@@ -180,3 +180,40 @@ t.test('an urgent outcome ends the pause after a large write', async (t) => {
   await settler.drain(new AbortController().signal);
   t.same(writes, [10, 2]);
 });
+
+t.test(
+  'deferred outcomes are written together: on a flush, with another outcome, in time, or by the drain',
+  async (t) => {
+    const store = await useClaims(t);
+    await store.putUpstream('api');
+    await store.addJobs({ count: 8 });
+    const rows = (await store.claimAll(32)).map((job) => settleRow(job));
+    const writes: number[] = [];
+    const onSettled = (written: readonly unknown[]) => writes.push(written.length);
+    const settler = new Settler({
+      ...store,
+      clock: systemClock,
+      logger: testLogger(),
+      memory,
+      onRefused: () => {},
+      onSettled,
+    });
+    settler.start();
+    const defer = async (maxMs = 600_000) => {
+      settler.defer(rows.pop()!, maxMs);
+      await endOfTurn();
+    };
+    const triggers = [
+      () => defer().then(() => settler.flush()),
+      () => settler.add(rows.pop()!),
+      () => defer(1),
+      () => defer().then(() => settler.drain(new AbortController().signal)),
+    ];
+    for (const trigger of triggers) {
+      await defer();
+      await trigger();
+      await eventually('the write', () => settler.unwritten === 0);
+    }
+    t.same(writes, [2, 2, 2, 2]);
+  },
+);

@@ -6,12 +6,15 @@
 create function fn.refresh_snapshot(p_version text, p_max_age_ms float8) returns boolean language plpgsql as $$
 declare
   v_started timestamptz := clock_timestamp();
+  v_now timestamptz := fn.at_us(fn.clock_us());
   v_body jsonb;
 begin
   if exists (select 1 from sluice.snapshots s
               where s.version = p_version and s.taken_at > v_started - p_max_age_ms * interval '1 millisecond')
      or not fn.try_lock_snapshot() then return false; end if;
-  v_body := fn.take_snapshot(fn.at_us(fn.clock_us()));
+  v_body := fn.take_snapshot(v_now);
+  v_body := v_body || jsonb_build_object('slot_waits', fn.slot_waits(
+    v_body, (select s.body->'slot_waits' from sluice.snapshots s where s.version = p_version), v_now));
   insert into sluice.snapshots as s (version, taken_at, took_ms, body)
   values (p_version, v_started, extract(epoch from clock_timestamp() - v_started) * 1000, v_body)
       on conflict (version) do update set taken_at = excluded.taken_at, took_ms = excluded.took_ms, body = excluded.body;
@@ -36,6 +39,24 @@ begin
     'names', jsonb_build_object('upstreams', array(select u.name::text from sluice.upstreams u order by u.name limit 1000),
                                 'queues', array(select q.name::text from sluice.queues q order by q.name limit 1000)));
 end $$;
+
+-- Since when eligible jobs lack worker slots. Each cooldown restarts `eligible_since`, so a snapshot takes the start over from the
+-- one before (p_before). The wait ends when anything else interrupts it, or when no snapshot has seen it for 45 seconds.
+create function fn.slot_waits(p_snapshot jsonb, p_before jsonb, p_now timestamptz) returns jsonb language sql stable as $$
+  with obstacle as (select * from jsonb_to_recordset(p_snapshot->'obstacles') o ("is" text, kind text, name text, queue text)),
+  seen as (
+    select w.queue, w.upstream, w.eligible_since as since, p_now as seen_at
+      from jsonb_to_recordset(p_snapshot->'waiting') w (queue text, upstream text, eligible_since timestamptz)
+     where w.eligible_since is not null and (w.queue, w.upstream) in (select o.queue, o.name from obstacle o where o."is" = 'no_slots')),
+  kept as (
+    select b.* from jsonb_to_recordset(p_before) b (queue text, upstream text, since timestamptz, seen_at timestamptz)
+      left join seen s using (queue, upstream)
+     where b.seen_at > p_now - interval '45 seconds'
+       and (s.since <= b.seen_at or b.upstream in (select o.name from obstacle o where o.kind = 'upstream' and o."is" in ('cooldown', 'probing'))))
+  select coalesce(jsonb_agg(w), '[]') from (
+    select x.queue, x.upstream, min(x.since) as since, max(x.seen_at) as seen_at
+      from (select * from seen union all select * from kept) x group by 1, 2) w
+$$;
 
 -- The percentage of a table's pages to read: at most 32 MB, which is some 200,000 jobs.
 create function fn.sample_percent(p_table regclass) returns float8 language sql stable as $$

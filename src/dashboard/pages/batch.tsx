@@ -191,9 +191,12 @@ function Stopped({ path, batch, stop: { upstream, partition_key, job_id, at } }:
   );
   if (may('admin') && (data ?? error) === undefined) return null;
   const cause = (isStopped(batch) && batch.condition.cause) || `Calls to ${upstream} are stopped.`;
-  const advice = problem?.cure?.advice ?? 'The jobs continue when an administrator corrects the credentials.';
+  const advice = problem?.cure?.advice ?? 'The jobs continue when an administrator corrects the cause.';
   const title = problem !== undefined && cause.startsWith(problem.title) ? problem.title : cause;
-  const canResume = problem === undefined || problem.cure?.action === 'upstream_settings' || cause.includes('Resume');
+  const canResume =
+    problem === undefined ||
+    ['upstream_settings', 'request'].includes(problem.cure?.action ?? '') ||
+    cause.includes('Resume');
   const resume = async () => {
     await call('POST', `${path}/resume`);
     return `Resumed ${upstream}. One call is tried first.`;

@@ -23,38 +23,43 @@ const longestWait = 100;
 /** A pointer with `*` can find any number of waits. */
 const maxWaits = 20;
 
-export const ruleSchema = z.strictObject({
-  ...conditionsSchema.shape,
-  then: z.enum(meanings).describe('What a response that meets all conditions means'),
-  retry_after: z
-    .union(
-      [z.number().min(0).max(longestWaitSeconds), jsonPointerSchema],
-      'must be a number of seconds or a JSON pointer',
-    )
-    .optional()
-    .describe(
-      'For `throttle` and `retry`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s`',
-    ),
-  retry_after_ms: z
-    .union(
-      [
-        z
-          .number()
-          .min(0)
-          .max(longestWaitSeconds * 1000),
-        jsonPointerSchema,
-      ],
-      'must be a number of milliseconds or a JSON pointer',
-    )
-    .optional()
-    .describe('Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used'),
-  probe_s: z
-    .int()
-    .min(1)
-    .max(900)
-    .optional()
-    .describe('For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person'),
-});
+export const ruleSchema = z
+  .strictObject({
+    ...conditionsSchema.shape,
+    then: z.enum(meanings).describe('What a response that meets all conditions means'),
+    retry_after: z
+      .union(
+        [z.number().min(0).max(longestWaitSeconds), jsonPointerSchema],
+        'must be a number of seconds or a JSON pointer',
+      )
+      .optional()
+      .describe(
+        'For `throttle` and `retry`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s`',
+      ),
+    retry_after_ms: z
+      .union(
+        [
+          z
+            .number()
+            .min(0)
+            .max(longestWaitSeconds * 1000),
+          jsonPointerSchema,
+        ],
+        'must be a number of milliseconds or a JSON pointer',
+      )
+      .optional()
+      .describe('Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used'),
+    probe_s: z
+      .int()
+      .min(1)
+      .max(900)
+      .optional()
+      .describe('For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person'),
+  })
+  .refine(({ then, probe_s }) => then === 'stop' || probe_s === undefined, {
+    path: ['probe_s'],
+    message: 'is allowed only with "then": "stop"',
+  });
 
 export const rulesSchema = z.array(ruleSchema).max(maxRules);
 export type Rule = z.output<typeof ruleSchema>;

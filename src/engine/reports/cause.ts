@@ -75,6 +75,12 @@ export function slotAdvice({ name, needed, workers }: ObstacleOf<'no_slots'>): s
   return `the quota of ${name} needs SLUICE_CONCURRENCY=${Math.min(needed, maxSlots)}${where}`;
 }
 
+/** null: the stop waits for a person. */
+export function nextTryOf({ until }: ObstacleOf<'stop'>, now: Date): string | null {
+  if (until === null) return null;
+  return `Sluice tries again ${Date.parse(until) > now.getTime() ? `at ${timeOfDay(until, now)}` : 'as soon as it can'}.`;
+}
+
 export function heldCause(jobs: number): string {
   return `${numberOfJobs(jobs)} ${jobs === 1 ? 'needs' : 'need'} your decision.`;
 }

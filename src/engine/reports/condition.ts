@@ -1,6 +1,6 @@
 /** The one rule for the condition of an upstream, a limit and a batch: the gravest obstacle in its way decides. Pure. */
 import type { JobState } from '../jobs/job.ts';
-import { causeOf, heldCause, maxCounted, numberOfJobs } from './cause.ts';
+import { causeOf, heldCause, maxCounted, nextTryOf, numberOfJobs } from './cause.ts';
 import { type Obstacle, traitsOf } from './obstacle.ts';
 
 /** The gravest first. */
@@ -49,8 +49,10 @@ export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
     case 'restored':
     case 'paused':
       return is('paused');
-    case 'stop':
-      return condition('stopped', `${causeOf(obstacle, now)}${obstacle.refused ? ` ${obstacle.message}.` : ''}`);
+    case 'stop': {
+      const more = obstacle.refused ? `${obstacle.message}.` : nextTryOf(obstacle, now);
+      return condition('stopped', `${causeOf(obstacle, now)}${more === null ? '' : ` ${more}`}`);
+    }
     case 'unsent':
       return traitsOf(obstacle).ends === 'itself' ? null : is('outage');
     case 'outage':
@@ -81,10 +83,12 @@ export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
   }
 }
 
-/** The obstacles that have a condition, the gravest first. */
+/** The obstacles that have a condition, the gravest first. A ramp with room gives way to what limits the workers. */
 function byGravity(obstacles: readonly Obstacle[], now: Date): Obstacle[] {
+  const areWorkersFull = obstacles.some(({ is }) => is === 'no_slots' || is === 'process_limit');
   return (
     obstacles
+      .filter((each) => !(areWorkersFull && each.is === 'probing' && !traitsOf(each).blocks))
       .flatMap((obstacle) => {
         const shown = conditionOf(obstacle, now);
         return shown === null ? [] : [{ obstacle, shown }];
@@ -201,8 +205,11 @@ function obstacleOfBatch(obstacles: readonly Obstacle[], now: Date): Condition |
   const [first] = byGravity(obstacles, now);
   if (first === undefined || conditionOf(first, now)?.state === 'open') return null;
   if (first.is !== 'stop' || first.has_untried) return gravest(obstacles, now);
+  const nextTry = nextTryOf(first, now);
   const advice =
-    'No other job is left to try. Correct the cause and resume the batch, or cancel it to end the refused jobs.';
+    nextTry !== null
+      ? `${nextTry} Resume the batch to try at once, or cancel it to end the refused jobs.`
+      : 'No other job is left to try. Correct the cause and resume the batch, or cancel it to end the refused jobs.';
   return condition('stopped', `${causeOf(first, now)} ${advice}`);
 }
 

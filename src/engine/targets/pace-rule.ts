@@ -103,6 +103,7 @@ function accept(p: Pace, e: PaceEvent): void {
     // A search can get a whole window's quota in a moment, so its rate counts only between refusals.
     if (p.ceiling !== null) noteAcceptedRate(p, e);
     if (!isTesting(p)) raiseRate(p, e);
+    shortenMemory(p);
   }
 }
 
@@ -157,7 +158,17 @@ function endPace(p: Pace): void {
 /** Random refusals prolong neither a pace, nor the memory of noise, whose tolerance could hide a real limiter for ever. */
 function remember(p: Pace, nowS: number): void {
   if (p.noise > 0 || (p.status !== null && p.debt < -maxDebt)) return;
+  p.prolonged_s = nowS;
+  p.until_s = Math.max(p.until_s, nowS + memoryS(p));
+}
+
+/** A pace that has risen needs less time to meet the limit again. */
+function shortenMemory(p: Pace): void {
+  if (p.noise === 0 && p.prolonged_s !== null) p.until_s = Math.min(p.until_s, p.prolonged_s + memoryS(p));
+}
+
+function memoryS(p: Pace): number {
   const closedS = p.status === null ? 0 : Math.min(p.closed_s, 1);
   const callsS = (minMemoryCalls * (p.max_in_flight ?? 1)) / (p.per_second ?? Infinity);
-  p.until_s = Math.max(p.until_s, nowS + Math.max(minMemoryS * (1 + closedS), callsS));
+  return Math.max(minMemoryS * (1 + closedS), callsS);
 }

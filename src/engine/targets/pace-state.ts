@@ -30,6 +30,8 @@ export const nothingLearned = {
   took_s: 0,
   /** For how long the API last answered only 503. */
   longest_gap_s: 0,
+  /** When a refusal last prolonged `until_s`. */
+  prolonged_s: null as number | null,
 
   // The rate (pace-rate.ts). A round lasts from one lowering to the next.
   lowered_s: 0,

@@ -2,7 +2,7 @@
 
 import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
 import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
-import { accountsOf, because, causeOf, timeOfDay } from '../../engine/reports/cause.ts';
+import { accountsOf, because, causeOf, nextTryOf, timeOfDay } from '../../engine/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
 import { instant } from './glance.ts';
 import type { Problem } from './schemas.ts';
@@ -73,7 +73,7 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
       };
     }
     case 'stop':
-      return { kind: 'stopped', needs_action: true, jobs: obstacle.jobs, ...cureOfStop(obstacle) };
+      return { kind: 'stopped', needs_action: true, jobs: obstacle.jobs, ...cureOfStop(obstacle, now) };
     case 'no_token': {
       const { failures } = obstacle;
       if (failures === 0) return null;
@@ -128,7 +128,7 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
   }
 }
 
-function cureOfStop(stop: ObstacleOf<'stop'>): Pick<Fields, 'advice' | 'fix' | 'cure'> {
+function cureOfStop(stop: ObstacleOf<'stop'>, now: Date): Pick<Fields, 'advice' | 'fix' | 'cure'> {
   const { name, of_account, refused, message } = stop;
   const request = credentialsRequest(name, of_account ? (accountsOf(stop).only ?? 'KEY') : null);
   const form = credentialsForm(stop, of_account);
@@ -140,10 +140,20 @@ function cureOfStop(stop: ObstacleOf<'stop'>): Pick<Fields, 'advice' | 'fix' | '
       cure: { ...form, advice: `${message}.` },
     };
   }
-  if (!of_account)
-    return { advice: 'Correct the credentials, then resume the upstream.', fix: resume(stop), cure: form };
-  const cure = { ...form, advice: 'Enter new credentials. The jobs then continue.' };
-  return { advice: `Send new credentials with ${request}. The jobs then continue.`, fix: resume(stop), cure };
+  const nextTry = nextTryOf(stop, now);
+  const advise = (step: string) =>
+    nextTry === null ? step : `${nextTry} If the refusals go on, ${step[0]!.toLowerCase()}${step.slice(1)}`;
+  const fix = resume(stop);
+  // Only a 401 is known to be about the credentials. Other responses may be, except for 402 and 429, so they keep the form.
+  if (stop.status !== 401) {
+    const advice = advise(
+      `Correct the cause that the API names, then resume the ${of_account ? 'account' : 'upstream'}.`,
+    );
+    return { advice, fix, ...(stop.status !== 402 && stop.status !== 429 && { cure: form }) };
+  }
+  if (!of_account) return { advice: advise('Correct the credentials, then resume the upstream.'), fix, cure: form };
+  const cure = { ...form, advice: advise('Enter new credentials. The jobs then continue.') };
+  return { advice: advise(`Send new credentials with ${request}. The jobs then continue.`), fix, cure };
 }
 
 function credentialsForm(obstacle: Obstacle, isOfAccounts: boolean): Omit<Cure, 'advice'> {

@@ -113,13 +113,15 @@ function failover(at: Date, now: Date): Problem {
 function notStarting(snapshot: Snapshot): Problem[] {
   const { live } = snapshot.workers;
   const lacks = snapshot.obstacles.filter((each) => each.is === 'no_slots');
-  return snapshot.waiting.flatMap(({ queue, upstream, jobs, eligible_since: since }) => {
+  return snapshot.waiting.flatMap(({ queue, upstream, jobs, eligible_since }) => {
+    const lack = lacks.find((each) => each.name === upstream && each.queue === queue);
+    const wait = lack && snapshot.slot_waits?.find((each) => each.upstream === upstream && each.queue === queue);
+    const since = eligible_since && (wait?.since ?? eligible_since);
     const waitedMs = since === null ? 0 : snapshot.takenAt.getTime() - Date.parse(since);
     if (live === 0 || waitedMs < longWaitMs) return [];
     const minutes = Math.floor(waitedMs / 60_000);
     const time = minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`;
     const title = `Jobs for ${upstream} in the queue ${queue} could start, but have waited for ${time}.`;
-    const lack = lacks.find((each) => each.name === upstream && each.queue === queue);
     const advice = lack ? causeOf(lack, snapshot.takenAt) : 'Worker slots are free: read the log of the workers.';
     return problem({
       kind: 'not_starting',

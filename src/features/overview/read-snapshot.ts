@@ -30,6 +30,8 @@ export interface Snapshot {
   readonly waiting: ReadonlyArray<
     Jobs & { queue: string; eligible_since: string | null; throttled_since: string | null }
   >;
+  /** Since when jobs lack worker slots, across short cooldowns. Only a stored snapshot has it. */
+  readonly slot_waits?: ReadonlyArray<{ queue: string; upstream: string; since: string }>;
   readonly running: readonly Jobs[];
   readonly workers: { readonly live: number; readonly slots: number };
   /** Of the last hour. */

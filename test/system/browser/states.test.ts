@@ -68,9 +68,9 @@ async function setup(t: Test) {
   return { url, client, upstream, stage, revokeGrant };
 }
 
-/** A batch adds this if all its jobs were sent before the stop began. */
+/** A stop adds its next try, whose time moves on. */
 function withoutAdvice(cause: string): string {
-  return cause.replace(/ No other job is left to try\..*/, '');
+  return cause.replace(/ Sluice tries again (at|as) .*/, '');
 }
 
 function localTime(at: string): string {

@@ -1,6 +1,8 @@
 /** The overview against a store whose jobs are known: each fault is named, with the request that fixes it. */
 
 import t, { type Test } from 'tap';
+import { findProblems } from '../../../../src/features/overview/problems.ts';
+import { readSnapshot, refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, heldUnknown, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { patientSnapshots } from '../../../support/patient-snapshots.ts';
@@ -147,4 +149,31 @@ t.test('the age of eligible jobs grows while nobody claims them, not while a lim
         /^No worker is running, so no call is made\. 1 job is waiting\. Start .* The last one, on \S+, stopped at ..:.. UTC\.$/,
     }),
   );
+});
+
+t.test('a short cooldown does not restart the wait for slots, but a long one does', async (t) => {
+  const { store } = await setup(t);
+  await store.addJobs({ count: 20 });
+  const startUs = (Date.now() + 1000) * 1000;
+  const adviceAt = async (seconds: number) => {
+    await store.setClock(startUs + seconds * 1e6);
+    await refreshSnapshot(store.database, null);
+    const takenAt = new Date(startUs / 1000 + seconds * 1000);
+    const problems = findProblems({ ...(await readSnapshot(store.database))!, takenAt }, takenAt);
+    return problems.find(({ kind }) => kind === 'not_starting')?.advice;
+  };
+  const { jobs } = await store.claim(6);
+  await store.database.query(`update sluice.workers set concurrency = 4, lease_expires_at = now() + interval '1 hour'`);
+  const throttle = async (nth: number, ms: number) => {
+    await store.settle([jobs[nth]!], throttledFor(ms));
+    await store.claim(1);
+  };
+  t.equal(await adviceAt(0), undefined);
+  t.equal(await adviceAt(30), undefined);
+  await throttle(0, 2000);
+  t.equal(await adviceAt(31), undefined);
+  t.match(await adviceAt(65), /worker slots are in use/);
+  await throttle(1, 120_000);
+  t.equal(await adviceAt(100), undefined);
+  t.equal(await adviceAt(200), undefined);
 });

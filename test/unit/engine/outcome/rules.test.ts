@@ -260,3 +260,11 @@ t.test('under the preset for Meta, a stop by a 401 still ends by itself', async 
   for (const code of [102, 190])
     t.strictSame(settle(rules, answer(401, { error: { code } })).next, { kind: 'stopped', probeSeconds: 60 });
 });
+
+t.test('only a stop may have probe_s', async (t) => {
+  const { error } = rulesSchema.safeParse(['stop', 'retry'].map((then) => ({ status: 402, then, probe_s: 60 })));
+  t.strictSame(
+    error?.issues.map(({ path }) => path),
+    [[1, 'probe_s']],
+  );
+});

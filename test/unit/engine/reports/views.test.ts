@@ -20,6 +20,7 @@ import { explainWait, type WaitKind } from '../../../../src/features/jobs/explai
 import { problemOf } from '../../../../src/features/overview/problem-of.ts';
 import type { Problem } from '../../../../src/features/overview/schemas.ts';
 import { examples, exampleNow as now } from '../../../support/obstacles.ts';
+import { strictly } from '../../../support/patterns.ts';
 
 type Row = readonly [
   batch: Condition['state'],
@@ -153,3 +154,34 @@ for (const [name, obstacle, expected] of [...rows, ...variants]) {
     t.strictSame([...new Set(times.filter((time) => time != null))], [batch.until], 'all name the same end');
   });
 }
+
+t.test('a ramp hides a lack of slots only while it holds calls back', async (t) => {
+  for (const room of [0, 5]) {
+    const obstacles = [{ ...examples.probing, room }, examples.no_slots];
+    const cause = room === 0 ? /step by step/ : /All 8 worker slots/;
+    t.match(upstreamCondition(obstacles, 'api', now).cause, strictly(cause));
+    t.match(unfinishedCondition('processing', jobs, obstacles, now).cause, strictly(cause));
+  }
+});
+
+t.test('a stop says whether and when Sluice tries again', async (t) => {
+  const textsOf = (until: string | null) => {
+    const stop = { ...examples.stop, until, has_untried: false };
+    const batch = unfinishedCondition('processing', jobs, [stop], now);
+    const problems = [stop, { ...stop, ...account, of_account: true }].map((each) => problemOf(each, now)!);
+    t.strictSame([batch.state, batch.until, problems[0]!.needs_action], ['stopped', null, true]);
+    const advice = problems.flatMap((each) => [each.advice, each.cure!.advice]);
+    return [batch.cause, upstreamCondition([stop], 'api', now).cause, ...advice];
+  };
+  for (const text of textsOf('2026-09-21T14:30:00Z')) t.match(text, /Sluice tries again at 14:30 UTC\./);
+  for (const text of textsOf('2026-09-21T14:00:00Z')) t.match(text, /Sluice tries again as soon as/);
+  for (const text of textsOf(null)) t.notMatch(text, /tries again/);
+});
+
+t.test('a stop by a 402 does not blame the credentials', async (t) => {
+  for (const of_account of [false, true]) {
+    const { advice, cure } = problemOf({ ...examples.stop, ...account, status: 402, of_account }, now)!;
+    t.notMatch(advice, /credentials/);
+    t.equal(cure?.label, 'Resume');
+  }
+});

@@ -16,14 +16,14 @@ create function fn.horizon_us(b fn.beat, p_now_us bigint) returns bigint languag
 $$;
 
 -- When to claim for a start at this time: at the first beat that can book it, or at the start itself if that is earlier.
-create function fn.claim_at(b fn.beat, p_start timestamptz, p_now_us bigint) returns timestamptz language plpgsql immutable as $$
+-- p_margin_us: the start may still move forward by this much.
+create function fn.claim_at(b fn.beat, p_start timestamptz, p_now_us bigint, p_margin_us bigint default 0) returns timestamptz
+language plpgsql immutable as $$
 declare
-  -- A sliding window of one second can open this much earlier than expected, when its calls have ended (window-charges.sql).
-  k_margin_us constant int := 80000;
   v_at_us bigint;
 begin
   if b.length_us is null or p_start = 'infinity' then return p_start; end if;
-  v_at_us := (fn.us_of(p_start) - greatest(b.lead_us, k_margin_us)) / b.length_us * b.length_us;
+  v_at_us := (fn.us_of(p_start) - greatest(b.lead_us, p_margin_us + b.lead_us / 4)) / b.length_us * b.length_us;
   if v_at_us <= p_now_us then v_at_us := (fn.us_of(p_start) - b.lead_us) / b.length_us * b.length_us; end if;
   return least(p_start, fn.at_us(greatest(v_at_us, fn.next_beat_us(b.length_us, p_now_us))));
 end $$;

@@ -36,7 +36,9 @@ begin
                  when fn.free_room(v_window) < p_costs[nth] then fn.closed_gate(v_now + k_saved_recheck, 'saved', (v_window.rule).name)
                  when v_window.calls_allowed < 1 then fn.closed_gate(fn.recheck_at(v_now), 'in_flight', (v_window.rule).name) end;
     continue when gate.opens_at is null;
-    if opens > v_now and fn.is_bookable(v_window.rule) then gate.opens_at := fn.claim_at(p_beat, opens, p_now_us); end if;
+    if opens > v_now and fn.is_bookable(v_window.rule) then
+      gate.opens_at := fn.claim_at(p_beat, opens, p_now_us, fn.pending_margin_us(v_window.state, v_window.rule, v_now, opens));
+    end if;
     if gate.closed_by = 'saved' and v_window.kept > 0 then
       gate.opens_at := least(gate.opens_at, fn.opens_at(v_window.state, v_window.rule, p_now_us, p_costs[nth] + v_window.saved + v_window.kept));
     end if;

@@ -69,6 +69,13 @@ begin
                   where w.limit_name = p_limit collate "C" and w.partition_key = p_partition collate "C" and fn.returns_margins(w, p_now));
 end $$;
 
+-- How much earlier than at p_opens a window can have room, because it waits for a recent call that may yet return its margin.
+create function fn.pending_margin_us(w sluice.rate_windows, r sluice.rate_limits, p_now timestamptz, p_opens timestamptz) returns bigint
+language sql immutable as $$
+  select case when r.algorithm = 'sliding_window' and p_opens > fn.at_us(fn.us_of(p_now) + r.per_seconds * 500000::bigint)
+              then (w.permit_ms + r.slack_ms) * 1000::bigint else 0 end
+$$;
+
 -- Whether a window of these leases returns margins. The jobs of one turn have the same charges, so this reads little.
 create function fn.has_margins(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql stable as $$
 begin

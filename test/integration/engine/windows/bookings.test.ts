@@ -81,6 +81,19 @@ for (const [name, upstream, limit, partitions] of [
   });
 }
 
+t.test('a claim comes in time for the room that ended calls have given back', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { limit: 2, per: 60, upstreams: ['api'] });
+  await store.addJobs({ count: 9 });
+  await store.pass(900 - (store.beginMs % 600));
+  const { calls, nextInMs } = await store.book();
+  await store.settle(calls, { sentAfterMs: 2, endedAfterMs: 6 });
+  await store.pass(nextInMs!);
+  const [next] = (await store.follow(63_000)).calls;
+  // The window counts in steps of 600 ms, and the permit would have reached into the next one.
+  t.equal(Math.round(next!.fromMs - calls[0]!.fromMs), 60_365);
+});
+
 t.test('tenants take turns at booked starts, by their costs', async (t) => {
   const store = await setup(t);
   await store.putLimit('api', { ...bucket, burst: 5 });

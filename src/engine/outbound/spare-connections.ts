@@ -31,6 +31,8 @@ interface Spare {
 export class SpareConnections {
   /** How many connections calls have asked for. */
   taken = 0;
+  /** Calls that wait for their booked start. */
+  booked = 0;
   readonly #clock: Clock;
   readonly #connect: () => Promise<Socket>;
   readonly #callsInProgress: () => number;
@@ -40,8 +42,10 @@ export class SpareConnections {
   readonly #given = new Map<Socket, () => boolean>();
   #handshakesMs: number[] = [];
   #lastCount = 0;
-  /** A used connection has closed since the last response, and no spare connection was wasted since. */
+  /** A used connection has closed since the last response. */
   #isWanted = false;
+  /** A spare connection was wasted since then, and no call was booked. */
+  #hasGivenUp = false;
   /** An unused connection was closed since the last response. */
   #hasClosedUnused = false;
   #isClosed = false;
@@ -54,19 +58,27 @@ export class SpareConnections {
 
   /** The fastest of the recent handshakes. null: spare connections are of no use now. */
   get handshakeMs(): number | null {
-    if (!this.#isWanted || this.#isClosed || this.#handshakesMs.length === 0) return null;
+    if (!this.#isWanted || this.#hasGivenUp || this.#isClosed || this.#handshakesMs.length === 0) return null;
     const fastestMs = Math.min(...this.#handshakesMs);
     return fastestMs < minHandshakeMs ? null : fastestMs;
   }
 
-  /** Prepares for this many calls. A surplus is closed only at the second time, because admitted calls may be on their way. */
+  /** Prepares for this many more calls. A surplus is closed only at the second time, because admitted calls may be on their way. */
   expect(calls: number): void {
-    const used = [...this.#given.values()].filter((wasUsed) => wasUsed()).length;
-    const idle = Math.max(0, used - this.#callsInProgress());
-    const count = Math.max(0, calls - idle);
-    while (this.#spares.size < count && this.handshakeMs !== null) this.#add();
+    const count = this.#openFor(this.booked + Math.max(0, calls));
     this.#trim(Math.max(count, this.#lastCount));
     this.#lastCount = count;
+  }
+
+  /** Prepares for a call that surely comes. Returns the function that ends its wait. */
+  book(): () => void {
+    this.booked += 1;
+    this.#hasGivenUp = false;
+    for (const spare of this.#spares) spare.isAbandoned = false;
+    if (this.handshakeMs !== null) this.#openFor(this.booked);
+    return () => {
+      this.booked -= 1;
+    };
   }
 
   /** A connection for a call: a spare one, or else a new one. */
@@ -94,6 +106,15 @@ export class SpareConnections {
     this.#giveUp();
   }
 
+  /** Returns how many spare connections these calls need. */
+  #openFor(calls: number): number {
+    const used = [...this.#given.values()].filter((wasUsed) => wasUsed()).length;
+    const idle = Math.max(0, used - this.#callsInProgress());
+    const count = Math.max(0, calls - idle);
+    while (this.#spares.size < count && this.handshakeMs !== null) this.#add();
+    return count;
+  }
+
   async #open(): Promise<Socket> {
     const sinceMs = this.#clock.monotonicMs();
     const socket = await this.#connect();
@@ -119,16 +140,21 @@ export class SpareConnections {
     spare.socket = socket.on('error', () => undefined);
     if (this.#spares.has(spare) && spare.isAbandoned) this.#drop(spare);
     if (this.#spares.has(spare))
-      this.#afterSilence(socket, maxSilentMs, () => this.#spares.has(spare) && this.#giveUp());
+      this.#afterSilence(socket, maxSilentMs, () => {
+        if (!this.#spares.has(spare)) return;
+        this.#drop(spare);
+        this.#giveUp();
+      });
     return socket;
   }
 
-  /** Opens no more until a used connection closes, so that a wrong forecast or a failing server costs only one round. */
+  /** Opens no more until a used connection closes or a call is booked, so that a wrong forecast or a failing server costs only one round. */
   #giveUp(): void {
-    this.#isWanted = false;
-    this.#trim(0);
+    this.#hasGivenUp = true;
+    const kept = this.#isClosed ? 0 : this.booked;
+    this.#trim(kept);
     // Otherwise, a server that shakes hands with one after the other would wait for each in turn.
-    for (const spare of this.#spares) spare.isAbandoned = true;
+    for (const spare of [...this.#spares].slice(kept)) spare.isAbandoned = true;
   }
 
   /** Closes the newest. A handshake cannot be cancelled, so it counts until it ends. */
@@ -149,7 +175,7 @@ export class SpareConnections {
     this.#given.set(socket, wasUsed);
     socket.once('close', () => {
       this.#given.delete(socket);
-      if (wasUsed()) this.#isWanted = true;
+      if (wasUsed()) [this.#isWanted, this.#hasGivenUp] = [true, false];
     });
     const patientMs = this.#hasClosedUnused ? patientHandshakes * Math.min(...this.#handshakesMs) : 0;
     // The permit may have expired. undici would then keep the connection for seconds, and can pass it over.

@@ -37,7 +37,6 @@ interface Watched extends Omit<CallSource, 'aheadMs'> {
 
 export class ConnectAhead {
   readonly #options: ConnectAheadOptions;
-  /** By the id of the group, or by the negative id of the lane if its account has its own host. */
   readonly #watched = new Map<number, Watched>();
   readonly #wake: WakeSignal;
 
@@ -50,11 +49,19 @@ export class ConnectAhead {
   called(job: ClaimedJob, upstreamVersion: number | undefined, spares: SpareConnections): void {
     if (job.permitMs === null || upstreamVersion === undefined) return;
     const { groupId } = job;
-    const laneId = job.account?.baseUrl === undefined ? null : job.laneId;
-    const key = laneId === null ? groupId : -laneId;
+    const key = keyOf(job);
+    const laneId = key < 0 ? job.laneId : null;
     if (this.#watched.size >= maxSources && !this.#watched.has(key)) return;
     if (this.#watched.size === 0) this.#wake.set();
     this.#watched.set(key, { groupId, laneId, upstreamVersion, spares, calledAtMs: this.#options.clock.monotonicMs() });
+  }
+
+  /** Opens a connection for a booked call while it waits for its start. */
+  during<T>(job: ClaimedJob, upstreamVersion: number | undefined, wait: Promise<T>): Promise<T> {
+    const watched = this.#watched.get(keyOf(job));
+    return watched !== undefined && watched.upstreamVersion === upstreamVersion
+      ? wait.finally(watched.spares.book())
+      : wait;
   }
 
   /** Runs until `signal` aborts. */
@@ -81,17 +88,23 @@ export class ConnectAhead {
       else if (handshakeMs !== null) sources.push({ ...watched, aheadMs: handshakeMs + earlyMs });
     }
     if (sources.length === 0) return maxPauseMs;
-    const takenBefore = new Map(sources.map(({ spares }) => [spares, spares.taken]));
+    const takenBefore = new Map(sources.map(({ spares }) => [spares, spares.taken + spares.booked]));
     const forecasts = await forecastCalls(database, sources, freeSlots());
     if (signal.aborted) return 0;
     const expected = new Map<SpareConnections, number>();
     for (const [i, { spares }] of sources.entries()) {
       expected.set(spares, (expected.get(spares) ?? 0) + forecasts[i]!.calls);
     }
-    // The forecast may include calls that have started since it was asked for.
-    for (const [spares, calls] of expected) spares.expect(calls - (spares.taken - takenBefore.get(spares)!));
+    // The forecast may include calls that were admitted since it was asked for.
+    for (const [spares, calls] of expected)
+      spares.expect(calls - (spares.taken + spares.booked - takenBefore.get(spares)!));
     return pauseAfter(forecasts);
   }
+}
+
+/** The id of the group, or the negative id of the lane if its account has its own host. */
+function keyOf({ account, groupId, laneId }: ClaimedJob): number {
+  return account?.baseUrl === undefined ? groupId : -laneId;
 }
 
 function pauseAfter(forecasts: readonly Forecast[]): number {

@@ -74,7 +74,7 @@ export class JobRunner {
   }
 
   async #untilStart(call: ClaimedCall): Promise<boolean> {
-    const starts = await call.permit.untilStart();
+    const starts = await this.#parts.connectAhead.during(call.job, call.upstreamVersion, call.permit.untilStart());
     if (starts && call.phase === 'booked') this.#begin(call);
     return starts;
   }

@@ -118,3 +118,17 @@ t.test('the very first connection is closed after its silence too', async (t) =>
   server.endSilence();
   await t.resolves(eventually('it is closed', () => server.silent() === 0));
 });
+
+t.test('a booked call gets a connection, also after a wasted one, and no forecast closes it', async (t) => {
+  const { server, spares, call, open } = await setup(t);
+  spares.expect(1);
+  await open(1);
+  server.endSilence();
+  await open(0);
+  const endWait = spares.book();
+  await open(1);
+  spares.expect(0);
+  spares.expect(0);
+  endWait();
+  t.same([await call(), server.handshakes()], ['answered', 1 + 2]);
+});

@@ -39,10 +39,17 @@ export class ConnectAhead {
   readonly #options: ConnectAheadOptions;
   readonly #watched = new Map<number, Watched>();
   readonly #wake: WakeSignal;
+  #slowest = { handshakeMs: 0, atMs: -Infinity };
 
   constructor(options: ConnectAheadOptions) {
     this.#options = options;
     this.#wake = new WakeSignal(options.clock);
+  }
+
+  /** The permit that a call needs if no connection is open at its start. 0: no route needs slow handshakes. */
+  get permitMs(): number {
+    const { handshakeMs, atMs } = this.#slowest;
+    return this.#options.clock.monotonicMs() - atMs < forgetMs ? 2 * handshakeMs : 0;
   }
 
   /** A call uses this route. The next jobs of its group will probably use it too. */
@@ -88,6 +95,7 @@ export class ConnectAhead {
       else if (handshakeMs !== null) sources.push({ ...watched, aheadMs: handshakeMs + earlyMs });
     }
     if (sources.length === 0) return maxPauseMs;
+    this.#slowest = { handshakeMs: Math.max(...sources.map(({ aheadMs }) => aheadMs - earlyMs)), atMs: askedAtMs };
     const takenBefore = new Map(sources.map(({ spares }) => [spares, spares.taken + spares.booked]));
     const forecasts = await forecastCalls(database, sources, freeSlots());
     if (signal.aborted) return 0;

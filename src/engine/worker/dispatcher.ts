@@ -19,6 +19,7 @@ import type { TimedClaim } from './claim-loop.ts';
 import type { ClaimPace } from './claim-pace.ts';
 import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
 import type { Closures } from './closures.ts';
+import type { ConnectAhead } from './connect-ahead.ts';
 import { DatabaseTime } from './database-time.ts';
 import type { Heartbeat } from './heartbeat.ts';
 import type { JobRunner } from './job-runner.ts';
@@ -54,6 +55,7 @@ export interface DispatcherParts {
   readonly tickets: Tickets;
   readonly tokens: TokenLoop;
   readonly jobRunner: JobRunner;
+  readonly connectAhead: ConnectAhead;
 }
 
 export class Dispatcher {
@@ -87,12 +89,13 @@ export class Dispatcher {
     });
     if (demand === null) return null;
     const takesJobs = demand.slots > 0 || demand.groups.length > 0;
+    const permitMs = Math.max(pace.permitMs, this.#parts.connectAhead.permitMs);
     return {
       workerId,
       slots: demand.slots,
       groups: demand.groups,
-      permitMs: pace.permitMs,
-      beat: chooseBeat(pace.permitMs, !recalls?.isListening || clock.monotonicMs() < this.#shortUntilMs),
+      permitMs,
+      beat: chooseBeat(permitMs, !recalls?.isListening || clock.monotonicMs() < this.#shortUntilMs),
       bytes: takesJobs ? bytes : Infinity,
       memory: this.#claimMemory,
       shares: () =>

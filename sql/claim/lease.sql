@@ -13,15 +13,15 @@ begin
   leased as (
     insert into sluice.running_jobs (job_id, lane_id, group_id, rank, seq, cost, expires_at, eligible_at, worker_id, admitted_at,
                                      charged, counted, claim_ahead, epoch, calls, attempts_used, throttles, first_sent_at,
-                                     outcome_unknown, reconcile_failures)
+                                     outcome_unknown, reconcile_failures, booked_for)
     select x.job_id, x.lane_id, p_group, x.rank, x.seq, x.cost, x.expires_at, x.eligible_at, p_worker, p_now,
            x.charges, p_tracks, case when x.nth > p_starts then p_claim end, x.epoch + 1, x.calls,
-           x.attempts_used, x.throttles, x.first_sent_at, x.outcome_unknown, x.reconcile_failures
+           x.attempts_used, x.throttles, x.first_sent_at, x.outcome_unknown, x.reconcile_failures, x.starts_at
       from gone x)
   select array_agg(fn.new_leased(job_id => x.job_id, group_id => p_group, epoch => x.epoch + 1, calls => x.calls,
       attempts_used => x.attempts_used, throttles => x.throttles, first_sent_at => x.first_sent_at,
       outcome_unknown => x.outcome_unknown, reconcile_failures => x.reconcile_failures, permit_ms => x.permit_ms,
-      slot_wait_ms => fn.wait_ms(x.eligible_at, p_now), settle_from => x.settle_from, prefetched => x.nth > p_starts,
+      slot_wait_ms => fn.wait_ms(x.eligible_at, coalesce(x.starts_at, p_now)), settle_from => x.settle_from, prefetched => x.nth > p_starts,
       counted => p_tracks, admitted_at => p_now, starts_at => x.starts_at) order by x.nth)
     into leases from gone x;
   return leases;

@@ -50,8 +50,8 @@ begin
                or fn.key_age_start(v_waiting.first_sent_at, v_batch.key_age_from) + make_interval(secs => (u.definition ->>
                    'key_ttl_s')::float8) < v_running.admitted_at)) then
     v_waiting.calls := v_waiting.calls + 1;
-    insert into sluice.attempts (job_id, number, epoch, worker_id, outcome, charged, started_at, ended_at, slot_wait_ms, error)
-    values (v_job, v_waiting.calls, v_waiting.epoch, v_running.worker_id, 'unknown', 'none', v_running.admitted_at, v_now,
+    insert into sluice.attempts (job_id, number, epoch, worker_id, outcome, charged, started_at, booked_for, ended_at, slot_wait_ms, error)
+    values (v_job, v_waiting.calls, v_waiting.epoch, v_running.worker_id, 'unknown', 'none', v_running.admitted_at, v_running.booked_for, v_now,
             fn.wait_ms(v_running.eligible_at, v_running.admitted_at),
             'the receiver''s receipt ended the job before this call was answered');
     -- Only the worker knows the time of the send, so use the admission.

@@ -60,7 +60,7 @@ set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as
 begin
   return query
     select count(*), coalesce(extract(epoch from fn.at_us(fn.clock_us()) - min(x.ended_at)), 0)::float8,
-           avg(extract(epoch from a.ended_at - a.started_at) * 1000)::float8
+           avg(extract(epoch from a.ended_at - coalesce(a.booked_for, a.started_at)) * 1000)::float8
       from (select d.job_id, d.calls, d.ended_at from unnest(p_jobs) y(id)
              cross join lateral (select * from sluice.done_jobs e where e.job_id = y.id and e.calls > 0 offset 0) d
              order by d.ended_at desc limit p_max) x

@@ -813,6 +813,8 @@ export const runningJobs = sluice.table(
     eligibleAt: instant('eligible_at').notNull(),
     workerId: uuid('worker_id').notNull(),
     admittedAt: instant('admitted_at').notNull(),
+    /** The booked start. null: the call starts at its admission. */
+    bookedFor: instant('booked_for'),
     /**
      * Windows it was charged to, so that a permit that was not used can go back: `s` (shared) or `p` (of its partition key),
      * microseconds of the charge, name of the limit, and the cost there if it is not `cost`, as in
@@ -915,6 +917,8 @@ export const attempts = sluice.table(
     charged: text('charged', { enum: ['attempt', 'throttle', 'none'] }).notNull(),
     status: smallint('status'),
     startedAt: instant('started_at').notNull(),
+    /** The booked start. null: the call could start at its admission. */
+    bookedFor: instant('booked_for'),
     sentAt: instant('sent_at'),
     endedAt: instant('ended_at').notNull(),
     slotWaitMs: integer('slot_wait_ms'),

@@ -170,7 +170,7 @@ export async function fullestInterval(
 export function sentCalls(from: string, to: string): string {
   const admitted = `started_at >= ${from} - interval '1 minute' and started_at < ${to}`;
   return `(
-    select job_id, started_at, coalesce(sent_at, started_at) as at, costs,
+    select job_id, started_at, coalesce(greatest(sent_at, booked_for), started_at) as at, costs,
            case when outcome = 'throttled'
                 then ended_at + least(coalesce(retry_after_ms, 0), 1e10) * interval '1 millisecond' end as cools_until
       from sluice.attempts where ${admitted} and (sent_at is not null or outcome = 'unknown')

@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import { sentCalls } from '../../../../src/engine/windows/read-rate-windows.ts';
 import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';
 import { neverLeft } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
@@ -92,6 +93,28 @@ t.test('a claim comes in time for the room that ended calls have given back', as
   const [next] = (await store.follow(63_000)).calls;
   // The window counts in steps of 600 ms, and the permit would have reached into the next one.
   t.equal(Math.round(next!.fromMs - calls[0]!.fromMs), 60_365);
+});
+
+t.test('the booked calls of a dead worker count at their starts', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { ...bucket, limit: 20 });
+  await store.addJobs({ count: 9 });
+  const { calls } = await store.book();
+  await store.pass(30_000);
+  await store.settle(calls, {
+    next: { kind: 'ready' },
+    outcome: 'unknown',
+    status: null,
+    sentAfterMs: null,
+    endedAfterMs: null,
+  });
+  const attempts = await store.database.query(
+    `select at from ${sentCalls("timestamptz 'epoch'", "'infinity'")} c order by 1`,
+  );
+  t.same(
+    attempts.map(({ at }) => at - store.beginMs),
+    [0, 0, 50, 100, 150],
+  );
 });
 
 t.test('tenants take turns at booked starts, by their costs', async (t) => {

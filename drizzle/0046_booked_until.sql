@@ -1,1 +1,0 @@
-ALTER TABLE "sluice"."rate_windows" ADD COLUMN "booked_until" timestamp with time zone;

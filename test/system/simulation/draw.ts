@@ -1,4 +1,4 @@
-/** Draws the scenario of a seed. Most are short and disorderly. Three in twenty are contests of backlogs. */
+/** Draws the scenario of a seed. Most are short and disorderly. Four in twenty are contests of backlogs. */
 import { Dice } from './dice.ts';
 import {
   capacityOf,
@@ -15,7 +15,14 @@ const algorithms = ['sliding_window', 'fixed_window', 'token_bucket'] as const;
 
 export function drawScenario(seed: number): Scenario {
   const dice = new Dice(seed);
-  const special = { 0: drawShares, 3: drawHeldBack, 7: drawStopInOrder, 10: drawCrowd }[seed % 20];
+  const special = {
+    0: drawShares,
+    3: drawHeldBack,
+    7: drawStopInOrder,
+    10: drawCrowd,
+    13: drawRush,
+    19: drawSteadyRate,
+  }[seed % 20];
   if (special !== undefined) return { seed, ...special(dice) };
   const drawn = drawDisorder(dice);
   return { seed, ...drawn, ...dice.maybe(0.2, { paced: [dice.pick(drawn.upstreams)] }) };
@@ -109,6 +116,63 @@ function drawDisorder(dice: Dice): Drawn {
     ]);
   });
   return { upstreams, queues, limits, workers, events: [...events, ...disturbances] };
+}
+
+/** Disorder at tens of calls a second, so that refusals and changes meet booked calls. */
+function drawRush(dice: Dice): Drawn {
+  const drawn = drawDisorder(dice);
+  const faster = ({ max_in_flight: _, ...limit }: Limit): Limit => ({
+    ...limit,
+    per: 1,
+    ...dice.maybe(limit.calendar ? 0 : 0.6, {
+      algorithm: 'token_bucket',
+      limit: dice.int(20, 60),
+      burst: dice.int(3, 6),
+    }),
+  });
+  const events = drawn.events.map((event): Event => {
+    const atMs = event.atMs % 500;
+    if (event.kind === 'change') return { ...event, atMs, to: faster(event.to) };
+    return event.kind === 'submit' ? { ...event, atMs, count: 2 * event.count } : { ...event, atMs };
+  });
+  const limits = Object.fromEntries(Object.entries(drawn.limits).map(([name, limit]) => [name, faster(limit)]));
+  return { ...drawn, limits, events, workers: drawn.workers.map(() => 16), ...dice.maybe(0.3, { paced: ['u0'] }) };
+}
+
+/** Backlogs under a limit whose room returns several times in each beat. */
+function drawSteadyRate(dice: Dice): Drawn {
+  const total = dice.pick([20, 30]);
+  const kind = dice.pick([{ algorithm: 'sliding_window' }, { algorithm: 'token_bucket', burst: dice.pick([2, 20]) }]);
+  const byPartition = dice.maybe(0.3, { by_partition: true });
+  const differsIn = dice.pick(byPartition ? ['tenant', 'queue'] : ['tenant', 'queue', 'partitionKey']);
+  const job = {
+    kind: 'submit',
+    upstream: 'u0',
+    tenant: 'a',
+    queue: 'q0',
+    partitionKey: 'x',
+    count: 5 * total,
+  } as const;
+  const events = dice.several(
+    1,
+    3,
+    (id): Event => ({
+      ...job,
+      id,
+      [differsIn]: `q${id}`,
+      atMs: id * dice.int(0, 300),
+      callMs: dice.pick([5, 50, 150]),
+    }),
+  );
+  return {
+    upstreams: ['u0'],
+    ...dice.maybe(0.4, { paced: ['u0'] }),
+    queues: { q0: {}, q1: {}, q2: {} },
+    limits: { shared: { limit: total, per: 1, ...kind, ...byPartition, upstreams: ['u0'] } },
+    workers: dice.several(1, 3, () => 32),
+    events,
+    contest: { untilMs: 4000, rates: { total, usable: events.map(() => null), leastUsed: 0.88 } },
+  };
 }
 
 function drawLimit(dice: Dice): Limit {

@@ -15,7 +15,7 @@ interface Fault {
   readonly of: string;
   readonly right: string;
   readonly wrong: string;
-  /** Only one kind of scenario shows it: this seed, and the later ones of its kind. */
+  /** Few scenarios show it. The search takes this seed, and then the later ones of its kind. */
   readonly firstSeed?: number;
   readonly withAccounts?: true;
   readonly withTargets?: true;
@@ -32,42 +32,61 @@ const faults: readonly Fault[] = [
     wrong: 'false',
     firstSeed: 45,
   },
-  { name: 'workers are not told of scheduled jobs', of: 'next_in_ms', right: 'p.due_at is not null', wrong: 'false' },
+  {
+    name: 'workers are not told of scheduled jobs',
+    of: 'next_claim_us',
+    right: 'p.due_at is not null',
+    wrong: 'false',
+  },
   {
     name: 'a group rests beyond its next lane',
     of: 'rest_group',
     right: 'fn.next_lane_opens(p_group)',
     wrong: 'null::timestamptz',
   },
-  { name: 'no room is saved', of: 'free_room', right: ' - h.saved', wrong: '', firstSeed: 10 },
-  { name: 'turns are not charged', of: 'add_to_turns', right: ' + p_amount', wrong: '', firstSeed: 10 },
+  { name: 'no room is saved', of: 'free_room', right: ' - h.saved', wrong: '', firstSeed: 20 },
+  { name: 'turns are not charged', of: 'add_to_turns', right: ' + p_amount', wrong: '', firstSeed: 20 },
   {
     name: 'weights do not count',
     of: 'charge_turn',
     right: ' * min(r.weight) / f.weight',
     wrong: '',
-    firstSeed: 10,
+    firstSeed: 20,
   },
   {
     name: 'a call is charged 1, whatever it costs',
     of: 'charge',
-    right: 'p_permit_ms, p_cost)',
-    wrong: 'p_permit_ms, p_calls)',
+    right: 'h.permit_ms, p_costs[i])',
+    wrong: 'h.permit_ms, p_calls)',
   },
   {
     name: 'a margin goes back before the response',
     of: 'sliding_proven_us',
     right: 'responded_us + ',
     wrong: 'sent_us + ',
+    firstSeed: 18,
   },
-  { name: 'a margin goes back with the slack', of: 'sliding_proven_us', right: ' - 40000', wrong: ' - 65000' },
+  {
+    name: 'a margin goes back with the slack',
+    of: 'sliding_proven_us',
+    right: ' - 40000',
+    wrong: ' - 65000',
+    firstSeed: 18,
+  },
   {
     name: 'a worker forgets its buckets',
     of: 'close_contest',
     right: 'fn.keep_bucket(p_claim.memory, v_window)',
     wrong: 'p_claim.memory',
+    firstSeed: 7,
   },
-  { name: 'a job overtakes a FIFO head that waits', of: 'judge_order', right: 'if found and', wrong: 'if false and' },
+  {
+    name: 'a job overtakes a FIFO head that waits',
+    of: 'judge_order',
+    right: 'if found and',
+    wrong: 'if false and',
+    firstSeed: 7,
+  },
   {
     name: 'a job overtakes the one that tries after a stop',
     of: 'judge_order',
@@ -75,13 +94,14 @@ const faults: readonly Fault[] = [
     wrong: 'true',
     firstSeed: 7,
   },
-  { name: 'no room is kept for FIFO and paced lanes', of: 'free_room', right: ' - h.kept', wrong: '', firstSeed: 3 },
+  { name: 'no room is kept for FIFO and paced lanes', of: 'free_room', right: ' - h.kept', wrong: '', firstSeed: 43 },
   {
     name: 'a claim ignores the sizes of accounts',
     of: 'partition_rules',
     right: 'm.has_sizes',
     wrong: 'false',
     withAccounts: true,
+    firstSeed: 6,
   },
   {
     name: 'the larger of two accounts counts',
@@ -89,6 +109,7 @@ const faults: readonly Fault[] = [
     right: 'least(own."limit"',
     wrong: 'greatest(own."limit"',
     withAccounts: true,
+    firstSeed: 9,
   },
   {
     name: 'a new size of an account wakes no lane',
@@ -96,6 +117,7 @@ const faults: readonly Fault[] = [
     right: "l.closed_by is distinct from 'empty'",
     wrong: 'false',
     withAccounts: true,
+    firstSeed: 9,
   },
   {
     name: 'the obstacles leave out full windows',
@@ -127,6 +149,42 @@ const faults: readonly Fault[] = [
     withTargets: true,
     firstSeed: 53,
   },
+  {
+    name: 'a booked call counts from its claim',
+    of: 'counted_from_us',
+    right: 'greatest(h.now_us, p_start_us)',
+    wrong: 'h.now_us',
+    firstSeed: 33,
+  },
+  {
+    name: 'a claim books too far ahead',
+    of: 'horizon_us',
+    right: '+ least(',
+    wrong: '+ 200000 + least(',
+    firstSeed: 33,
+  },
+  {
+    name: 'a change does not wait for booked calls',
+    of: 'ms_until_booked',
+    right: 'fn.max_booking_us()',
+    wrong: '0',
+    firstSeed: 33,
+  },
+  {
+    name: 'a claim comes two beats late',
+    of: 'claim_at',
+    right: 'return least(',
+    wrong: "return interval '200 milliseconds' + least(",
+    firstSeed: 119,
+  },
+  {
+    name: 'a cooldown recalls no call',
+    of: 'store_targets',
+    right: 'if t.until > greatest(',
+    wrong: 'if false and t.until > greatest(',
+    withTargets: true,
+    firstSeed: 24,
+  },
 ];
 const maxSeeds = 300;
 
@@ -139,6 +197,10 @@ function replacement({ name, of, right }: Fault, text: string): string {
   return statement.replace('create', 'create or replace').replace(qualified(right), qualified(text));
 }
 
+function verdictOf(caught: Failure | null): string {
+  return caught === null ? 'no seed fails' : `seed ${caught.scenario.seed}, ${caught.violation.message}`;
+}
+
 const simulation = await Simulation.open(t);
 const { database } = simulation.store;
 
@@ -147,8 +209,7 @@ for (const fault of faults) {
     let caught: Failure | null = null;
     simulation.checksObstacles = fault.inObstacles === true;
     for (let nth = 1; nth <= maxSeeds && caught === null; nth += 1) {
-      const seed =
-        fault.firstSeed === undefined ? nth : fault.firstSeed + (fault.firstSeed === 10 ? 10 : 20) * (nth - 1);
+      const seed = fault.firstSeed === undefined ? nth : fault.firstSeed + 20 * (nth - 1);
       const scenario = (fault.withTargets ? drawTargets : fault.withAccounts ? drawWithAccounts : drawScenario)(seed);
       if ('contest' in scenario && scenario.contest !== undefined && fault.firstSeed === undefined) continue;
       await database.query(replacement(fault, fault.wrong));
@@ -158,7 +219,7 @@ for (const fault of faults) {
       if (failure === null || failure.violation.promised === 'no error' || (await simulation.run(scenario))) continue;
       caught = failure;
     }
-    t.ok(caught, caught?.violation.message ?? 'no seed fails');
+    t.ok(caught, verdictOf(caught));
   });
 }
 
@@ -166,6 +227,6 @@ for (const fault of targetFaults) {
   t.test(`the simulation notices: ${fault.name}`, async (t) => {
     simulation.checksObstacles = false;
     const caught = await catchFault(simulation, fault, maxSeeds);
-    t.ok(caught, caught?.violation.message ?? 'no seed fails');
+    t.ok(caught, verdictOf(caught));
   });
 }

@@ -8,6 +8,8 @@ import type { DefinitionDependencies } from '../../../src/features/definitions/m
 import { systemClock } from '../../../src/system/clock.ts';
 import type { Claims } from '../../support/claims.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
+import { Departures } from './departures.ts';
+import { Dice } from './dice.ts';
 import { Violation } from './invariants.ts';
 import { checkTaken, readLanesBeforeClaim, readWaitingLanes, unexplained, type WaitingLane } from './obstacles.ts';
 import { countStalls, resetHints, waitsBehindSavedRoom } from './scheduler.ts';
@@ -20,6 +22,7 @@ const promptUs = 1_000_000;
 /** A claim that waits for a running call looks again after this time. */
 const recheckMs = 100;
 const maxClaimsAtOnce = 200;
+const listeningShare = 0.8;
 const maxClaims = 3000;
 
 /** What the fleet needs to know about the jobs of a scenario. */
@@ -40,8 +43,11 @@ export class Fleet {
   /** What happened, for a person who reads a failure. */
   readonly trace: string[] = [];
   readonly workers: Worker[] = [];
+  readonly departures: Departures;
   /** For changes of definitions, which must not wait for the real clock. */
   readonly definitions: DefinitionDependencies;
+  /** How long all those changes would have waited. */
+  sleptMs = 0;
   /** Ahead of the real clock, and shortly before the end of a calendar window. */
   readonly beginUs = (Math.ceil((systemClock.wallMs() * 1000) / dayUs) + 1) * dayUs - 4_000_000;
   nowUs = this.beginUs;
@@ -49,6 +55,8 @@ export class Fleet {
   checksObstacles = true;
   readonly #store: Claims;
   readonly #work: Work;
+  readonly #seed: number;
+  readonly #dice: Dice;
   readonly #agenda: { atUs: number; run(): unknown }[] = [];
   /** Workers that only look again, because nothing has happened since their last claim. */
   readonly #rechecking = new Set<Worker>();
@@ -61,10 +69,17 @@ export class Fleet {
   #overlooked: { jobId: string; atUs: number } | null = null;
 
   /** @param store empty, with one connection */
-  constructor(store: Claims, work: Work) {
+  constructor(store: Claims, seed: number, work: Work) {
     this.#store = store;
     this.#work = work;
-    this.definitions = { ...definitionDependencies(store.database), clock: { ...systemClock, sleep: async () => {} } };
+    this.#seed = seed;
+    // Other throws than those that drew the scenario.
+    this.#dice = new Dice(seed + 2 ** 30);
+    this.departures = new Departures(this, this.#dice);
+    const sleep = async (ms: number): Promise<void> => {
+      this.sleptMs += ms;
+    };
+    this.definitions = { ...definitionDependencies(store.database), clock: { ...systemClock, sleep } };
   }
 
   /** From the start of the run. */
@@ -76,8 +91,9 @@ export class Fleet {
     return (us - this.beginUs) / 1000;
   }
 
-  async setUp(seed: number, slotsOfWorkers: readonly number[]): Promise<void> {
-    await this.#store.database.query('select setseed($1)', [(seed % 1e6) / 1e6]);
+  async setUp(slotsOfWorkers: readonly number[]): Promise<void> {
+    await this.#store.database.query('select setseed($1)', [(this.#seed % 1e6) / 1e6]);
+    await this.departures.listen(this.#store.database);
     await this.#tellTime();
     for (const slots of slotsOfWorkers) this.workers.push(await this.newWorker(slots));
   }
@@ -107,7 +123,7 @@ export class Fleet {
   async newWorker(concurrency: number): Promise<Worker> {
     const workerId = crypto.randomUUID();
     await registerWorker(this.#store.database, { workerId, host: 'simulation', pid: 1, concurrency }, 1_000_000_000);
-    return new Worker(workerId, concurrency);
+    return new Worker(workerId, concurrency, this.#dice.next() < listeningShare);
   }
 
   after(ms: number, run: () => Promise<void>): void {
@@ -144,7 +160,10 @@ export class Fleet {
       const before = isCompared ? await readLanesBeforeClaim(this.#store.database) : null;
       const claim = await worker.claim(this.#store.database, this.nowUs);
       const { jobs, more, short, busy, nextInMs } = claim;
-      const got = jobs.map(({ jobId }) => this.#work.nameOf(jobId));
+      const got = jobs.map(
+        ({ jobId, startsAtMs }) =>
+          this.#work.nameOf(jobId) + (startsAtMs === null ? '' : ` for ${this.msOf(startsAtMs * 1000)} ms`),
+      );
       this.note(`worker ${worker.id.slice(-2)} claims ${JSON.stringify({ got, more, short, busy, nextInMs })}`);
       if (jobs.length > 0) this.#progressed();
       if (nextInMs === recheckMs) this.#rechecking.add(worker);

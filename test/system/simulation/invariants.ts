@@ -17,6 +17,9 @@ import {
 export type Promised =
   | 'limit holds'
   | 'only runnable jobs start'
+  | 'starts are near'
+  | 'a change outlasts its calls'
+  | 'quota is used'
   | 'FIFO order'
   | 'no lost wake-up'
   | 'no stall'
@@ -111,11 +114,16 @@ export class Invariants {
     if (limit.limit !== 0) this.#definitions.push([name, limit]);
   }
 
+  limitNamed(name: string): Limit | undefined {
+    return this.#ledgers.get(name)?.limit;
+  }
+
   get longestRefillMs(): number {
     return Math.max(0, ...this.#definitions.map(([, limit]) => refillMs(limit)));
   }
 
-  started(job: Job, workerId: string, atUs: number, arrivesByUs: number): Call {
+  started(job: Job, workerId: string, times: Omit<Entry, 'cost' | 'estimate'>): Call {
+    const { atUs } = times;
     const { of } = job;
     const isPaused = this.paused.has(`queues/${of.queue}`) || this.paused.has(`upstreams/${of.upstream}`);
     if (isPaused || job.end !== undefined || this.running.has(job) || atUs < job.dueUs || atUs >= job.expiresUs) {
@@ -136,7 +144,7 @@ export class Invariants {
       if (!covers(limit, of)) continue;
       const windowOf = ({ partitionKey = '' }: Submission) => (limit.by_partition ? partitionKey : '');
       const estimate = costUnder(name, limit, of);
-      const entry = { atUs, arrivesByUs, cost: estimate, estimate };
+      const entry = { ...times, cost: estimate, estimate };
       entries.set(name, entry);
       const inFlight = [...this.running].filter((each) => covers(limit, each.of) && windowOf(each.of) === windowOf(of));
       const holds =
@@ -237,10 +245,12 @@ export class Invariants {
    * Max-min fairness: a lane gets an equal share, or all that it can use if that is less. The others divide the rest. The first
    * quarter of the run does not count, because lanes take turns only once the window is full.
    */
-  checkRates({ total, usable }: NonNullable<Contest['rates']>, beginUs: number, untilUs: number): void {
+  checkRates({ total, usable, leastUsed = 0 }: NonNullable<Contest['rates']>, beginUs: number, untilUs: number): void {
     const fromUs = beginUs + (untilUs - beginUs) / 4;
     const seconds = (untilUs - fromUs) / 1e6;
     const lanes = usable.map((rate, id) => ({ id, rate: rate ?? total })).sort((one, other) => one.rate - other.rate);
+    const used = this.calls.filter(({ atUs }) => atUs >= fromUs && atUs < untilUs).length / (total * seconds);
+    if (used < leastUsed) throw new Violation('quota is used', `only ${Math.round(100 * used)} %`);
     let left = total;
     for (const [nth, { id, rate }] of lanes.entries()) {
       const share = Math.min(rate, left / (lanes.length - nth));

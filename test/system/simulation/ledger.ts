@@ -2,7 +2,10 @@
 import { capacityOf, type Limit } from './scenario.ts';
 
 export interface Entry {
+  readonly claimedUs: number;
+  /** The earliest time at which the call can leave. A later claim can give an earlier time. */
   readonly atUs: number;
+  readonly permitEndsUs: number;
   /** The latest time at which the call can arrive at the upstream. */
   arrivesByUs: number;
   /** Changes when a response reports the cost, or a permit was not used. */
@@ -38,12 +41,8 @@ export class Ledger {
     if (!limit) return limit === null;
     const periodUs = per * 1e6;
     const since = (us: number) => entries.reduce((sum, { atUs, cost }) => sum + (atUs >= us ? cost : 0), 0);
-    // A bucket gets a refund when the response arrives, even if it has been full since the charge.
-    const lateRefunds = (us: number) =>
-      this.#allIn(window).reduce(
-        (sum, { atUs, refund }) => sum + (atUs < us && refund && refund.atUs >= us ? refund.cost : 0),
-        0,
-      );
+    const fitsWindow = (opensUs: number, lastsUs: number): boolean =>
+      since(opensUs) <= limit && entry.permitEndsUs <= opensUs + lastsUs;
     switch (algorithm) {
       case 'sliding_window':
         // This call can arrive at once, and the earlier ones as late as possible.
@@ -52,11 +51,12 @@ export class Ledger {
           limit
         );
       case 'calendar_window':
-        return since(entry.atUs - (entry.atUs % hourUs)) <= limit;
+        return fitsWindow(entry.atUs - (entry.atUs % hourUs), hourUs);
       case 'token_bucket':
         return entries.every(
-          ({ atUs }) =>
-            since(atUs) - lateRefunds(atUs) <= capacityOf(this.limit) + (limit * (entry.atUs - atUs + 1000)) / periodUs,
+          (last) =>
+            last.atUs < entry.atUs ||
+            entries.every((first) => first.atUs > entry.atUs || this.#bucketHolds(window, first.atUs, last.atUs)),
         );
       case 'fixed_window':
         // After a change, the window may have opened at any time. An interval then touches two windows. Reported
@@ -65,7 +65,26 @@ export class Ledger {
           const recent = entries.filter(({ atUs }) => atUs > entry.atUs - periodUs);
           return recent.reduce((sum, { cost, estimate }) => sum + Math.min(cost, estimate), 0) <= 2 * limit;
         }
-        return since(entries.reduce((opened, { atUs }) => (atUs >= opened + periodUs ? atUs : opened), 0)) <= limit;
+        return fitsWindow(
+          entries.reduce((opened, { claimedUs }) => (claimedUs >= opened + periodUs ? claimedUs : opened), 0),
+          periodUs,
+        );
     }
+  }
+
+  #bucketHolds(window: string, fromUs: number, toUs: number): boolean {
+    const within = this.#windows.get(window)!.filter(({ atUs }) => atUs >= fromUs && atUs <= toUs);
+    const inflow = (this.limit.limit! * (toUs - fromUs + 1000)) / (this.limit.per * 1e6);
+    const excess = within.reduce((sum, { cost }) => sum + cost, 0) - capacityOf(this.limit) - inflow;
+    if (excess <= 0) return true;
+    // A bucket gets a refund when the response arrives, even if it has been full since the charge.
+    const firstClaimUs = Math.min(...within.map(({ claimedUs }) => claimedUs));
+    return (
+      excess <=
+      this.#allIn(window).reduce(
+        (sum, { atUs, refund }) => sum + (atUs < fromUs && refund && refund.atUs >= firstClaimUs ? refund.cost : 0),
+        0,
+      )
+    );
   }
 }

@@ -47,8 +47,12 @@ export async function readLanesBeforeClaim(database: Database): Promise<WaitingL
 
 /** @param before the lanes just before the claim */
 export function checkTaken(before: readonly WaitingLane[], { jobs }: Claim, nameOf: (jobId: string) => string): void {
-  for (const { jobId, laneId } of jobs) {
-    const blocking = before.find(({ id }) => id === laneId)?.obstacles.find((each) => traitsOf(each).blocks);
+  for (const { jobId, laneId, startsAtMs } of jobs) {
+    const endsInTime = (each: Obstacle): boolean =>
+      each.is === 'full' && startsAtMs !== null && new Date(each.until!).getTime() <= Math.ceil(startsAtMs);
+    const blocking = before
+      .find(({ id }) => id === laneId)
+      ?.obstacles.find((each) => traitsOf(each).blocks && !endsInTime(each));
     if (blocking !== undefined) throw new Violation('obstacles block', `${nameOf(jobId)}, ${JSON.stringify(blocking)}`);
   }
 }

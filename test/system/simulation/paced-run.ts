@@ -6,6 +6,7 @@ import { decideSettlement } from '../../../src/engine/outcome/settle.ts';
 import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
 import { upstream } from '../../support/claimed-job.ts';
 import { useSteppedClaims } from '../../support/stepped-claims.ts';
+import { onRecall, recalled } from './departures.ts';
 import type { Limiter, Verdict } from './limiters.ts';
 import { Worker } from './worker.ts';
 
@@ -57,6 +58,16 @@ export async function runPaced(t: Test, { limiter, seconds, quota, limit, pace }
 
   let nowUs = beginUs;
   let acceptedUs = 0;
+  const unsent = new Set<ClaimedJob>();
+  await onRecall(store.database, (isNamed) => {
+    const jobs = [...unsent].filter((job) => isNamed(job) && unsent.delete(job));
+    if (jobs.length === 0) return;
+    plan(nowUs, async () => {
+      await store.settle(jobs, recalled);
+      for (const job of jobs) worker.release(job);
+      worker.wake();
+    });
+  });
   while (nowUs < beginUs + seconds * 1e6) {
     while (agenda.length > 0 && agenda[0]!.atUs <= nowUs) await agenda.shift()!.run();
     if (worker.claimsAtUs <= nowUs) {
@@ -64,9 +75,11 @@ export async function runPaced(t: Test, { limiter, seconds, quota, limit, pace }
       const { jobs } = await worker.claim(store.database, nowUs);
       for (const [nth, job] of jobs.entries()) {
         // Calls arrive with a jitter of up to 1.5 ms.
-        const atUs = (job.startsAtMs ?? nowUs / 1000 + 3 + nth / 10) * 1000 + ((seen.length * 617) % 1500);
+        const atUs =
+          (job.startsAtMs ?? nowUs / 1000 + 3 + nth / 10) * 1000 + (((seen.length + unsent.size) * 617) % 1500);
         const sentAfterMs = (atUs - nowUs) / 1000;
-        plan(atUs, () => arrive(job, atUs, sentAfterMs));
+        unsent.add(job);
+        plan(atUs, () => unsent.delete(job) && arrive(job, atUs, sentAfterMs));
       }
     }
     nowUs = Math.max(nowUs, Math.min(agenda[0]?.atUs ?? Number.POSITIVE_INFINITY, worker.claimsAtUs));

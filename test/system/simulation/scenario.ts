@@ -20,7 +20,12 @@ export interface Contest {
   /** The limit that all jobs compete for. Absent: shares are not compared. */
   readonly bottleneck?: string;
   /** Each submission is one lane with an equal claim. Per second: what all may start, and what each can use by itself. */
-  readonly rates?: { readonly total: number; readonly usable: readonly (number | null)[] };
+  readonly rates?: {
+    readonly total: number;
+    readonly usable: readonly (number | null)[];
+    /** The share of the total that must start. */
+    readonly leastUsed?: number;
+  };
 }
 
 export interface Queue {

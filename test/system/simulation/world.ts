@@ -6,11 +6,13 @@ import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
 import { resumeLanesOfUpstream } from '../../../src/engine/jobs/stopped-lanes.ts';
 import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
 import { outlastSizes } from '../../../src/engine/windows/account-sizes.ts';
+import { permitsLastMs } from '../../../src/engine/windows/read-rate-windows.ts';
 import { setWindowPaused, withLimitLock } from '../../../src/engine/windows/steer-rate-windows.ts';
 import { putDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';
-import { type Claims, heldUnknown, neverLeft, stoppedLane, throttledFor } from '../../support/claims.ts';
+import { type Claims, heldUnknown, stoppedLane, throttledFor } from '../../support/claims.ts';
+import { recalled } from './departures.ts';
 import { Fleet } from './fleet.ts';
-import { type Call, Invariants, type Job, nameOf } from './invariants.ts';
+import { type Call, Invariants, type Job, nameOf, Violation } from './invariants.ts';
 import type { Action, Limit, Outcome, Scenario, Sizing, Submission } from './scenario.ts';
 import type { Worker } from './worker.ts';
 
@@ -20,8 +22,6 @@ const repairMs = 2500;
 const retryMs = 700;
 /** The default of a limit. A call travels for up to this time. */
 const slackMs = 25;
-/** The shortest permit. */
-const permitMs = 40;
 
 const settlements: Record<Outcome, Partial<SettleRow>> = {
   success: {},
@@ -39,7 +39,7 @@ const settlements: Record<Outcome, Partial<SettleRow>> = {
   },
   throttle: throttledFor(2000),
   bare_throttle: throttledFor(null),
-  never_left: neverLeft,
+  never_left: recalled,
   hold: heldUnknown,
   stop: stoppedLane,
 };
@@ -62,7 +62,7 @@ export class World {
     this.#store = store;
     this.#scenario = scenario;
     this.#invariants = new Invariants(scenario);
-    this.fleet = new Fleet(store, {
+    this.fleet = new Fleet(store, scenario.seed, {
       start: (worker, { jobs }) => {
         for (const job of jobs) this.#start(worker, job);
       },
@@ -86,8 +86,8 @@ export class World {
   }
 
   async #setUp(): Promise<void> {
-    const { seed, upstreams, paced, queues, limits, workers, events } = this.#scenario;
-    await this.fleet.setUp(seed, workers);
+    const { upstreams, paced, queues, limits, workers, events } = this.#scenario;
+    await this.fleet.setUp(workers);
     for (const name of upstreams) {
       const pace = paced?.includes(name) ? 'even' : 'auto';
       await putDefinition(this.fleet.definitions, 'upstreams', name, { base_url: 'https://api.example.test', pace });
@@ -157,19 +157,49 @@ export class World {
   }
 
   async #setPaused({ of, name }: Extract<Action, { kind: 'pause' }>, paused: boolean): Promise<void> {
+    const { sleptMs } = this.fleet;
     if (of === 'limits') {
       const window = { limit: name, partitionKey: '' };
       await withLimitLock(this.#store.database, name, (client) => setWindowPaused(client, window, paused));
-    } else await setPaused(this.fleet.definitions, of, name, paused);
+      if (paused)
+        this.#checkOutlasts(await permitsLastMs(this.#store.database, name), (call) => this.#countsInFleet(call, name));
+    } else {
+      await setPaused(this.fleet.definitions, of, name, paused);
+      if (paused)
+        this.#checkOutlasts(
+          this.fleet.sleptMs - sleptMs,
+          ({ job }) => name === (of === 'queues' ? job.of.queue : job.of.upstream),
+        );
+    }
     this.#invariants.paused[paused ? 'add' : 'delete'](`${of}/${name}`);
     this.fleet.notify();
   }
 
   async #putLimit(name: string, limit: Limit): Promise<void> {
     const { per, ...withoutPeriod } = limit;
+    const { sleptMs } = this.fleet;
+    const old = this.#invariants.limitNamed(name);
     await putDefinition(this.fleet.definitions, 'rate_limits', name, limit.calendar ? withoutPeriod : limit);
+    if (old?.limit && (limit.limit ?? never) / limit.per < old.limit / old.per) {
+      this.#checkOutlasts(this.fleet.sleptMs - sleptMs, (call) => this.#countsInFleet(call, name));
+    }
     this.#invariants.define(name, limit);
     this.fleet.notify();
+  }
+
+  #countsInFleet({ entries }: Call, name: string): boolean {
+    const { limit, scope } = this.#invariants.limitNamed(name)!;
+    return entries.has(name) && limit !== null && scope !== 'process';
+  }
+
+  /** A pause or a lower limit returns after `waitMs`. No call that it concerns may leave later. */
+  #checkOutlasts(waitMs: number, concerns: (call: Call) => boolean): void {
+    for (const { claimed, leavesUs } of this.fleet.departures.waiting) {
+      const call = this.#invariants.calls.findLast(({ job }) => job.id === claimed.jobId)!;
+      const lateMs = (leavesUs - this.fleet.nowUs) / 1000 - waitMs;
+      if (lateMs > 0 && concerns(call))
+        throw new Violation('a change outlasts its calls', `${nameOf(call.job)} leaves ${lateMs} ms after it`);
+    }
   }
 
   async #putAccount(account: Sizing): Promise<void> {
@@ -201,15 +231,26 @@ export class World {
   #start(worker: Worker, claimed: ClaimedJob): void {
     const job = this.#job(claimed.jobId);
     const earlier = this.#invariants.calls.filter((call) => call.job.of === job.of).length;
-    const endedAfterMs = job.of.callMs ?? 1;
-    // Calls start early and late in their permits.
-    const sentAfterMs = Math.min(endedAfterMs, permitMs - 1) / (1 + 9 * (job.nth % 2));
-    const { nowUs } = this.fleet;
-    const call = this.#invariants.started(job, worker.id, nowUs, nowUs + (sentAfterMs + slackMs) * 1000);
-    const outcome = job.of.outcomes?.[earlier] ?? 'success';
-    this.fleet.after(endedAfterMs, async () => {
-      if (worker.held.has(claimed)) await this.#settle(worker, claimed, call, outcome, { sentAfterMs, endedAfterMs });
+    const { callMs = 1, outcomes } = job.of;
+    const { claimedUs, startsUs, leavesUs, permitEndsUs } = this.fleet.departures.add(worker, claimed, {
+      // A contest knows how many calls a lane can make.
+      latestMs: this.#scenario.contest === undefined ? never : callMs,
+      leave: () => endAfter(Math.max(0, callMs - (leavesUs - startsUs) / 1000)),
+      giveBack: () => this.#settle(worker, claimed, call, 'never_left', { sentAfterMs: null, endedAfterMs: 0 }),
     });
+    const call: Call = this.#invariants.started(job, worker.id, {
+      claimedUs,
+      atUs: startsUs,
+      permitEndsUs,
+      arrivesByUs: leavesUs + slackMs * 1000,
+    });
+    const endAfter = (ms: number): void =>
+      this.fleet.after(ms, async () => {
+        const sentAfterMs = (leavesUs - claimedUs) / 1000;
+        const times = { sentAfterMs, endedAfterMs: sentAfterMs + ms };
+        if (worker.held.has(claimed))
+          await this.#settle(worker, claimed, call, outcomes?.[earlier] ?? 'success', times);
+      });
   }
 
   /** Wakes the workers as src/engine/worker/worker-pool.ts does. */

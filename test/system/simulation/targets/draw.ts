@@ -24,7 +24,23 @@ const addresses = [
 
 export function drawTargets(seed: number): TargetScenario {
   const dice = new Dice(-seed);
+  if (seed % 20 === 4) return withBookings(dice, drawBriefTroubles(seed));
   return dice.next() < 0.6 ? withStory(dice, drawBriefTroubles(seed)) : drawBriefTroubles(seed);
+}
+
+/** An even pace books the calls, and a throttle arrives among them. */
+function withBookings(dice: Dice, drawn: TargetScenario): TargetScenario {
+  const { upstreams, definition, limits, events } = drawn;
+  const spread: Limit = { limit: 40, per: 1, algorithm: 'sliding_window', upstreams };
+  const reply = { status: 429, retryAfterS: 1 };
+  return {
+    ...drawn,
+    definition: { ...definition, pace: 'even' },
+    limits: { ...limits, spread },
+    workers: drawn.workers.map(() => 16),
+    events: events.map((jobs) => ({ ...jobs, atMs: jobs.atMs % 50 })),
+    troubles: [{ kind: 'throttle', at: placeOf(drawn, dice.pick(events)).target, fromMs: 0, forMs: 500, reply }],
+  };
 }
 
 /** Calls of milliseconds, and troubles of seconds. */

@@ -8,8 +8,12 @@ export function checkStart(history: History, { job, admittedMs }: Call): void {
     throw new Violation('only runnable jobs start', job.name);
   }
   if (job.of.once && history.callsOf(job).some(mayHaveTakenEffect)) throw new Violation('sent at most once', job.name);
+  checkRetryAfter(history, job, admittedMs);
+}
+
+export function checkRetryAfter(history: History, job: Job, atMs: number): void {
   for (const call of history.ended) {
-    if (call.retryAfterS === undefined || admittedMs >= call.endedMs + call.retryAfterS * 1000) continue;
+    if (call.retryAfterS === undefined || atMs >= call.endedMs + call.retryAfterS * 1000) continue;
     if (history.coolDownTogether(call.job, job)) {
       throw new Violation(
         'Retry-After holds',

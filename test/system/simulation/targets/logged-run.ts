@@ -5,6 +5,7 @@ import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { upstream } from '../../../support/claimed-job.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
+import { onRecall, recalled } from '../departures.ts';
 import { Dice } from '../dice.ts';
 import { Worker } from '../worker.ts';
 import { rowOf } from './rows.ts';
@@ -34,24 +35,44 @@ export async function runLogged(t: Test, { jobs, seconds, slots = 32, definition
   const [worker, dice, parsed] = [new Worker(store.workerId, slots), new Dice(1), upstream(definition)];
   const responses = new SeenResponses({ ...systemClock, monotonicMs: () => nowUs / 1000 });
   const log: LoggedCall[] = [];
-  const running = new Map<ClaimedJob, { call: LoggedCall; endsUs: number }>();
+  const running = new Map<ClaimedJob, { call: LoggedCall; sentAfterMs: number; endsUs: number }>();
+  const unsent = new Map<ClaimedJob, { claimedUs: number; startsUs: number }>();
+  const returned: ClaimedJob[] = [];
+  await onRecall(store.database, (isNamed) =>
+    returned.push(...[...unsent.keys()].filter((job) => isNamed(job) && unsent.delete(job))),
+  );
   while (nowUs < beginUs + seconds * 1e6) {
     await store.setClock(nowUs);
-    for (const [job, { call, endsUs }] of running) {
+    for (const [job, { call, sentAfterMs, endsUs }] of running) {
       if (endsUs > nowUs) continue;
-      const times = { sentAfterMs: 0, endedAfterMs: call.takesS * 1000, random01: dice.next() };
+      const times = { sentAfterMs, endedAfterMs: sentAfterMs + call.takesS * 1000, random01: dice.next() };
       await store.settle([job], responses.note('api', rowOf(job, parsed, call, times)));
       running.delete(job);
       worker.release(job);
       worker.wake();
     }
+    if (returned.length > 0) await store.settle(returned, recalled);
+    for (const job of returned.splice(0)) worker.release(job);
     for (const claimed of worker.claimsAtUs <= nowUs ? (await worker.claim(store.database, nowUs)).jobs : []) {
+      unsent.set(claimed, { claimedUs: nowUs, startsUs: Math.round((claimed.startsAtMs ?? 0) * 1000) });
+    }
+    for (const [claimed, { claimedUs, startsUs }] of unsent) {
+      if (startsUs > nowUs) continue;
+      unsent.delete(claimed);
       const [job, atS] = [Number(claimed.idempotencyKey.slice(1)), (nowUs - beginUs) / 1e6];
       const call = { job, atS, takesS: 0.05, ...api(job, atS, log) };
       log.push(call);
-      running.set(claimed, { call, endsUs: nowUs + Math.round(call.takesS * 1e6) });
+      running.set(claimed, {
+        call,
+        sentAfterMs: (nowUs - claimedUs) / 1000,
+        endsUs: nowUs + Math.round(call.takesS * 1e6),
+      });
     }
-    nowUs = Math.max(nowUs, Math.min(worker.claimsAtUs, ...[...running.values()].map(({ endsUs }) => endsUs)));
+    const startsUs = [...unsent.values()].map((each) => each.startsUs);
+    nowUs = Math.max(
+      nowUs,
+      Math.min(worker.claimsAtUs, ...startsUs, ...[...running.values()].map(({ endsUs }) => endsUs)),
+    );
   }
   const failed = await store.database.query<{ job: number }>(
     `select substr(j.idempotency_key, 2)::int as job from sluice.done_jobs d join sluice.jobs j on j.id = d.job_id where d.state = 'failed'`,
@@ -64,7 +85,7 @@ export async function runLogged(t: Test, { jobs, seconds, slots = 32, definition
   };
 }
 
-/** The calls that were admitted after a throttle had come back, and before the end of its Retry-After. */
+/** The calls that left after a throttle had come back, and before the end of its Retry-After. */
 export function insideRetryAfter(log: readonly LoggedCall[]): LoggedCall[] {
   const us = (seconds: number) => Math.round(seconds * 1e6);
   return log.filter((call) =>

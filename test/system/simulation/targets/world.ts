@@ -14,13 +14,14 @@ import { putDefinition } from '../../../../src/features/definitions/manage-defin
 import { systemClock } from '../../../../src/system/clock.ts';
 import { upstream as parseUpstream } from '../../../support/claimed-job.ts';
 import type { Claims } from '../../../support/claims.ts';
+import { type Departure, recalled } from '../departures.ts';
 import { Dice } from '../dice.ts';
 import { Fleet } from '../fleet.ts';
 import { laneOf } from '../scenario.ts';
 import type { Worker } from '../worker.ts';
 import { type Answer, Api } from './api.ts';
 import { type Call, History, type Job } from './history.ts';
-import { checkEnds, checkStart } from './invariants.ts';
+import { checkEnds, checkRetryAfter, checkStart } from './invariants.ts';
 import { callLive } from './live-caller.ts';
 import { rowOf } from './rows.ts';
 import { baseUrl, type Jobs, placeOf, type TargetScenario } from './scenario.ts';
@@ -77,7 +78,7 @@ export class TargetWorld {
     this.#api = new Api(scenario);
     this.#history = new History(scenario);
     this.#waits = new Waits(this.#history);
-    this.fleet = new Fleet(store, {
+    this.fleet = new Fleet(store, scenario.seed, {
       start: (worker, claim) => this.#start(worker, claim),
       nameOf: (jobId) => this.#job(jobId).name,
       haveAllEnded: async () => (await this.#unfinished()).length === 0,
@@ -91,9 +92,9 @@ export class TargetWorld {
 
   /** Throws a Violation. */
   async run(): Promise<void> {
-    const { seed, workers, upstreams, definition, queues, limits, events } = this.#stored;
+    const { workers, upstreams, definition, queues, limits, events } = this.#stored;
     const { definitions } = this.fleet;
-    await this.fleet.setUp(seed, workers);
+    await this.fleet.setUp(workers);
     const clock = { ...systemClock, monotonicMs: () => this.fleet.nowMs };
     for (const worker of this.fleet.workers) this.#responses.set(worker, new SeenResponses(clock));
     for (const name of upstreams)
@@ -151,24 +152,44 @@ export class TargetWorld {
   }
 
   #start(worker: Worker, { jobs, wantsToken }: Claim): void {
-    const { fleet } = this;
     if (wantsToken) this.#tokens.wake();
     for (const claimed of jobs) {
-      const call = { job: this.#job(claimed.jobId), admittedMs: fleet.nowMs };
+      const call = { job: this.#job(claimed.jobId), admittedMs: this.fleet.nowMs };
       checkStart(this.#history, call);
       this.#history.running.add(call);
-      const sentAfterMs = Math.max(1, (claimed.startsAtMs ?? 0) - fleet.nowUs / 1000);
-      const { callMs = 2 } = call.job.of;
-      const wayMs = Math.min(longestWayMs, callMs / 2);
-      fleet.afterWithoutDatabase(sentAfterMs + wayMs, () => {
-        const { target, origin, credentials, of } = call.job;
-        const answer = this.#api.answer(of, { target, origin, credentials }, tokenOf(claimed), fleet.nowMs);
-        const backMs = answer.status === 200 || answer.status === 504 ? callMs - wayMs : wayMs;
-        fleet.afterWithoutDatabase(answer.status === 'timeout' ? Math.max(callMs, timeoutMs) : backMs, () =>
-          this.#end(worker, claimed, call, answer, sentAfterMs),
-        );
+      const departure: Departure = this.fleet.departures.add(worker, claimed, {
+        latestMs: Number.POSITIVE_INFINITY,
+        leave: () => this.#send(departure, call),
+        giveBack: () => this.#giveBack(departure, call),
       });
     }
+  }
+
+  #send({ worker, claimed, hasMissedRecall }: Departure, call: Call): void {
+    const { fleet } = this;
+    // Other calls may still leave within their permits.
+    if (claimed.startsAtMs !== null && !hasMissedRecall) checkRetryAfter(this.#history, call.job, fleet.nowMs);
+    const sentAfterMs = fleet.nowMs - call.admittedMs;
+    const { target, origin, credentials, of } = call.job;
+    const { callMs = 2 } = of;
+    const wayMs = Math.min(longestWayMs, callMs / 2);
+    fleet.afterWithoutDatabase(wayMs, () => {
+      const answer = this.#api.answer(of, { target, origin, credentials }, tokenOf(claimed), fleet.nowMs);
+      const backMs = answer.status === 200 || answer.status === 504 ? callMs - wayMs : wayMs;
+      fleet.afterWithoutDatabase(answer.status === 'timeout' ? Math.max(callMs, timeoutMs) : backMs, () =>
+        this.#end(worker, claimed, call, answer, sentAfterMs),
+      );
+    });
+  }
+
+  async #giveBack({ worker, claimed }: Departure, call: Call): Promise<void> {
+    const { job } = call;
+    this.fleet.note(`${job.name} is recalled`);
+    await this.#store.settle([claimed], { ...recalled, ...(job.of.live && { isLive: true }) }, worker.id);
+    if (job.of.live) job.end = { state: 'refused', atMs: this.fleet.nowMs };
+    this.#history.running.delete(call);
+    worker.release(claimed);
+    this.fleet.notify();
   }
 
   #end(worker: Worker, claimed: ClaimedJob, call: Call, answer: Answer, sentAfterMs: number): void {

@@ -73,6 +73,8 @@ begin
     -- An interval that spans the change is bounded by the old limit plus the new one.
     fresh := fn.window_empty(r, w.partition_key, now_us);
     fresh.paused := w.paused;
+    fresh.permit_ms := w.permit_ms;
+    fresh.booked_until := w.booked_until;
     return case when w.used > 0 then fn.window_add(fresh, r, now_us, w.used) else fresh end;
   end if;
   return case r.algorithm

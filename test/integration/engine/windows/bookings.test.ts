@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { sentCalls } from '../../../../src/engine/windows/read-rate-windows.ts';
+import { permitsLastMs, sentCalls } from '../../../../src/engine/windows/read-rate-windows.ts';
 import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';
 import { neverLeft } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
@@ -147,6 +147,16 @@ t.test('no start is booked after the job expires, or under a limit on calls in f
   await store.putLimit('api', { ...bucket, max_in_flight: 20 });
   await store.addJobs({ count: 9 });
   t.equal((await store.book()).calls.length, 2);
+});
+
+t.test('after a change of its algorithm, a window still knows when its booked calls can leave', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', bucket);
+  await store.addJobs({ count: 30 });
+  const { calls } = await store.book();
+  await store.putLimit('api', { limit: 20, per: 1, algorithm: 'fixed_window', upstreams: ['api'] });
+  await store.book();
+  t.ok((await permitsLastMs(store.database, 'api')) >= Math.max(...calls.map(({ untilMs }) => untilMs)));
 });
 
 t.test('the bounds hold wherever calls leave within their permits, and whichever are returned', async (t) => {

@@ -58,7 +58,8 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
         from unnest(p_leases) x cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
        cross join lateral (
          select x.epoch, x.calls, x.attempts_used as "attemptsUsed", x.throttles, x.outcome_unknown as "outcomeUnknown",
-                extract(epoch from x.admitted_at - fn.key_age_start(x.first_sent_at, j.key_age_from))::float8 * 1000 as "firstSentAgeMs",
+                extract(epoch from coalesce(x.starts_at, x.admitted_at) - fn.key_age_start(x.first_sent_at, j.key_age_from))::float8 * 1000
+                  as "firstSentAgeMs",
                 x.reconcile_failures as "reconcileFailures", x.permit_ms as "permitMs", x.slot_wait_ms as "slotWaitMs",
                 x.settle_from as "settleFrom", x.group_id as "groupId", fn.count_of(p_slots, x.group_id) as "groupSlots",
                 x.prefetched, x.counted, date_part('epoch', x.starts_at) * 1000 as "startsAtMs",

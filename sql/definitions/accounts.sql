@@ -52,7 +52,7 @@ begin
   -- A new address may have ended a cooldown.
   perform fn.reopen_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by = 'cooldown'));
   perform fn.wake_groups_whole(array(select l.group_id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is null));
-  return (select greatest(40, max(fn.permits_last_ms(w))) from sluice.lane_groups g
+  return (select greatest(fn.bookings_last_ms(array[p_upstream]), max(fn.permits_last_ms(w))) from sluice.lane_groups g
             join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits) and w.partition_key in ('', p_partition)
            where g.upstream = p_upstream);
 end $$;

@@ -96,11 +96,19 @@ begin
   perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams) or g.queue = any (p_queues)));
 end $$;
 
+-- Milliseconds until the shortest permit after the last booked start at these upstreams. It reads the leases, because a pace books
+-- without a window, and can end before its starts.
+create function fn.bookings_last_ms(p_upstreams text[]) returns int language plpgsql as $$
+begin
+  return 40 + fn.ms_until_booked((
+    select max(r.booked_for) from sluice.running_jobs r
+     where r.group_id = any (array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams)))));
+end $$;
+
 -- Waits until the current claims at these upstreams have ended. Returns how long their permits can last, in milliseconds.
 create function fn.outlast_claims(p_upstreams text[]) returns int language sql as $$
   select fn.pass_upstreams(p_upstreams);
-  select case when p_upstreams = '{}' then 0 else greatest(max(fn.permits_last_ms(w)), 40 + fn.ms_until_booked(
-           (select max(t.last_start_at) from sluice.targets t where t.name = any (p_upstreams) and t.pace_since is not null))) end
+  select case when p_upstreams = '{}' then 0 else greatest(max(fn.permits_last_ms(w)), fn.bookings_last_ms(p_upstreams)) end
     from sluice.lane_groups g join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits)
    where g.upstream = any (p_upstreams);
 $$;

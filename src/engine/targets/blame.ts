@@ -9,7 +9,7 @@ import type { SettleRow } from '../settle/settle-row.ts';
 import type { Pace } from './pace-state.ts';
 import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 
-/** How long after the admission of a successful call the API surely worked. Most calls take less time. */
+/** How long after the start of a successful call the API surely worked. Most calls take less time. */
 export const surelyWorkedMs = 250;
 
 /** @param unprovenFromMs the first refusal that no success has followed; undefined: there is none */

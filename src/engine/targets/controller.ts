@@ -16,6 +16,7 @@ import {
   type Lane,
   type State,
   type Stop,
+  startOf,
   type Target,
   type TargetKey,
   type Token,
@@ -127,8 +128,7 @@ function isFollowed(calls: readonly Call[], nth: number): boolean {
   const { lane, nowMs } = calls[nth]!;
   const isSameTarget = (other: Lane) => other.upstream === lane.upstream && other.scope === lane.scope;
   return calls.some(
-    (call, at) =>
-      at > nth && isSameTarget(call.lane) && isSuccess(call.row) && call.admittedMs + surelyWorkedMs >= nowMs,
+    (call, at) => at > nth && isSameTarget(call.lane) && isSuccess(call.row) && startOf(call) + surelyWorkedMs >= nowMs,
   );
 }
 

@@ -6,7 +6,7 @@
  */
 import { blameForFailure, isUnavailable, noteRefusal, refusalOf, surelyWorkedMs } from './blame.ts';
 import { close } from './cooldown.ts';
-import type { Blame, Call, Failure, Target } from './state.ts';
+import { type Blame, type Call, type Failure, startOf, type Target } from './state.ts';
 
 /** Jobs whose first failures lie further apart did not fail together. Calls that have failed for this time are no blip. */
 const apartMs = 900;
@@ -53,10 +53,11 @@ export function fail(target: Target, host: Target | null, call: Call, isFollowed
  * A call that was sent before an outage can succeed long after the outage began. So it ends only the failures of its own time.
  * If a job has used up its attempts, only a later call ends its failure, or the same outage could fail a second job.
  */
-export function succeed(level: Target, { admittedMs, nowMs, calls, row }: Call): void {
-  const workedMs = admittedMs + surelyWorkedMs;
+export function succeed(level: Target, call: Call): void {
+  const { admittedMs, nowMs, calls, row } = call;
+  const workedMs = startOf(call) + surelyWorkedMs;
   const isLater = ({ lastMs, hasEnded, firstCall }: Failure) =>
-    lastMs > (hasEnded && firstCall !== null ? admittedMs : workedMs);
+    lastMs > (hasEnded && firstCall !== null ? startOf(call) : workedMs);
   const later = level.memory.failures?.filter(isLater) ?? [];
   level.memory.failures = later.length > 0 ? later : undefined;
   level.failed_job = later.at(-1)?.jobId ?? null;

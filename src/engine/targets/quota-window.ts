@@ -10,7 +10,7 @@
 import type { QuotaLeft } from '../outcome/rate-headers.ts';
 
 export interface CallTimes {
-  readonly admittedMs: number;
+  readonly startMs: number;
   readonly endedMs: number;
 }
 
@@ -45,7 +45,7 @@ export function windowAfter(old: QuotaWindow | undefined, quota: QuotaLeft, call
   const { calls, resetMs } = quota;
   const endsByMs = Math.min(old.endsByMs > call.endedMs ? old.endsByMs : Infinity, call.endedMs + resetMs);
   const window = { ...old, calls, endsByMs, isTrial: old.isTrial && calls > 0 };
-  if (call.admittedMs < guessedEndMs(old)) return window;
+  if (call.startMs < guessedEndMs(old)) return window;
   return { ...window, isTrial: false, lengthMs: null, guessesFromMs: call.endedMs + pauseAfterWrongGuessMs };
 }
 
@@ -57,11 +57,11 @@ export function guessedEndMs({ atMs, seenMs, spanMs, isTrial, lengthMs }: QuotaW
 function isSameWindow(old: QuotaWindow, { calls, resetMs, rounded }: QuotaLeft, call: CallTimes): boolean {
   const atMs = rounded?.atMs ?? null;
   if (atMs !== null || old.atMs !== null) return atMs === old.atMs;
-  const earliestEndMs = call.admittedMs + resetMs - (rounded === undefined ? 0 : second);
+  const earliestEndMs = call.startMs + resetMs - (rounded === undefined ? 0 : second);
   return calls < old.calls && old.endsByMs > Math.max(call.endedMs, earliestEndMs);
 }
 
-function nextWindow(old: QuotaWindow | undefined, quota: QuotaLeft, { admittedMs, endedMs }: CallTimes): QuotaWindow {
+function nextWindow(old: QuotaWindow | undefined, quota: QuotaLeft, { startMs, endedMs }: CallTimes): QuotaWindow {
   const { calls, resetMs } = quota;
   const atMs = quota.rounded?.atMs ?? null;
   const spanMs = (Math.ceil(resetMs / second) - 1) * second;
@@ -76,6 +76,6 @@ function nextWindow(old: QuotaWindow | undefined, quota: QuotaLeft, { admittedMs
   if (earlyMs > 0 && earlyMs <= second && shownMs > 0 && atMs - old.atMs >= shownMs) {
     return { ...window, lengthMs: shownMs };
   }
-  const isShort = spanMs <= maxTrialMs && endedMs - admittedMs < spanMs;
+  const isShort = spanMs <= maxTrialMs && endedMs - startMs < spanMs;
   return { ...window, isTrial: lengthMs === null && followsEmpty && isShort };
 }

@@ -6,7 +6,7 @@
  */
 import type { QuotaLeft } from '../outcome/rate-headers.ts';
 import { type CallTimes, guessedEndMs, windowAfter } from './quota-window.ts';
-import type { Call, QuotaMemory, Target, TokensLeft } from './state.ts';
+import { type Call, type QuotaMemory, startOf, type Target, type TokensLeft } from './state.ts';
 
 /** The order of the calls can differ from the order of their admission, by the length of a permit. */
 const maxPermitMs = 1_000;
@@ -29,14 +29,15 @@ export function slotsToOverrun({ calls }: QuotaLeft): number {
 /** @param slots of the fleet */
 export function noteQuota(target: Target, host: Target, call: Call, slots: number): void {
   const { row, admittedMs, nowMs } = call;
+  const startMs = startOf(call);
   // Errors often come from a proxy, so their lack of a report says nothing.
   if (row.quota === null && (row.throttle !== null || (row.status ?? 500) >= 500)) return;
   // The first call has asked (`fn.expect_quota`).
   forget(host);
   // A resume or a new address has ended the quota, or the call that asked after the reset got no report.
-  if (target.quota_until === null || (row.quota === null && admittedMs >= target.quota_until)) forget(target);
+  if (target.quota_until === null || (row.quota === null && startMs >= target.quota_until)) forget(target);
   if (row.quota === null) return;
-  const times = { admittedMs, endedMs: Math.min(nowMs, Math.ceil(admittedMs + (row.endedAfterMs ?? Infinity))) };
+  const times = { startMs, endedMs: Math.min(nowMs, Math.ceil(admittedMs + (row.endedAfterMs ?? Infinity))) };
   const amounts = newestAmounts(target, row.quota, times);
   if (amounts === null) return;
   const memory = memoryAfter(target, call, times);
@@ -56,13 +57,13 @@ interface Amounts {
 }
 
 /** null: the target has a newer report. */
-function newestAmounts(target: Target, quota: QuotaLeft, { admittedMs, endedMs }: CallTimes): Amounts | null {
+function newestAmounts(target: Target, quota: QuotaLeft, { startMs, endedMs }: CallTimes): Amounts | null {
   const left = quota.requests ?? quota.calls;
   const tokens = (quota.tokens ?? []).map(({ resetMs, ...amount }) => ({ ...amount, untilMs: endedMs + resetMs }));
   const { quota_from: fromMs, quota_at: atMs, quota_left, quota_tokens, memory } = target;
-  if (fromMs === null || admittedMs >= Math.min(atMs!, fromMs + 2 * maxPermitMs)) return { left, tokens };
+  if (fromMs === null || startMs >= Math.min(atMs!, fromMs + 2 * maxPermitMs)) return { left, tokens };
   const isOfEarlierWindow = (quota.rounded?.atMs ?? Infinity) < (memory.quota?.window.atMs ?? 0);
-  if (admittedMs < fromMs || isOfEarlierWindow) return null;
+  if (startMs < fromMs || isOfEarlierWindow) return null;
   // The call that a trial saves is left too.
   const known = quota_left! + (memory.quota?.window.isTrial ? 1 : 0);
   const lowest = tokens.map(
@@ -80,7 +81,7 @@ function memoryAfter(
   const quota = row.quota!;
   const { calls, header } = quota;
   const size = quota.size ?? Math.max(old?.size ?? 0, calls + 1);
-  const sinceResetMs = times.admittedMs - (quota_until ?? Infinity);
+  const sinceResetMs = times.startMs - (quota_until ?? Infinity);
   // Tokens for less than one call count as one call.
   const wasEmpty = old !== undefined && old.window.calls <= (quota.tokens === undefined ? 0 : 1);
   const hasAsked = quota_size === 1 && sinceResetMs >= 0 && sinceResetMs < promptMs;
@@ -104,11 +105,11 @@ function keep(target: Target, { left, tokens }: Amounts, memory: QuotaMemory, ca
   target.quota_tokens =
     tokens.length === 0 ? null : tokens.map((each) => ({ ...each, untilMs: Math.min(each.untilMs, latestMs) }));
   const expectsFull = refill !== null && refill >= fullShare * size && doubtUntilMs < until && !window.isTrial;
-  const isSlow = times.endedMs - times.admittedMs >= slowCallMs;
+  const isSlow = times.endedMs - times.startMs >= slowCallMs;
   target.quota_size = expectsFull && isSlow ? Math.min(refill, size, 2 ** 31 - 1) : 1;
   target.quota_until = until;
   target.quota_at = Math.max(target.quota_at ?? 0, times.endedMs);
-  target.quota_from = times.admittedMs - maxPermitMs;
+  target.quota_from = call.admittedMs - maxPermitMs;
   if (window.calls > 0 || row.throttle !== null || Math.max(target.until, call.nowMs) >= until) return;
   Object.assign(target, { until, reason: 'quota_used', status, header, job_id: jobId, at: times.endedMs });
 }

@@ -173,6 +173,7 @@ export interface Lease {
   readonly laneId: number;
   readonly seq: number;
   readonly admittedMs: number;
+  readonly bookedMs?: number | null;
   /** These two are read only for refused calls, and for calls that may be the try of a stop. */
   readonly createdMs: number | null;
   readonly maxAttempts: number | null;
@@ -184,6 +185,11 @@ export interface Lease {
   readonly throttles: number;
   /** Read only for refused calls. */
   readonly firstRefusals: Partial<Record<RefusalKind, Refusal>> | null;
+}
+
+/** The call has not left before this time. Its response says nothing about the API during its booked wait. */
+export function startOf({ bookedMs, admittedMs }: Lease): number {
+  return bookedMs ?? admittedMs;
 }
 
 export interface State {

@@ -6,7 +6,7 @@ import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
 import { permitsLastMs, sentCalls } from '../../../../src/engine/windows/read-rate-windows.ts';
 import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';
-import { neverLeft } from '../../../support/claims.ts';
+import { neverLeft, unavailable } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { seed } from '../../../support/seed.ts';
 import { countOf, useSteppedClaims } from '../../../support/stepped-claims.ts';
@@ -113,6 +113,70 @@ t.test('the booked calls of a dead worker count at their starts', async (t) => {
   );
   t.same(
     attempts.map(({ at }) => at - store.beginMs),
+    [0, 0, 50, 100, 150],
+  );
+});
+
+t.test('a change of an account waits for the booked starts of a pace without a limit', async (t) => {
+  const store = await setup(t);
+  await store.addJobs({ count: 9, partitionKey: 'a' });
+  await store.database.query(
+    `insert into sluice.targets (kind, name, partition_key, per_second, pace_status, pace_since, pace_until)
+     values ('upstream', 'api', '', 20, 429, $1, $2)`,
+    [new Date(store.beginMs), new Date(store.beginMs + 60_000)],
+  );
+  t.equal((await store.book()).calls.at(-1)!.fromMs, 160);
+  t.same(await store.database.query(`select ${fn}.publish_account('api', 'a') as ms`), [{ ms: 200 }]);
+  await store.database.query('delete from sluice.targets');
+  t.same(
+    await store.database.query(`select ${fn}.outlast_claims('{api}') as ms`),
+    [{ ms: 200 }],
+    'also after the pace',
+  );
+});
+
+t.test('failures with booked successes between them are no outage', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { ...bucket, limit: 100, burst: 1 });
+  await store.addJobs({ count: 16 });
+  const failure = { ...unavailable, status: 500, ifRefused: null, outage: { ...unavailable.outage, failures: 3 } };
+  const { calls } = await store.book();
+  await store.pass(200);
+  for (const [nth, call] of calls.entries()) {
+    await store.settle([call], {
+      ...(nth % 2 ? failure : {}),
+      sentAfterMs: call.fromMs,
+      endedAfterMs: call.fromMs + 200,
+    });
+    await store.pass(10);
+  }
+  t.equal(calls.length, 16);
+  t.same(await store.database.query('select reason from sluice.targets where outage_since is not null'), []);
+});
+
+t.test('a booked call that starts after a response brings the newer report of a quota', async (t) => {
+  const store = await setup(t);
+  await store.putUpstream('api', { rate_headers: 'ietf' });
+  await store.putLimit('api', { ...bucket, limit: 20, burst: 1 });
+  await store.addJobs({ count: 9 });
+  const report = (calls: number) => ({ calls, size: 50, resetMs: 30_000, header: `r=${calls};t=30` });
+  await store.settle((await store.book()).calls, { quota: report(3) });
+  const [first, second] = (await store.book()).calls;
+  await store.pass(150);
+  await store.settle([first!], { quota: report(2), sentAfterMs: 51, endedAfterMs: 55 });
+  await store.settle([second!], { quota: report(49), sentAfterMs: 101, endedAfterMs: 105 });
+  t.same(await store.database.query('select quota_left from sluice.targets where quota_left > 0'), [
+    { quota_left: 49 },
+  ]);
+});
+
+t.test('a booked resend has the age of its key at its start', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { ...bucket, limit: 20 });
+  await store.addJobs({ count: 5 });
+  await store.database.query('update sluice.ready_jobs set first_sent_at = $1', [new Date(store.beginMs)]);
+  t.same(
+    (await store.book()).calls.map(({ firstSentAgeMs }) => Math.round(firstSentAgeMs!)),
     [0, 0, 50, 100, 150],
   );
 });

@@ -121,7 +121,7 @@ export class Dispatcher {
       if (this.#isClosed || isClosed(call)) settler.add(returnUnstarted(call.job));
       else admitted.push(call);
     }
-    if (admitted.length === 0) return;
+    if (this.#isClosed || claim.jobs.length === 0) return;
     calls.add(admitted);
     if (claim.prefetchId !== null) void jobRunner.releasePrefetched(claim.prefetchId, admitted);
     if (!calls.isDoubtBounded) logger.error('the worker has claimed more jobs than its slots allow');

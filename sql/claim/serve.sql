@@ -43,9 +43,11 @@ begin
     p_member.has_lane_gates := p_member.has_lane_gates or gate.probe_excludes is not null;
   end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, p_claim.permit_ms));
-  v_result.windows := fn.with_permit(p_windows, gate.permit_ms);
-  if fn.may_book(p_member, p_windows) then p_member.beat := p_claim.beat; end if;
-  gate.horizon_us := fn.horizon_us(p_member.beat, p_now_us);
+  if gate.permit_ms is not null or p_member.has_targets or p_member.is_paced then
+    v_result.windows := fn.with_permit(p_windows, gate.permit_ms);
+    if fn.may_book(p_member, p_windows) then p_member.beat := p_claim.beat; end if;
+    gate.horizon_us := fn.horizon_us(p_member.beat, p_now_us);
+  end if;
   if p_member.is_paced then gate := fn.both(gate, fn.judge_pace(p_member, '', v_now, p_claim.permit_ms)); end if;
   v_result.busy := gate.busy;
   v_result.gate := gate;

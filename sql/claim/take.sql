@@ -84,7 +84,7 @@ begin
     if estimates or v_job.cost is distinct from priced.cost or v_job.costs is distinct from priced.costs then
       priced := v_job;
       price := fn.price_of(v_job, p_windows);
-      marks := fn.charge_marks(p_windows, null, price.costs);
+      if p_gate.permit_ms is not null then marks := fn.charge_marks(p_windows, null, price.costs); end if;
     end if;
     if price.is_too_large then
       perform fn.end_jobs(fn.take_ready(array[v_job.job_id]), 'failed', 'cost_exceeds_limit', v_now);

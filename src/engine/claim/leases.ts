@@ -142,7 +142,19 @@ export async function releasePrefetchedExcept(
   return rows.length === 1;
 }
 
-/** Allows one prefetched job to start. false: the worker no longer has it. */
+/** Lets these jobs count as not called, until `releaseJob`. It skips locked ones. */
+export async function markUncalled(database: Database, workerId: string, leases: readonly Lease[]): Promise<void> {
+  await database.query(
+    `with mark as (insert into sluice.claims_ahead (id, worker_id) values ($1::uuid, $1::uuid) on conflict do nothing)
+     update sluice.running_jobs set claim_ahead = $1::uuid
+      where job_id = any (array(select job_id from sluice.running_jobs
+                                 where job_id = any ($2::uuid[]) and worker_id = $1::uuid
+                                   and epoch = ($3::int[])[array_position($2::uuid[], job_id)] for no key update skip locked))`,
+    [workerId, leases.map(({ jobId }) => jobId), leases.map(({ epoch }) => epoch)],
+  );
+}
+
+/** Allows one marked job to start. false: the worker no longer has it. */
 export async function releaseJob(database: Database, workerId: string, { jobId, epoch }: Lease): Promise<boolean> {
   const rows = await orm(database)
     .update(runningJobs)

@@ -122,6 +122,7 @@ export class Dispatcher {
       else admitted.push(call);
     }
     if (this.#isClosed || claim.jobs.length === 0) return;
+    jobRunner.markBooked(admitted);
     calls.add(admitted);
     if (claim.prefetchId !== null) void jobRunner.releasePrefetched(claim.prefetchId, admitted);
     if (!calls.isDoubtBounded) logger.error('the worker has claimed more jobs than its slots allow');

@@ -1,7 +1,7 @@
 /** Makes the calls of jobs that have a slot. A prefetched job must first be released in the database (`claim/leases.ts`). */
 import type { Database } from '../../db/database.ts';
 import { type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
-import { releaseJob, releasePrefetched, releasePrefetchedExcept } from '../claim/leases.ts';
+import { markUncalled, releaseJob, releasePrefetched, releasePrefetchedExcept } from '../claim/leases.ts';
 import type { SpareConnections } from '../outbound/spare-connections.ts';
 import { returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
 import type { AnswerMemory } from './answer-memory.ts';
@@ -24,6 +24,8 @@ export interface JobRunnerParts extends RunAttemptDependencies {
 
 export class JobRunner {
   readonly #parts: JobRunnerParts;
+  /** Booked jobs that count as not called. false: the mark may still be written later, so the call must not leave. */
+  readonly #marks = new WeakMap<ClaimedCall, Promise<boolean>>();
 
   constructor(parts: JobRunnerParts) {
     this.#parts = parts;
@@ -58,6 +60,19 @@ export class JobRunner {
     if (await this.#isReleased(release)) calls.release(claimId);
   }
 
+  /** Keeps a kill from holding unsafe jobs that only wait for their start. A short wait has no time for the two writes. */
+  markBooked(claimed: readonly ClaimedCall[]): void {
+    const { database, workerId, pace } = this.#parts;
+    const { permitMs } = pace;
+    const booked = claimed.filter(
+      ({ job, isUnsafe, permit }) => isUnsafe && !job.prefetched && permit.bookedWaitMs > permitMs,
+    );
+    if (booked.length === 0) return;
+    const jobs = booked.map(({ job }) => job);
+    const mark = this.#isReleased(markUncalled(database, workerId, jobs).then(() => true));
+    for (const call of booked) this.#marks.set(call, mark);
+  }
+
   #attempt(call: ClaimedCall): Promise<SettleRow> {
     const { answers, connectAhead } = this.#parts;
     const { job, upstream, permit } = call;
@@ -74,9 +89,21 @@ export class JobRunner {
   }
 
   async #untilStart(call: ClaimedCall): Promise<boolean> {
-    const starts = await this.#parts.connectAhead.during(call.job, call.upstreamVersion, call.permit.untilStart());
+    const starts = await this.#parts.connectAhead.during(call.job, call.upstreamVersion, this.#releaseInTime(call));
     if (starts && call.phase === 'booked') this.#begin(call);
     return starts;
+  }
+
+  async #releaseInTime(call: ClaimedCall): Promise<boolean> {
+    const { database, workerId, pace } = this.#parts;
+    const { job, permit } = call;
+    const mark = this.#marks.get(call);
+    this.#marks.delete(call);
+    // A quarter of a permit is about the time of a claim, which is enough for this write.
+    if (mark !== undefined && (await permit.untilStart(pace.permitMs / 4))) {
+      if (!(await mark) || !(await this.#isReleased(releaseJob(database, workerId, job)))) permit.recall();
+    }
+    return permit.untilStart();
   }
 
   /** The speed of calls counts from here, so a booked wait does not make them look slow. */

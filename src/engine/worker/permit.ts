@@ -74,11 +74,11 @@ export class Permit {
     this.#endWait?.();
   }
 
-  /** Resolves with true at the start, or with false as soon as the permit is withdrawn. */
-  async untilStart(): Promise<boolean> {
+  /** Resolves with true `earlyMs` before the start, or with false as soon as the permit is withdrawn. */
+  async untilStart(earlyMs = 0): Promise<boolean> {
     const { clock } = this.#admission;
     while (!this.isWithdrawn) {
-      const waitMs = this.startsAtMs - clock.monotonicMs();
+      const waitMs = this.startsAtMs - earlyMs - clock.monotonicMs();
       if (waitMs <= 0) return true;
       await new Promise<void>((resolve) => {
         this.#endWait = resolve;

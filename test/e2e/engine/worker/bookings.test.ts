@@ -15,10 +15,10 @@ import { notingStarts, startWorker, type WorkerOptions } from '../../../support/
 
 const stillClock: Clock = { ...systemClock, monotonicMs: () => 0, wallMs: () => 0 };
 
-async function setup(t: Test, options: Partial<WorkerOptions> = {}) {
+async function setup(t: Test, options: Partial<WorkerOptions> = {}, fields = {}) {
   const upstream = await useUpstream(t);
   const store = await useClaims(t);
-  await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true });
+  await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true, ...fields });
   await store.putLimit('api', { limit: 40, per: 1, algorithm: 'token_bucket', burst: 2, upstreams: ['api'] });
   await store.addJobs({ count: 1_000 });
   const { jobs: ofOtherReplica } = await store.claim(1);
@@ -106,4 +106,27 @@ t.test('no booked call leaves after a pause has returned, and all outcomes are w
   const leases = () => database.query('select from sluice.running_jobs where worker_id = $1', [worker.workerId]);
   await eventually('all outcomes', async () => (await leases()).length === 0);
   t.equal(startsMs.length, started);
+});
+
+const unsafe = { idempotency_header: null };
+const uncalled = 'select job_id from sluice.running_jobs r join sluice.claims_ahead a on a.id = r.claim_ahead';
+
+t.test('an unsafe job counts as not called while it waits for its start', async (t) => {
+  const { database } = await setup(t, { clock: stillClock, concurrency: 256 }, unsafe);
+  await t.resolves(eventually('a mark', async () => (await database.query(uncalled)).length > 0));
+});
+
+t.test('a booked unsafe job counts as called once it has reached the API', async (t) => {
+  const { database, upstream, worker } = await setup(t, {}, unsafe);
+  upstream.script({ answer: { gate: 'open' } });
+  const before = upstream.log.requests.length;
+  await eventually('calls', () => upstream.log.requests.length >= before + 20);
+  const called = new Set(upstream.log.requests.map(({ headers }) => headers['sluice-job-id']));
+  t.notOk(called.has(undefined));
+  t.same(
+    (await database.query(uncalled)).filter(({ job_id }) => called.has(job_id)),
+    [],
+  );
+  upstream.release('open');
+  await worker.drain(10_000);
 });

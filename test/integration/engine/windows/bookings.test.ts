@@ -121,8 +121,8 @@ t.test('a change of an account waits for the booked starts of a pace without a l
   const store = await setup(t);
   await store.addJobs({ count: 9, partitionKey: 'a' });
   await store.database.query(
-    `insert into sluice.targets (kind, name, partition_key, per_second, pace_status, pace_since, pace_until)
-     values ('upstream', 'api', '', 20, 429, $1, $2)`,
+    `insert into sluice.targets (kind, name, partition_key, per_second, pace_status, pace_since, pace_until, memory)
+     values ('upstream', 'api', '', 20, 429, $1, $2, '{"pace": {"ceiling": 21}}')`,
     [new Date(store.beginMs), new Date(store.beginMs + 60_000)],
   );
   t.equal((await store.book()).calls.at(-1)!.fromMs, 160);

@@ -101,6 +101,11 @@ create function fn.try_lock_group(p_group int) returns boolean language sql as $
   select pg_try_advisory_xact_lock(7305007, p_group)
 $$;
 
+-- Held while results get their positions, or are deleted.
+create function fn.lock_results() returns void language sql as $$
+  select pg_advisory_xact_lock(7305025)
+$$;
+
 -- Held by the process that takes a snapshot.
 create function fn.try_lock_snapshot() returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305009)

@@ -53,7 +53,8 @@ begin
   return (select coalesce(array_agg(b.id), '{}') from unnest(p_batches) b (id)
            where (select true from sluice.batch_items i
                    where i.batch_id = b.id and i.index >= p_from and i.index < p_to and i.verdict in ('accepted', 'duplicate')
-                     and (select true from sluice.done_jobs d where d.job_id = i.job_id and d.ended_at < p_before) is null
+                     and (select true from sluice.done_jobs d
+                           where d.job_id = i.job_id and coalesce(d.ended_again_at, d.ended_at) < p_before) is null
                      and (select true from sluice.jobs j where j.id = i.job_id)
                    limit 1) is null);
 end $$;
@@ -95,7 +96,7 @@ begin
       from sluice.batch_items i join sluice.jobs j on j.id = i.job_id join sluice.done_jobs d on d.job_id = i.job_id
      where i.batch_id = any (p_batches) and i.index >= p_from and i.index < p_to and i.verdict in ('accepted', 'duplicate')
        and (j.batch_id = i.batch_id or (select true from sluice.batches b where b.id = j.batch_id) is null)
-       and d.ended_at < p_before
+       and coalesce(d.ended_again_at, d.ended_at) < p_before
      order by d.job_id for update of d skip locked) x;
   perform fn.archive_receipts(v_known);
   delete from sluice.receipts r where r.job_id = any (v_jobs) and r.ended_at < p_keys_before;

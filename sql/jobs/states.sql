@@ -26,6 +26,7 @@ create function fn.park(p_jobs fn.waiting_job[]) returns void language plpgsql s
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
 begin
+  perform fn.note_results(array_agg(j.job_id), v_now) from unnest(p_jobs) j where j.eligible_at is null;
   insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cause, due_at, cost, expires_at, parked_at, epoch, calls,
                                   attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures)
   select j.job_id, j.lane_id, j.rank, j.seq, case when j.eligible_at is null then 'held' else 'scheduled' end, j.reason, j.cause,
@@ -36,6 +37,7 @@ end $$;
 
 create function fn.end_jobs(p_jobs fn.done_job[], p_now timestamptz) returns void language plpgsql strict as $$
 begin
+  perform fn.note_results(array_agg(j.job_id), p_now) from unnest(p_jobs) j;
   insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
                                 first_sent_at, outcome_unknown, message, cause, answer_missing, suspect)
   select j.job_id, j.state, j.reason, j.evidence, j.status, p_now, j.epoch, j.calls, j.attempts_used, j.throttles,
@@ -46,9 +48,12 @@ end $$;
 -- Gives ended jobs another result. They keep their time, status and counters. The rows stay, so that a retry that waits for
 -- their locks still finds them.
 create function fn.end_jobs_again(p_jobs fn.done_job[]) returns void language plpgsql strict as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
 begin
+  perform fn.note_results(array_agg(j.job_id), v_now) from unnest(p_jobs) j;
   update sluice.done_jobs d
      set state = j.state, reason = j.reason, evidence = j.evidence, outcome_unknown = j.outcome_unknown is true, message = j.message,
-         cause = j.cause, answer_missing = j.answer_missing, suspect = j.suspect
+         cause = j.cause, answer_missing = j.answer_missing, suspect = j.suspect, ended_again_at = v_now
     from unnest(p_jobs) j where d.job_id = any (array[j.job_id]);
 end $$;

@@ -64,9 +64,13 @@ function is2xx(status: number): boolean {
 
 /** The value of the member `body` as text, so that numbers keep their digits. */
 function bodyOf(line: string): string {
-  // Skips `headers`, which can have a member with this name.
-  const name = /,"complete":\w+(?:,"headers":\{(?:"(?:[^"\\]|\\.)*"[:,]?)*\})?,"body(_base64)?":/.exec(line)!;
-  return line.slice(name.index + name[0].length, -1);
+  const reader = new JsonReader(line);
+  let start = 0;
+  reader.eachMember((name) => {
+    if (name === 'body' || name === 'body_base64') start = reader.position;
+    reader.written();
+  });
+  return line.slice(start, -1);
 }
 
 /** The key of a batch line is `custom_id#digest`. */

@@ -1,5 +1,6 @@
 /** Finds the items of a file that every service rejects, whatever its definitions are. */
 import type { LineDefaults } from '../client/index.ts';
+import { writtenMetadata } from '../features/submit/item-metadata.ts';
 import { readItem } from '../features/submit/read-item.ts';
 import type { Calls } from '../files/calls/calls.ts';
 import { parseJson } from '../system/json/json-pointer.ts';
@@ -12,7 +13,8 @@ export async function invalidItems(calls: Calls, defaults: LineDefaults): Promis
   const context = itemContext(defaults);
   let index = 0;
   for await (const text of calls.items()) {
-    if (readItem(parseJson(text), undefined, index, context).issues.length > 0) invalid[index] = 1;
+    const item = parseJson(text);
+    if (readItem(item, undefined, index, context, writtenMetadata(text, item)).issues.length > 0) invalid[index] = 1;
     index += 1;
   }
   return invalid;

@@ -271,6 +271,8 @@ export type AnswerLine =
       complete: boolean;
       /** Selected headers of the response, by name in lower case */
       headers: Partial<Record<string, string>>;
+      /** As given with the item that created the job; absent if none was */
+      metadata?: Record<string, unknown>;
       /** The JSON value of the response, or its text; null: nothing is stored. Absent if there is `body_base64` */
       body?: unknown;
       /** The body in base64, if it is not text */
@@ -598,6 +600,8 @@ export interface BatchInput {
     idempotency_key?: string | null;
     /** What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared */
     label?: string | null;
+    /** A JSON object of up to 2048 bytes, which comes back with the job, its answer and its results. It is not sent, and does not count when items are compared */
+    metadata?: Partial<Record<string, unknown>> | null;
     /**
      * The upstream to call; required here or in `defaults`
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
@@ -1298,6 +1302,8 @@ export interface DismissedJob {
   /** Who made the key */
   key_source: "given" | "derived";
   /** As given with the item that created the job; null: none was */
+  metadata: Record<string, unknown> | null;
+  /** As given with the item that created the job; null: none was */
   label: string | null;
   /** The queue it is in */
   queue: string;
@@ -1763,6 +1769,8 @@ export interface Job {
   /** Who made the key */
   key_source: "given" | "derived";
   /** As given with the item that created the job; null: none was */
+  metadata: Record<string, unknown> | null;
+  /** As given with the item that created the job; null: none was */
   label: string | null;
   /** The queue it is in */
   queue: string;
@@ -1909,6 +1917,8 @@ export interface JobSummary {
   idempotency_key: string;
   /** Who made the key */
   key_source: "given" | "derived";
+  /** As given with the item that created the job; null: none was */
+  metadata: Record<string, unknown> | null;
   /** As given with the item that created the job; null: none was */
   label: string | null;
   /** The queue it is in */
@@ -3080,6 +3090,63 @@ export interface Redriven {
   skipped: number;
 }
 
+/** A job has ended, or is held */
+export interface Result {
+  /** The key that identifies the call */
+  idempotency_key: string;
+  /**
+   * Id of the job
+   * @format uuid
+   */
+  job_id: string;
+  /** State of the job */
+  state: "succeeded" | "failed" | "cancelled" | "expired" | "held";
+  /** The reason for the state; null: none */
+  reason: string | null;
+  /** HTTP status of the response that ended the job; null: none did */
+  status: number | null;
+  /** The upstream's own message, or what went wrong with the last call; null: none */
+  message: string | null;
+  /** The job has succeeded, but its response looks like an error; else null */
+  suspect: Suspect | null;
+  /** The body has all that the upstream sent */
+  complete: boolean;
+  /** Selected headers of the response, by name in lower case */
+  headers: Partial<Record<string, string>>;
+  /** As given with the item; null: none was */
+  metadata: Record<string, unknown> | null;
+  /** The JSON value of the response, or its text; null: nothing is stored. Absent if there is `body_base64` */
+  body?: unknown;
+  /** The body in base64, if it is not text */
+  body_base64?: string;
+  /** Pass it as `cursor` to continue after this result */
+  cursor: string;
+  /**
+   * When the job got this result
+   * @format date-time
+   */
+  at: string;
+  /**
+   * The batch that created the job
+   * @format uuid
+   */
+  batch_id: string;
+  /** The upstream of the job */
+  upstream: string;
+  /** The queue of the job */
+  queue: string;
+  /** A label for counting quota, such as an account; null: none */
+  partition_key: string | null;
+}
+
+/** A page of the feed of results */
+export interface ResultPage {
+  /** The results of this page, oldest first */
+  items: Result[];
+  /** Pass it as `cursor` for the next page, also after an empty one */
+  next_cursor: string;
+}
+
 /** Statistics of the service across all tenants */
 export interface Stats {
   /**
@@ -3305,6 +3372,8 @@ export interface StreamLineInput {
   idempotency_key?: string | null;
   /** What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared */
   label?: string | null;
+  /** A JSON object of up to 2048 bytes, which comes back with the job, its answer and its results. It is not sent, and does not count when items are compared */
+  metadata?: Partial<Record<string, unknown>> | null;
   /**
    * The upstream to call; required here or in `defaults`
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
@@ -5227,6 +5296,35 @@ export interface GetAnswerParams {
 }
 
 export type GetAnswerData = string;
+
+export interface ListResultsParams {
+  /** A `next_cursor`, the `cursor` of a result, or `now` for the end of the feed. Default: the oldest result */
+  cursor?: string;
+  /**
+   * Maximum number of items per page
+   * @min 1
+   * @max 1000
+   */
+  limit?: number;
+  /**
+   * Seconds to wait if there is no result yet
+   * @min 0
+   * @max 30
+   */
+  wait?: number;
+  /**
+   * Only results of this upstream
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  upstream?: string;
+  /**
+   * Only results of this queue
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  queue?: string;
+}
+
+export type ListResultsData = ResultPage;
 
 export interface ExplainJobParams {
   /** Id of the job, from the verdict on its item */

@@ -34,6 +34,7 @@ import type {
   Problem,
   PutBatchFileParams,
   Receipt,
+  Result,
   RetryBatchPayload,
   SuspectGroup,
 } from './api-types.ts';
@@ -45,6 +46,7 @@ import { decodeLines } from './ndjson.ts';
 import { itemsOf } from './pages.ts';
 import { Patience, type PatienceOptions } from './patience.ts';
 import { headerKey } from './request-key.ts';
+import { type ResultOptions, readResults, resultOptionNames } from './results.ts';
 import { type RunOptions, run, runLines } from './run.ts';
 import { followStops, type StopOptions, watchesStops } from './stops.ts';
 import { LineSubmission, type Lines, type SubmitLinesOptions } from './submit-lines.ts';
@@ -198,6 +200,12 @@ export class SluiceClient {
   answerLines(batchId: string, options: AnswerOptions = {}): AsyncGenerator<AnswerText> {
     checkNames('answers', options, answerOptionNames);
     return readAnswers(this.#transport, `${batchPath(batchId)}/answers`, options);
+  }
+
+  /** The results of all batches, as jobs end or become held. It waits for more until `signal` aborts, and reconnects by itself. */
+  results(options: ResultOptions = {}): AsyncGenerator<Result> {
+    checkNames('results', options, resultOptionNames);
+    return readResults(this.#transport, options);
   }
 
   /** Newest first. */

@@ -26,6 +26,7 @@ export type { FollowOptions } from './events.ts';
 export type { LiveFetchOptions } from './live-fetch.ts';
 export type { Line, LineSource } from './ndjson.ts';
 export type { Outage, PatienceOptions } from './patience.ts';
+export type { ResultOptions } from './results.ts';
 export type { RunOptions } from './run.ts';
 export type { StopOptions } from './stops.ts';
 export {

@@ -723,6 +723,8 @@ export const jobs = sluice.table(
     /** null: the upstream's. */
     timeoutMs: integer('timeout_ms'),
     payloadVersion: text('payload_version'),
+    /** JSON text, as it was written; null: none. */
+    metadata: text('metadata'),
     correlationId: text('correlation_id'),
     runAt: instant('run_at'),
     expiresAt: instant('expires_at'),
@@ -889,6 +891,8 @@ export const doneJobs = sluice.table(
     /** Why it did not succeed: the upstream's own words, else what went wrong with its last call. */
     message: text('message'),
     endedAt: instant('ended_at').notNull(),
+    /** When a new judgement last changed its result; null: never. */
+    endedAgainAt: instant('ended_again_at'),
     ...failure(),
     /** The job that was submitted in its place (`replaces`); this one is never sent again. */
     replacedBy: uuid('replaced_by'),
@@ -1014,6 +1018,45 @@ export const receipts = sluice.table(
   (t) => [index('receipts_ended').on(t.endedAt)],
 );
 
+// ---------------------------------------------------------------------------------------------- results
+
+/** Jobs whose results have no position in a feed yet (sql/jobs/results.sql). */
+export const newResults = sluice.table('new_results', {
+  id: bigint('id', { mode: 'number' }).primaryKey().generatedAlwaysAsIdentity(),
+  at: instant('at').notNull(),
+  jobIds: uuid('job_ids').array().notNull(),
+});
+
+/** The entries of the feeds. The positions of a tenant have no gaps. */
+export const results = sluice.table(
+  'results',
+  {
+    position: bigint('position', { mode: 'number' }).notNull(),
+    /** Random, so that a cursor from before a restore fits no entry from after it. */
+    mark: bigint('mark', { mode: 'number' }).notNull(),
+    at: instant('at').notNull(),
+    jobId: uuid('job_id').notNull(),
+    tenant: exactText('tenant').notNull(),
+    upstream: exactText('upstream').notNull(),
+    queue: exactText('queue').notNull(),
+  },
+  (t) => [
+    primaryKey({ name: 'results_pkey', columns: [t.tenant, t.position] }),
+    // With expressions, each filter fits only its own index, whatever the statistics say.
+    index('results_upstream').on(sql`(tenant || '/' || upstream)`, t.position),
+    index('results_queue').on(sql`(tenant || '/' || queue)`, t.position),
+  ],
+);
+
+/** The two ends of a tenant's feed. */
+export const resultFeeds = sluice.table('result_feeds', {
+  tenant: exactText('tenant').primaryKey(),
+  lastPosition: bigint('last_position', { mode: 'number' }).notNull(),
+  /** Of the last entry that retention has deleted; 0: none. */
+  deletedPosition: bigint('deleted_position', { mode: 'number' }).notNull().default(0),
+  deletedMark: bigint('deleted_mark', { mode: 'number' }).notNull().default(0),
+});
+
 // ---------------------------------------------------------------------------------------------- API keys
 
 /**
@@ -1054,7 +1097,7 @@ export const workers = sluice.table(
   },
   // Says which versions may use the database: without a lease, a worker cannot claim jobs. A migration that older versions could
   // not survive raises the number (CONTRIBUTING.md).
-  (t) => [check('workers_version', sql`${t.version} >= 38`)],
+  (t) => [check('workers_version', sql`${t.version} >= 48`)],
 );
 
 /** Figures of the whole service, refreshed every few seconds by one process; see sql/reports/snapshot.sql. One row for each version. */

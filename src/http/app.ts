@@ -36,6 +36,7 @@ import { dashboardRoutes } from '../features/pages/dashboard-routes.ts';
 import { referenceRoutes } from '../features/pages/reference-routes.ts';
 import { adminRateWindowRoutes } from '../features/rate-windows/routes.ts';
 import { receiptRoutes } from '../features/receipts/routes.ts';
+import { resultRoutes } from '../features/results/routes.ts';
 import { addBodyMemory } from '../features/submit/body-memory.ts';
 import { addIntakeLimit } from '../features/submit/intake-limit.ts';
 import { ReadingThreads } from '../features/submit/reading-threads.ts';
@@ -174,6 +175,7 @@ export function buildApp(deps: AppDependencies): FastifyInstance {
     batchFileRoutes(scope, deps);
     jobRoutes(scope, deps);
     answerRoutes(scope, deps);
+    resultRoutes(scope, { ...deps, threads });
     jobOperationRoutes(scope, deps);
     receiptRoutes(scope, deps);
     callRoutes(scope, deps);

@@ -28,6 +28,7 @@ export const expensiveRoutes: ReadonlySet<string> = new Set([
   'GET /v1/batches',
   'GET /v1/jobs',
   'GET /v1/calls',
+  'GET /v1/results',
   'POST /v1/receipts/lookup',
   'GET /admin/dead-letter',
   'GET /admin/rate-windows/:limit/audit',

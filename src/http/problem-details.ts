@@ -36,6 +36,7 @@ export const problems: Readonly<Record<ProblemCode, ProblemKind>> = {
   conflict: { status: 409, title: 'The state does not allow this' },
   in_use: { status: 409, title: 'The definition is in use' },
   stream_in_progress: { status: 409, title: 'Another stream is sending the same batch' },
+  cursor_gone: { status: 410, title: 'The feed cannot continue at this cursor' },
   payload_too_large: { status: 413, title: 'The body is too large' },
   too_many_items: { status: 413, title: 'The batch has too many items' },
   unsupported_media_type: { status: 415, title: 'The content type is not supported' },

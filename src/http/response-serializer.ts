@@ -1,13 +1,24 @@
 /** Writes answers as JSON by the zod schemas of their routes. An answer that does not fit its schema is a fault of the service. */
+import { randomUUID } from 'node:crypto';
 import type { FastifySerializerCompiler } from 'fastify';
 import { z } from 'zod';
 
-/** As the member `body` of an answer, this JSON text is written unchanged. Parsing would change its numbers. */
-export class WrittenBody {
-  readonly json: string;
+/** `JSON.stringify` cannot write raw text before Node 21, so this text holds the place of each value. No client ever sees it. */
+const placeholder = randomUUID();
+/** The values of the answer that is being written, in order. */
+const written: string[] = [];
+
+/** In an answer, this JSON text is written unchanged. Parsing would change its numbers. */
+export class WrittenValue {
+  readonly #json: string;
 
   constructor(json: string) {
-    this.json = json;
+    this.#json = json;
+  }
+
+  toJSON(): string {
+    written.push(this.#json);
+    return placeholder;
   }
 }
 
@@ -15,8 +26,8 @@ export const answerSerializer: FastifySerializerCompiler<unknown> = ({ schema, m
   return (answer) => {
     const { success, data, error } = z.safeEncode(schema as z.ZodType, answer);
     if (!success) throw new Error(`the answer of ${method} ${url} does not fit its schema`, { cause: error });
-    const body = (data as { readonly body?: unknown } | null | undefined)?.body;
-    if (!(body instanceof WrittenBody)) return JSON.stringify(data);
-    return `${JSON.stringify({ ...(data as object), body: undefined }).slice(0, -1)},"body":${body.json}}`;
+    written.length = 0;
+    const text = JSON.stringify(data);
+    return written.length === 0 ? text : text.replaceAll(`"${placeholder}"`, () => written.shift()!);
   };
 };

@@ -64,3 +64,6 @@ export const suspectSchema = z
     description: 'Why a success that no rule has decided looks like an error',
     examples: [{ pointer: '/status', message: 'OVER_QUERY_LIMIT' }],
   });
+
+/** Not checked, because responses have it as a `WrittenValue`. */
+export const metadataSchema = z.unknown().meta({ type: 'object', additionalProperties: true });

@@ -33,6 +33,7 @@ export type ProblemCode =
   | 'conflict'
   | 'in_use'
   | 'stream_in_progress'
+  | 'cursor_gone'
   | 'payload_too_large'
   | 'too_many_items'
   | 'unsupported_media_type'

@@ -35,6 +35,8 @@ export interface RequestedJob extends BodyKind, CallOptions {
   readonly headers: Readonly<Record<string, string>> | null;
   /** The body as it was written, or the text of `body_text` or `body_base64` as a JSON string; null: no body. */
   readonly body: string | null;
+  /** JSON text, as it was written. */
+  readonly metadata?: string | undefined;
   readonly partitionKey: string | null;
   /** Higher first. */
   readonly priority: number;

@@ -21,14 +21,20 @@ export interface TableForm {
   readonly excel?: boolean;
 }
 
-/** A CSV row, or a JSON line. `cursor` is set with `follow=true`. */
-export type AnswerForm = TableForm | { readonly cursor?: string | undefined };
+interface LineForm {
+  readonly cursor?: string | undefined;
+  /** They add to the usual members, or replace them. */
+  readonly members?: Readonly<Record<string, unknown>>;
+}
+
+/** A CSV row, or a JSON line. */
+export type AnswerForm = TableForm | LineForm;
 
 /** Returns the text in parts, so that the body is copied only once, when the caller joins many answers. */
 export function writeAnswer(stored: StoredAnswer, form: AnswerForm): Buffer[] {
   const text = stored.body && answerUtf8(stored.body, stored.contentType);
   const answer = { ...stored, text: text !== null && isUtf8(text) ? text : null };
-  return 'fields' in form ? tableRow(answer, form) : answerLine(answer, form.cursor);
+  return 'fields' in form ? tableRow(answer, form) : answerLine(answer, form);
 }
 
 interface ReadAnswer extends StoredAnswer {
@@ -37,8 +43,10 @@ interface ReadAnswer extends StoredAnswer {
 }
 
 /** Returns one line, including its line feed. */
-function answerLine(answer: ReadAnswer, cursor?: string): Buffer[] {
-  const head = JSON.stringify(plainFields(answer));
+function answerLine(answer: ReadAnswer, { cursor, members }: LineForm): Buffer[] {
+  const plain = JSON.stringify(Object.assign(plainFields(answer), members));
+  // Released commands expect the body right after `headers`.
+  const head = answer.metadata ? plain.replace(',"state":', (next) => `,"metadata":${answer.metadata}${next}`) : plain;
   const [name, value] = bodyMember(answer);
   const tail = cursor === undefined ? '}\n' : `,"cursor":${JSON.stringify(cursor)}}\n`;
   return [Buffer.from(`${head.slice(0, -1)},"${name}":`), value, Buffer.from(tail)];
@@ -90,7 +98,7 @@ function onOneLine(json: Buffer): Buffer {
 
 /** The default columns. */
 export const usualFields = ['idempotency_key', 'state', 'status', 'reason', 'message'] as const;
-const fieldNames = new Set(['index', 'job_id', 'suspect', 'complete', 'headers', 'body', ...usualFields]);
+const fieldNames = new Set(['index', 'job_id', 'suspect', 'complete', 'headers', 'metadata', 'body', ...usualFields]);
 
 const maxFields = 200;
 /** Limits the size of a row: each of these columns can be twice as long as the body. */
@@ -132,6 +140,7 @@ function tableRow(answer: ReadAnswer, { fields, excel }: TableForm): Buffer[] {
   const cells = fields.map((field) => {
     if (isPointer(field)) return jsonCell(values?.[pointers.indexOf(field)] ?? nothing);
     if (field === 'body') return textCell(text ?? '');
+    if (field === 'metadata') return textCell(answer.metadata ?? '');
     if (field === 'suspect') return textCell(answer.suspect?.message ?? '');
     if (field === 'headers') return textCell(JSON.stringify(headers));
     const name = headerOf(field);

@@ -10,7 +10,7 @@ import { requireBatch } from '../batches/batches.ts';
 import type { EventPosition } from '../batches/event-position.ts';
 import { type AnswerFilter, readAnswer, readAnswers, type StoredAnswer } from './queries.ts';
 
-export type { StoredAnswer } from './queries.ts';
+export { type ResultAnswer, readResultAnswers, type StoredAnswer } from './queries.ts';
 
 /** The number of items that one statement reads. */
 const pageItems = 500;

@@ -29,6 +29,8 @@ export interface StoredAnswer {
   readonly message: string | null;
   /** null: it is no suspect success. */
   readonly suspect: Omit<Suspect, 'rule'> | null;
+  /** JSON text; null: the job has none. */
+  readonly metadata?: string | null;
   /** Whether `body` is the whole response. */
   readonly complete: boolean;
   /** null: nothing is stored. */
@@ -63,7 +65,7 @@ interface Row extends Omit<StoredAnswer, 'body' | 'contentType'> {
 }
 
 const columns = `
-  ${stateOfRows} as state, coalesce(done.reason, parked.reason) as reason, done.status,
+  ${stateOfRows} as state, coalesce(done.reason, parked.reason) as reason, done.status, job.metadata,
   attempt.content_type as "contentType", attempt.number, long.bytes as "packedBytes",
   coalesce(attempt.headers, '{}')::json as headers, done.suspect - 'rule' as suspect,
   case when parked.state = 'held' and parked.reason = 'outcome_unknown'
@@ -98,6 +100,41 @@ export async function* readAnswers(
     [batchId, after, until, indexes, state, status],
     'read-answers',
   );
+  yield* readBodies(database, rows);
+}
+
+/** With what a result says besides. */
+export interface ResultAnswer extends StoredAnswer {
+  readonly batchId: string;
+  readonly partitionKey: string | null;
+  /** Why the job failed, even if it got no response. */
+  readonly failure: string | null;
+}
+
+/**
+ * The responses for entries of the feed of results, in order; `index` counts these entries. An entry is left out if its job no longer
+ * has the result of that time. A deleted job is returned with the state null.
+ */
+export async function* readResultAnswers(
+  database: Database,
+  entries: ReadonlyArray<{ readonly job_id: string; readonly at: string }>,
+): AsyncGenerator<ResultAnswer, void> {
+  if (entries.length === 0) return;
+  const rows = await database.query<Row>(
+    `select e.nth::int - 1 as index, job.idempotency_key as key, e.job_id as "jobId", job.batch_id as "batchId",
+            nullif(job.partition_key, '') as "partitionKey", case when done.state = 'failed' then done.message end as failure, ${columns}
+       from unnest($1::uuid[], $2::timestamptz[]) with ordinality e (job_id, at, nth) ${jobRows('e.job_id')} ${answerRows}
+      where job.id is null
+         or e.at = coalesce(done.ended_again_at, done.ended_at, case when parked.state = 'held' then parked.parked_at end)
+      order by e.nth`,
+    [entries.map(({ job_id }) => job_id), entries.map(({ at }) => at)],
+    'read-result-answers',
+  );
+  // An answer keeps the other columns of its row.
+  for await (const group of readBodies(database, rows)) yield* group as ResultAnswer[];
+}
+
+async function* readBodies(database: Database, rows: readonly Row[]): AsyncGenerator<StoredAnswer[], void> {
   const groups = [...groupsOf(rows)];
   let next = readPacked(database, groups[0] ?? []);
   for (const [at, group] of groups.entries()) {

@@ -14,12 +14,12 @@ import type { Logger } from '../../system/logger.ts';
 import type { BatchWatches, WatchDependencies } from '../batches/batch-watches.ts';
 import { requireBatch } from '../batches/batches.ts';
 import { type EventPosition, parseEventId, startPosition } from '../batches/event-position.ts';
-import { movableMemory } from '../submit/movable-memory.ts';
 import { ndjson } from '../submit/ndjson/verdict-stream.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';
-import { type AnswerForm, fieldsIssue, tableHead, usualFields, writeAnswer } from './answer-lines.ts';
+import { type AnswerForm, fieldsIssue, tableHead, usualFields } from './answer-lines.ts';
 import { exportAnswers, followAnswers, getAnswer, type StoredAnswer } from './export-answers.ts';
 import { answerFilters, answerLineSchema, followParameters } from './schemas.ts';
+import { maxAtOnce, textOfAnswer } from './text-of-answer.ts';
 
 const csv = 'text/csv';
 /** An empty line. Proxies cut connections that are silent for a minute, some after 30 s. */
@@ -177,20 +177,6 @@ async function* textOfGroup<T>(
     await work.rest();
   }
   if (short.length > 0) yield Buffer.concat(short);
-}
-
-/** Reading a longer body could hold up the event loop for 50 ms. */
-const maxAtOnce = 256 * 1024;
-
-/** The text of an answer, written in a thread if it is long. Its body is then empty in this thread. */
-async function textOfAnswer(
-  threads: ReadingThreads,
-  tenant: string,
-  answer: StoredAnswer,
-  form: AnswerForm,
-): Promise<Uint8Array[]> {
-  if (answer.body === null || answer.body.length <= maxAtOnce) return writeAnswer(answer, form);
-  return threads.lend(tenant, (ask) => ask('answer', [answer, form], movableMemory([answer.body])));
 }
 
 function sendLines(

@@ -3,37 +3,33 @@
 import { z } from 'zod';
 import { integerParameter } from '../../http/list-schemas.ts';
 import { problemSchema } from '../../http/problem-details.ts';
-import { jobState, suspectSchema } from '../../http/schemas.ts';
+import { jobState, metadataSchema, suspectSchema } from '../../http/schemas.ts';
+
+export const answerSchema = z.object({
+  index: z.number().int().describe('Position of the item in the batch, from 0'),
+  idempotency_key: z.string().nullable().describe('The key that identifies the call; null: none'),
+  job_id: z.uuid().describe('Id of the job'),
+  state: jobState.nullable().describe('State of the job as it is now; null: it was deleted'),
+  reason: z.string().nullable().describe('The reason for the state; null: none'),
+  status: z.number().int().nullable().describe('HTTP status of the response that ended the job; null: none did'),
+  message: z
+    .string()
+    .nullable()
+    .describe("The upstream's own message about a call that did not succeed; null: there is none"),
+  suspect: suspectSchema.nullable().describe('The job has succeeded, but its response looks like an error; else null'),
+  complete: z.boolean().describe('The body has all that the upstream sent'),
+  headers: z.record(z.string(), z.string()).describe('Selected headers of the response, by name in lower case'),
+  metadata: metadataSchema.optional().describe('As given with the item that created the job; absent if none was'),
+  body: z
+    .unknown()
+    .optional()
+    .describe('The JSON value of the response, or its text; null: nothing is stored. Absent if there is `body_base64`'),
+  body_base64: z.string().optional().describe('The body in base64, if it is not text'),
+  cursor: z.string().optional().describe('With `follow=true`: pass it as `cursor` to continue after this line'),
+});
 
 export const answerLineSchema = z
-  .union([
-    z.object({
-      index: z.number().int().describe('Position of the item in the batch, from 0'),
-      idempotency_key: z.string().nullable().describe('The key that identifies the call; null: none'),
-      job_id: z.uuid().describe('Id of the job'),
-      state: jobState.nullable().describe('State of the job as it is now; null: it was deleted'),
-      reason: z.string().nullable().describe('The reason for the state; null: none'),
-      status: z.number().int().nullable().describe('HTTP status of the response that ended the job; null: none did'),
-      message: z
-        .string()
-        .nullable()
-        .describe("The upstream's own message about a call that did not succeed; null: there is none"),
-      suspect: suspectSchema
-        .nullable()
-        .describe('The job has succeeded, but its response looks like an error; else null'),
-      complete: z.boolean().describe('The body has all that the upstream sent'),
-      headers: z.record(z.string(), z.string()).describe('Selected headers of the response, by name in lower case'),
-      body: z
-        .unknown()
-        .optional()
-        .describe(
-          'The JSON value of the response, or its text; null: nothing is stored. Absent if there is `body_base64`',
-        ),
-      body_base64: z.string().optional().describe('The body in base64, if it is not text'),
-      cursor: z.string().optional().describe('With `follow=true`: pass it as `cursor` to continue after this line'),
-    }),
-    z.object({ error: problemSchema.describe('The last line of an export that broke off') }),
-  ])
+  .union([answerSchema, z.object({ error: problemSchema.describe('The last line of an export that broke off') })])
   .meta({ id: 'AnswerLine', description: 'The answer to one item' });
 
 export const answerFilters = {

@@ -27,6 +27,8 @@ export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   /** Costs that differ from `cost`, by rate limit; null: none. */
   readonly costs: Costs | null;
   readonly payloadVersion: string | null;
+  /** JSON text; null: none. */
+  readonly metadata: string | null;
   readonly correlationId: string | null;
   readonly runAt: Date | null;
   readonly expiresAt: Date | null;
@@ -61,7 +63,7 @@ export function summaryJoins(jobId: string): string {
 export const summaryColumns = `
   job.id as "jobId", job.batch_id as "batchId", job.idempotency_key as "idempotencyKey", job.key_source as "keySource", job.queue,
   job.label, job.upstream, nullif(job.partition_key, '') as "partitionKey", job.method, job.path, job.rank, job.cost, job.costs,
-  job.payload_version as "payloadVersion", job.correlation_id as "correlationId", job.run_at as "runAt",
+  job.payload_version as "payloadVersion", job.correlation_id as "correlationId", job.run_at as "runAt", job.metadata,
   job.expires_at as "expiresAt", job.max_attempts as "maxAttempts", job.created_at as "createdAt", ${stateOfRows} as state,
   coalesce(done.reason, parked.reason) as reason, done.evidence, done.status, done.ended_at as "endedAt",
   done.suspect - 'rule' as suspect,

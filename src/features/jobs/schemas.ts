@@ -1,7 +1,7 @@
 /** Shapes of jobs and their attempts, as they come back. */
 
 import { z } from 'zod';
-import { instant, jobState, sample, suspectSchema } from '../../http/schemas.ts';
+import { instant, jobState, metadataSchema, sample, suspectSchema } from '../../http/schemas.ts';
 
 const outcome = z
   .enum(['success', 'rejected', 'throttled', 'error', 'timeout', 'not_sent', 'unknown'])
@@ -86,6 +86,7 @@ const jobSummaryExample = {
   idempotency_key: 'ord-1',
   key_source: 'given',
   label: 'row 2: ada@example.com',
+  metadata: { order: 17 },
   queue: 'default',
   upstream: 'stripe',
   partition_key: 'acct_1',
@@ -136,6 +137,7 @@ export const jobSchema = z
     batch_id: z.uuid().describe('The batch that created the job'),
     idempotency_key: z.string().describe('The key that identifies the call'),
     key_source: z.enum(['given', 'derived']).describe('Who made the key'),
+    metadata: metadataSchema.nullable().describe('As given with the item that created the job; null: none was'),
     label: z.string().nullable().describe('As given with the item that created the job; null: none was'),
     queue: z.string().describe('The queue it is in'),
     upstream: z.string().describe('The upstream it calls'),

@@ -1,7 +1,7 @@
 /** Turns a job and its attempts into the fields of the API. */
 import type { z } from 'zod';
 import { upstreamMessage } from '../../engine/outcome/upstream-message.ts';
-import { WrittenBody } from '../../http/response-serializer.ts';
+import { WrittenValue } from '../../http/response-serializer.ts';
 import type { JobSummary } from './job-summary.ts';
 import type { JobView } from './jobs.ts';
 import type { ListedJob } from './list-jobs.ts';
@@ -21,7 +21,7 @@ export function showJob(job: JobView): z.output<typeof jobSchema> {
 
 function showBody({ body, bodyIsText, bodyIsBase64 }: JobView) {
   if (body === null) return {};
-  if (!bodyIsText) return { body: new WrittenBody(body) };
+  if (!bodyIsText) return { body: new WrittenValue(body) };
   return { [bodyIsBase64 ? 'body_base64' : 'body_text']: JSON.parse(body) as string };
 }
 
@@ -54,6 +54,7 @@ function showCommon(job: JobSummary): Omit<z.output<typeof jobSummarySchema>, 'r
     cost: job.cost,
     costs: job.costs,
     payload_version: job.payloadVersion,
+    metadata: job.metadata === null ? null : new WrittenValue(job.metadata),
     correlation_id: job.correlationId,
     run_at: iso(job.runAt),
     expires_at: iso(job.expiresAt),

@@ -9,7 +9,7 @@ import { isFirstWorker, type RetentionPolicy, retentionRound } from './retention
 
 /** The items of one step, which takes some tens of milliseconds. */
 const maxItems = 2_000;
-/** The pauses between rounds, after a round that deleted something and after one that did not. */
+/** The pauses between rounds, after a round that had work and after one that had none. */
 const busyPauseMs = 5_000;
 const idlePauseMs = 60_000;
 /** Each round checks old batches that have not ended. If there are many, this takes at most this share of the time. */
@@ -41,10 +41,12 @@ export async function retain(options: RetentionOptions, signal: AbortSignal): Pr
 async function runRound({ database, clock, logger, policy }: RetentionOptions, signal: AbortSignal): Promise<number> {
   const deleted = { keys: 0, batches: 0, jobs: 0 };
   let searchMs = 0;
+  let hasResults = false;
   let sinceMs = clock.monotonicMs();
-  for await (const { keys, batches, jobs } of retentionRound(database, policy, maxItems)) {
+  for await (const { keys, batches, jobs, hasMovedResults } of retentionRound(database, policy, maxItems)) {
     const tookMs = clock.monotonicMs() - sinceMs;
-    if (keys + batches + jobs === 0) searchMs += tookMs;
+    if (keys + batches + jobs === 0 && !hasMovedResults) searchMs += tookMs;
+    if (hasMovedResults) hasResults = true;
     deleted.keys += keys;
     deleted.batches += batches;
     deleted.jobs += jobs;
@@ -54,5 +56,5 @@ async function runRound({ database, clock, logger, policy }: RetentionOptions, s
   }
   const isBusy = deleted.keys + deleted.batches + deleted.jobs > 0;
   if (isBusy) logger.info(deleted, 'past their retention: deleted');
-  return Math.max(isBusy ? busyPauseMs : idlePauseMs, searchMs / searchShare);
+  return Math.max(isBusy || hasResults ? busyPauseMs : idlePauseMs, searchMs / searchShare);
 }

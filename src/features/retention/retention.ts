@@ -3,7 +3,7 @@
  *
  * A batch is deleted as a whole, when all its jobs ended long enough ago. A round goes from the oldest batch to the newest,
  * in groups of about `max` items. Large batches are divided into pieces of this size. Each step is a short transaction for
- * one piece, and never waits for a lock. Indexes used: batches_age, batches_keys_left, receipts_ended, and primary keys.
+ * one piece, and never waits for a job. Indexes used: batches_age, batches_keys_left, receipts_ended, and primary keys.
  * The functions are in sql/jobs/retention.sql.
  */
 
@@ -26,9 +26,12 @@ export interface Deleted {
   readonly keys: number;
   readonly batches: number;
   readonly jobs: number;
+  /** The step has numbered or deleted results. */
+  readonly hasMovedResults?: true;
 }
 
 const nothing: Deleted = { keys: 0, batches: 0, jobs: 0 };
+const ofResults: Deleted = { ...nothing, hasMovedResults: true };
 
 interface Batch {
   readonly id: string;
@@ -55,6 +58,9 @@ export async function* retentionRound(
             (clock_timestamp() - make_interval(secs => $2::float8 * 86400))::text as keys`,
     [retentionDays, keyRetentionDays],
   );
+  // Results go before their jobs. Without readers, only this step gives them their positions.
+  while (await call<boolean>(database, 'number_results($1)', [max])) yield ofResults;
+  while ((await call<number>(database, 'delete_results($1, $2)', [before!.rows, max])) > 0) yield ofResults;
   for (const batch of await leftBehind(database, max)) yield* deleteItems(database, [batch], before!, max);
   for await (const batches of oldBatches(database, before!.rows, max, false)) {
     const retired = new Set(yield* retire(database, batches, before!.rows, max));

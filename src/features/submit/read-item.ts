@@ -13,6 +13,7 @@ import type { WrittenJson } from '../../system/json/json-reader.ts';
 import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
 import { parsedForm, withoutAbsent } from '../../system/request/absent-members.ts';
 import { hasLabel } from '../../system/request/item-label.ts';
+import { withMetadata } from './item-metadata.ts';
 import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
 
 /** What all items of a batch share. */
@@ -36,14 +37,16 @@ const maxPointer = 512;
 /**
  * Issues point from the root of the request: `/items/4/method`.
  * @param written the `body` of the item as it was written; undefined: it has none
+ * @param metadata likewise
  */
 export function readItem(
   sent: unknown,
   written: WrittenJson | undefined,
   index: number,
   context: ItemContext,
+  metadata?: WrittenJson,
 ): SubmittedItem {
-  const checked = checkItem(sent, written, index, context);
+  const checked = withMetadata(checkItem(sent, written, index, context), metadata, index);
   const item = hasLabel(sent) ? { ...checked, label: sent.label } : checked;
   if (item.issues.length === 0) return item;
   const issues = item.issues

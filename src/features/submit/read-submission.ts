@@ -14,6 +14,7 @@ import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/j
 import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
 import { parsedForm, withoutAbsent } from '../../system/request/absent-members.ts';
 import { batchWithoutLabels } from '../../system/request/item-label.ts';
+import { writtenMetadata } from './item-metadata.ts';
 import { readCallback } from './read-callback.ts';
 import { crowdedMember, type ItemContext, prototypeIssue, readItem } from './read-item.ts';
 import { envelopeSchema } from './schemas.ts';
@@ -36,10 +37,10 @@ export interface ReadSubmission {
  * `too_many_items`. What is wrong with an item is in its issues.
  */
 export function readSubmission(text: string): ReadSubmission {
-  const { items, bodies, context, withItems } = readEnvelope(text);
+  const { items, bodies, metadata, context, withItems } = readEnvelope(text);
   const names = new Set<string>();
   const read = items.map((sent, index) => {
-    const item = readItem(sent, bodies[index], index, context);
+    const item = readItem(sent, bodies[index], index, context, metadata[index]);
     for (const name of namesIn(item)) names.add(name);
     if (names.size <= maxNames) return item;
     throw new ProblemError('payload_too_large', `the items have over ${maxNames} different names of headers and costs`);
@@ -55,12 +56,12 @@ export function namesIn({ job, terms }: SubmittedItem): string[] {
 
 /** Like `readSubmission`, but returns null if the batch would block the event loop for long. */
 export function readSmallSubmission(text: string): ReadSubmission | null {
-  const { items, bodies, defaultsBytes, context, withItems } = readEnvelope(text);
+  const { items, bodies, metadata, defaultsBytes, context, withItems } = readEnvelope(text);
   if (items.length > small.items || defaultsBytes > small.bytes) return null;
   const read: SubmittedItem[] = [];
   let issues = 0;
   for (const [index, sent] of items.entries()) {
-    const item = readItem(sent, bodies[index], index, context);
+    const item = readItem(sent, bodies[index], index, context, metadata[index]);
     read.push(item);
     issues += item.issues.length;
     if (issues > small.issues) return null;
@@ -81,7 +82,7 @@ function readEnvelope(text: string) {
   if (items.length > maxItems) {
     throw new ProblemError('too_many_items', `the batch has ${items.length} items, the limit is ${maxItems}`);
   }
-  const { bodies, defaultBody } = writtenBodies(text, items);
+  const { bodies, metadata, defaultBody } = writtenBodies(text, items);
   const defaultsText = JSON.stringify({ ...defaults, body: undefined }) + (defaultBody?.text ?? '');
   const defaultsBytes = Buffer.byteLength(defaultsText) * items.length;
   if (defaultsBytes > maxDefaultsBytes) {
@@ -98,7 +99,7 @@ function readEnvelope(text: string) {
       items: withoutMaxIssues(read),
     },
     fingerprint() {
-      const losesDigits = [defaultBody, ...bodies].some((body) => body && body.rounding !== 'none');
+      const losesDigits = [defaultBody, ...bodies, ...metadata].some((body) => body && body.rounding !== 'none');
       const asSent = requestFingerprint(text, value, losesDigits);
       const compared = batchWithoutLabels({ text, value }, items);
       if (compared.value === value) return asSent;
@@ -108,22 +109,27 @@ function readEnvelope(text: string) {
       };
     },
   });
-  return { items, bodies, defaultsBytes, context, withItems };
+  return { items, bodies, metadata, defaultsBytes, context, withItems };
 }
 
-/** The `body` of each item and of the defaults. If members have the same name, the last one counts, as in `JSON.parse`. */
+/** Each `body` and `metadata`. If members have the same name, the last one counts, as in `JSON.parse`. */
 function writtenBodies(text: string, items: readonly unknown[]) {
   const reader = new JsonReader(text);
   let bodies: Array<WrittenJson | undefined> = [];
+  const metadata: Array<WrittenJson | undefined> = [];
   let defaultBody: WrittenJson | undefined;
   reader.eachMember((name) => {
     if (name === 'items') {
       bodies = [];
-      reader.eachElement((index) => bodies.push(writtenMember(reader, 'body', items[index])));
+      reader.eachElement((index) => {
+        const start = reader.position;
+        bodies.push(writtenMember(reader, 'body', items[index]));
+        metadata[index] = writtenMetadata(text.slice(start, reader.position), items[index]);
+      });
     } else if (name === 'defaults') defaultBody = writtenMember(reader, 'body');
     else reader.written();
   });
-  return { bodies, defaultBody };
+  return { bodies, metadata, defaultBody };
 }
 
 /** If a batch has more errors, each further item reports only its first one. */

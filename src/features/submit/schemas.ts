@@ -12,6 +12,7 @@ import { labelIssue, maxLabelLength } from '../../system/request/item-label.ts';
 import { maxFieldLength, maxKeyLength } from '../../system/request/request-rules.ts';
 import { batchProgressSchema, countsSchema, etaSchema, verdict } from '../batches/schemas.ts';
 import { callbackSchema } from './callback-schemas.ts';
+import { maxMetadataBytes } from './item-metadata.ts';
 
 const int32Max = 2_147_483_647;
 
@@ -50,6 +51,13 @@ export const itemSchema = z.strictObject({
     .optional()
     .describe(
       `What people call the item, such as \`row 17: ada@example.com\`: at most ${maxLabelLength} Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared`,
+    ),
+  metadata: z
+    .record(z.string(), z.unknown())
+    .nullable()
+    .optional()
+    .describe(
+      `A JSON object of up to ${maxMetadataBytes} bytes, which comes back with the job, its answer and its results. It is not sent, and does not count when items are compared`,
     ),
   upstream: definitionName.optional().describe('The upstream to call; required here or in `defaults`'),
   method: z.enum(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']).optional().describe('Default: POST'),
@@ -144,6 +152,7 @@ export type SentItem = z.output<typeof itemSchema>;
 export const defaultsSchema = itemSchema.omit({
   idempotency_key: true,
   label: true,
+  metadata: true,
   replaces: true,
   duplicate_of: true,
 });

@@ -69,7 +69,8 @@ function readEnvelope(envelope: Members): { readonly fields: Members; readonly d
   const unknown =
     [...envelope.keys()].find((name) => !envelopeFields.includes(name)) ??
     [...given.keys()].find(
-      (name) => !itemFields.has(name) || ['idempotency_key', 'replaces', 'duplicate_of', 'label'].includes(name),
+      (name) =>
+        !itemFields.has(name) || ['idempotency_key', 'replaces', 'duplicate_of', 'label', 'metadata'].includes(name),
     );
   if (unknown !== undefined) throw new FileError(`a batch and its defaults have no field ${JSON.stringify(unknown)}`);
   const defaults = [...envelope].filter(

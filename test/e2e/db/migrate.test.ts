@@ -68,6 +68,7 @@ t.test('five that start at once on an empty database all end well, and each migr
         'cooldowns',
         'lane_groups',
         'lanes',
+        'new_results',
         'parked_jobs',
         'rate_windows',
         'ready_jobs',

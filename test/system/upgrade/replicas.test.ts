@@ -23,7 +23,7 @@ import { longLease } from '../../support/service.ts';
 import { type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 
 /** The latest release whose workers this version refuses. */
-const refusedVersion = 'b83cc72';
+const refusedVersion = 'ac26aa64';
 const takenOver = /a newer version of Sluice has taken over the database/;
 const current = builtFile('.');
 /** A bound for hanging, not a measure of speed. */

@@ -12,6 +12,7 @@ import { JsonReader, type WrittenJson, writtenMember } from '../../../system/jso
 import { exceededLimit } from '../../../system/json/json-source.ts';
 import { syntaxErrorIn } from '../../../system/json/json-spans.ts';
 import { itemWithoutLabel } from '../../../system/request/item-label.ts';
+import { writtenMetadata } from '../item-metadata.ts';
 import type { StreamLine } from '../line-chunks.ts';
 import { type ItemContext, prototypeIssue, readItem } from '../read-item.ts';
 import { maxLineBytes, type RawLine } from './split-lines.ts';
@@ -58,7 +59,8 @@ export function readLine(raw: RawLine, index: number, context: LineContext): Str
     return rejectedLine(asBytes(), 'malformed_json', `the line is not valid JSON, at position ${syntaxErrorIn(text)}`);
   }
   const body = writtenMember(new JsonReader(text), 'body', parsed.value);
-  const losesDigits = body !== undefined && body.rounding !== 'none';
+  const metadata = writtenMetadata(text, parsed.value);
+  const losesDigits = [body, metadata].some((written) => written !== undefined && written.rounding !== 'none');
   const compared = itemWithoutLabel({ text, value: parsed.value });
   const prints = requestFingerprint(compared.text, compared.value, losesDigits);
   return {
@@ -70,7 +72,7 @@ export function readLine(raw: RawLine, index: number, context: LineContext): Str
         : () => requestFingerprint(text, JSON.parse(text), losesDigits).fingerprint,
     bytes: sizeOf(raw),
     // Parsed again, because a value can take twenty times the memory of its text.
-    item: () => readValue(JSON.parse(text), body, index, context),
+    item: () => readValue(JSON.parse(text), body, index, context, metadata),
   };
 }
 
@@ -82,9 +84,15 @@ function parse(text: string): { readonly value: unknown } | undefined {
   }
 }
 
-function readValue(value: unknown, body: WrittenJson | undefined, index: number, context: LineContext): SubmittedItem {
+function readValue(
+  value: unknown,
+  body: WrittenJson | undefined,
+  index: number,
+  context: LineContext,
+  metadata: WrittenJson | undefined,
+): SubmittedItem {
   const forbidden = prototypeIssue(value, `/items/${index}`);
-  return forbidden === null ? readItem(value, body, index, context) : rejected(forbidden);
+  return forbidden === null ? readItem(value, body, index, context, metadata) : rejected(forbidden);
 }
 
 function rejected(issue: Issue): SubmittedItem {

@@ -110,6 +110,7 @@ const jobColumns: Readonly<Record<string, JobColumn>> = {
   path: ['text', (job) => job.path, 'usuallyEqual'],
   headers: ['text', (job) => (job.headers ? JSON.stringify(job.headers) : null), 'long'],
   body: ['text', (job) => job.body, 'long'],
+  metadata: ['text', (job) => job.metadata ?? null, 'long'],
   body_is_text: ['boolean', (job) => job.bodyIsText, 'usuallyEqual'],
   body_is_base64: ['boolean', (job) => job.bodyIsBase64 ?? false, 'usuallyEqual'],
   cost: ['int', (job) => job.cost, 'usuallyEqual'],

@@ -107,6 +107,8 @@ t.test('after retention and the sweep, no table keeps a row for each job, batch 
   t.ok((await grown()).includes('lanes'), 'the control');
   for (const { id } of await database.query<{ id: string }>('select id from sluice.batches'))
     await ageBatch(database, id, '90 days');
+  for (const table of ['new_results', 'results'])
+    await database.query(`update sluice.${table} set at = now() - interval '60 days'`);
   await database.query(`update sluice.done_jobs set ended_at = now() - interval '60 days'`);
   await startRetention(
     t,

@@ -279,6 +279,7 @@ t.test(
       costs: null,
       dismissed_at: null,
       replaced_by: null,
+      metadata: null,
       label: null,
       suspect: null,
       batch_id: body.batch_id,

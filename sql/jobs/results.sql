@@ -1,0 +1,114 @@
+-- The feed of results. An entry names a job and the time of its result; the job's own rows have the rest.
+--
+-- A transaction that ends jobs only notes them in `new_results`. Transactions commit in any order, so a reader could pass a number
+-- that is not committed yet. Therefore a short step of its own gives positions to the committed notes, under one lock.
+-- Readers and retention run that step. It waits for no transaction that ends jobs.
+
+-- Called by states.sql. p_at: the time in the rows of the jobs. An entry with another time is outdated.
+create function fn.note_results(p_jobs uuid[], p_at timestamptz) returns void language plpgsql strict as $$
+declare
+  -- PostgreSQL would try to compress a longer row.
+  k_per_note constant int := 100;
+begin
+  for i in 1 .. cardinality(p_jobs) by k_per_note loop
+    insert into sluice.new_results (at, job_ids) values (p_at, p_jobs[i : i + k_per_note - 1]);
+  end loop;
+end $$;
+
+-- Moves the oldest notes, with about p_max jobs, to the feeds of their tenants. Returns whether more may be left.
+-- The commit must be synchronous, because readers keep these positions.
+create function fn.number_results(p_max int) returns boolean language plpgsql
+set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off set jit = off as $$
+declare
+  v_notes bigint[];
+  v_jobs int;
+begin
+  perform from sluice.new_results n order by n.id limit 1;
+  if not found then return false; end if;
+  perform fn.lock_results();
+  select array_agg(x.id), coalesce(sum(x.jobs), 0) into v_notes, v_jobs
+    from (select n.id, cardinality(n.job_ids) as jobs, sum(cardinality(n.job_ids)) over (order by n.id) as total
+            from sluice.new_results n order by n.id limit p_max) x
+   where x.total - x.jobs < p_max;
+  with note as (
+    delete from sluice.new_results n where n.id = any (v_notes) returning n.*),
+  entry as materialized (
+    select j.tenant, j.id, j.upstream, j.queue, n.at, row_number() over (partition by j.tenant order by n.id, j.seq) as nth
+      from note n cross join unnest(n.job_ids) u (id)
+     cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
+     -- As `isCallback` in src/engine/jobs/callback.ts.
+     where not (j.key_source = 'derived' and j.idempotency_key like 'sluice-callback-%')),
+  feed as (
+    insert into sluice.result_feeds as f (tenant, last_position) select e.tenant, count(*) from entry e group by e.tenant
+        on conflict (tenant) do update set last_position = f.last_position + excluded.last_position)
+  -- This statement still sees the old `last_position`.
+  insert into sluice.results (tenant, position, mark, job_id, at, upstream, queue)
+  select e.tenant, e.nth + coalesce((select f.last_position from sluice.result_feeds f where f.tenant = e.tenant), 0),
+         floor(random() * 1e15), e.id, e.at, e.upstream, e.queue
+    from entry e;
+  return v_jobs >= p_max;
+end $$;
+
+-- `FeedPiece` (src/features/results/queries.ts), from one snapshot. p_after null: from the oldest entry.
+-- Only one filter applies, so that no more than p_max rows are read. Indexes used: results_upstream, results_queue, results_pkey.
+create function fn.read_results(p_tenant text, p_after bigint, p_upstream text, p_queue text, p_max int) returns json
+language plpgsql stable set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off set jit = off as $$
+declare
+  feed sluice.result_feeds := coalesce((select f from sluice.result_feeds f where f.tenant = p_tenant), fn.empty_feed(p_tenant));
+  v_after bigint := coalesce(p_after, feed.deleted_position);
+  entries sluice.results[];
+begin
+  if p_upstream is not null then
+    entries := array(select r from sluice.results r where r.tenant || '/' || r.upstream = p_tenant || '/' || p_upstream
+                        and r.position > v_after order by r.position limit p_max);
+  elsif p_queue is not null then
+    entries := array(select r from sluice.results r where r.tenant || '/' || r.queue = p_tenant || '/' || p_queue
+                        and r.position > v_after order by r.position limit p_max);
+  else
+    entries := array(select r from sluice.results r where r.tenant = p_tenant and r.position > v_after order by r.position limit p_max);
+  end if;
+  return json_build_object('entries', entries, 'deletedPosition', feed.deleted_position, 'startMark', fn.mark_at(feed, v_after),
+                           'end', json_build_object('position', feed.last_position, 'mark', fn.mark_at(feed, feed.last_position)));
+end $$;
+
+create function fn.empty_feed(p_tenant text) returns sluice.result_feeds language sql immutable as $$
+  select row(p_tenant, 0, 0, 0)::sluice.result_feeds
+$$;
+
+-- null: the feed has no such position.
+create function fn.mark_at(p_feed sluice.result_feeds, p_position bigint) returns bigint language plpgsql stable as $$
+begin
+  if p_position = p_feed.deleted_position then return p_feed.deleted_mark; end if;
+  return (select r.mark from sluice.results r where r.tenant = p_feed.tenant and r.position = p_position);
+end $$;
+
+-- Deletes up to p_max entries from the old ends of the feeds, and returns how many. Times ascend only roughly, and retention is
+-- about to delete the jobs from before p_before. So a feed is cut after the last such entry.
+create function fn.delete_results(p_before timestamptz, p_max int) returns int language plpgsql
+set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+declare
+  -- If this many entries at the old end are young, the feed is left alone.
+  k_checked constant int := 100;
+  v_gone int := 0;
+  feed sluice.result_feeds;
+  cut sluice.results;
+begin
+  perform set_config('synchronous_commit', 'off', true);
+  for feed in
+    select * from sluice.result_feeds f
+     where (select true from sluice.results r where r.tenant = f.tenant and r.at < p_before
+               and r.position between f.deleted_position + 1 and f.deleted_position + k_checked limit 1)
+  loop
+    perform fn.lock_results();
+    select * into cut from sluice.results r
+     where r.tenant = feed.tenant and r.at < p_before
+       and r.position between feed.deleted_position + 1 and feed.deleted_position + p_max - v_gone
+     order by r.position desc limit 1;
+    continue when not found;
+    delete from sluice.results r where r.tenant = feed.tenant and r.position between feed.deleted_position + 1 and cut.position;
+    update sluice.result_feeds f set deleted_position = cut.position, deleted_mark = cut.mark where f.tenant = feed.tenant;
+    v_gone := v_gone + cut.position - feed.deleted_position;
+    exit when v_gone >= p_max;
+  end loop;
+  return v_gone;
+end $$;

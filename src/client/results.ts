@@ -1,0 +1,41 @@
+/** The feed of results, without an end. After a broken connection, it continues after the last received page. */
+import type { Result, ResultPage } from './api-types.ts';
+import { type PatienceOptions, patiently } from './patience.ts';
+import type { Transport } from './transport.ts';
+
+export interface ResultOptions extends PatienceOptions {
+  /** The `cursor` of the last result that was handled, or `now`. Default: it begins at the oldest result. */
+  readonly cursor?: string | null | undefined;
+  readonly upstream?: string | undefined;
+  readonly queue?: string | undefined;
+  /** Default: it never gives up. */
+  readonly patienceMs?: number | undefined;
+}
+
+export const resultOptionNames: Readonly<Record<keyof ResultOptions, true>> = {
+  cursor: true,
+  upstream: true,
+  queue: true,
+  patienceMs: true,
+  onOutage: true,
+  signal: true,
+};
+
+/** Some proxies cut a connection that is silent for 30 s. */
+const waitSeconds = 20;
+
+export async function* readResults(transport: Transport, options: ResultOptions): AsyncGenerator<Result> {
+  const { upstream, queue, signal, patienceMs = Number.POSITIVE_INFINITY } = options;
+  let cursor = options.cursor ?? undefined;
+  for (;;) {
+    // If a wait at `now` broke off, its repeat would skip the results in between.
+    const query = { cursor, upstream, queue, wait: cursor === 'now' ? 0 : waitSeconds };
+    const readPage = () => transport.call<ResultPage>('GET', '/v1/results', { query, signal });
+    const page = await patiently(readPage, { ...options, patienceMs });
+    for (const result of page.items) {
+      signal?.throwIfAborted();
+      yield result;
+    }
+    cursor = page.next_cursor;
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * Pages of the feed of results. A page leaves out only entries that are outdated or do not match the filter; any other gap is an
+ * error. A reader that waits holds no connection to the database.
+ */
+import type { Database } from '../../db/database.ts';
+import { type Clock, LongWork } from '../../system/clock.ts';
+import { ProblemError } from '../../system/errors.ts';
+import { jointReads } from '../../system/joint-reads.ts';
+import { type ResultAnswer, readResultAnswers } from '../answers/export-answers.ts';
+import { textOfAnswer } from '../answers/text-of-answer.ts';
+import type { ReadingThreads } from '../submit/reading-threads.ts';
+import { type FeedPoint, readCursor, writeCursor } from './cursor.ts';
+import { type Entry, type FeedFilter, numberResults, readPiece } from './queries.ts';
+
+export interface FeedDependencies {
+  readonly database: Database;
+  readonly clock: Clock;
+  readonly threads: ReadingThreads;
+}
+
+export interface PageRequest extends FeedFilter {
+  readonly cursor?: string | undefined;
+  readonly limit: number;
+  readonly waitMs: number;
+}
+
+interface Page {
+  /** The JSON text of each result. */
+  readonly items: readonly Buffer[];
+  readonly next: FeedPoint;
+}
+
+/** Only a page with a single result can be longer. */
+const maxPageBytes = 4 * 1_048_576;
+/** The entries that one statement reads, and the most that one page examines. */
+const pieceEntries = 100;
+const maxExamined = 20_000;
+const pollMs = 200;
+
+export class Feed {
+  readonly #deps: FeedDependencies;
+  /** The end of a tenant's feed, after all results that are committed. */
+  readonly #readEnd: (tenant: string) => Promise<FeedPoint>;
+
+  constructor(deps: FeedDependencies) {
+    this.#deps = deps;
+    const number = jointReads(() => numberResults(deps.database));
+    this.#readEnd = jointReads(async (tenant: string) => {
+      await number();
+      return (await readPiece(deps.database, { tenant }, null, 0)).end;
+    });
+  }
+
+  /** Returns the page as JSON. `signal` ends the wait. Throws a ProblemError `cursor_gone`. */
+  async read(request: PageRequest, signal: AbortSignal): Promise<Buffer> {
+    const { clock } = this.#deps;
+    const { tenant, cursor, waitMs } = request;
+    const untilMs = clock.monotonicMs() + waitMs;
+    const given = cursor === undefined || cursor === 'now' ? null : readCursor(tenant, cursor);
+    const end = await this.#readEnd(tenant);
+    let page = await this.#readPage(request, cursor === 'now' ? end : given);
+    while (page.items.length === 0 && clock.monotonicMs() < untilMs) {
+      // All readers wake together, so that they share their reads.
+      await clock.sleep(pollMs - (clock.monotonicMs() % pollMs), signal);
+      if (signal.aborted) break;
+      if ((await this.#readEnd(tenant)).position !== page.next.position)
+        page = await this.#readPage(request, page.next);
+    }
+    return Buffer.concat([
+      Buffer.from('{"items":['),
+      ...page.items.flatMap((item, at) => (at === 0 ? [item] : [Buffer.from(','), item])),
+      Buffer.from(`],"next_cursor":"${writeCursor(tenant, page.next)}"}`),
+    ]);
+  }
+
+  /** @param start null: from the oldest entry */
+  async #readPage(request: PageRequest, start: FeedPoint | null): Promise<Page> {
+    const { database } = this.#deps;
+    const work = new LongWork();
+    const items: Buffer[] = [];
+    let bytes = 0;
+    let next = start;
+    for (let examined = 0; examined < maxExamined; examined += pieceEntries) {
+      const piece = await readPiece(database, request, next?.position ?? null, pieceEntries);
+      if (next !== null && next.mark !== piece.startMark) {
+        throw cursorGone(next.position < piece.deletedPosition ? 'deleted' : 'restored');
+      }
+      const entries = piece.entries.filter(({ queue }) => queue === (request.queue ?? queue));
+      for await (const answer of readResultAnswers(database, entries)) {
+        // Retention has deleted the job ahead of its entry.
+        if (answer.state === null && start !== null) throw cursorGone('deleted');
+        if (answer.state === null) continue;
+        const entry = entries[answer.index]!;
+        const item = await this.#writeResult(request.tenant, entry, answer);
+        bytes += item.length;
+        if (items.length > 0 && bytes > maxPageBytes) return { items, next: next! };
+        next = entry;
+        if (items.push(item) === request.limit) return { items, next };
+        await work.rest();
+      }
+      if (piece.entries.length < pieceEntries) return { items, next: piece.end };
+      next = piece.entries.at(-1)!;
+    }
+    return { items, next: next! };
+  }
+
+  async #writeResult(tenant: string, entry: Entry, answer: ResultAnswer): Promise<Buffer> {
+    const members = {
+      index: undefined,
+      at: new Date(entry.at).toISOString(),
+      batch_id: answer.batchId,
+      upstream: entry.upstream,
+      queue: entry.queue,
+      partition_key: answer.partitionKey,
+      ...(answer.failure !== null && { message: answer.failure }),
+    };
+    const shown = { ...answer, metadata: answer.metadata ?? 'null' };
+    const form = { members, cursor: writeCursor(tenant, entry) };
+    return Buffer.concat(await textOfAnswer(this.#deps.threads, tenant, shown, form));
+  }
+}
+
+const causes = {
+  deleted: 'results after this cursor were deleted, because they were older than SLUICE_RETENTION_DAYS',
+  restored: 'the cursor comes from a history that a restore or a failover has lost, or from another database',
+} as const;
+
+function cursorGone(cause: keyof typeof causes): ProblemError {
+  return new ProblemError('cursor_gone', `${causes[cause]}; read without a cursor to begin at the oldest result`);
+}

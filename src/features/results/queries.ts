@@ -1,0 +1,53 @@
+/** The entries of a tenant's feed (sql/jobs/results.sql). */
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import type { FeedPoint } from './cursor.ts';
+
+export interface FeedFilter {
+  readonly tenant: string;
+  readonly upstream?: string | undefined;
+  readonly queue?: string | undefined;
+}
+
+export interface Entry extends FeedPoint {
+  readonly job_id: string;
+  /** As text, because a Date has no microseconds. */
+  readonly at: string;
+  readonly upstream: string;
+  readonly queue: string;
+}
+
+export interface FeedPiece {
+  /** If the filter has an upstream, they may be of any queue. */
+  readonly entries: readonly Entry[];
+  /** Retention has deleted the entries up to here. */
+  readonly deletedPosition: number;
+  /** The mark at the position after which the piece begins; null: the feed has no such position. */
+  readonly startMark: number | null;
+  /** The end of the whole feed. */
+  readonly end: FeedPoint;
+}
+
+/** Other readers wait while a step numbers this many jobs. */
+const jobsPerStep = 2_000;
+
+/** Gives a position to every result that was committed before this call. */
+export async function numberResults(database: Database): Promise<void> {
+  const text = `select where ${fn}.number_results($1)`;
+  while ((await database.query(text, [jobsPerStep], 'number-results')).length > 0);
+}
+
+/** @param after null: from the oldest entry */
+export async function readPiece(
+  database: Database,
+  { tenant, upstream, queue }: FeedFilter,
+  after: number | null,
+  max: number,
+): Promise<FeedPiece> {
+  const [row] = await database.query<{ piece: FeedPiece }>(
+    `select ${fn}.read_results($1, $2, $3, $4, $5) as piece`,
+    [tenant, after, upstream ?? null, queue ?? null, max],
+    'read-results',
+  );
+  return row!.piece;
+}

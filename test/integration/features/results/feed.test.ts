@@ -1,0 +1,82 @@
+/** What enters the feed of results, and that a reader misses none of it. The service has one connection. */
+import t from 'tap';
+import type { ResultPage } from '../../../../src/client/index.ts';
+import { withOwnClient } from '../../../../src/db/database.ts';
+import { fn } from '../../../../src/db/functions.ts';
+import { heldUnknown } from '../../../support/claims.ts';
+import { keysOf, useFeed } from '../../../support/feed.ts';
+import { tenantClient } from '../../../support/tenants.ts';
+
+t.test('a result has the fields of its item and its answer', async (t) => {
+  const { succeed, read, send } = await useFeed(t);
+  const { batch_id, items } = await succeed(['a'], { partition_key: 'p', metadata: { id: 7 } });
+  const { job_id } = items[0]!;
+  const page = await read();
+  t.strictSame(page.items, [
+    {
+      cursor: page.next_cursor,
+      at: (await send<{ ended_at: string }>('GET', `/v1/jobs/${job_id}`)).ended_at,
+      job_id,
+      batch_id,
+      idempotency_key: 'a',
+      upstream: 'api',
+      queue: 'default',
+      partition_key: 'p',
+      metadata: { id: 7 },
+      state: 'succeeded',
+      reason: null,
+      status: 200,
+      message: null,
+      suspect: null,
+      complete: true,
+      headers: {},
+      body: 'ok',
+    },
+  ]);
+  t.strictSame(await read('cursor=now'), { items: [], next_cursor: page.next_cursor });
+});
+
+t.test('an open transaction delays no later result, and its own follows when it commits', async (t) => {
+  const { connectionString, submit, succeed, news } = await useFeed(t);
+  const { items } = await submit(['slow'], { run_at: '2999-01-01T00:00:00Z' });
+  await withOwnClient(connectionString, 'other', async (other) => {
+    await other.query('begin');
+    await other.query(`select ${fn}.end_jobs(${fn}.take_waiting($1), 'cancelled', 'cancelled', now())`, [
+      [items[0]!.job_id],
+    ]);
+    await succeed(['fast']);
+    t.strictSame(await news(), ['fast succeeded']);
+    await other.query('commit');
+  });
+  t.strictSame(await news(), ['slow cancelled']);
+  t.strictSame(await news(), []);
+});
+
+t.test('a cancel, a hold after a retry and a receipt each add a result; a late reader gets the last', async (t) => {
+  const { submit, succeed, send, settle, claimAll, news, read } = await useFeed(t);
+  const job = `/v1/jobs/${(await submit(['a'])).items[0]!.job_id}`;
+  await send('POST', `${job}/cancel`);
+  t.strictSame(await news(), ['a cancelled']);
+  await send('POST', `${job}/retry`);
+  t.strictSame(keysOf(await read()), [], 'the job waits again');
+  await settle(await claimAll(1), heldUnknown);
+  t.strictSame(await news(), ['a held']);
+  await succeed(['a', 'b']);
+  await send('PUT', '/v1/receipts?key=a', {});
+  t.strictSame(await news(), ['b succeeded', 'a succeeded']);
+  t.strictSame(keysOf(await read()), ['b', 'a']);
+  t.strictSame(keysOf(await read('limit=1')), ['b']);
+});
+
+t.test('a tenant gets only its own results, and cannot use the cursor of another', async (t) => {
+  const feed = await useFeed(t);
+  const acme = await tenantClient(feed, 'acme');
+  await acme.send('POST', '/v1/batches', {
+    body: { items: [{ idempotency_key: 'theirs', upstream: 'api', path: '/' }] },
+  });
+  await feed.succeed(['ours']);
+  const { body } = await acme.send<ResultPage>('GET', '/v1/results');
+  t.strictSame(keysOf(body), ['theirs']);
+  for (const query of ['', 'upstream=api', 'queue=default']) t.strictSame(keysOf(await feed.read(query)), ['ours']);
+  for (const cursor of [body.next_cursor, '', 'x']) await t.rejects(feed.read(`cursor=${cursor}`), /^400 /);
+});

@@ -113,8 +113,11 @@ end $$;
 -- time that this claim has found in groups that stay open.
 create function fn.next_claim_us(p_retry_at timestamptz, p_since timestamptz) returns bigint language plpgsql as $$
 declare
+  -- Another transaction has locked an ordering key. A small intake takes about this long.
+  k_order_pause constant interval := interval '10 milliseconds';
   v_at timestamptz := least(
     p_retry_at,
+    case when fn.has_order_checks() then p_since + k_order_pause end,
     (select g.opens_at from sluice.lane_groups g where g.opens_at > p_since and g.closed_by is not null order by g.opens_at limit 1),
     (select p.due_at from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1),
     (select r.expires_at from sluice.ready_jobs r where r.expires_at > p_since order by r.expires_at limit 1),

@@ -1,4 +1,5 @@
--- Makes scheduled jobs ready when they are due, and ends expired jobs. Each claim first does a limited part of this work.
+-- Makes scheduled jobs ready when they are due, ends expired jobs, and advances ordering keys. Each claim first does
+-- a limited part of this work.
 
 -- When the age of a job's key begins: at its first send, or when a person decided later to send it again. null: not sent
 -- yet.
@@ -18,12 +19,16 @@ declare
   k_max constant int := 500;
   due boolean;
   late boolean;
+  unchecked boolean;
+  has_more boolean;
 begin
   select exists (select 1 from sluice.parked_jobs p where p.due_at <= p_now),
          exists (select 1 from sluice.ready_jobs r where r.expires_at <= p_now)
-         or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state = 'scheduled')
-    into due, late;
-  return due and fn.promote_due_jobs(p_now, k_max) >= k_max or late and fn.expire_jobs(p_now, k_max) >= k_max;
+         or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held'),
+         fn.has_order_checks()
+    into due, late, unchecked;
+  has_more := due and fn.promote_due_jobs(p_now, k_max) >= k_max or late and fn.expire_jobs(p_now, k_max) >= k_max;
+  return (unchecked or late and fn.has_order_checks()) and fn.check_orders(k_max) or has_more;
 end $$;
 
 -- Makes scheduled jobs ready that are due, and returns how many: the oldest p_max, and a few of the newest. Otherwise, a
@@ -67,7 +72,7 @@ begin
   late := fn.take_ready(array(
             select r.job_id from sluice.ready_jobs r where r.expires_at <= p_now limit p_max for update skip locked))
        || fn.take_parked(array(
-            select p.job_id from sluice.parked_jobs p where p.expires_at <= p_now and p.state = 'scheduled'
+            select p.job_id from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held'
              limit p_max for update skip locked));
   perform fn.end_jobs(array(select j from unnest(late) j where not j.outcome_unknown), 'expired', 'expired', p_now);
   perform fn.park(array(select j from unnest(late) j where j.outcome_unknown), 'held', 'outcome_unknown', null);

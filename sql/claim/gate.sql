@@ -276,7 +276,7 @@ begin
   if exists (select 1 from sluice.running_jobs r where r.counted and r.group_id = g.id and r.lane_id = p_lane) then
     return fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'fifo', null));
   end if;
-  select * into older from sluice.parked_jobs p where p.lane_id = p_lane order by p.seq limit 1;
+  select * into older from sluice.parked_jobs p where p.lane_id = p_lane and p.state <> 'ready' order by p.seq limit 1;
   if found and older.seq < (select x.seq from sluice.ready_jobs x
                              where x.lane_id = p_lane and (not p_stop.probe_needs_other_job or x.job_id <> all (p_stop.probe_excludes))
                              order by x.rank, x.seq limit 1) then

@@ -67,6 +67,7 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
                 j.key_source as "keySource", j.fresh_keys as "freshKeys", j.method, coalesce(j.headers, '{}')::json as headers,
                 j.body_is_text as "bodyIsText", j.body_is_base64 as "bodyIsBase64", j.cost, j.costs,
                 j.payload_version as "payloadVersion", j.max_attempts as "maxAttempts", j.timeout_ms as "timeoutMs",
+                j.ordering_key is not null as "isOrdered", j.supersede,
                 case when j.partition_key <> '' and j.upstream = any ((select fn.upstreams_with_accounts(p_leases))::text[])
                      then fn.needs_account(j.upstream, j.partition_key, j.created_at) end as "needsAccount") shared
       offset 0) job

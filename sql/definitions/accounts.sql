@@ -29,7 +29,7 @@ end $$;
 create function fn.hold_sent_jobs(p_lanes bigint[]) returns void language sql as $$
   select fn.park(fn.take_waiting(array(
     select p.job_id from sluice.parked_jobs p
-     where p.lane_id = any (p_lanes) and p.first_sent_at is not null and (p.state = 'scheduled' or p.reason = 'fuse')
+     where p.lane_id = any (p_lanes) and p.first_sent_at is not null and (p.state <> 'held' or p.reason = 'fuse')
     union all
     select r.job_id from sluice.ready_jobs r where r.lane_id = any (p_lanes) and r.first_sent_at is not null)),
     'held', 'upstream_changed', null)

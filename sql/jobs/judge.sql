@@ -54,6 +54,7 @@ declare
   v_jobs uuid[] := array(select (x ->> 'jobId')::uuid from jsonb_array_elements(p_verdicts) x);
   locked uuid[];
 begin
+  perform fn.lock_orders(fn.orders_of(v_jobs));
   locked := array(select d.job_id from sluice.done_jobs d where d.job_id = any (v_jobs) order by d.job_id for update);
   locked := locked || array(select p.job_id from sluice.parked_jobs p where p.job_id = any (v_jobs) order by p.job_id for update);
   return query
@@ -113,6 +114,7 @@ begin
          array(select v."jobId" from v where v."to" = 'failed')
     into ended_again, held, ended, released, succeeded, failed;
   perform fn.end_jobs_again(ended_again), fn.park(held), fn.end_jobs(ended, v_now);
+  perform fn.return_to_order(array(select h.job_id from unnest(held) h));
   if released <> '{}' then perform fn.wake_lanes(released); end if;
   perform fn.tell_ended('succeeded', null, succeeded);
   perform fn.tell_ended('failed', 'rejected_by_upstream', failed);

@@ -26,13 +26,14 @@ end $$;
 
 -- The jobs that have these keys, locked.
 create function fn.lock_replaced(p_tenant text, p_keys text[])
-returns table (key text, "jobId" uuid, state text, "replacedBy" uuid) language plpgsql
+returns table (key text, "jobId" uuid, state text, "replacedBy" uuid, "isOvertaken" boolean) language plpgsql
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off as $$
 begin
   -- Waits for a change of definitions, which also moves jobs.
   perform fn.share_definitions();
+  perform fn.lock_orders(fn.orders_of(fn.jobs_with_keys(p_tenant, p_keys)));
   return query
-    select k.key, k.job_id, l.state, l.replaced_by
+    select k.key, k.job_id, l.state, l.replaced_by, fn.is_overtaken(k.job_id)
       from (select x.key, x.job_id from sluice.idempotency_keys x
              where x.tenant = p_tenant and x.key = any (p_keys) order by x.job_id offset 0) k
      cross join lateral fn.lock_job(k.job_id) l;

@@ -106,6 +106,7 @@ begin
    where a.job_id = any (v_jobs) and (select true from sluice.receipts r where r.job_id = a.job_id) is null;
   delete from sluice.reconciliations r where r.job_id = any (v_jobs);
   delete from sluice.repeated_jobs r where r.job_id = any (v_jobs);
+  perform fn.forget_ordered_jobs(v_jobs);
   delete from sluice.done_jobs d where d.job_id = any (v_jobs);
   get diagnostics v_gone = row_count;
   with gone as (

@@ -21,7 +21,8 @@ begin
   return lanes;
 end $$;
 
--- A job is `scheduled` until its `eligible_at`. Without that time, it is `held` until a person decides.
+-- A job is `scheduled` until its `eligible_at`. Without that time, it is `held` until a person decides. A blocked job is
+-- `ready` (sql/order/turns.sql).
 create function fn.park(p_jobs fn.waiting_job[]) returns void language plpgsql strict as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -29,8 +30,10 @@ begin
   perform fn.note_results(array_agg(j.job_id), v_now) from unnest(p_jobs) j where j.eligible_at is null;
   insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cause, due_at, cost, expires_at, parked_at, epoch, calls,
                                   attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures)
-  select j.job_id, j.lane_id, j.rank, j.seq, case when j.eligible_at is null then 'held' else 'scheduled' end, j.reason, j.cause,
-         j.eligible_at, j.cost, j.expires_at, v_now, coalesce(j.epoch, 0), coalesce(j.calls, 0), coalesce(j.attempts_used, 0),
+  select j.job_id, j.lane_id, j.rank, j.seq,
+         case when j.is_blocked then 'ready' when j.eligible_at is null then 'held' else 'scheduled' end, j.reason, j.cause,
+         case when j.is_blocked is not true then j.eligible_at end,
+         j.cost, j.expires_at, v_now, coalesce(j.epoch, 0), coalesce(j.calls, 0), coalesce(j.attempts_used, 0),
          coalesce(j.throttles, 0), j.first_sent_at, j.outcome_unknown is true, coalesce(j.reconcile_failures, 0)
     from unnest(p_jobs) j;
 end $$;
@@ -43,6 +46,7 @@ begin
   select j.job_id, j.state, j.reason, j.evidence, j.status, p_now, j.epoch, j.calls, j.attempts_used, j.throttles,
          j.first_sent_at, j.outcome_unknown is true, j.message, j.cause, j.answer_missing, j.suspect
     from unnest(p_jobs) j;
+  perform fn.leave_order(array(select j.job_id from unnest(p_jobs) j));
 end $$;
 
 -- Gives ended jobs another result. They keep their time, status and counters. The rows stay, so that a retry that waits for
@@ -56,4 +60,5 @@ begin
      set state = j.state, reason = j.reason, evidence = j.evidence, outcome_unknown = j.outcome_unknown is true, message = j.message,
          cause = j.cause, answer_missing = j.answer_missing, suspect = j.suspect, ended_again_at = v_now
     from unnest(p_jobs) j where d.job_id = any (array[j.job_id]);
+  perform fn.leave_order(array(select j.job_id from unnest(p_jobs) j));
 end $$;

@@ -1,4 +1,4 @@
--- Jobs that wait are in one of two tables: ready_jobs, or parked_jobs (scheduled and held jobs). These functions take them
+-- Jobs that wait are in one of two tables: ready_jobs, or parked_jobs (scheduled, held and blocked jobs). These functions take them
 -- out of there, and pass them on to states.sql. In between, a job is a value of the type fn.waiting_job. Jobs that run or
 -- have ended are left alone.
 
@@ -42,7 +42,7 @@ begin
   return coalesce(taken, '{}');
 end $$;
 
--- Parks jobs alike: `scheduled` until p_due, or `held` until a person decides (p_due null). A held job does not expire.
+-- Parks jobs alike: `scheduled` until p_due, `held` until a person decides, or `ready` but blocked. A held job does not expire.
 create function fn.park(p_jobs fn.waiting_job[], p_state text, p_reason text, p_due timestamptz) returns void language plpgsql as $$
 declare
   parked fn.waiting_job[];
@@ -51,6 +51,7 @@ begin
   foreach job in array coalesce(p_jobs, '{}') loop
     job.reason := p_reason;
     job.eligible_at := p_due;
+    job.is_blocked := p_state = 'ready';
     if p_state = 'held' then job.expires_at := null; end if;
     parked := parked || job;
   end loop;

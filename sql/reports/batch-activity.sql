@@ -17,7 +17,7 @@ begin
     return query
       with u as materialized (
         select r.job_id, true as active from sluice.ready_jobs r union all select r.job_id, true from sluice.running_jobs r
-        union all select p.job_id, p.state = 'scheduled' from sluice.parked_jobs p),
+        union all select p.job_id, p.state <> 'held' from sluice.parked_jobs p),
       -- Materialized, so that PostgreSQL starts with the unfinished jobs, and not with the batches.
       behind as materialized (
         select j.batch_id, u.active from u join sluice.jobs j on j.id = u.job_id

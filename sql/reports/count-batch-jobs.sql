@@ -7,12 +7,15 @@ language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off as $$
 begin
   -- jobs_batch orders jobs of a stream by id, and jobs of a JSON batch by item. Both are the order of acceptance.
-  select (array_agg(x.id order by x.id))[1], (array_agg(x.id order by x.id desc))[1], min(x.seq), max(x.seq)
+  select (array_agg(x.id order by x.id))[1], (array_agg(x.id order by x.id desc))[1],
+         -- A job that supersedes another inherits its seq, so such ends do not bound the jobs between them.
+         case when bool_or(x.supersede) and count(distinct x.id) > 1 then 0 else min(x.seq) end,
+         case when bool_or(x.supersede) and count(distinct x.id) > 1 then 9223372036854775807 else max(x.seq) end
     into first_id, last_id, first_seq, last_seq from (
-    (select j.id, j.seq from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id limit 1) union all
-    (select j.id, j.seq from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id desc limit 1) union all
-    (select j.id, j.seq from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index limit 1) union all
-    (select j.id, j.seq from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index desc limit 1)) x;
+    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id limit 1) union all
+    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id desc limit 1) union all
+    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index limit 1) union all
+    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index desc limit 1)) x;
 end $$;
 
 -- For small batches. Looks up each job.
@@ -77,7 +80,7 @@ begin
       from (select r.job_id from sluice.running_jobs r where r.job_id between ends.first_id and ends.last_id offset 0) r
      where (select j.batch_id from sluice.jobs j where j.id = r.job_id) = p_batch
   loop
-    continue when v_counts.n = 0;
+    continue when v_counts.n = 0 or v_counts.state = 'ready';
     state := v_counts.state; job_count := v_counts.n; last_ended_at := v_counts.last_ended_at; kept := v_counts.kept;
     cut := v_counts.cut; suspects := v_counts.suspects;
     v_left := v_left - job_count;
@@ -151,4 +154,16 @@ begin
         where cardinality(v_failed) = v_duplicates and i.batch_id = p_batch and i.verdict = 'duplicate'
           and (select d.state from sluice.done_jobs d where d.job_id = i.job_id) in ('failed', 'expired'))) behind
      where (select j.batch_id from sluice.jobs j where j.id = behind.id) is distinct from p_batch limit p_max - v_own) x);
+end $$;
+
+-- The superseded jobs of a batch, including those behind its duplicates.
+create function fn.count_superseded_jobs(p_batch uuid) returns int language plpgsql stable
+set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+begin
+  if not exists (select from sluice.ordering_keys) then return 0; end if;
+  return (select count(*) from (
+    select j.id from sluice.jobs j where j.batch_id = p_batch and j.supersede
+    union
+    select i.job_id from sluice.stored_items i where i.batch_id = p_batch and i.verdict = 'duplicate') x
+   where (select d.reason from sluice.done_jobs d where d.job_id = x.id) = 'superseded');
 end $$;

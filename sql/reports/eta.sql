@@ -12,9 +12,11 @@ begin
            -- The filter is necessary, because a null in an array is greater than every number.
            (max(array[r.rank, r.seq]) filter (where r.job_id is not null))[1]::int,
            (max(array[r.rank, r.seq]) filter (where r.job_id is not null))[2],
-           count(p.job_id) filter (where p.state = 'scheduled'),
-           coalesce(sum(p.cost) filter (where p.state = 'scheduled'), 0)::bigint,
-           min(p.due_at), max(p.due_at), count(u.job_id),
+           count(p.job_id) filter (where p.state <> 'held'),
+           coalesce(sum(p.cost) filter (where p.state <> 'held'), 0)::bigint,
+           -- A job behind another of its ordering key is not in its lane yet, like a scheduled job that is due.
+           min(case p.state when 'ready' then p.parked_at else p.due_at end),
+           max(case p.state when 'ready' then p.parked_at else p.due_at end), count(u.job_id),
            count(*) filter (where coalesce(d.calls, r.calls, p.calls, 0) > 0),
            coalesce(sum(coalesce(d.calls, r.calls, p.calls)), 0)::bigint
       from unnest(p_jobs) x(id)

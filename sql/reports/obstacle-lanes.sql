@@ -35,8 +35,9 @@ create function fn.lanes_of_jobs(p_jobs uuid[], out lanes fn.lane_ref[], out sta
     select j.lane_id, (array_agg(j.id order by j.seq))[1] as job_id, min(s.state) as state
       from unnest(p_jobs) i (id) cross join lateral (select * from sluice.jobs y where y.id = i.id offset 0) j
      cross join lateral (
-       select 'due' from sluice.ready_jobs r where r.lane_id = j.lane_id and r.rank = j.rank and r.seq = j.seq
-       union all select 'scheduled' from sluice.parked_jobs p where p.job_id = j.id and p.state = 'scheduled' limit 1) s (state)
+       select 'due' from sluice.ready_jobs r where r.lane_id = j.lane_id and r.rank = j.rank and r.seq = j.seq and r.job_id = j.id
+       union all select case p.state when 'ready' then 'due' else p.state end from sluice.parked_jobs p
+                  where p.job_id = j.id and p.state <> 'held' limit 1) s (state)
      group by j.lane_id) x
 $$;
 
@@ -52,7 +53,7 @@ begin
       union all select fn.unended_by_merge(p_batch) where batch.accepted >= k_large
       union all select i.job_id from sluice.stored_items i where batch.duplicate > 0 and i.batch_id = p_batch and i.verdict = 'duplicate') x (id)
      where case when (select true from sluice.done_jobs d where d.job_id = x.id) then false
-                else coalesce((select p.state = 'scheduled' from sluice.parked_jobs p where p.job_id = x.id),
+                else coalesce((select p.state <> 'held' from sluice.parked_jobs p where p.job_id = x.id),
                               (select false from sluice.running_jobs r where r.job_id = x.id),
                               (select true from sluice.jobs j where j.id = x.id)) end
      limit p_max);

@@ -63,7 +63,8 @@ create function fn.sample_percent(p_table regclass) returns float8 language sql 
   select least(100, 100 * 33554432.0 / greatest(1, pg_relation_size(p_table)))::float8
 $$;
 
--- Jobs by state, without ready and running ones. Up to 10,000 jobs of each rare state are counted, so that a single failed
+-- Jobs by state, without running ones. `ready` has only jobs that their ordering key blocks, and is absent without any.
+-- Up to 10,000 jobs of each rare state are counted, so that a single failed
 -- job among millions shows. Above that, the number is an estimate from the sample.
 create function fn.count_ended_and_parked() returns jsonb language plpgsql stable as $$
 declare
@@ -86,7 +87,7 @@ begin
     select 'held', (select count(*) from (select 1 from sluice.parked_jobs p where p.state = 'held' and p.dismissed_at is null limit k_counted) x)
     union all
     select 'scheduled', (select count(*) from (select 1 from sluice.parked_jobs p where p.due_at is not null limit k_counted) x)) c;
-  return v_counts || jsonb_build_object('succeeded', coalesce((v_sampled->>'succeeded')::bigint, 0));
+  return v_counts || jsonb_strip_nulls(jsonb_build_object('succeeded', coalesce((v_sampled->>'succeeded')::bigint, 0), 'ready', v_sampled->'ready'));
 end $$;
 
 -- Ready jobs by queue and upstream, and since when the oldest one waits. Eligible jobs could start now. Throttled jobs wait

@@ -23,7 +23,7 @@ begin
                                 join sluice.jobs j on j.id = i.job_id join sluice.stops x on x.lane_id = j.lane_id
                                where i.batch_id = p_batch and i.verdict = 'duplicate' offset 0) d
         where exists (select 1 from sluice.ready_jobs r where r.lane_id = d.lane_id and r.rank = d.rank and r.seq = d.seq)
-           or exists (select 1 from sluice.parked_jobs p where p.job_id = d.id and p.state = 'scheduled'));
+           or exists (select 1 from sluice.parked_jobs p where p.job_id = d.id and p.state <> 'held'));
 end $$;
 
 -- Whether a job that the batch created waits in a lane. p_first, p_last: the first and the last seq of these jobs.
@@ -40,6 +40,6 @@ begin
                   and (select j.batch_id from sluice.jobs j where j.id = r.job_id) = p_batch) then return true; end if;
   end loop;
   return exists (select 1 from sluice.parked_jobs p
-                  where p.lane_id = p_lane and p.seq between p_first and p_last and p.state = 'scheduled'
+                  where p.lane_id = p_lane and p.seq between p_first and p_last and p.state <> 'held'
                     and (select j.batch_id from sluice.jobs j where j.id = p.job_id) = p_batch);
 end $$;

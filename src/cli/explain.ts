@@ -56,6 +56,7 @@ export function explanationLines(job: Job, { waiting_on }: Explanation): string[
     );
   }
   if (job.replaced_by !== null) lines.push(`replaced by job ${job.replaced_by}`);
+  else if (job.superseded_by) lines.push(`superseded by job ${job.superseded_by}`);
   else if (job.dismissed_at !== null) lines.push(`dismissed at ${job.dismissed_at}`);
   for (const { kind, detail, until } of waiting_on) {
     if (kind !== 'ended') lines.push(`waits: ${detail}${until === null ? '' : `, until ${until}`}`);

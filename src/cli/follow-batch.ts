@@ -96,8 +96,9 @@ async function byAsking(following: Following, show: ShowBatch, onOutage: OnOutag
 /** The exit code for scripts. */
 export function exitCodeOf(batch: BatchProgress): number {
   if (batch.status !== 'completed' && batch.status !== 'cancelled') return exitCodes.held;
-  const { jobs, status } = batch;
-  return status === 'completed' && jobs.failed + jobs.cancelled + jobs.expired === 0 ? exitCodes.ok : exitCodes.notAll;
+  const { jobs, status, superseded = 0 } = batch;
+  const failures = jobs.failed + jobs.expired + jobs.cancelled - superseded;
+  return status === 'completed' && failures === 0 ? exitCodes.ok : exitCodes.notAll;
 }
 
 /** `completed: 5 succeeded, 1 failed`, why jobs failed, and what to do. */

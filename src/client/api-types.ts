@@ -565,6 +565,10 @@ export interface BatchInput {
     queue?: string;
     /** A label for counting quota, such as an account */
     partition_key?: string | null;
+    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future */
+    ordering_key?: string | null;
+    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at` */
+    supersede?: boolean | null;
     /**
      * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
      * @min -32768
@@ -629,6 +633,10 @@ export interface BatchInput {
     queue?: string;
     /** A label for counting quota, such as an account */
     partition_key?: string | null;
+    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future */
+    ordering_key?: string | null;
+    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at` */
+    supersede?: boolean | null;
     /**
      * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
      * @min -32768
@@ -813,6 +821,11 @@ export interface BatchProgress {
    * @min 0
    */
   suspects: number;
+  /**
+   * How many of the cancelled jobs were superseded, which is no failure. Absent: none
+   * @min 0
+   */
+  superseded?: number;
   /**
    * POSTs and PATCHes that were sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice
    * @min 0
@@ -1311,6 +1324,10 @@ export interface DismissedJob {
   upstream: string;
   /** A label for counting quota, such as an account; null: none */
   partition_key: string | null;
+  /** The record that the call changes; null: the job keeps no order */
+  ordering_key: string | null;
+  /** The call carries the whole new value of its record */
+  supersede: boolean;
   /** HTTP method of the call */
   method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** Path of the call, after the base URL of the upstream */
@@ -1389,6 +1406,8 @@ export interface DismissedJob {
   dismissed_at: string | null;
   /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
   replaced_by: string | null;
+  /** The job with a newer value that has cancelled this one; null: none */
+  superseded_by: string | null;
   /** Every call made for it, in order */
   attempts: Attempt[];
   /** Calls that asked the upstream whether an attempt took effect. They spend no attempts */
@@ -1599,7 +1618,7 @@ export interface Explanation {
   position: number | null;
   /** Everything that blocks the job, starting with causes that block its whole lane; empty: the next claim takes the job */
   waiting_on: {
-    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread or limited to a number in flight, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
+    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread or limited to a number in flight, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `order`: an earlier job of its ordering key is unfinished. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
     kind:
       | "scheduled"
       | "slot"
@@ -1610,11 +1629,12 @@ export interface Explanation {
       | "window"
       | "pace"
       | "fifo"
+      | "order"
       | "token"
       | "lease"
       | "held"
       | "ended";
-    /** Name of the limit, upstream, queue or worker. For a held job, the reason; for an ended job, the state */
+    /** Name of the limit, upstream, queue or worker. For `order`, the id of the job whose turn it is. For a held job, the reason; for an ended job, the state */
     name: string | null;
     /** Set if the window, cooldown, pace, token or stopped lane applies to one partition */
     partition_key: string | null;
@@ -1778,6 +1798,10 @@ export interface Job {
   upstream: string;
   /** A label for counting quota, such as an account; null: none */
   partition_key: string | null;
+  /** The record that the call changes; null: the job keeps no order */
+  ordering_key: string | null;
+  /** The call carries the whole new value of its record */
+  supersede: boolean;
   /** HTTP method of the call */
   method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** Path of the call, after the base URL of the upstream */
@@ -1856,6 +1880,8 @@ export interface Job {
   dismissed_at: string | null;
   /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
   replaced_by: string | null;
+  /** The job with a newer value that has cancelled this one; null: none */
+  superseded_by: string | null;
   /** Every call made for it, in order */
   attempts: Attempt[];
   /** Calls that asked the upstream whether an attempt took effect. They spend no attempts */
@@ -1927,6 +1953,10 @@ export interface JobSummary {
   upstream: string;
   /** A label for counting quota, such as an account; null: none */
   partition_key: string | null;
+  /** The record that the call changes; null: the job keeps no order */
+  ordering_key: string | null;
+  /** The call carries the whole new value of its record */
+  supersede: boolean;
   /** HTTP method of the call */
   method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** Path of the call, after the base URL of the upstream */
@@ -1991,6 +2021,8 @@ export interface JobSummary {
   dismissed_at: string | null;
   /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
   replaced_by: string | null;
+  /** The job with a newer value that has cancelled this one; null: none */
+  superseded_by: string | null;
 }
 
 /** An account in a list */
@@ -3137,6 +3169,8 @@ export interface Result {
   queue: string;
   /** A label for counting quota, such as an account; null: none */
   partition_key: string | null;
+  /** The record that the call changes; null: none */
+  ordering_key: string | null;
 }
 
 /** A page of the feed of results */
@@ -3401,6 +3435,10 @@ export interface StreamLineInput {
   queue?: string;
   /** A label for counting quota, such as an account */
   partition_key?: string | null;
+  /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future */
+  ordering_key?: string | null;
+  /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at` */
+  supersede?: boolean | null;
   /**
    * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
    * @min -32768

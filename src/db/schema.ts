@@ -2,7 +2,7 @@
  * The tables, as drizzle sees them; `npm run db:generate` turns a change here into a migration under `drizzle/`.
  *
  * A job's request is written once (`jobs`). Its state follows from the table that holds its narrow row: `ready_jobs`,
- * `running_jobs`, `parked_jobs` (scheduled or held) or `done_jobs`, in exactly one of them at any time. The rows move
+ * `running_jobs`, `parked_jobs` (scheduled, held or blocked) or `done_jobs`, in exactly one of them at any time. The rows move
  * by delete and insert, and carry the job's ledger (epoch, calls, attempts, throttles) with them. `ready_jobs` is keyed
  * as the claim reads it (lane, rank, seq): claims never scan the jobs of a closed lane. Storage parameters that drizzle
  * cannot express are in the migration `storage_parameters`.
@@ -698,7 +698,7 @@ export const jobs = sluice.table(
     laneId: bigint('lane_id', { mode: 'number' }).notNull(),
     /** -priority: with seq the position in the lane. */
     rank: integer('rank').notNull(),
-    /** Order of acceptance. */
+    /** Order of acceptance. A job that supersedes another inherits it. */
     seq: bigint('seq', { mode: 'number' }).notNull(),
     queue: exactText('queue').notNull(),
     upstream: exactText('upstream').notNull(),
@@ -725,6 +725,9 @@ export const jobs = sluice.table(
     payloadVersion: text('payload_version'),
     /** JSON text, as it was written; null: none. */
     metadata: text('metadata'),
+    /** null: none. With a key, the job has a row in `ordered_jobs`. */
+    orderingKey: exactText('ordering_key'),
+    supersede: boolean('supersede').notNull().default(false),
     correlationId: text('correlation_id'),
     runAt: instant('run_at'),
     expiresAt: instant('expires_at'),
@@ -778,6 +781,47 @@ export const formerKeys = sluice.table(
     jobId: uuid('job_id').notNull(),
   },
   (t) => [primaryKey({ name: 'former_keys_pkey', columns: [t.tenant, t.key, t.jobId] })],
+);
+
+/** An ordering key of a tenant, upstream and partition key, while it has jobs. See sql/order/turns.sql. */
+export const orderingKeys = sluice.table('ordering_keys', {
+  /** A hash of the four names. */
+  id: uuid('id').primaryKey(),
+  /** The job that was released last. It may have ended. */
+  head: uuid('head'),
+  /** The last position whose job may have had its effect, apart from the head and from `order_checks`. */
+  effectPosition: bigint('effect_position', { mode: 'number' }).notNull().default(0),
+});
+
+/** The jobs with an ordering key, in every state. */
+export const orderedJobs = sluice.table(
+  'ordered_jobs',
+  {
+    jobId: uuid('job_id').primaryKey(),
+    orderId: uuid('order_id').notNull(),
+    /** Order of acceptance. A replacement has the position of the replaced job. */
+    position: bigint('position', { mode: 'number' }).notNull(),
+    /** The job has not ended and is not dismissed, so it blocks later jobs. */
+    isOpen: boolean('is_open').notNull(),
+    /** The end of a backoff that the job keeps while it is blocked; null: none. */
+    notBefore: instant('not_before'),
+  },
+  (t) => [
+    index('ordered_jobs_position').on(t.orderId, t.position, t.isOpen),
+    index('ordered_jobs_open').on(t.orderId, t.position).where(sql`${t.isOpen}`),
+  ],
+);
+
+/** Ordering keys whose next job may be able to start. A key can have many rows, so that no writer waits for another. */
+export const orderChecks = sluice.table(
+  'order_checks',
+  {
+    orderId: uuid('order_id').notNull(),
+    id: uuid('id').notNull().defaultRandom(),
+    /** As in `ordering_keys`; null: the jobs that caused the check had no effect. */
+    effectPosition: bigint('effect_position', { mode: 'number' }),
+  },
+  (t) => [primaryKey({ name: 'order_checks_pkey', columns: [t.orderId, t.id] })],
 );
 
 /** Due now; read by the claim in key order. */
@@ -850,7 +894,7 @@ const failure = () => ({
   dismissedAt: instant('dismissed_at'),
 });
 
-/** Not due: scheduled (a time will wake it) or held (a person decides). */
+/** Not due: scheduled (a time will wake it), held (a person decides), or ready but blocked by its ordering key. */
 export const parkedJobs = sluice.table(
   'parked_jobs',
   {
@@ -858,9 +902,9 @@ export const parkedJobs = sluice.table(
     laneId: bigint('lane_id', { mode: 'number' }).notNull(),
     rank: integer('rank').notNull(),
     seq: bigint('seq', { mode: 'number' }).notNull(),
-    state: text('state', { enum: ['scheduled', 'held'] }).notNull(),
+    state: text('state', { enum: ['scheduled', 'held', 'ready'] }).notNull(),
     reason: text('reason'),
-    /** null: held. */
+    /** null: held or blocked. */
     dueAt: instant('due_at'),
     /** Written by versions before `stops`. */
     resumeAt: instant('resume_at'),
@@ -894,7 +938,7 @@ export const doneJobs = sluice.table(
     /** When a new judgement last changed its result; null: never. */
     endedAgainAt: instant('ended_again_at'),
     ...failure(),
-    /** The job that was submitted in its place (`replaces`); this one is never sent again. */
+    /** The job that was submitted in its place (`replaces` or `supersede`); this one is never sent again. */
     replacedBy: uuid('replaced_by'),
     ...ledger(),
     /** The part of the response that is not stored, as the upstream's definition demands. null: nothing is missing. */

@@ -34,6 +34,7 @@ export const problems: Readonly<Record<ProblemCode, ProblemKind>> = {
   method_not_allowed: { status: 405, title: 'The path does not take this method' },
   request_timeout: { status: 408, title: 'The request did not arrive in time' },
   conflict: { status: 409, title: 'The state does not allow this' },
+  overtaken: { status: 409, title: 'A later job of the ordering key was sent' },
   in_use: { status: 409, title: 'The definition is in use' },
   stream_in_progress: { status: 409, title: 'Another stream is sending the same batch' },
   cursor_gone: { status: 410, title: 'The feed cannot continue at this cursor' },

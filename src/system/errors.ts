@@ -32,6 +32,7 @@ export type ProblemCode =
   | 'request_timeout'
   | 'conflict'
   | 'in_use'
+  | 'overtaken'
   | 'stream_in_progress'
   | 'cursor_gone'
   | 'payload_too_large'

@@ -15,6 +15,7 @@ export const invariants = {
   leased: 'a running job without a worker, or outside of its lane and group',
   one_window: 'more than one row of a window',
   due: 'a scheduled job without a time, or a held one with one',
+  order: 'an ordering key with two jobs that can run, with a job that jumps the queue, or that nothing will advance',
   key_of_a_job: 'a key that is taken, and neither its job is there nor a receipt of it',
   job_of_a_key: 'an unfinished job whose key is not taken, or by another job',
   batch_of_a_job: 'an unfinished job without its batch and its item',
@@ -52,6 +53,16 @@ shut_limit as not materialized (
   union all select r.name, null from sluice.rate_limits r where r."limit" = 0),
 waiting as materialized (
   select lane_id, count(*) as jobs from sluice.ready_jobs group by lane_id),
+ordering_key as (
+  select j.ordering_key, count(*) filter (where not o.is_open or k.id is null) as lost,
+         count(*) filter (where b.state is null or b.state = 'scheduled') as released,
+         min(o.position) filter (where p.state = 'ready' and b.state is null) > min(o.position) filter (where b.state = 'ready') as jumps,
+         (array_agg(b.state order by o.position))[1] = 'ready' and not bool_or(b.state = 'held' and k.head is not distinct from j.id)
+           and not bool_or(k.id in (select order_id from sluice.order_checks)) as rests
+    from sluice.jobs j join place p on p.job_id = j.id and p.lane_id is not null
+    left join sluice.parked_jobs b on b.job_id = j.id
+    left join sluice.ordered_jobs o on o.job_id = j.id left join sluice.ordering_keys k on k.id = o.order_id
+   where j.ordering_key is not null and b.dismissed_at is null group by j.tenant, j.upstream, j.partition_key, j.ordering_key),
 broken (rule, subject, detail) as (
   select 'one_state', j.id::text, coalesce(string_agg(p.state, ' and '), 'in none')
     from sluice.jobs j left join place p on p.job_id = j.id group by j.id
@@ -117,6 +128,9 @@ broken (rule, subject, detail) as (
     from sluice.rate_windows w group by w.limit_name, w.partition_key having count(*) > 1
   union all
   select 'due', p.job_id::text, p.state from sluice.parked_jobs p where (p.state = 'scheduled') is distinct from (p.due_at is not null)
+  union all
+  select 'order', k.ordering_key, to_json(k)::text from ordering_key k
+   where k.lost > 0 or k.released > 1 or k.jumps or k.released = 0 and k.rests
   union all
   select 'key_of_a_job', k.job_id::text, k.key from sluice.idempotency_keys k
    where not exists (select 1 from sluice.jobs j where j.id = k.job_id)

@@ -32,7 +32,10 @@ export function nextSteps(
     );
   const [refused, held] = [rows.first(maxRows + 1, 'failed', isRefused), rows.first(maxRows + 1, 'held')];
   const others =
-    rows.first(1, 'failed', (status) => !isRefused(status)).length + batch.jobs.expired + batch.jobs.cancelled;
+    rows.first(1, 'failed', (status) => !isRefused(status)).length +
+    batch.jobs.expired +
+    batch.jobs.cancelled -
+    (batch.superseded ?? 0);
   // An edited row is held without a job of its own.
   const isInDoubt = held.length > 0 && (rows.count('held') > batch.jobs.held || heldInDoubt(groups, batch) !== 'none');
   const heldAdvice = isInDoubt

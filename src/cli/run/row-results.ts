@@ -11,6 +11,7 @@ const results = [
   'held',
   'expired',
   'cancelled',
+  'superseded',
   'waiting',
   'running',
   'not sent',
@@ -66,6 +67,7 @@ export class RowResults {
 
 function resultOf({ state, complete, body, reason }: Entry): RowResult {
   if (state === 'succeeded') return complete ? 'complete' : body === null ? 'unanswered' : 'incomplete';
+  if (reason === 'superseded') return reason;
   if (state === 'ready' || state === 'scheduled') return 'waiting';
   if (state === 'rejected' || state === 'conflict' || reason === 'not_submitted') return 'not sent';
   return state ?? 'unknown';

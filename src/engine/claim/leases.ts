@@ -92,7 +92,7 @@ export async function findOrphanedJobs(database: Database, limit: number, whole 
   return database.query<OrphanedJob>(
     `select r.job_id as "jobId", r.epoch, r.worker_id as "workerId", j.upstream, j.method, r.calls,
             r.attempts_used as "attemptsUsed", r.throttles, j.max_attempts as "maxAttempts",
-            j.timeout_ms as "timeoutMs", j.key_source as "keySource", j.idempotency_key as "idempotencyKey",
+            j.timeout_ms as "timeoutMs", j.supersede, j.key_source as "keySource", j.idempotency_key as "idempotencyKey",
             (extract(epoch from clock_timestamp() - ${fn}.key_age_start(r.first_sent_at, j.key_age_from)) * 1000)::float8 as "firstSentAgeMs",
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
             exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) as "neverCalled",

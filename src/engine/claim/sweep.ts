@@ -5,6 +5,7 @@
  */
 
 import { and, eq, gt, inArray, isNotNull, lt, max, notExists, sql } from 'drizzle-orm';
+import { NIL as beforeAll } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { anyOf, inSeconds, orm } from '../../db/orm.ts';
@@ -14,13 +15,19 @@ import { inTransaction } from '../../db/transaction.ts';
 /** The position in the tables. At the end of a table, it starts again. */
 export interface SweepCursor {
   laneId: number;
+  orderId: string | null;
   /** `lastLane`: the newest lane when this walk began. */
   stalls: { lane: number; group: number; lastLane: number };
   window: { limit: string; partitionKey: string };
 }
 
 export function newSweepCursor(): SweepCursor {
-  return { laneId: 0, stalls: { lane: 0, group: 0, lastLane: 0 }, window: { limit: '', partitionKey: '' } };
+  return {
+    laneId: 0,
+    orderId: null,
+    stalls: { lane: 0, group: 0, lastLane: 0 },
+    window: { limit: '', partitionKey: '' },
+  };
 }
 
 /** Deletes lanes that were empty for `idleSeconds`, among the next `maxRows` lanes. Returns how many. */
@@ -121,6 +128,16 @@ export async function sweepStops(database: Database, maxRows: number): Promise<n
     .limit(maxRows)
     .for('update', { skipLocked: true });
   return (await db.delete(stops).where(inArray(laneId, left)).returning({ laneId })).length;
+}
+
+/** Deletes unused ordering keys and frees stuck ones, among the next `maxRows` (sql/order/sweep.sql). Returns how many were unused. */
+export async function sweepOrders(database: Database, cursor: SweepCursor, maxRows: number): Promise<number> {
+  const [row] = await database.query<{ last: string | null; deleted: number }>(
+    `select * from ${fn}.sweep_orders($1, $2)`,
+    [cursor.orderId ?? beforeAll, maxRows],
+  );
+  cursor.orderId = row!.last;
+  return row!.deleted;
 }
 
 /** Wakes lanes and groups that are closed although a job could start, among the next `maxRows` (sql/claim/stalls.sql). Returns how many. */

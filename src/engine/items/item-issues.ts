@@ -50,7 +50,7 @@ export function createItemCheck(
     always.push({ pointer: '/queue', code: 'unknown_queue', message });
   }
   const limits = rules.limits.map((limit) => ({ name: limit.name, largest: windowCapacity(limit) ?? Infinity }));
-  return ({ cost, costs, priority, headers, partitionKey }, priced = costs) => {
+  return ({ cost, costs, priority, headers, partitionKey, orderingKey }, priced = costs) => {
     const issues = [...always];
     if (rules.lacksAccount) issues.push(unknownAccount(upstream, partitionKey ?? null));
     for (const { name, largest } of limits) {
@@ -69,6 +69,10 @@ export function createItemCheck(
     if (fifo && priority !== 0) {
       const message = `the queue ${queue} is fifo, so its items have no priority`;
       issues.push({ pointer: '/priority', code: 'priority_in_fifo_queue', message });
+    }
+    if (fifo && orderingKey !== undefined) {
+      const message = `the queue ${queue} is fifo, so its items have no ordering_key`;
+      issues.push({ pointer: '/ordering_key', code: 'ordering_key_in_fifo_queue', message });
     }
     if (upstreamExists && headers !== null) issues.push(...checkItemHeaders(headers, idempotencyHeader));
     return issues;

@@ -38,6 +38,8 @@ export interface RequestedJob extends BodyKind, CallOptions {
   /** JSON text, as it was written. */
   readonly metadata?: string | undefined;
   readonly partitionKey: string | null;
+  /** The record that the call changes; undefined: the job keeps no order. */
+  readonly orderingKey?: string | undefined;
   /** Higher first. */
   readonly priority: number;
   /** RFC 3339 in UTC; null: now. */
@@ -54,7 +56,8 @@ export interface RequestedJob extends BodyKind, CallOptions {
 }
 
 /** The fields of an item that are checked against the definitions. */
-export interface JobTerms extends Pick<RequestedJob, 'upstream' | 'queue' | 'cost' | 'costs' | 'priority' | 'headers'> {
+export interface JobTerms
+  extends Pick<RequestedJob, 'upstream' | 'queue' | 'cost' | 'costs' | 'priority' | 'headers' | 'orderingKey'> {
   /** undefined: it is not legal. */
   readonly partitionKey: RequestedJob['partitionKey'] | undefined;
 }
@@ -101,6 +104,8 @@ export interface ItemVerdict {
   readonly jobId: string | null;
   /** The state of the job at the time of the verdict; null: there is no job, or its rows are deleted. */
   readonly jobState: JobState | null;
+  /** The job is cancelled because a newer one has superseded it. */
+  readonly isSuperseded?: boolean;
   readonly issues: readonly Issue[];
 }
 

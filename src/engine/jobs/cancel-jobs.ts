@@ -13,6 +13,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import { jobsOfBatch } from './batch-jobs.ts';
+import { lockOrdersOf } from './ordering-keys.ts';
 import { inDecision } from './person-decision.ts';
 
 /** Cancels the waiting ones of these jobs and returns their ids. The caller checks the tenant. */
@@ -62,6 +63,7 @@ export function cancelBatchJobs(
 }
 
 async function cancelWaiting(client: TransactionClient, jobIds: readonly string[]): Promise<string[]> {
+  await lockOrdersOf(client, jobIds);
   const [row] = await client.query<{ cancelled: string[] }>(
     `select ${fn}.cancel_jobs($1::uuid[], ${fn}.at_us(${fn}.clock_us())) as cancelled`,
     [jobIds],

@@ -15,6 +15,8 @@ export interface CallOptions {
   readonly maxAttempts: number | null;
   /** null: the upstream's `timeout_ms`. */
   readonly timeoutMs: number | null;
+  /** The call carries the whole new value of its record, so it is safe to repeat. */
+  readonly supersede?: boolean;
 }
 
 export const noCallOptions: CallOptions = { payloadVersion: null, maxAttempts: null, timeoutMs: null };
@@ -106,6 +108,8 @@ export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
   readonly prefetched: boolean;
   /** Its call counts as in flight, so other jobs may have to wait until its outcome is written. */
   readonly counted: boolean;
+  /** It has an ordering key, so the next job of that key waits until its outcome is written. */
+  readonly isOrdered?: boolean;
   /** It has or had an account, so the upstream's address and credentials are no substitute. */
   readonly needsAccount?: boolean | null;
   /** The account that its partition key names, which may be that of another tenant. */

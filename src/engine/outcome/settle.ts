@@ -87,7 +87,7 @@ const maxCallsWithoutSecret = 20;
 
 /** What a decision needs of a job. */
 export type SettledJob = Ledger &
-  Pick<ClaimedJob, 'method' | 'maxAttempts' | 'timeoutMs' | 'keySource' | 'idempotencyKey'>;
+  Pick<ClaimedJob, 'method' | 'maxAttempts' | 'timeoutMs' | 'keySource' | 'idempotencyKey' | 'supersede'>;
 
 /** How a call ended, or that its worker has lost the lease. The call was probably sent then. */
 export type SettledCall = CallResult | { readonly kind: 'lease_expired' };
@@ -173,8 +173,8 @@ export function attemptsSpent(job: SettledJob, upstream: Upstream, more = 0): bo
 }
 
 /** The upstream's `on_unknown`. By default, an effect is not risked twice if the upstream does not recognise keys. */
-export function onUnknownOf(upstream: Upstream, method: Method): 'resend' | 'hold' {
-  return upstream.on_unknown ?? (mayActTwice(upstream, method) ? 'hold' : 'resend');
+export function onUnknownOf(upstream: Upstream, method: Method, supersede = false): 'resend' | 'hold' {
+  return upstream.on_unknown ?? (mayActTwice(upstream, method) && !supersede ? 'hold' : 'resend');
 }
 
 /** Whether a repeat of a call may have its effect again. */
@@ -264,7 +264,7 @@ export function stoppedBy({ rules }: Upstream, rule: number | null): Next {
 function hidesEffect(job: SettledJob, upstream: Upstream, { status, declared }: Reading): boolean {
   // The reconcile call may have missed an earlier call that is still running.
   if (status === 409) return upstream.reconcile !== null && job.attemptsUsed > 0;
-  if (declared || onUnknownOf(upstream, job.method) !== 'hold') return false;
+  if (declared || onUnknownOf(upstream, job.method, job.supersede) !== 'hold') return false;
   if (mayFollowEffect(status)) return isUnsafeMethod(job.method) && !isCallback(job);
   // A 503 says that the server did not handle the request (RFC 9110, 15.6.4).
   return status >= 500 && status !== 503;
@@ -355,7 +355,7 @@ function outcomeUnknown(
 function afterUnknown(job: SettledJob, upstream: Upstream, delayMs: number | null): Next {
   // A reconcile call spends no attempt and has no effect, so it comes first.
   if (upstream.reconcile !== null) return laterOrNow(delayMs);
-  if (onUnknownOf(upstream, job.method) === 'hold') return heldUnknown;
+  if (onUnknownOf(upstream, job.method, job.supersede) === 'hold') return heldUnknown;
   return retryOrEnd(job, upstream, { firstSentAgeMs: job.firstSentAgeMs ?? 0, delayMs });
 }
 

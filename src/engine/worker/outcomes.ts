@@ -42,8 +42,8 @@ export interface OutcomesParts {
 export class Outcomes {
   readonly #parts: OutcomesParts;
   readonly #responses: SeenResponses;
-  /** Outcomes of calls that counted as in flight. Their write can make room for another job. */
-  readonly #counted = new WeakSet<SettleRow>();
+  /** Outcomes of calls that counted as in flight or have an ordering key. Their write can let another job start. */
+  readonly #awaited = new WeakSet<SettleRow>();
 
   constructor(parts: OutcomesParts) {
     this.#parts = parts;
@@ -62,10 +62,11 @@ export class Outcomes {
       journal.permitsExpired(1);
     }
     journal.callEnded(job, row);
-    if (job.counted) this.#counted.add(row);
+    const isAwaited = job.counted || job.isOrdered === true;
+    if (isAwaited) this.#awaited.add(row);
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
     const keepsSlot = call.isUnsafe || stopsOthers(row);
-    const isUrgent = keepsSlot || job.counted;
+    const isUrgent = keepsSlot || isAwaited;
     if (!isUrgent && this.#mayWait(call, row)) settler.defer(row, beatMs);
     else settler.add(row, isUrgent);
     if (logger.isLevelEnabled('debug')) this.#logAttempt(call, row);
@@ -105,7 +106,7 @@ export class Outcomes {
     // Claims may have waited for this write, or for the memory of these responses.
     if (settler.unwritten + written.length >= maxUnwritten || rows.some(({ response }) => response?.packed))
       claims.slotFreed();
-    if (rows.some((row) => this.#counted.has(row))) claims.wake();
+    if (rows.some((row) => this.#awaited.has(row))) claims.wake();
     // A returned job may be ready at once, or earlier than the next planned claim. A corrected cost can make room for any worker,
     // and so can the end of a stop.
     if (decided.some((row) => row.next.kind !== 'done' || row.costs !== null) || reaction?.stops.length) {

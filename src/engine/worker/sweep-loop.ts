@@ -7,7 +7,7 @@ import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { sweepClaimsAhead } from '../claim/leases.ts';
-import { newSweepCursor, sweepLanes, sweepStops, sweepTargets, sweepWindows } from '../claim/sweep.ts';
+import { newSweepCursor, sweepLanes, sweepOrders, sweepStops, sweepTargets, sweepWindows } from '../claim/sweep.ts';
 
 /** The rows of one step, which takes some tens of milliseconds. */
 const max = 1_000;
@@ -80,6 +80,7 @@ function tasksOf({ database, chores }: SweepOptions): Record<string, Task> {
     },
     claims_ahead: { step: () => sweepClaimsAhead(database, max) },
     targets: { step: () => sweepTargets(database, max) },
+    ordering_keys: { step: () => sweepOrders(database, cursor, max), hasMore: () => cursor.orderId !== null },
     streams: { step: () => chores.closeSilentStreams(database, max) },
   };
 }

@@ -107,6 +107,7 @@ export async function* readAnswers(
 export interface ResultAnswer extends StoredAnswer {
   readonly batchId: string;
   readonly partitionKey: string | null;
+  readonly orderingKey: string | null;
   /** Why the job failed, even if it got no response. */
   readonly failure: string | null;
 }
@@ -122,7 +123,8 @@ export async function* readResultAnswers(
   if (entries.length === 0) return;
   const rows = await database.query<Row>(
     `select e.nth::int - 1 as index, job.idempotency_key as key, e.job_id as "jobId", job.batch_id as "batchId",
-            nullif(job.partition_key, '') as "partitionKey", case when done.state = 'failed' then done.message end as failure, ${columns}
+            nullif(job.partition_key, '') as "partitionKey", job.ordering_key as "orderingKey",
+            case when done.state = 'failed' then done.message end as failure, ${columns}
        from unnest($1::uuid[], $2::timestamptz[]) with ordinality e (job_id, at, nth) ${jobRows('e.job_id')} ${answerRows}
       where job.id is null
          or e.at = coalesce(done.ended_again_at, done.ended_at, case when parked.state = 'held' then parked.parked_at end)

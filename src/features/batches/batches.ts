@@ -11,7 +11,7 @@ import { hasEta, type Obstacle } from '../../engine/reports/obstacle.ts';
 import { readBatchObstacles } from '../../engine/reports/read-obstacles.ts';
 import { type HeldBy, heldByOf } from '../../engine/reports/states.ts';
 import { ProblemError } from '../../system/errors.ts';
-import { countBatchJobs, countRepeatedJobs } from './count-batch-jobs.ts';
+import { countBatchJobs, countRepeatedJobs, countSupersededJobs } from './count-batch-jobs.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
 import { readBatchSnapshot } from './read-batch-events.ts';
 import { type ItemFilter, readBatch, readBatchItems, type StoredBatch, type StoredItem } from './read-batches.ts';
@@ -38,6 +38,8 @@ export interface BatchProgress extends StoredBatch {
   readonly suspects: number;
   /** POSTs and PATCHes that were sent again after an unknown outcome. */
   readonly repeated: number;
+  /** Cancelled jobs that a newer job has superseded. */
+  readonly superseded: number;
   /** The share of ended jobs, from 0 to 1. 1 if there are no jobs. */
   readonly progress: number;
   /** When the last job ended or the batch was cancelled, whichever is later. null: the batch is unfinished. */
@@ -95,6 +97,7 @@ export async function getBatch(
     answers,
     suspects,
     repeated: await countRepeatedJobs(database, batchId),
+    superseded: jobs.cancelled === 0 ? 0 : Math.min(jobs.cancelled, await countSupersededJobs(database, batchId)),
     progress: total === 0 ? 1 : ended / total,
     completedAt: status === 'processing' || status === 'incomplete' ? null : lastEndedAt,
     eta: canTell ? await estimateBatch(database, { tenant, batchId, items: batch.counts.total }, obstacles) : null,

@@ -138,6 +138,9 @@ export const batchProgressSchema = z
       })
       .describe('Responses that ended its jobs'),
     suspects: count.describe('Succeeded jobs whose response looks like an error. `/failures` lists them in groups'),
+    superseded: count
+      .optional()
+      .describe('How many of the cancelled jobs were superseded, which is no failure. Absent: none'),
     repeated: count.describe(
       'POSTs and PATCHes that were sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice',
     ),

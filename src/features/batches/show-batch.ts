@@ -21,6 +21,7 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
     answers: batch.answers,
     suspects: batch.suspects,
     repeated: batch.repeated,
+    ...(batch.superseded > 0 && { superseded: batch.superseded }),
     progress: batch.progress,
     held_by: batch.heldBy,
     eta: showEta(batch.eta),

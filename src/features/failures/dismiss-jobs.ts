@@ -1,8 +1,11 @@
 /**
  * Dismisses jobs that a person does not need any more. They keep their state, but are no longer dead letters. It locks
- * the same rows as a retry (retry-jobs.ts), so a job is either retried or dismissed.
+ * the same rows as a retry (retry-jobs.ts), so a job is either retried or dismissed. A held job frees its ordering key.
  */
 import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import { inTransaction } from '../../db/transaction.ts';
+import { lockOrdersOf } from '../../engine/jobs/ordering-keys.ts';
 import type { RetryableState } from './retry-jobs.ts';
 
 /** Dismisses these jobs if they are in one of these states. Returns the number of newly dismissed jobs. */
@@ -18,12 +21,16 @@ export async function dismissJobs(
                          where o.job_id = any ($1::uuid[]) and o.state = any ($3::text[]) and o.dismissed_at is null
                            and (select j.tenant from sluice.jobs j where j.id = o.job_id) = $2
                          order by o.job_id for update of o)
-    returning 1`;
-  const [row] = await database.query<{ count: number }>(
-    `with ended as (${dismiss('done_jobs')}), held as (${dismiss('parked_jobs')})
-     select ((select count(*) from ended) + (select count(*) from held))::int as count`,
-    [jobIds, tenant, from],
-    'dismiss-jobs',
-  );
-  return row!.count;
+    returning s.job_id`;
+  return inTransaction(database, async (client) => {
+    await lockOrdersOf(client, jobIds);
+    const [row] = await client.query<{ count: number }>(
+      `with ended as (${dismiss('done_jobs')}), held as (${dismiss('parked_jobs')})
+     select ((select count(*) from ended) + (select count(*) from held))::int as count,
+            ${fn}.leave_order((select array_agg(job_id) from held))`,
+      [jobIds, tenant, from],
+      'dismiss-jobs',
+    );
+    return row!.count;
+  });
 }

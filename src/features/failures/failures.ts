@@ -5,6 +5,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { readClock } from '../../db/read-clock.ts';
+import { withoutOvertaken } from '../../engine/jobs/ordering-keys.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { requireBatch } from '../batches/batches.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
@@ -85,15 +86,16 @@ export async function actOnFailures(
   const from = ofBatch ? retryable : deadStates;
   let done = 0;
   let seen = 0;
-  for await (const jobIds of stepsOf(database, tenant, selection)) {
-    seen += jobIds.length;
+  for await (const selected of stepsOf(database, tenant, selection)) {
+    const jobIds = dryRun && action.kind === 'retry' ? await withoutOvertaken(database, selected) : selected;
+    seen += selected.length;
     if (dryRun) done += await countFailures(database, tenant, jobIds, from);
     else if (action.kind === 'dismiss') done += await dismissJobs(database, tenant, jobIds, from);
     else {
       const outcomes = await retryJobs(database, { tenant, jobIds, from, freshKey: action.freshKey, dismissed: false });
       done += outcomes.filter(({ kind }) => kind === 'retried').length;
-      notifyWorkers?.();
     }
+    if (!dryRun) notifyWorkers?.();
   }
   return { done, skipped: seen - done };
 }
@@ -108,6 +110,7 @@ export async function dismissJob(
   await getJob(deps, tenant, jobId);
   const done = await (dryRun ? countFailures : dismissJobs)(deps.database, tenant, [jobId], retryable);
   const job = await getJob(deps, tenant, jobId);
+  if (job.orderingKey !== null) deps.notifyWorkers?.();
   if (done === 0 && job.dismissedAt === null)
     throw notAllowed(job.state, `only jobs that are ${retryable.join(', ')} can be dismissed`);
   return { job, done, skipped: 1 - done };

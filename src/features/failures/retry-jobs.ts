@@ -21,6 +21,7 @@ import { ensureLaneGroups } from '../../engine/definitions/lane-groups.ts';
 import { holdLanes } from '../../engine/definitions/lanes.ts';
 import { fingerprint } from '../../engine/items/idempotency.ts';
 import type { JobState } from '../../engine/jobs/job.ts';
+import { findOvertaken, lockOrdersOf } from '../../engine/jobs/ordering-keys.ts';
 import { inDecision } from '../../engine/jobs/person-decision.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 
@@ -37,6 +38,8 @@ export type RetryOutcome =
   | { readonly kind: 'undefined'; readonly queue: string; readonly upstream: string }
   /** Its key was forgotten, and is another job's now. */
   | { readonly kind: 'key_taken' }
+  /** A later job of its ordering key is claimed or may have had its effect. */
+  | { readonly kind: 'overtaken' }
   /** Another job was submitted in its place. */
   | { readonly kind: 'replaced'; readonly by: string };
 
@@ -52,17 +55,26 @@ export interface RetryRequest {
 /** Retries the jobs and returns their outcomes in order. Pass at most a few hundred. */
 export async function retryJobs(database: Database, request: RetryRequest): Promise<RetryOutcome[]> {
   return inDecision(database, async (client) => {
+    const isOrdered = await lockOrdersOf(client, request.jobIds);
     const jobs = await lockJobs(client, request);
+    const overtaken = isOrdered
+      ? await findOvertaken(
+          client,
+          jobs.map(({ id }) => id),
+        )
+      : null;
     const outcomes = new Map<string, RetryOutcome>();
     const clear = jobs.filter(({ id, reason, outcomeUnknown, replacedBy }) => {
       const unknown = request.freshKey && (outcomeUnknown || reason === 'outcome_unknown');
       if (unknown) outcomes.set(id, { kind: 'outcome_unknown' });
+      if (overtaken?.has(id)) outcomes.set(id, { kind: 'overtaken' });
       if (replacedBy !== null) outcomes.set(id, { kind: 'replaced', by: replacedBy });
-      return !unknown && replacedBy === null;
+      return !outcomes.has(id);
     });
     const lanes = await lanesToReturnTo(client, request.tenant, clear, outcomes);
     if (lanes.size > 0)
       await client.query(moveText, [[...lanes.keys()], [...lanes.values()], request.freshKey], 'retry-jobs');
+    if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
     for (const id of lanes.keys()) outcomes.set(id, { kind: 'retried' });
     return request.jobIds.map((id): RetryOutcome => outcomes.get(id) ?? { kind: 'elsewhere' });
   });

@@ -17,6 +17,8 @@ export const retryable: readonly RetryableState[] = ['failed', 'cancelled', 'exp
  * - A fresh key is requested, but the outcome of a call is unknown.
  * - The upstream is deleted.
  * - The key was forgotten, and another job has it now.
+ *
+ * Throws `overtaken` if the call could overwrite a newer one.
  */
 export async function retryJob(
   deps: JobDependencies,
@@ -30,6 +32,11 @@ export async function retryJob(
   deps.notifyWorkers?.();
   const job = await getJob(deps, tenant, jobId);
   if (outcome!.kind === 'retried') return job;
+  if (outcome!.kind === 'overtaken') {
+    const detail =
+      'a later job of its ordering key is running or may have taken effect; submit the current value as a new item';
+    throw new ProblemError('overtaken', detail, { state: job.state });
+  }
   throw notAllowed(job.state, whyNot(outcome!));
 }
 
@@ -38,7 +45,7 @@ export function notAllowed(state: JobState, why: string): ProblemError {
   return new ProblemError('conflict', `the job is ${state}: ${why}`, { state });
 }
 
-function whyNot(outcome: Exclude<RetryOutcome, { kind: 'retried' }>): string {
+function whyNot(outcome: Exclude<RetryOutcome, { kind: 'retried' | 'overtaken' }>): string {
   switch (outcome.kind) {
     case 'elsewhere':
       return `only jobs that are ${retryable.join(', ')} can be retried`;

@@ -31,6 +31,7 @@ export const waitKinds = [
   'window',
   'pace',
   'fifo',
+  'order',
   'token',
   'lease',
   'held',
@@ -86,6 +87,8 @@ export interface WaitFacts {
     /** The job that is first in the lane; null: this one is. */
     readonly holder: { readonly jobId: string; readonly state: JobState; readonly dueAtUs: number | null } | null;
   } | null;
+  /** The other job of its ordering key whose turn it is. */
+  readonly blocker?: { readonly jobId: string; readonly state: JobState; readonly dueAtUs: number | null } | undefined;
   readonly windows: readonly WindowFacts[];
 }
 
@@ -108,7 +111,7 @@ export function explainWait(facts: WaitFacts): Explanation {
     case 'scheduled':
       return { runnable: false, position: positionOf(facts), waitingOn: scheduledWaits(facts) };
     case 'ready': {
-      const waitingOn = readyWaits(facts);
+      const waitingOn = [...orderWaits(facts), ...readyWaits(facts)];
       return { runnable: waitingOn.every(({ kind }) => kind === 'slot'), position: positionOf(facts), waitingOn };
     }
     default: {
@@ -159,6 +162,12 @@ function whyLater({ calls, reason }: WaitFacts): string {
   return calls === 0
     ? 'its run_at is in the future'
     : `call ${calls} failed with a temporary error; this is its backoff`;
+}
+
+function orderWaits({ blocker }: WaitFacts): Wait[] {
+  if (blocker === undefined) return [];
+  const detail = `job ${blocker.jobId} comes before it with the same ordering key, and is ${blocker.state}`;
+  return [wait('order', blocker.jobId, { untilUs: blocker.dueAtUs, detail })];
 }
 
 function readyWaits(facts: WaitFacts): Wait[] {

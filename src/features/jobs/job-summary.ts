@@ -18,6 +18,8 @@ export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   readonly queue: string;
   readonly upstream: string;
   readonly partitionKey: string | null;
+  readonly orderingKey: string | null;
+  readonly supersede: boolean;
   readonly method: Method;
   readonly path: string;
   readonly state: JobState;
@@ -46,7 +48,7 @@ export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   readonly endedAt: Date | null;
   /** When a person dismissed the job, or null. */
   readonly dismissedAt: Date | null;
-  /** The job that replaced it, or null. */
+  /** The job that replaced or superseded it, or null. */
   readonly replacedBy: string | null;
 }
 
@@ -66,7 +68,7 @@ export const summaryColumns = `
   job.payload_version as "payloadVersion", job.correlation_id as "correlationId", job.run_at as "runAt", job.metadata,
   job.expires_at as "expiresAt", job.max_attempts as "maxAttempts", job.created_at as "createdAt", ${stateOfRows} as state,
   coalesce(done.reason, parked.reason) as reason, done.evidence, done.status, done.ended_at as "endedAt",
-  done.suspect - 'rule' as suspect,
+  done.suspect - 'rule' as suspect, job.ordering_key as "orderingKey", job.supersede,
   coalesce(done.dismissed_at, parked.dismissed_at) as "dismissedAt", done.replaced_by as "replacedBy",
   coalesce(done.attempts_used, running.attempts_used, parked.attempts_used, ready.attempts_used) as "attemptsUsed",
   coalesce(done.throttles, running.throttles, parked.throttles, ready.throttles) as throttles,

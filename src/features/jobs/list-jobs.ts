@@ -263,7 +263,9 @@ const leads: Readonly<Record<Lead, (filter: JobFilter, values: Values) => string
   unsuccessful: ({ states }) => ended(states![0]!),
   dead: () => `select dead.id from ((${ended('failed')}) union all (${held})) dead order by dead.id desc limit $3`,
   ready: ({ queue, upstream }, values) => `
-    select r.job_id as id from sluice.ready_jobs r
+    select r.job_id as id
+      from (select job_id, lane_id from sluice.ready_jobs
+            union all select job_id, lane_id from sluice.parked_jobs where state = 'ready') r
       join sluice.lanes l on l.id = r.lane_id and l.tenant = $1
       join sluice.lane_groups g on g.id = l.group_id ${inGroup(queue, upstream, values)}
      where r.job_id < $2 order by r.job_id desc limit $3`,

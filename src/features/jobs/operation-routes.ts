@@ -70,7 +70,7 @@ export function jobOperationRoutes(app: FastifyInstance, deps: JobDependencies):
         tags,
         params: jobParameter,
         body: retryRequestSchema,
-        errors: ['conflict'],
+        errors: ['conflict', 'overtaken'],
         response: { 200: jobSchema.describe('The job will run again') },
       },
     },

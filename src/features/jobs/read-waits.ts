@@ -32,6 +32,7 @@ export async function readWait(
       obstacles: (await readLaneObstacles(client, [position.laneId], { jobId, tenant })).obstacles,
       ahead: await readAhead(client, position),
       fifo: queue?.ordering === 'fifo' ? await readOrder(client, jobId, position) : null,
+      blocker: await readBlocker(client, jobId),
       windows: await readWindows(client, position, rateLimits),
     };
   };
@@ -98,6 +99,19 @@ async function readOrder(
   );
   const { before, jobId: holder, ...holding } = row!;
   return { before, holder: holder === null ? null : { jobId: holder, ...holding } };
+}
+
+async function readBlocker(client: TransactionClient, jobId: string): Promise<WaitFacts['blocker']> {
+  const [blocker] = await client.query<WaitFacts['blocker']>(
+    `select turn.id as "jobId", ${stateOfRows} as state, ${fn}.us_of(parked.due_at) as "dueAtUs"
+       from ${fn}.ordered_job($1) o
+      cross join lateral (select ${fn}.turn_of(k) as id from sluice.ordering_keys k where k.id = o.order_id offset 0) turn
+       ${jobRows('turn.id')}
+      where turn.id <> o.job_id`,
+    [jobId],
+    'read-blocker',
+  );
+  return blocker;
 }
 
 async function readWindows(

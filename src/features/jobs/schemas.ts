@@ -90,6 +90,8 @@ const jobSummaryExample = {
   queue: 'default',
   upstream: 'stripe',
   partition_key: 'acct_1',
+  ordering_key: null,
+  supersede: false,
   method: 'POST',
   path: '/v1/charges',
   state: 'succeeded',
@@ -113,6 +115,7 @@ const jobSummaryExample = {
   ended_at: sample.later,
   dismissed_at: null,
   replaced_by: null,
+  superseded_by: null,
 };
 
 export const jobExample = {
@@ -142,6 +145,8 @@ export const jobSchema = z
     queue: z.string().describe('The queue it is in'),
     upstream: z.string().describe('The upstream it calls'),
     partition_key: z.string().nullable().describe('A label for counting quota, such as an account; null: none'),
+    ordering_key: z.string().nullable().describe('The record that the call changes; null: the job keeps no order'),
+    supersede: z.boolean().describe('The call carries the whole new value of its record'),
     method: z.enum(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']).describe('HTTP method of the call'),
     path: z.string().describe('Path of the call, after the base URL of the upstream'),
     headers: z
@@ -204,6 +209,7 @@ export const jobSchema = z
       .uuid()
       .nullable()
       .describe('The job that was submitted in its place (`replaces`); this one is never sent again. null: none'),
+    superseded_by: z.uuid().nullable().describe('The job with a newer value that has cancelled this one; null: none'),
     attempts: z.array(attemptSchema).describe('Every call made for it, in order'),
     reconciliations: z
       .array(

@@ -45,6 +45,8 @@ function showCommon(job: JobSummary): Omit<z.output<typeof jobSummarySchema>, 'r
     queue: job.queue,
     upstream: job.upstream,
     partition_key: job.partitionKey,
+    ordering_key: job.orderingKey,
+    supersede: job.supersede,
     method: job.method,
     path: job.path,
     state: job.state,
@@ -68,7 +70,8 @@ function showCommon(job: JobSummary): Omit<z.output<typeof jobSummarySchema>, 'r
     created_at: job.createdAt.toISOString(),
     ended_at: iso(job.endedAt),
     dismissed_at: iso(job.dismissedAt),
-    replaced_by: job.replacedBy,
+    replaced_by: job.reason === 'superseded' ? null : job.replacedBy,
+    superseded_by: job.reason === 'superseded' ? job.replacedBy : null,
   };
 }
 

@@ -8,7 +8,7 @@ export const maxShown = 20;
 
 /** Jobs by state. */
 export function countJobs({ jobs, waiting, running }: Snapshot) {
-  return { ...jobs, ready: sum(waiting), running: sum(running) };
+  return { ...jobs, ready: sum(waiting) + (jobs.ready ?? 0), running: sum(running) };
 }
 
 /** Worker processes, their slots, and how many of these are in use. */

@@ -23,7 +23,8 @@ export interface EndedJobs extends Jobs {
 
 export interface Snapshot {
   readonly obstacles: readonly Obstacle[];
-  readonly jobs: Readonly<Record<EndedState | 'held' | 'scheduled', number>>;
+  /** `ready`: blocked by their ordering keys, and so not in `waiting`. */
+  readonly jobs: Readonly<Record<EndedState | 'held' | 'scheduled', number> & { ready?: number }>;
   /** The number of ended jobs is an estimate. */
   readonly sampled: boolean;
   /** Ready jobs. Ages count from `*_since`; null: no such job. */

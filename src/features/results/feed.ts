@@ -112,6 +112,7 @@ export class Feed {
       upstream: entry.upstream,
       queue: entry.queue,
       partition_key: answer.partitionKey,
+      ordering_key: answer.orderingKey,
       ...(answer.failure !== null && { message: answer.failure }),
     };
     const shown = { ...answer, metadata: answer.metadata ?? 'null' };

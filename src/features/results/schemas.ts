@@ -28,6 +28,7 @@ const resultSchema = answerSchema
     upstream: z.string().describe('The upstream of the job'),
     queue: z.string().describe('The queue of the job'),
     partition_key: z.string().nullable().describe('A label for counting quota, such as an account; null: none'),
+    ordering_key: z.string().nullable().describe('The record that the call changes; null: none'),
     metadata: metadataSchema.nullable().describe('As given with the item; null: none was'),
     state: z.enum(['succeeded', 'failed', 'cancelled', 'expired', 'held']).describe('State of the job'),
     message: z

@@ -14,6 +14,7 @@ import { checkItems } from './store/check-items.ts';
 import { withEarlierKeys } from './store/earlier-keys.ts';
 import { examineAhead } from './store/examine-ahead.ts';
 import { reusedKey } from './store/insert-batch.ts';
+import { markSuperseded } from './store/mark-superseded.ts';
 import { withNamedJobs } from './store/named-jobs.ts';
 import { lockReplaced } from './store/replace-jobs.ts';
 import { readKnownKeys } from './store/take-keys.ts';
@@ -70,7 +71,12 @@ export async function dryRunBatch(
     const jobState = known === null ? (scheduledOf(checked[first]!) ? 'scheduled' : 'ready') : known.jobState;
     return { ...base, jobId, jobState };
   });
-  return { at: new Date(Math.floor(nowUs / 1_000)), correlationId, items: verdicts, eta: await etaOf() };
+  return {
+    at: new Date(Math.floor(nowUs / 1_000)),
+    correlationId,
+    items: await markSuperseded(database, verdicts),
+    eta: await etaOf(),
+  };
 
   async function etaOf(): Promise<Eta | null> {
     const behind = verdicts.filter(({ verdict, jobState }) => counts(verdict) && jobState !== null);

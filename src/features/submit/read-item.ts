@@ -110,6 +110,16 @@ function checkSound(
   if (duplicateOf !== undefined) {
     issues.push({ pointer: `${pointer}/duplicate_of`, code: 'invalid', message: 'no job has this id and this key' });
   }
+  const orderingKey = orDefault(item.ordering_key, defaults.ordering_key);
+  const supersede = item.supersede ?? defaults.supersede;
+  const expiresAt = inUtc(orDefault(item.expires_at, defaults.expires_at));
+  if (supersede && orderingKey === null) {
+    issues.push({ pointer: `${pointer}/supersede`, code: 'invalid', message: 'needs an ordering_key' });
+  }
+  if (supersede && expiresAt !== null) {
+    const message = 'is not allowed with supersede, because the superseded values would be lost too';
+    issues.push({ pointer: `${pointer}/expires_at`, code: 'invalid', message });
+  }
   const job = {
     key,
     keySource,
@@ -126,7 +136,8 @@ function checkSound(
     partitionKey: orDefault(item.partition_key, defaults.partition_key),
     priority: item.priority ?? defaults.priority ?? 0,
     runAt: inUtc(orDefault(item.run_at, defaults.run_at)),
-    expiresAt: inUtc(orDefault(item.expires_at, defaults.expires_at)),
+    expiresAt,
+    ...(orderingKey !== null && { orderingKey, supersede: supersede === true }),
     cost: item.cost ?? defaults.cost ?? 1,
     costs: item.costs ?? defaults.costs ?? null,
     maxAttempts: orDefault(item.max_attempts, defaults.max_attempts),

@@ -207,7 +207,7 @@ function countVerdicts(items: readonly ItemVerdict[]): BatchAnswer['counts'] {
 }
 
 /** JSON omits undefined members. Adding members conditionally would be several times slower. */
-function showVerdict({ index, key, keySource, verdict, jobId, jobState, issues }: ItemVerdict) {
+function showVerdict({ index, key, keySource, verdict, jobId, jobState, isSuperseded, issues }: ItemVerdict) {
   return {
     index,
     idempotency_key: key,
@@ -215,7 +215,7 @@ function showVerdict({ index, key, keySource, verdict, jobId, jobState, issues }
     verdict,
     job_id: jobId ?? undefined,
     job_state: jobState ?? undefined,
-    needs_retry: needsRetry(verdict, jobState) ? (true as const) : undefined,
+    needs_retry: needsRetry(verdict, jobState) && !isSuperseded ? (true as const) : undefined,
     errors: issues.length === 0 ? undefined : [...issues],
   };
 }

@@ -90,6 +90,19 @@ export const itemSchema = z.strictObject({
     .describe('Instead of `body`: bytes in base64, sent with the `content-type` of `headers`'),
   queue: definitionName.optional().describe('Default: the queue of the batch'),
   partition_key: name.nullable().optional().describe('A label for counting quota, such as an account'),
+  ordering_key: name
+    .nullable()
+    .optional()
+    .describe(
+      'The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future',
+    ),
+  supersede: z
+    .boolean()
+    .nullable()
+    .optional()
+    .describe(
+      'true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at`',
+    ),
   priority: z
     .number()
     .int()

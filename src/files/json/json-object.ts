@@ -50,7 +50,7 @@ export function withoutAbsentMembers(text: string): string {
 const ownFields = ['idempotency_key', 'upstream', 'body_text', 'body_base64'];
 
 /** Released versions read an object with one of these as a row, unless it has one of `ownFields`. */
-const alsoInRows = ['label', 'duplicate_of', 'metadata'];
+const alsoInRows = ['label', 'duplicate_of', 'metadata', 'ordering_key', 'supersede'];
 
 export const itemFields: ReadonlySet<string> = new Set([
   ...ownFields,

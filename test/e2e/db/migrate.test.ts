@@ -69,6 +69,8 @@ t.test('five that start at once on an empty database all end well, and each migr
         'lane_groups',
         'lanes',
         'new_results',
+        'order_checks',
+        'ordered_jobs',
         'parked_jobs',
         'rate_windows',
         'ready_jobs',

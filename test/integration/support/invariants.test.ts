@@ -61,6 +61,7 @@ const corruptions: ReadonlyArray<readonly [rule: Invariant, what: string, sql: s
     `insert into sluice.done_jobs (job_id, state, ended_at) values (gen_random_uuid(), 'failed', now())`,
   ],
   ['answer_of_a_job', 'an answer is lost', 'update sluice.attempts set excerpt = null'],
+  ['order', 'jobs of one key run side by side', `update sluice.jobs set ordering_key = 'k'`],
   ['place', 'a row moved', `update sluice.ready_jobs set rank = 7 where job_id = ${anyReady}`],
   ['claimable', 'a lane is gone', `delete from sluice.lanes where id = ${itsLane}`],
   [

@@ -13,6 +13,7 @@ import { readNamesNear } from '../../../engine/definitions/stored-definitions.ts
 import { examineBody } from '../../../engine/items/examine-body.ts';
 import { createItemCheck } from '../../../engine/items/item-issues.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
+import { refuseLateStarts, withInheritedOrder } from './order-jobs.ts';
 
 export interface CheckedItems {
   /** With the errors and the estimated costs that follow from the definitions. */
@@ -28,9 +29,10 @@ const maxSuggestions = 10;
 export async function checkItems(
   client: Queryable,
   tenant: string,
-  items: readonly SubmittedItem[],
+  submitted: readonly SubmittedItem[],
   first: number,
 ): Promise<CheckedItems> {
+  const items = await refuseLateStarts(client, await withInheritedOrder(client, tenant, submitted), first);
   const keys = new Map<string, LaneGroupKey>();
   const names = items.map((item) => {
     const terms = item.job ?? item.terms;

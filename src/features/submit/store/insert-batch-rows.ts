@@ -1,7 +1,8 @@
 /**
  * Inserts the rows of a batch with one statement: jobs, their state rows, and items with their verdicts. An accepted item
  * of a JSON batch needs no row, because its job has all its data (the view `batch_items`). Jobs with a `run_at` in the
- * future are parked; the database's clock decides. The others are ready; `opensLanes` opens their lanes. `job_seq` numbers the
+ * future are parked; the database's clock decides. Jobs with an ordering key are parked as blocked (order-jobs.ts).
+ * The others are ready; `opensLanes` opens their lanes. `job_seq` numbers the
  * accepted items in their order. The caller holds the lanes FOR KEY SHARE.
  */
 
@@ -106,6 +107,8 @@ const jobColumns: Readonly<Record<string, JobColumn>> = {
   queue: ['text', (job) => job.queue, 'usuallyEqual'],
   upstream: ['text', (job) => job.upstream, 'usuallyEqual'],
   partition_key: ['text', (job) => job.partitionKey ?? '', 'usuallyEqual'],
+  ordering_key: ['text', (job) => job.orderingKey ?? null],
+  supersede: ['boolean', (job) => job.supersede ?? false, 'usuallyEqual'],
   method: ['text', (job) => job.method, 'usuallyEqual'],
   path: ['text', (job) => job.path, 'usuallyEqual'],
   headers: ['text', (job) => (job.headers ? JSON.stringify(job.headers) : null), 'long'],
@@ -193,8 +196,9 @@ const insertText = `
       from batch b
      cross join ${unnest({ ...rowArrays, ...Object.fromEntries(ofJobs.map(({ name, array }) => [name, array])) })}
      where i.verdict is null
-    returning id, run_at > created_at as later,
+    returning id, run_at > created_at as later, run_at > created_at or ordering_key is not null as parks,
               ${fn}.new_waiting_job(job_id => id, lane_id => lane_id, rank => rank, seq => seq, cost => cost,
+                                    is_blocked => ordering_key is not null,
                                     expires_at => expires_at, eligible_at => greatest(run_at, created_at)) as waiting),
   stored_item as (
     insert into sluice.stored_items (batch_id, index, idempotency_key, key_source, verdict, job_id, job_state, errors, line, label)
@@ -207,8 +211,8 @@ const insertText = `
      -- With the first condition, PostgreSQL reads no item of a JSON batch that was accepted completely.
      where (select ${isStream} or ${verdict} <> '{}') and (${isStream} or i.verdict is not null)),
   written as materialized (
-    select ${fn}.make_ready(array_agg(j.waiting) filter (where j.later is not true)) as lanes,
-           ${fn}.park(array_agg(j.waiting) filter (where j.later)), array_agg(j.id) filter (where j.later) as parked
+    select ${fn}.make_ready(array_agg(j.waiting) filter (where j.parks is not true)) as lanes,
+           ${fn}.park(array_agg(j.waiting) filter (where j.parks)), array_agg(j.id) filter (where j.later) as parked
       from job j)
   select w.parked,
          case when ${opensLanes} and w.lanes is not null then ${fn}.wake_lanes(w.lanes) end,

@@ -1,6 +1,7 @@
 /**
  * Stores a batch in one transaction, with the same number of statements whatever its size. The order of the steps is the
- * lock order of all intakes: queues and upstreams, accounts, jobs that are replaced, keys, lanes, the row of the batch.
+ * lock order of all intakes: queues and upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes, the row of the
+ * batch, jobs that are superseded.
  *
  * Invariants:
  * - A key is taken in the same commit that stores its job.
@@ -24,7 +25,9 @@ import { checkItems } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
 import { examineAhead } from './examine-ahead.ts';
 import { type BatchRow, type BatchToInsert, insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
+import { markSuperseded } from './mark-superseded.ts';
 import { withNamedJobs } from './named-jobs.ts';
+import { joinOrders, lockOrders } from './order-jobs.ts';
 import { lockReplaced, replaceJobs } from './replace-jobs.ts';
 import { type TakenKeys, takeKeys } from './take-keys.ts';
 
@@ -99,6 +102,7 @@ export async function storeItems(
     await withEarlierKeys(client, tenant, submitted),
     first,
   );
+  const orders = await lockOrders(client, tenant, checked);
   const replacing = await lockReplaced(client, tenant, checked, first);
   const { items, replaces } = replacing;
   const lanes = items.map(({ job, issues }, at) =>
@@ -110,10 +114,12 @@ export async function storeItems(
   // If both fail, the error of the first statement arrives first.
   const [, scheduled] = await Promise.all([
     writeBatchRow(taken.verdicts, upstreamsOf(items, taken.verdicts)),
-    insertBatchRows(client, position, rows, { opensLanes: !replaces }),
+    insertBatchRows(client, position, rows, { opensLanes: !replaces && orders === null }),
   ]);
   const held = replaces ? await replaceJobs(client, replacing, rows) : none;
-  return rows.map((row, at) => toVerdict(row, first + at, { scheduled, held }));
+  if (orders !== null) await joinOrders(client, tenant, orders, rows);
+  const verdicts = rows.map((row, at) => toVerdict(row, first + at, { scheduled, held }));
+  return markSuperseded(client, verdicts);
 }
 
 const none: ReadonlySet<string> = new Set();

@@ -10,6 +10,7 @@ import { hex, orm } from '../../../db/orm.ts';
 import { batches, batchItems } from '../../../db/schema.ts';
 import type { BatchVerdict, ItemVerdict, RequestKey } from '../../../engine/items/submission.ts';
 import { withExactNumbers } from './earlier-keys.ts';
+import { markSuperseded } from './mark-superseded.ts';
 
 export type Replay =
   /** With the verdicts and job states of the first response. */
@@ -50,11 +51,12 @@ export async function readVerdicts(
 ) {
   const { index, idempotencyKey: key, keySource, verdict, jobId, jobState } = batchItems;
   const issues = sql<ItemVerdict['issues']>`coalesce(${batchItems.errors}::json, '[]')`;
-  return orm(database, 'read-verdicts')
+  const verdicts = await orm(database, 'read-verdicts')
     .select({ index, key, keySource, verdict, jobId, jobState, issues, line: hex(batchItems.line) })
     .from(batchItems)
     .where(and(eq(batchItems.batchId, batchId), gte(index, from)))
     .orderBy(index)
     .limit(sql.placeholder('max'))
     .execute({ max });
+  return markSuperseded(database, verdicts);
 }

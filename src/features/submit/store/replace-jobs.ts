@@ -19,6 +19,8 @@ interface ReplacedJob {
   readonly state: JobState | null;
   /** The job that has replaced it, or null. */
   readonly replacedBy: string | null;
+  /** A later job of its ordering key is claimed or may have had its effect. */
+  readonly isOvertaken: boolean;
 }
 
 export interface Replacements {
@@ -74,6 +76,7 @@ function whyNot(key: string, job: ReplacedJob | undefined, isEarlier: boolean, i
   if (replacedBy !== null) return `the job ${jobId} was replaced by the job ${replacedBy} already; replace that one`;
   if (state === 'running') return `the job ${jobId} is running; try again when it has ended`;
   if (state === 'succeeded') return `the job ${jobId} has succeeded`;
+  if (job.isOvertaken) return `the job ${jobId} is overtaken by a later job of its ordering key`;
   return state === null ? `the job ${jobId} has been deleted after its retention` : null;
 }
 

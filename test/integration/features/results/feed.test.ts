@@ -9,7 +9,7 @@ import { tenantClient } from '../../../support/tenants.ts';
 
 t.test('a result has the fields of its item and its answer', async (t) => {
   const { succeed, read, send } = await useFeed(t);
-  const { batch_id, items } = await succeed(['a'], { partition_key: 'p', metadata: { id: 7 } });
+  const { batch_id, items } = await succeed(['a'], { partition_key: 'p', ordering_key: 'o', metadata: { id: 7 } });
   const { job_id } = items[0]!;
   const page = await read();
   t.strictSame(page.items, [
@@ -22,6 +22,7 @@ t.test('a result has the fields of its item and its answer', async (t) => {
       upstream: 'api',
       queue: 'default',
       partition_key: 'p',
+      ordering_key: 'o',
       metadata: { id: 7 },
       state: 'succeeded',
       reason: null,

@@ -393,6 +393,8 @@ t.test('hold is the default only where nothing deduplicates an effect', async (t
   t.same(table, ['resend', 'hold', 'resend', 'hold', 'resend']);
   for (const method of ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const) {
     t.equal(onUnknownOf(upstream(), method), 'resend');
+    t.equal(onUnknownOf(keyless, method, true), 'resend', 'with supersede');
+    t.equal(onUnknownOf(upstream({ on_unknown: 'hold' }), method, true), 'hold');
     t.equal(onUnknownOf(upstream({ idempotency_header: null, on_unknown: 'resend' }), method), 'resend');
     t.equal(onUnknownOf(upstream({ on_unknown: 'hold' }), method), 'hold');
   }

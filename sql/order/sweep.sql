@@ -1,0 +1,54 @@
+-- Deletes ordering keys without jobs, and repairs keys after replicas of the previous version, which do not know them.
+
+-- Follows the deletion of these jobs.
+create function fn.forget_ordered_jobs(p_jobs uuid[]) returns void language plpgsql strict as $$
+declare
+  v_orders uuid[];
+begin
+  with gone as (
+    delete from sluice.ordered_jobs o where o.job_id = any (p_jobs) returning o.order_id)
+  select array_agg(g.order_id) into v_orders from gone g;
+  perform fn.delete_unused_orders(v_orders);
+end $$;
+
+-- Returns about how many.
+create function fn.delete_unused_orders(p_orders uuid[]) returns int language plpgsql strict as $$
+declare
+  unused uuid[] := array(select k.id from sluice.ordering_keys k where k.id = any (p_orders) and not fn.has_ordered_jobs(k.id)
+                            for update skip locked);
+begin
+  -- A separate statement, so that it sees jobs that were committed before the lock.
+  with gone as (
+    delete from sluice.ordering_keys k where k.id = any (unused) and not fn.has_ordered_jobs(k.id) returning k.id)
+  delete from sluice.order_checks c using gone g where c.order_id = any (array[g.id]);
+  return cardinality(unused);
+end $$;
+
+create function fn.has_ordered_jobs(p_order uuid) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.ordered_jobs o where o.order_id = p_order);
+end $$;
+
+-- Looks at the p_max keys after p_after. `last`: where to continue; null: at the start.
+create function fn.sweep_orders(p_after uuid, p_max int, out last uuid, out deleted int) language plpgsql
+set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off set jit = off as $$
+declare
+  v_orders uuid[] := array(select k.id from sluice.ordering_keys k where k.id > p_after order by k.id limit p_max);
+  stuck uuid[];
+begin
+  stuck := array(select k.id from sluice.ordering_keys k where k.id = any (v_orders) and fn.blocks_nothing(fn.turn_of(k))
+                    for update skip locked);
+  perform fn.leave_order(array(
+    select o.job_id from sluice.ordered_jobs o where o.order_id = any (stuck) and o.is_open and fn.blocks_nothing(o.job_id)
+       for update skip locked));
+  deleted := fn.delete_unused_orders(v_orders);
+  last := v_orders[p_max];
+end $$;
+
+-- Whether a job has ended, is dismissed or is deleted.
+create function fn.blocks_nothing(p_job uuid) returns boolean language plpgsql stable strict as $$
+begin
+  return exists (select from sluice.done_jobs d where d.job_id = p_job)
+      or exists (select from sluice.parked_jobs p where p.job_id = p_job and p.dismissed_at is not null)
+      or not exists (select from sluice.jobs j where j.id = p_job);
+end $$;

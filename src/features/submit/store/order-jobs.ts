@@ -1,0 +1,104 @@
+/**
+ * Items with an ordering key. The intake locks their keys before any job, stores their jobs as blocked, and then gives them their
+ * positions (sql/order/join.sql). A batch without ordering keys and `replaces` sends none of these statements.
+ */
+
+import { createHash } from 'node:crypto';
+import { column } from '../../../db/column.ts';
+import type { Queryable } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+import type { RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
+import type { BatchRow } from './insert-batch-rows.ts';
+
+/** An item with `replaces` and without an ordering key gets the key of the replaced job. Otherwise it could overwrite a newer call. */
+export async function withInheritedOrder(
+  client: Queryable,
+  tenant: string,
+  items: readonly SubmittedItem[],
+): Promise<readonly SubmittedItem[]> {
+  const replaced = replacedKeys(items);
+  if (replaced.length === 0) return items;
+  const stored = await client.query<{ key: string; orderingKey: string | null }>(
+    `select j.idempotency_key as key, j.ordering_key as "orderingKey" from unnest(${fn}.jobs_with_keys($1, $2::text[])) u (id)
+      cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j`,
+    [tenant, replaced],
+    'read-ordering-keys',
+  );
+  const known = new Map<string | null, string | undefined>(
+    stored.map((job) => [job.key, job.orderingKey ?? undefined]),
+  );
+  return items.map((item) => {
+    const { job } = item;
+    if (job === null) return item;
+    const orderingKey = job.orderingKey ?? known.get(job.replaces);
+    if (!known.has(job.key)) known.set(job.key, orderingKey);
+    return orderingKey === job.orderingKey ? item : { ...item, job: { ...job, orderingKey } };
+  });
+}
+
+/** Adds an error to each item whose `run_at` would block its key. @param first the index of the first item, for pointers */
+export async function refuseLateStarts(
+  client: Queryable,
+  items: readonly SubmittedItem[],
+  first: number,
+): Promise<readonly SubmittedItem[]> {
+  const startMs = ({ job }: SubmittedItem) => (job?.orderingKey && job.runAt ? Date.parse(job.runAt) : 0);
+  if (!items.some((item) => startMs(item) > 0)) return items;
+  const [clock] = await client.query<{ now: Date }>('select clock_timestamp() as now');
+  const message = 'must not be in the future, because the item has an ordering_key';
+  return items.map((item, at) => {
+    if (startMs(item) <= clock!.now.getTime()) return item;
+    return { ...item, issues: [...item.issues, { pointer: `/items/${first + at}/run_at`, code: 'invalid', message }] };
+  });
+}
+
+/** The id of each item's row in `ordering_keys`; null: the item needs none. */
+export type OrderIds = ReadonlyArray<string | null>;
+
+/** Locks the ordering keys of the items, and of the jobs that they replace. null: no item has an ordering key. */
+export async function lockOrders(
+  client: TransactionClient,
+  tenant: string,
+  items: readonly SubmittedItem[],
+): Promise<OrderIds | null> {
+  if (!items.some(({ job }) => job?.orderingKey)) return null;
+  const ids = items.map(({ job, issues }) => (job?.orderingKey && issues.length === 0 ? orderId(tenant, job) : null));
+  await client.query(
+    `select ${fn}.lock_orders($2::uuid[] || ${fn}.orders_of(${fn}.jobs_with_keys($1, $3::text[])))`,
+    [tenant, column(ids.filter((id) => id !== null)), replacedKeys(items)],
+    'lock-orders',
+  );
+  return ids;
+}
+
+/** The last step of the intake. It also opens the lanes of all rows. */
+export async function joinOrders(
+  client: TransactionClient,
+  tenant: string,
+  ids: OrderIds,
+  rows: readonly BatchRow[],
+): Promise<void> {
+  const joining = rows.flatMap(({ verdict, jobId, behind }, at) =>
+    verdict === 'accepted' && behind?.kind === 'new' && ids[at]
+      ? [{ jobId, orderId: ids[at], replaces: behind.job.replaces }]
+      : [],
+  );
+  const all = (field: keyof (typeof joining)[number]) => column(joining.map((job) => job[field]));
+  const lanes = new Set(rows.flatMap(({ laneId }) => laneId ?? []));
+  await client.query(
+    `select ${fn}.join_orders($1, $2::uuid[], $3::uuid[], $4::text[], $5::bigint[])`,
+    [tenant, all('jobId'), all('orderId'), all('replaces'), [...lanes]],
+    'join-orders',
+  );
+}
+
+function replacedKeys(items: readonly SubmittedItem[]): string[] {
+  return items.map(({ job }) => job?.replaces).filter((key) => key != null);
+}
+
+/** A hash of 128 bits keeps the indexes small, however long the four names are. It is stored, so it must never change. */
+function orderId(tenant: string, { upstream, partitionKey, orderingKey }: RequestedJob): string {
+  const names = JSON.stringify([tenant, upstream, partitionKey, orderingKey]);
+  return createHash('sha256').update(names).digest('hex').slice(0, 32);
+}

@@ -65,7 +65,10 @@ begin
   if p.per_second is null then return gate; end if;
   -- Booked starts keep their spacing when the rate changes. A search changes it with every call, and would overshoot. A 503
   -- recalls nothing, so each test of the limit would cost a second refusal.
-  if p.pace_status = 503 or p.pace_status is not null and p.memory #>> '{pace,ceiling}' is null then m.beat := null; end if;
+  if p.pace_status = 503 or p.pace_status is not null and p.memory #>> '{pace,ceiling}' is null
+     and p.per_second is distinct from fn.stated_rate(m.lane_group, p_partition) then
+    m.beat := null;
+  end if;
   gate.spacing_s := 1 / p.per_second;
   gate.starts_at := greatest(p_now + lead, p.last_start_at + gate.spacing_s * interval '1 second');
   gate.horizon_us := greatest(fn.us_of(p_now + 2.5 * lead) + 1, fn.horizon_us(m.beat, fn.us_of(p_now)));

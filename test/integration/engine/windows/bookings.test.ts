@@ -181,6 +181,17 @@ t.test('a booked resend has the age of its key at its start', async (t) => {
   );
 });
 
+t.test('a pace at the stated rate searches no more, and books a whole beat', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('api', { limit: 20, per: 1, upstreams: ['api'] });
+  await store.addJobs({ count: 9 });
+  await store.database.query(
+    `insert into sluice.targets (kind, name, per_second, pace_status, pace_since, pace_until)
+     values ('upstream', 'api', 20, 429, now(), now() + interval '1 day')`,
+  );
+  t.equal((await store.book()).calls.length, 4);
+});
+
 t.test('tenants take turns at booked starts, by their costs', async (t) => {
   const store = await setup(t);
   await store.putLimit('api', { ...bucket, burst: 5 });

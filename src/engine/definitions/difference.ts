@@ -60,13 +60,16 @@ export function describeDifference({ kind, name, fields }: Difference): string {
 }
 
 export function remedyOf({ kind, name, fields, revision }: Difference): string {
-  const { upstream, partitionKey } = accountRefOfFiled(name);
-  const path =
-    kind === 'accounts'
-      ? `/admin/upstreams/${upstream}/accounts/${encodeURIComponent(partitionKey)}`
-      : `/admin/${kind.replace('_', '-')}/${name}`;
+  const path = adminPathOf(kind, name);
   const keep = fields === null ? 'remove it from the file' : 'write the stored values into the file';
   return `To apply the file, set "revision": ${revision} in it and restart, or PUT its definition to ${path}; otherwise ${keep} and restart.`;
+}
+
+export function adminPathOf(kind: FiledKind, name: string): string {
+  const { upstream, partitionKey } = accountRefOfFiled(name);
+  return kind === 'accounts'
+    ? `/admin/upstreams/${upstream}/accounts/${encodeURIComponent(partitionKey)}`
+    : `/admin/${kind.replace('_', '-')}/${name}`;
 }
 
 /** The account or upstream with this name. The name of an upstream has no slash. */

@@ -3,7 +3,7 @@
  * differences. A later change through the API updates or ends them, and adds none. Credentials are never stored here: a
  * mark takes their place.
  */
-import { and, eq, gt, isNotNull, lt, not, or, sql } from 'drizzle-orm';
+import { and, eq, gt, isNotNull, isNull, lt, not, or, sql } from 'drizzle-orm';
 import type { Queryable } from '../../db/database.ts';
 import { anyOf, orm } from '../../db/orm.ts';
 import { filedDefinitions as filed } from '../../db/schema.ts';
@@ -67,6 +67,15 @@ export async function releaseOthers(
     .where(and(eq(filed.kind, kind), isNotNull(filed.wanted), not(anyOf(filed.name, names))));
 }
 
+/** The names that the file once had and no longer has. Their definitions may be deleted. */
+export async function readReleased(client: TransactionClient, kind: FiledKind): Promise<string[]> {
+  const rows = await orm(client)
+    .select({ name: filed.name })
+    .from(filed)
+    .where(and(eq(filed.kind, kind), isNull(filed.wanted)));
+  return rows.map(({ name }) => name);
+}
+
 /** For a start without a config file. */
 export async function forgetDifferences(database: Queryable): Promise<void> {
   await orm(database).update(filed).set({ difference: null }).where(isNotNull(filed.difference));
@@ -118,6 +127,13 @@ export async function reviewDifferences(
   body?: unknown,
 ): Promise<void> {
   const row = (await readFiled(client, kind, [name])).get(name);
+  if (row !== undefined && row.wanted == null && body !== undefined) {
+    // The operator takes over a definition that the file no longer has.
+    await orm(client)
+      .delete(filed)
+      .where(and(eq(filed.kind, kind), eq(filed.name, name)));
+    return;
+  }
   if (row?.difference == null) return;
   const wanted = membersOf(body).credentials == null ? row.wanted : fieldsOf(kind, row.wanted);
   const [state] = markIn(wanted) === undefined ? [] : await readCredentialStates(client, [accountRefOfFiled(name)]);

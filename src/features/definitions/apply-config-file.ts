@@ -28,6 +28,7 @@ import {
   writeCredentials,
 } from './change-definitions.ts';
 import { type AppliedEntry, applyEntry, type Fate, type FileEntry } from './file-entry.ts';
+import { readLeftDefinitions } from './left-definitions.ts';
 
 /** The changed and the unchanged definitions of a config file, as JSON pointers. */
 export type FileReport = Readonly<Record<Fate, string[]>>;
@@ -47,17 +48,18 @@ interface Application {
 const actor: Actor = { by: 'config file', reason: null };
 
 /**
- * Logs a warning for each kept definition that differs from the file. Throws ProblemError `invalid_definition` with every
- * error and its JSON pointer.
+ * Logs a warning for each kept definition that differs from the file, or that the file no longer has. Throws ProblemError
+ * `invalid_definition` with every error and its JSON pointer.
  */
 export async function applyConfigFile(deps: DefinitionDependencies, json: unknown): Promise<FileReport> {
-  const { applied, accounts } = await change(deps, async (client, reach) => {
+  const { applied, accounts, left } = await change(deps, async (client, reach) => {
     refuseFile(checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets }));
     const application: Application = { deps, client, file: json as ConfigFile, applied: [] };
     const before = await readDefinitions(client, 'upstreams', Object.keys(application.file.upstreams ?? {}));
     for (const kind of definitionKinds) await applyKind(application, reach, kind);
     await guardPlainText(application, before);
-    return { applied: application.applied, accounts: await applyAccounts(application) };
+    const accounts = await applyAccounts(application);
+    return { applied: application.applied, accounts, left: await readLeftDefinitions(client) };
   });
   await publishAccounts(deps, accounts);
   // Also for a definition that is unchanged, which an earlier release may have stored without this warning.
@@ -81,6 +83,7 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
       'the config file differs from a definition that is kept',
     );
   }
+  for (const each of left) deps.logger?.warn(each, 'a definition that the config file no longer has is still in force');
   return report;
 }
 

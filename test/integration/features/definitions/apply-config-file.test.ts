@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import type { DefinitionKind } from '../../../../src/engine/definitions/definitions.ts';
 import { compareDefinitions } from '../../../../src/engine/definitions/difference.ts';
 import { forgetDifferences } from '../../../../src/engine/definitions/filed-definitions.ts';
+import { putAccount } from '../../../../src/features/accounts/manage-accounts.ts';
 import { applyConfigFile } from '../../../../src/features/definitions/apply-config-file.ts';
 import {
   deleteDefinition,
@@ -57,6 +58,34 @@ t.test('a lower limit in a file without a revision is in force after a restart',
   await start({ queues: { default: { ordering: 'fifo' } } });
   await start({ queues: { default: {} } });
   t.match(await stored('queues', 'default'), strictly({ ordering: 'none' }));
+});
+
+t.test('each start warns of a renamed limit, until it is deleted', async (t) => {
+  const { deps, start, stored } = await setup(t);
+  await start(file(10));
+  await putDefinition(deps, 'rate_limits', 'never-filed', rate(50));
+  const renamed = { upstreams: { api }, rate_limits: { wider: rate(100) } };
+  const warning = {
+    msg: /no longer has/,
+    definition: '/rate_limits/api',
+    remedy: /DELETE \/admin\/rate-limits\/api\./,
+  };
+  for (const json of [renamed, renamed]) t.match((await start(json)).warnings, strictly({ length: 1, 0: warning }));
+  t.match(await stored('rate_limits'), strictly({ limit: 10 }));
+  await deleteDefinition(deps, 'rate_limits', 'api');
+  t.same((await start(renamed)).warnings, []);
+});
+
+t.test('a PUT or a return to the file ends the warning of a removed definition, but a pause does not', async (t) => {
+  const { deps, start } = await setup(t);
+  const warned = async (json: object) => (await start(json)).warnings.map(({ definition }) => definition);
+  await start({ upstreams: { api }, queues: { sms: {} }, accounts: { api: { 'a/b': {} } } });
+  await start({});
+  await setPaused(deps, 'queues', 'sms', true);
+  t.strictSame(await warned({}), ['/upstreams/api', '/queues/sms', '/accounts/api/a~1b']);
+  await putDefinition(deps, 'queues', 'sms', {});
+  await putAccount(deps, { upstream: 'api', partitionKey: 'a/b' }, {});
+  t.strictSame(await warned({ upstreams: { api } }), []);
 });
 
 t.test('a change through the API outlasts restarts and edits, until the file agrees with it', async (t) => {
@@ -141,7 +170,8 @@ t.test('an unchanged file differs from nothing, whatever Sluice adds when it sto
   ]) {
     await start(definitions, new Set(secrets));
     const { overwritten, warnings } = await start(definitions, new Set(secrets));
-    t.same([...overwritten, ...warnings], []);
+    // The definitions of the files before this one have warnings of another kind.
+    t.same([...overwritten, ...warnings.filter(({ msg }) => !/no longer has/.test(String(msg)))], []);
   }
 });
 

@@ -1,0 +1,39 @@
+/** Finds the definitions that the config file no longer has, and that are still in force. A renamed limit leaves one behind. */
+import type { TransactionClient } from '../../db/transaction.ts';
+import { readAccounts } from '../../engine/accounts/stored-accounts.ts';
+import { definitionKinds } from '../../engine/definitions/check-definitions.ts';
+import { accountRefOfFiled, adminPathOf, type FiledKind } from '../../engine/definitions/difference.ts';
+import { filedNameOf, readReleased } from '../../engine/definitions/filed-definitions.ts';
+import { readAllStored } from '../../engine/definitions/stored-definitions.ts';
+import { defaultQueue } from '../../engine/items/submission.ts';
+import { jsonPointer } from '../../system/json/schema-issues.ts';
+
+export interface LeftDefinition {
+  /** Where the file had it, as a JSON pointer. */
+  readonly definition: string;
+  readonly remedy: string;
+}
+
+export async function readLeftDefinitions(client: TransactionClient): Promise<LeftDefinition[]> {
+  const left: LeftDefinition[] = [];
+  for (const kind of definitionKinds) {
+    for (const { name } of await readAllStored(client, kind, await readReleased(client, kind))) {
+      left.push({ definition: jsonPointer([kind, name]), remedy: describeRemedy(kind, name) });
+    }
+  }
+  const accountRefs = (await readReleased(client, 'accounts')).map(accountRefOfFiled);
+  for (const upstream of new Set(accountRefs.map((each) => each.upstream))) {
+    const keys = accountRefs.filter((each) => each.upstream === upstream).map((each) => each.partitionKey);
+    for (const { partitionKey } of await readAccounts(client, upstream, keys)) {
+      const remedy = describeRemedy('accounts', filedNameOf({ upstream, partitionKey }));
+      left.push({ definition: jsonPointer(['accounts', upstream, partitionKey]), remedy });
+    }
+  }
+  return left;
+}
+
+function describeRemedy(kind: FiledKind, name: string): string {
+  const path = adminPathOf(kind, name);
+  if (kind === 'queues' && name === defaultQueue) return `Write it into the file again, or PUT it to ${path}.`;
+  return `To remove it, send DELETE ${path}. To keep it, write it into the file again, or PUT it to that path.`;
+}

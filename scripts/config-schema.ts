@@ -10,6 +10,15 @@ import { definitionName } from '../src/engine/definitions/definitions.ts';
 import { keepGenerated } from './generated-file.ts';
 
 function configSchemaText(): string {
+  const { base_url } = schemas.upstreams.shape;
+  const upstream = schemas.upstreams.extend({
+    base_url: base_url.or(
+      z
+        .string()
+        .regex(/\$\{env:\w+\}/)
+        .describe('An address with environment variables'),
+    ),
+  });
   const file = z
     .strictObject({
       $schema: z.string().optional().describe('Path or URL of this schema'),
@@ -21,7 +30,7 @@ function configSchemaText(): string {
         .describe(
           'If it is set, the file overwrites only definitions with a lower revision, also those changed through the API',
         ),
-      upstreams: z.record(definitionName, withCredentialsSchema(schemas.upstreams)).optional(),
+      upstreams: z.record(definitionName, withCredentialsSchema(upstream)).optional(),
       rate_limits: z.record(definitionName, schemas.rate_limits).optional(),
       queues: z.record(definitionName, schemas.queues).optional(),
       accounts: z

@@ -63,7 +63,7 @@ const poolCloseMs = 5_000;
 /** Parts that have been opened, to be closed in reverse order when the start fails. */
 type Opened = Array<() => Promise<unknown>>;
 
-/** What a command changes when it runs the service for itself. */
+/** What a command or `sluice/testing` changes when it runs the service for itself. */
 export interface Embedding {
   /** Takes the place of the config file: runs on the migrated database, before the first request and the first claim. */
   prepare(deps: DefinitionDependencies): Promise<void>;
@@ -133,7 +133,8 @@ async function start(
   const faultPoints =
     config.faultPlan === undefined ? noFaultPoints : armFaultPoints(config.faultPlan, { clock, logger });
   const metrics = new Metrics();
-  metrics.watchProcess();
+  // These observers cannot be stopped, and `sluice/testing` starts many services in one process.
+  if (embedding === undefined) metrics.watchProcess();
   const journal = new WorkJournal({ metrics, logger, clock });
   const database = openDatabase({
     connectionString,
@@ -167,7 +168,7 @@ async function start(
   }
   const deps = { database, clock, secrets, vault, notifyWorkers, logger };
   if (embedding !== undefined) await embedding.prepare(deps);
-  else await waitUntilReachable(reachable, () => applyDefinitionsFile(config.configFile, deps));
+  else await waitUntilReachable(reachable, () => applyDefinitionsFile(config, deps));
 
   const memory = new MemoryBudget(getHeapStatistics().heap_size_limit * bodiesShare, clock);
   const { proxies } = config;

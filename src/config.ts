@@ -37,6 +37,8 @@ export interface Config {
   readonly secrets: ReadonlySet<string>;
   /** The value of one of `secrets`, read now; undefined: not allowed or not set. */
   readonly readSecret: (name: string) => string | undefined;
+  /** For `${env:NAME}` in the config file; undefined: not set. */
+  readonly readVariable: (name: string) => string | undefined;
   /** For each of `secrets` that comes from a file: when it was last written, in milliseconds since 1970. */
   readonly filesWrittenMs: ReadonlyMap<string, number>;
   /** For stored credentials. The first one encrypts. */
@@ -216,6 +218,7 @@ export function loadConfig(given: Environment = process.env): Config {
     configFile: found.SLUICE_CONFIG ?? findConfigFile(warnings),
     secrets,
     readSecret,
+    readVariable: variableReader(given),
     filesWrittenMs,
     encryptionKeys: found[keysVariable],
     proxies,
@@ -242,11 +245,11 @@ export function loadConfig(given: Environment = process.env): Config {
 }
 
 /** The part of the environment that `check` needs, so that it works where the rest is not set up. */
-export function loadSecrets(env: Environment = process.env): Pick<Config, 'secrets' | 'readSecret'> {
+export function loadSecrets(env: Environment = process.env): Pick<Config, 'secrets' | 'readSecret' | 'readVariable'> {
   const parsed = schema.pick({ SLUICE_SECRETS: true }).safeParse(env);
   if (!parsed.success) throw new ConfigError(parsed.error.issues.map((issue) => describe(issue, env)));
   const secrets = new Set(parsed.data.SLUICE_SECRETS);
-  return { secrets, readSecret: secretReader(secrets, env, []).readSecret };
+  return { secrets, readSecret: secretReader(secrets, env, []).readSecret, readVariable: variableReader(env) };
 }
 
 /** The part of the environment that the client commands need. */
@@ -335,6 +338,10 @@ function secretReader(
   };
 }
 
+function variableReader(env: Environment): Config['readVariable'] {
+  return (name) => (Object.hasOwn(env, name) ? env[name] : undefined);
+}
+
 function describe(issue: z.core.$ZodIssue, env: Environment): string {
   const name = String(issue.path[0]);
   const value = env[name] ?? '';
@@ -364,7 +371,7 @@ function isHost(host: string): boolean {
   return isIP(host) !== 0 || /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(host);
 }
 
-function isLoopback(host: string): boolean {
+export function isLoopback(host: string): boolean {
   return /^localhost$/i.test(host) || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
 }
 

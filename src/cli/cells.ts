@@ -1,10 +1,11 @@
 /** `sluice cells FILE`: which upstreams of a definitions file can move to a deployment with its own database. */
 
 import { Command } from 'commander';
-import { checkConfigFile } from '../engine/definitions/check-definitions.ts';
+import { loadSecrets } from '../config.ts';
 import { rateLimitSchema } from '../engine/definitions/definitions.ts';
 import { groupUpstreams, type UpstreamGroup } from '../features/definitions/group-upstreams.ts';
 import { print } from '../system/terminal.ts';
+import { findIssues } from './check.ts';
 import { openDefinitionsFile } from './definitions-file.ts';
 import { StartError } from './start-error.ts';
 
@@ -14,10 +15,7 @@ export function cellsCommand(): Command {
     .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .action(async (file: string) => {
       const { definitions, issueLines } = await openDefinitionsFile(file);
-      // This check does not need the secrets.
-      const issues = checkConfigFile(definitions, { secrets: new Set() }).filter(
-        ({ code }) => code !== 'secret_not_allowed',
-      );
+      const issues = findIssues(definitions, loadSecrets({}), { skipSecrets: true });
       if (issues.length > 0) throw new StartError(issueLines(issues));
       const { upstreams = {}, rate_limits = {} } = definitions as Record<string, Record<string, unknown>>;
       const limits = Object.entries(rate_limits).map(([name, limit]) => [name, rateLimitSchema.parse(limit)]);

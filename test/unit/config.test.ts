@@ -17,7 +17,7 @@ function issuesOf(env: Environment): readonly string[] {
 }
 
 t.test('an empty environment gives the defaults', async (t) => {
-  const { readSecret, secrets, roles, dataDir, ...rest } = loadConfig({});
+  const { readSecret, readVariable, secrets, roles, dataDir, ...rest } = loadConfig({});
   t.same(rest, {
     databaseUrl: undefined,
     directUrl: undefined,
@@ -87,7 +87,7 @@ t.test('every variable is taken', async (t) => {
     SLUICE_API_KEY: 'k',
     npm_lifecycle_event: 'start',
   });
-  const { secrets, roles, readSecret, ...rest } = config;
+  const { secrets, roles, readSecret, readVariable, ...rest } = config;
   t.same(rest, {
     databaseUrl: 'postgres://me:p%40ss@db:5432/sluice',
     directUrl: 'postgres://db:5433/sluice',

@@ -1,5 +1,5 @@
 /**
- * `npm run build`: compiles `sluice/client` into dist, and bundles the program and the dashboard. Starts from an empty folder, so
+ * `npm run build`: compiles the libraries into dist, and bundles the program and the dashboard. Starts from an empty folder, so
  * that no file stays after its source is gone, and makes the program executable, since `npx sluice` runs it as it is. It builds
  * from the development packages, and fails without them. `npm run typecheck` checks the types.
  */
@@ -18,6 +18,7 @@ const entryPoints = [
   'main.ts',
   'features/submit/reading-thread.ts',
   'simulator/main.ts',
+  'testing/service-process.ts',
   // Tests and benchmarks start the processes of a build with these.
   'cli/demo/replica.ts',
   'simulator/upstream-process.ts',

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const keptNotices = fileURLToPath(new URL('../third-party', import.meta.url));
-const introduction = `The pages for browsers in dist/dashboard contain code of the packages below.
+const aboutPages = `The pages for browsers in dist/dashboard contain code of the packages below.
 All other packages that Sluice uses are installed beside it, with their own notices.
 `;
 
@@ -27,7 +27,7 @@ export function packagesIn(metafiles, root) {
  * Throws if a package has no notice.
  * @param {Array<{ name: string, version: string, folder: string }>} packages
  */
-export function noticesOf(packages) {
+export function noticesOf(packages, introduction = aboutPages) {
   const rule = '='.repeat(80);
   const sections = packages.map((each) => `${rule}\n${each.name}@${each.version}\n${rule}\n\n${noticeOf(each)}\n`);
   return [introduction, ...sections.sort()].join('\n');

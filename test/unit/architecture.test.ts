@@ -53,6 +53,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   dashboard: ['client', 'files'],
   // Runs in a browser too.
   files: ['client'],
+  testing: ['compose', 'config', 'cli', 'client', 'features', 'engine', 'db'],
   simulator: [],
   config: ['engine', 'db'],
   system: [],
@@ -198,6 +199,9 @@ t.test('every file of the code is used by the program', async (t) => {
     'src/main.ts',
     // What a user's program imports.
     'src/client/index.ts',
+    // What a user's tests import, and the process that it starts.
+    'src/testing/index.ts',
+    'src/testing/service-process.ts',
     // Bundled for the browser.
     'src/dashboard/main.tsx',
     'src/dashboard/run/worker/main.ts',

@@ -1,0 +1,17 @@
+/** What a test and the process of its service send to each other. Each command gets one reply, in order. */
+
+export interface Setup {
+  /** The content of a config file, or its path. */
+  readonly definitions: object | string;
+  readonly env: Readonly<Record<string, string>>;
+  readonly secrets: Readonly<Record<string, string>>;
+}
+
+export type Command = { readonly type: 'start'; readonly setup: Setup } | { readonly type: 'reset' };
+
+export interface Address {
+  readonly baseUrl: string;
+  readonly apiKey: string | undefined;
+}
+
+export type Reply = Address | { readonly error: string };

@@ -105,7 +105,7 @@ const reasons: Record<Explanation['waiting_on'][number]['kind'], string> = {
   queue_paused: 'Waits because someone paused the queue',
   scheduled: 'Waits for its time',
   fifo: 'Waits for an earlier job in the queue',
-  order: 'An earlier job with the same ordering key',
+  order: 'Waits for the earlier job',
   slot: 'Waits for a worker slot',
   lease: 'Runs on the worker',
   held: 'Waits for your decision:',

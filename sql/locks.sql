@@ -86,6 +86,16 @@ create function fn.lock_definitions() returns void language sql as $$
   select pg_advisory_xact_lock(7305001)
 $$;
 
+-- Held by the one check for the ends of batches (sql/jobs/batch-ends.sql).
+create function fn.try_lock_end_checks() returns boolean language sql as $$
+  select pg_try_advisory_xact_lock(7305020)
+$$;
+
+-- Held by a transaction that leaves no note for that check.
+create function fn.try_share_end_checks() returns boolean language sql as $$
+  select pg_try_advisory_xact_lock_shared(7305020)
+$$;
+
 -- Held while the row of a window is created.
 create function fn.try_lock_new_window(p_limit text, p_partition text) returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305006, hashtext(p_limit || chr(10) || p_partition))

@@ -1,6 +1,10 @@
 /** The callbacks of batches, as the `webhooks` of the OpenAPI document. */
 import type { z } from 'zod';
-import { endedCallbackSchema, needsActionCallbackSchema } from '../../src/features/submit/callback-schemas.ts';
+import {
+  endedAgainCallbackSchema,
+  endedCallbackSchema,
+  needsActionCallbackSchema,
+} from '../../src/features/submit/callback-schemas.ts';
 
 const headers = {
   'webhook-id': 'Identifies the callback, and stays the same when Sluice repeats it',
@@ -14,6 +18,11 @@ export const webhooks = {
     operationId: 'batchEnded',
     summary: 'A batch has ended',
     description: 'Sent once, if `callback.events` has `ended`.',
+  }),
+  ended_again: webhook(endedAgainCallbackSchema, {
+    operationId: 'batchEndedAgain',
+    summary: 'A retried batch has ended again',
+    description: 'Sent for each end after the first, if `callback.events` has `ended_again`.',
   }),
   needs_action: webhook(needsActionCallbackSchema, {
     operationId: 'batchNeedsAction',

@@ -28,6 +28,7 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
 begin
   perform fn.note_results(array_agg(j.job_id), v_now) from unnest(p_jobs) j where j.eligible_at is null;
+  perform fn.note_change('jobs_held', array_agg(j.job_id)) from unnest(p_jobs) j where j.eligible_at is null;
   insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cause, due_at, cost, expires_at, parked_at, epoch, calls,
                                   attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures)
   select j.job_id, j.lane_id, j.rank, j.seq,
@@ -41,6 +42,7 @@ end $$;
 create function fn.end_jobs(p_jobs fn.done_job[], p_now timestamptz) returns void language plpgsql strict as $$
 begin
   perform fn.note_results(array_agg(j.job_id), p_now) from unnest(p_jobs) j;
+  perform fn.note_change('jobs_ended', array_agg(j.job_id)) from unnest(p_jobs) j;
   insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
                                 first_sent_at, outcome_unknown, message, cause, answer_missing, suspect)
   select j.job_id, j.state, j.reason, j.evidence, j.status, p_now, j.epoch, j.calls, j.attempts_used, j.throttles,

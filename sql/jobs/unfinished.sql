@@ -1,7 +1,8 @@
--- Quick checks whether a batch may have ended, for src/features/batches/read-unfinished.ts.
+-- Quick checks whether a batch may have ended, for src/features/batches/read-unfinished.ts and batch-ends.sql.
 
--- The last unfinished job of a batch among the p_max items below p_below.
-create function fn.find_unfinished(p_batch uuid, p_below int, p_max int)
+-- The last unfinished job of a batch among the p_max items below p_below. p_own_active: only a job that the batch created, and
+-- that is not held.
+create function fn.find_unfinished(p_batch uuid, p_below int, p_max int, p_own_active boolean default false)
 returns table (job_id uuid, index int) language plpgsql stable
 set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off as $$
 #variable_conflict use_column
@@ -11,6 +12,8 @@ begin
      where i.batch_id = p_batch and i.index < p_below and i.index >= greatest(p_below - p_max, 0) and i.verdict in ('accepted', 'duplicate')
        and (select true from sluice.done_jobs d where d.job_id = i.job_id) is null
        and (select true from sluice.jobs j where j.id = i.job_id)
+       and (not p_own_active
+            or i.verdict = 'accepted' and (select p.state from sluice.parked_jobs p where p.job_id = i.job_id) is distinct from 'held')
      order by i.index desc limit 1;
 end $$;
 

@@ -87,7 +87,7 @@ end $$;
 -- newest job of each group is the example. Status and message come from its last call. `amidSuccesses`: no rule has decided
 -- that call, and jobs of the upstream that were accepted about the same time as the group's first one have succeeded.
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int)
-returns table (upstream text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
+returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
                message text, "amidSuccesses" boolean) language plpgsql stable set enable_sort = off as $$
 begin
   return query
@@ -100,7 +100,7 @@ begin
              min(f.at) as first_at, max(f.at) as last_at, (max(array[f.job_id]))[1] as job_id,
              (min(array[f.job_id]))[1] as first_id
         from failure f group by 1)
-    select j.upstream, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id, coalesce(a.message, a.error),
+    select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id, coalesce(a.message, a.error),
            a.status is not null and a.rule is null and fn.has_success_near(g.first_id, j.upstream)
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j

@@ -1,7 +1,7 @@
 /** `sluice retry BATCH` and `sluice dismiss BATCH`: act on the failures of a batch, with the same filters. */
 
 import { Command, InvalidArgumentError, Option } from 'commander';
-import type { FailureOptions } from '../client/index.ts';
+import type { BatchRetried, FailureOptions } from '../client/index.ts';
 import { print } from '../system/terminal.ts';
 import { beforeRetry } from './held-notes.ts';
 import { clientCommand, clientHelp, exitCodes, openClient, runClientCommand } from './run-client-command.ts';
@@ -10,7 +10,7 @@ const actions = {
   retry: {
     done: 'retried',
     about: `Retries failed, held, expired and cancelled jobs, including jobs of duplicates. Succeeded and unfinished jobs do not change.
-A held job may already have taken effect. Check "sluice failures BATCH" first. --state failed leaves held jobs out.`,
+A held job may already have taken effect. Check "sluice failures BATCH" first. --state failed retries only failed jobs.`,
   },
   dismiss: {
     done: 'dismissed',
@@ -63,6 +63,7 @@ export function failureActionCommand(action: Action): Command {
         const client = openClient(url);
         if (action === 'retry') print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
         const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal });
+        if ('retried' in result && filter.state === undefined) print(unnamedStates(result), 'stderr');
         const { skipped } = result;
         const jobs = 'retried' in result ? result.retried : result.dismissed;
         const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
@@ -71,6 +72,15 @@ export function failureActionCommand(action: Action): Command {
         return skipped === 0 ? exitCodes.ok : exitCodes.notAll;
       }),
     );
+}
+
+/** The warning for a retry without `--state`. A service of an earlier release gives no `by_state`. */
+function unnamedStates({ by_state = {} }: BatchRetried): string[] {
+  const others = Object.entries(by_state)
+    .filter(([state]) => state !== 'failed')
+    .map(([state, jobs]) => `${jobs} ${state}`);
+  if (others.length === 0) return [];
+  return [`This retry includes jobs that have not failed: ${others.join(', ')}. --state failed leaves them out.`];
 }
 
 function httpStatus(text: string): number {

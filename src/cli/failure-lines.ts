@@ -21,10 +21,19 @@ export async function failuresOf(
   const list = jobs.failed > 0 ? [`To list them: sluice answers ${batchId} --state failed --csv`] : [];
   const correct =
     jobs.failed > 0 ? ['To correct one: send it under a new idempotency_key, with "replaces": "OLD KEY"'] : [];
-  // The call of a held job may have taken effect, so the suggested command leaves such jobs out.
-  const retry = `To retry them: sluice retry ${batchId}`;
-  const retryFailed = jobs.failed > 0 ? [`${retry} --state failed`] : [];
-  return [...failureLines(groups, maxPrinted), ...list, ...(jobs.held > 0 ? retryFailed : [retry]), ...correct];
+  // The counts include dismissed jobs. A service of an earlier release names no state in its groups.
+  const occurs = (state: FailureGroup['state']) =>
+    jobs[state] > 0 && groups.some((group) => (group.state ?? state) === state);
+  return [...failureLines(groups, maxPrinted), ...list, ...retryLines(batchId, occurs), ...correct];
+}
+
+const endedStates = ['failed', 'expired', 'cancelled'] as const;
+
+/** One command for each state that occurs. Held jobs get none, because their calls may have taken effect. */
+export function retryLines(batchId: string, occurs: (state: (typeof endedStates)[number]) => boolean): string[] {
+  return endedStates
+    .filter(occurs)
+    .map((state) => `To retry the ${state} jobs: sluice retry ${batchId} --state ${state}`);
 }
 
 const afterACall = ['outcome_unknown', 'replaced_outcome_unknown', 'upstream_changed'];

@@ -13,6 +13,7 @@ import { dryRunLines, forecastOf } from '../files/submission/dry-run.ts';
 import { submissionKey } from '../files/submission/submission.ts';
 import { print, printData } from '../system/terminal.ts';
 import { notesOf } from './batch-notes.ts';
+import { retryLines } from './failure-lines.ts';
 import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
 import { invalidItems } from './invalid-items.ts';
 import { IssueLines } from './issue-lines.ts';
@@ -187,6 +188,7 @@ class Run {
   readonly #counts = { total: 0, accepted: 0, duplicate: 0, conflict: 0, rejected: 0 };
   readonly #notTaken: NotTaken[] = [];
   #needRetry = 0;
+  readonly #statesToRetry = new Set<string | null | undefined>();
   #replayed = 0;
 
   constructor(file: string, options: SubmitOptions, input: Input, submission: LineSubmission, view: ProgressView) {
@@ -214,7 +216,10 @@ class Run {
     this.#counts.total += 1;
     this.#counts[verdict.verdict] += 1;
     if (verdict.replayed) this.#replayed += 1;
-    if (verdict.needs_retry) this.#needRetry += 1;
+    if (verdict.needs_retry) {
+      this.#needRetry += 1;
+      this.#statesToRetry.add(verdict.job_state);
+    }
     if (verdict.verdict === 'accepted' || verdict.verdict === 'duplicate') return;
     const { index, idempotency_key, errors = [] } = verdict;
     const line = this.#input.numberOf(index);
@@ -244,13 +249,11 @@ class Run {
       lines.push(`${this.#replayed} of them had been stored before: the same lines were sent under the same key`);
     if (this.#needRetry > 0) {
       lines.push(
-        `${this.#needRetry} of the duplicates ended as failed, cancelled or expired, and do not run again by themselves: sluice retry ${batchId}`,
+        `${this.#needRetry} of the duplicates ended as failed, cancelled or expired, and do not run again by themselves`,
+        ...retryLines(batchId, (state) => this.#statesToRetry.has(state)),
       );
     }
     print([...lines, ...(end ?? [`batch ${batchId}; follow it: sluice watch ${batchId}`])]);
-    if (this.#needRetry > 0 && (this.#submission.summary?.jobs.held ?? 0) > 0) {
-      print('That retry also sends held jobs, which may have taken effect. --state failed leaves them out.', 'stderr');
-    }
   }
 
   fail(failure: Failure): void {

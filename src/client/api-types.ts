@@ -530,11 +530,11 @@ export interface BatchInput {
      */
     path: string;
     /**
-     * `ended`: the batch is completed or cancelled. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`
-     * @maxItems 2
+     * `ended`: the batch is completed or cancelled. `ended_again`: it has ended again after a retry. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`
+     * @maxItems 3
      * @minItems 1
      */
-    events?: ("ended" | "needs_action")[];
+    events?: ("ended" | "needs_action" | "ended_again")[];
   } | null;
   /** Fills what an item leaves out, field by field */
   defaults?: {
@@ -849,6 +849,17 @@ export interface BatchRetried {
   retried: number;
   /** Selected, but left as they are. Retry or dismiss one of them by itself to see why */
   skipped: number;
+  /** The jobs that run again, by their state before the retry. States without a job are left out */
+  by_state: {
+    /** Jobs that were failed */
+    failed?: number;
+    /** Jobs that were held */
+    held?: number;
+    /** Jobs that were cancelled */
+    cancelled?: number;
+    /** Jobs that were expired */
+    expired?: number;
+  };
 }
 
 /** A batch, without its job counts */
@@ -1496,6 +1507,89 @@ export interface DryRunAnswer {
   eta: Eta | null;
 }
 
+/** The body of the callback for a batch that has ended again after a retry */
+export interface EndedAgainCallback {
+  /** Why Sluice calls */
+  event: "ended_again";
+  /**
+   * Id of the batch
+   * @format uuid
+   */
+  batch_id: string;
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  status: "incomplete" | "processing" | "completed" | "cancelled";
+  /**
+   * When it was stored
+   * @format date-time
+   */
+  created_at: string;
+  /** When the last of its jobs ended */
+  completed_at: string | null;
+  /** As given with the batch; null: none was */
+  correlation_id: string | null;
+  /** Items by verdict */
+  counts: {
+    /** All of them */
+    total: number;
+    /** Stored; they will run */
+    accepted: number;
+    /** The key was already used for the same request */
+    duplicate: number;
+    /** The key was already used for a different request */
+    conflict: number;
+    /** Refused; `errors` says why */
+    rejected: number;
+  };
+  /** Jobs behind its accepted and duplicate items, by state */
+  jobs: {
+    /**
+     * Waits for its `run_at`, or for its next attempt
+     * @min 0
+     */
+    scheduled: number;
+    /**
+     * May run as soon as windows and slots allow
+     * @min 0
+     */
+    ready: number;
+    /**
+     * A worker has it
+     * @min 0
+     */
+    running: number;
+    /**
+     * Done
+     * @min 0
+     */
+    succeeded: number;
+    /**
+     * Ended without success
+     * @min 0
+     */
+    failed: number;
+    /**
+     * A person has to decide
+     * @min 0
+     */
+    held: number;
+    /**
+     * Cancelled by a person
+     * @min 0
+     */
+    cancelled: number;
+    /**
+     * `expires_at` passed before a start
+     * @min 0
+     */
+    expired: number;
+  };
+  /**
+   * Succeeded jobs whose response looks like an error. `/failures` lists them in groups
+   * @min 0
+   */
+  suspects: number;
+}
+
 /** The body of the callback for a batch that is completed or cancelled */
 export interface EndedCallback {
   /** Why Sluice calls */
@@ -1572,6 +1666,11 @@ export interface EndedCallback {
      */
     expired: number;
   };
+  /**
+   * Succeeded jobs whose response looks like an error. `/failures` lists them in groups
+   * @min 0
+   */
+  suspects: number;
 }
 
 /** An estimate from the rate limits and their usage, the jobs ahead, cooldowns, paces, `run_at` and the calls so far. It changes over time */
@@ -1657,6 +1756,8 @@ export type ExportLine =
 export interface FailureGroup {
   /** The upstream that was called */
   upstream: string;
+  /** The state of `job_id` */
+  state: "failed" | "cancelled" | "expired" | "held";
   /** `reason` of the jobs, such as `rejected_by_upstream` */
   reason: string | null;
   /** HTTP status of the last response; null: there was none */
@@ -3120,6 +3221,17 @@ export interface Redriven {
   redriven: number;
   /** Selected, but left as they are. Retry one of them by itself to see why */
   skipped: number;
+  /** The jobs that run again, by their state before the retry. States without a job are left out */
+  by_state: {
+    /** Jobs that were failed */
+    failed?: number;
+    /** Jobs that were held */
+    held?: number;
+    /** Jobs that were cancelled */
+    cancelled?: number;
+    /** Jobs that were expired */
+    expired?: number;
+  };
 }
 
 /** A job has ended, or is held */
@@ -5018,7 +5130,7 @@ export interface SubmitBatchParams {
   callback_path?: string;
   /**
    * For streams (`application/x-ndjson`): as `callback.events` of a batch, separated by commas
-   * @pattern ^(ended|needs_action)(,(ended|needs_action))?$
+   * @pattern ^(ended|needs_action|ended_again)(,(ended|needs_action|ended_again)){0,2}$
    */
   callback_events?: string;
   /**

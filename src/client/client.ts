@@ -322,9 +322,17 @@ export class SluiceClient {
     return (await this.call<FailureGroups>('GET', `${batchPath(batchId)}/failures`, options)).suspects ?? [];
   }
 
-  /** Retries failed, held, expired and cancelled jobs of the batch. */
+  /** Retries failed, held, expired and cancelled jobs of the batch, unless `filter.state` names one state. */
   retryBatch(batchId: string, options: FailureOptions = {}): Promise<BatchRetried> {
     return this.#actOnFailures(batchId, 'retry', options);
+  }
+
+  /** Retries only the failed jobs of the batch. */
+  retryFailed(
+    batchId: string,
+    options: FailureOptions & { readonly filter?: { readonly state?: 'failed' } } = {},
+  ): Promise<BatchRetried> {
+    return this.retryBatch(batchId, { ...options, filter: { ...options.filter, state: 'failed' } });
   }
 
   /** Dismisses failures that you no longer need. */

@@ -607,33 +607,76 @@ export const batchStreams = sluice.table('batch_streams', {
   heldUntil: instant('held_until').notNull(),
 });
 
-/** Batches whose end is still to be reported by a call (sql/jobs/callbacks.sql). The row goes when the job for that call is stored. */
+/** Batches with a callback, until their end is reported. With `ended_again`, the row stays (sql/jobs/batch-ends.sql). */
+export const batchEnds = sluice.table(
+  'batch_ends',
+  {
+    batchId: uuid('batch_id')
+      .primaryKey()
+      .references(() => batches.id, { onDelete: 'cascade' }),
+    upstream: exactText('upstream').notNull(),
+    path: text('path').notNull(),
+    events: text('events').array().notNull(),
+    /** `due`: to be checked. `ended`: to be reported. */
+    state: text('state', { enum: ['due', 'waiting', 'ended', 'reported'] })
+      .notNull()
+      .default('due'),
+    /** The unfinished job that a waiting batch waits for; null: it waits for the end of its stream. */
+    waitsFor: uuid('waits_for'),
+    /** The next check reads the items below this index; null: all items. */
+    below: integer('below'),
+    checkedAt: instant('checked_at').notNull().default(clock),
+    /** Grows when the batch is retried, closed or cancelled. */
+    version: integer('version').notNull().default(0),
+    /** How often the batch has ended, and a text that identifies its last end. */
+    ends: integer('ends').notNull().default(0),
+    lastEnd: text('last_end'),
+  },
+  (t) => [
+    index('batch_ends_state').on(t.state, t.checkedAt),
+    index('batch_ends_waits_for').on(t.waitsFor).where(sql`${t.waitsFor} is not null`),
+  ],
+);
+
+/** What has happened since the last check of `batch_ends`, with one row for each statement. */
+export const batchChanges = sluice.table('batch_changes', {
+  id: bigint('id', { mode: 'number' }).primaryKey().generatedAlwaysAsIdentity(),
+  /** A cancelled batch counts as closed. */
+  kind: text('kind', { enum: ['jobs_ended', 'jobs_held', 'jobs_retried', 'batch_closed'] }).notNull(),
+  /** Of the jobs or the batch. */
+  ids: uuid('ids').array().notNull(),
+});
+
+/** Written by versions before `batch_ends`. Workers move the rows there. */
 export const batchCallbacks = sluice.table('batch_callbacks', {
   batchId: uuid('batch_id').primaryKey(),
   upstream: exactText('upstream').notNull(),
   path: text('path').notNull(),
-  /** A job of the batch that was unfinished at the last check. null: not checked yet. */
   waitsFor: uuid('waits_for'),
 });
 
-/** Unfinished batches that report when their jobs wait for a person (sql/jobs/callbacks.sql). */
-export const actionCallbacks = sluice.table('action_callbacks', {
-  batchId: uuid('batch_id')
-    .primaryKey()
-    .references(() => batches.id, { onDelete: 'cascade' }),
-  upstream: exactText('upstream').notNull(),
-  path: text('path').notNull(),
-  /** As in `batch_callbacks`. */
-  waitsFor: uuid('waits_for'),
-  /** No worker checks the batch before this time. */
-  checkAt: instant('check_at').notNull().default(longAgo),
-  /** How many callbacks were stored. */
-  sent: integer('sent').notNull().default(0),
-  /** The idempotency key of the last one's job. */
-  lastKey: exactText('last_key'),
-  /** The waits that callbacks have named: `Reported` (src/features/submit/needed-actions.ts). */
-  reported: jsonb('reported').$type<Record<string, number>>().notNull().default({}),
-});
+/** Batches that report when their jobs wait for a person (sql/jobs/needed-actions.sql). */
+export const actionCallbacks = sluice.table(
+  'action_callbacks',
+  {
+    batchId: uuid('batch_id')
+      .primaryKey()
+      .references(() => batches.id, { onDelete: 'cascade' }),
+    upstream: exactText('upstream').notNull(),
+    path: text('path').notNull(),
+    /** Used by versions before `batch_ends`. */
+    waitsFor: uuid('waits_for'),
+    /** No worker checks the batch before this time. Infinity: it has ended. */
+    checkAt: instant('check_at').notNull().default(longAgo),
+    /** How many callbacks were stored. */
+    sent: integer('sent').notNull().default(0),
+    /** The idempotency key of the last one's job. */
+    lastKey: exactText('last_key'),
+    /** The waits that callbacks have named: `Reported` (src/features/submit/needed-actions.ts). */
+    reported: jsonb('reported').$type<Record<string, number>>().notNull().default({}),
+  },
+  (t) => [index('action_callbacks_due').on(t.checkAt)],
+);
 
 /** Written by versions before `stops`, which put all jobs of a batch on hold after a 401, with the reason `fuse`. */
 export const blownFuses = sluice.table(

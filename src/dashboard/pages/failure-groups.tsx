@@ -64,7 +64,7 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
           <GroupAction
             label="Retry"
             path={retryPath}
-            filter={filter}
+            filter={{ ...filter, state: group.state }}
             listHeld={(held) => heldCallsOf(group, held, batchId)}
           />
           <GroupAction label="Dismiss" path={dismissPath} filter={filter} />
@@ -154,7 +154,7 @@ export function GroupAction({ label, path, filter, listHeld, main = false }: Gro
       }}
       run={async () => `${(await send(false)).jobs} ${done}.`}
     >
-      {label}
+      {filter.state === undefined ? label : `${label} ${filter.state} jobs`}
     </Action>
   );
 }

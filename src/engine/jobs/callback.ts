@@ -8,7 +8,7 @@ import type { ClaimedJob } from './job.ts';
 /** The environment variable with the secret that callbacks are signed with. */
 export const callbackSecretName = 'SLUICE_CALLBACK_SECRET';
 
-export const callbackEvents = ['ended', 'needs_action'] as const;
+export const callbackEvents = ['ended', 'needs_action', 'ended_again'] as const;
 export type CallbackEvent = (typeof callbackEvents)[number];
 
 /** Where a batch reports, and what. */
@@ -31,10 +31,11 @@ export function callbackDelayMs(earlierAttempts: number): number {
 
 /**
  * The key of the job that reports on a batch. It is the same in every process, so the job is stored once.
- * @param number of a `needs_action` callback, from 1; undefined: the callback `ended`
+ * @param number counts the callbacks of an event that can repeat, from 1
  */
-export function callbackKey(batchId: string, number?: number): string {
-  return `${keyPrefix}${batchId}${number === undefined ? '' : `-${number}`}`;
+export function callbackKey(batchId: string, event: CallbackEvent, number: number): string {
+  const suffix = { ended: '', needs_action: `-${number}`, ended_again: `-again-${number}` }[event];
+  return `${keyPrefix}${batchId}${suffix}`;
 }
 
 /** A client's item never matches, because its derived key has only hex digits after `sluice-`. */

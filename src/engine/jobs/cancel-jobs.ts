@@ -31,7 +31,7 @@ export async function markBatchCancelled(database: Database, tenant: string, bat
         set cancelled_at = case when b.cancelled_at is null
                                   or exists (select 1 from sluice.jobs j where j.batch_id = b.id and j.retried_at > b.cancelled_at)
                                 then ${fn}.at_us(${fn}.clock_us()) else b.cancelled_at end
-      where b.id = $1 and b.tenant = $2 returning b.id`,
+      where b.id = $1 and b.tenant = $2 returning ${fn}.note_change('batch_closed', array[b.id])`,
     [batchId, tenant],
   );
   if (marked.length === 0) return false;

@@ -57,14 +57,14 @@ export function batchFailureRoutes(app: FastifyInstance, deps: JobDependencies):
       const { tenant } = request.principal;
       const action = { kind: 'retry', freshKey: false } as const;
       const selection = selectionOf(request.params.batch_id, request.body);
-      const { done, skipped } = await actOnFailures(
+      const { done, skipped, byState } = await actOnFailures(
         forTenant(deps, tenant),
         tenant,
         selection,
         action,
         request.body?.dry_run ?? false,
       );
-      return { retried: done, skipped };
+      return { retried: done, skipped, by_state: byState };
     },
   );
 

@@ -90,8 +90,14 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
     },
     async ({ body, principal }) => {
       const action = { kind: 'retry', freshKey: body.fresh_key } as const;
-      const { done, skipped } = await actOnFailures(deps, principal.tenant, selectionOf(body), action, body.dry_run);
-      return { redriven: done, skipped };
+      const { done, skipped, byState } = await actOnFailures(
+        deps,
+        principal.tenant,
+        selectionOf(body),
+        action,
+        body.dry_run,
+      );
+      return { redriven: done, skipped, by_state: byState };
     },
   );
 

@@ -1,7 +1,7 @@
 /** Schemas for filtering, redriving and dismissing dead letters. */
 import { z } from 'zod';
 import { integerParameter } from '../../http/list-schemas.ts';
-import { likeJob } from './schemas.ts';
+import { byStateSchema, likeJob } from './schemas.ts';
 
 export const deadLetterFilters = {
   state: z.enum(['failed', 'held']).optional().describe('Only jobs in this state'),
@@ -69,5 +69,10 @@ export const redriveAnswerSchema = z
   .object({
     redriven: z.number().int().describe('Jobs that run again; a dry run only counts them'),
     skipped: z.number().int().describe('Selected, but left as they are. Retry one of them by itself to see why'),
+    by_state: byStateSchema,
   })
-  .meta({ id: 'Redriven', description: 'Result of a redrive', examples: [{ redriven: 12, skipped: 1 }] });
+  .meta({
+    id: 'Redriven',
+    description: 'Result of a redrive',
+    examples: [{ redriven: 12, skipped: 1, by_state: { failed: 12 } }],
+  });

@@ -13,11 +13,11 @@ import { jobIdsInSteps } from '../jobs/lists.ts';
 import { type DeadLetterFilter, deadStates, jobFilterOf } from './dead-letters.ts';
 import { dismissJobs } from './dismiss-jobs.ts';
 import {
-  countFailures,
   type FailureGroup,
   readBatchFailures,
   readCauses,
   readFailureGroups,
+  readFailureStates,
   readSuspectGroups,
   type SuspectGroup,
 } from './queries.ts';
@@ -52,6 +52,9 @@ export interface FailuresDone {
   readonly skipped: number;
 }
 
+/** The jobs of a retry or a dry run, by the state that they had. */
+type ByState = Partial<Record<RetryableState, number>>;
+
 export interface Groups {
   readonly failures: readonly FailureGroup[];
   readonly suspects: readonly SuspectGroup[];
@@ -80,24 +83,29 @@ export async function actOnFailures(
   selection: FailureSelection,
   action: FailureAction,
   dryRun: boolean,
-): Promise<FailuresDone> {
+): Promise<FailuresDone & { readonly byState: ByState }> {
   const ofBatch = 'batchId' in selection;
   if (ofBatch) await requireBatch(database, tenant, selection.batchId);
   const from = ofBatch ? retryable : deadStates;
   let done = 0;
   let seen = 0;
+  const byState: ByState = {};
+  const count = (state: RetryableState) => {
+    done += 1;
+    byState[state] = (byState[state] ?? 0) + 1;
+  };
   for await (const selected of stepsOf(database, tenant, selection)) {
     const jobIds = dryRun && action.kind === 'retry' ? await withoutOvertaken(database, selected) : selected;
     seen += selected.length;
-    if (dryRun) done += await countFailures(database, tenant, jobIds, from);
+    if (dryRun) (await readFailureStates(database, tenant, jobIds, from)).forEach(count);
     else if (action.kind === 'dismiss') done += await dismissJobs(database, tenant, jobIds, from);
     else {
       const outcomes = await retryJobs(database, { tenant, jobIds, from, freshKey: action.freshKey, dismissed: false });
-      done += outcomes.filter(({ kind }) => kind === 'retried').length;
+      for (const outcome of outcomes) if (outcome.kind === 'retried') count(outcome.from);
     }
     if (!dryRun) notifyWorkers?.();
   }
-  return { done, skipped: seen - done };
+  return { done, skipped: seen - done, byState };
 }
 
 /** Dismisses one job. Repeating it is safe. Throws ProblemError `not_found`, and `conflict` with the job's state. */
@@ -108,7 +116,9 @@ export async function dismissJob(
   dryRun: boolean,
 ): Promise<FailuresDone & { readonly job: JobView }> {
   await getJob(deps, tenant, jobId);
-  const done = await (dryRun ? countFailures : dismissJobs)(deps.database, tenant, [jobId], retryable);
+  const done = dryRun
+    ? (await readFailureStates(deps.database, tenant, [jobId], retryable)).length
+    : await dismissJobs(deps.database, tenant, [jobId], retryable);
   const job = await getJob(deps, tenant, jobId);
   if (job.orderingKey !== null) deps.notifyWorkers?.();
   if (done === 0 && job.dismissedAt === null)

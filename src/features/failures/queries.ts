@@ -8,6 +8,7 @@ import type { RetryableState } from './retry-jobs.ts';
 /** Failures with the same cause. */
 export interface FailureGroup {
   readonly upstream: string;
+  readonly state: RetryableState;
   readonly reason: string | null;
   readonly status: number | null;
   /** The upstream's own message for the job `jobId`, or else the error of its last call; null: there was no call. */
@@ -93,19 +94,19 @@ export async function readBatchFailures(
 /** Below every id. */
 const beforeAll = '00000000-0000-0000-0000-000000000000';
 
-/** How many of these jobs are in one of these states, and not dismissed. */
-export async function countFailures(
+/** The state of each of these jobs that is in one of these states, and not dismissed. */
+export async function readFailureStates(
   database: Database,
   tenant: string,
   jobIds: readonly string[],
   states: readonly RetryableState[],
-): Promise<number> {
-  const [row] = await database.query<{ count: number }>(
-    `select count(*)::int as count from ${fn}.failures() f
+): Promise<RetryableState[]> {
+  const rows = await database.query<{ state: RetryableState }>(
+    `select f.state from ${fn}.failures() f
       where f.job_id = any ($2::uuid[]) and f.state = any ($3::text[])
         and (select j.tenant from sluice.jobs j where j.id = f.job_id) = $1`,
     [tenant, jobIds, states],
-    'count-failures',
+    'read-failure-states',
   );
-  return row!.count;
+  return rows.map(({ state }) => state);
 }

@@ -29,7 +29,7 @@ import { JsonReader } from '../../system/json/json-reader.ts';
 export type RetryableState = Extract<JobState, 'failed' | 'cancelled' | 'expired' | 'held'>;
 
 export type RetryOutcome =
-  | { readonly kind: 'retried' }
+  | { readonly kind: 'retried'; readonly from: RetryableState }
   /** It is in none of the states asked for, or not the tenant's. */
   | { readonly kind: 'elsewhere' }
   /** A new key was asked for, but what a call under the old one did is not known. */
@@ -75,7 +75,7 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     if (lanes.size > 0)
       await client.query(moveText, [[...lanes.keys()], [...lanes.values()], request.freshKey], 'retry-jobs');
     if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
-    for (const id of lanes.keys()) outcomes.set(id, { kind: 'retried' });
+    for (const { id, state } of clear) if (lanes.has(id)) outcomes.set(id, { kind: 'retried', from: state });
     return request.jobIds.map((id): RetryOutcome => outcomes.get(id) ?? { kind: 'elsewhere' });
   });
 }
@@ -107,7 +107,16 @@ async function lockJobs(client: TransactionClient, { tenant, jobIds, from, dismi
     const replacedBy = sql<string | null>`${'replacedBy' in s ? s.replacedBy : sql`null`}`;
     const { jobId: id, reason, outcomeUnknown } = s;
     return orm(client)
-      .select({ id, reason, outcomeUnknown, queue, upstream, partitionKey, replacedBy })
+      .select({
+        id,
+        state: sql<RetryableState>`${s.state}`,
+        reason,
+        outcomeUnknown,
+        queue,
+        upstream,
+        partitionKey,
+        replacedBy,
+      })
       .from(s)
       .innerJoin(jobsTable, and(eq(jobsTable.id, s.jobId), eq(jobsTable.tenant, tenant)))
       .where(and(anyOf(s.jobId, jobIds), anyOf(s.state, from), dismissed ? undefined : isNull(s.dismissedAt)))
@@ -207,10 +216,11 @@ const moveText = `
            expires_at = case when j.expires_at > c.now then j.expires_at end
       from gone g join asked a on a.job_id = g.job_id cross join clock c
      where j.id = g.job_id
-    returning j.lane_id, j.run_at > c.now as later,
+    returning j.id, j.lane_id, j.run_at > c.now as later,
               ${fn}.new_waiting_job(job_id => j.id, lane_id => j.lane_id, rank => j.rank, seq => j.seq, cost => j.cost,
                 expires_at => j.expires_at, eligible_at => greatest(j.run_at, c.now), epoch => g.epoch, calls => g.calls,
                 first_sent_at => case when not $3 then g.first_sent_at end, outcome_unknown => g.outcome_unknown) as waiting)
   select ${fn}.make_ready(array_agg(j.waiting) filter (where j.later is not true)),
-         ${fn}.park(array_agg(j.waiting) filter (where j.later)), ${fn}.wake_lanes(array_agg(distinct j.lane_id))
+         ${fn}.park(array_agg(j.waiting) filter (where j.later)), ${fn}.wake_lanes(array_agg(distinct j.lane_id)),
+         ${fn}.note_change('jobs_retried', array_agg(j.id))
     from job j`;

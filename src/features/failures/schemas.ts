@@ -9,6 +9,7 @@ import type { Groups } from './failures.ts';
 
 const groupExample = {
   upstream: 'stripe',
+  state: 'failed' as const,
   reason: 'rejected_by_upstream',
   status: 422,
   message: 'VAT id BAD3 is not valid',
@@ -33,6 +34,8 @@ const suspectExample = {
   rule: { status: 200, body: { '/status': 'OVER_QUERY_LIMIT' }, then: 'throttle' as const },
 };
 
+const failureState = z.enum(['failed', 'cancelled', 'expired', 'held']);
+
 const exampleLabel = z
   .string()
   .nullable()
@@ -41,6 +44,7 @@ const exampleLabel = z
 const failureGroupSchema = z
   .object({
     upstream: z.string().describe('The upstream that was called'),
+    state: failureState.describe('The state of `job_id`'),
     reason: z.string().nullable().describe('`reason` of the jobs, such as `rejected_by_upstream`'),
     status: z.number().int().nullable().describe('HTTP status of the last response; null: there was none'),
     message: z
@@ -97,6 +101,7 @@ export function showGroups({ failures, suspects }: Groups): z.output<typeof fail
   return {
     items: failures.map((group) => ({
       upstream: group.upstream,
+      state: group.state,
       reason: group.reason,
       status: group.status,
       message: group.message,
@@ -131,7 +136,7 @@ export const batchFailureRequestSchema = z
   .strictObject({
     filter: z
       .strictObject({
-        state: z.enum(['failed', 'cancelled', 'expired', 'held']).optional().describe('Only jobs in this state'),
+        state: failureState.optional().describe('Only jobs in this state'),
         reason: z.string().optional().describe('Only jobs with this `reason`'),
         status: z
           .number()
@@ -148,16 +153,35 @@ export const batchFailureRequestSchema = z
     dry_run: z.boolean().default(false).describe('Only count'),
   })
   .nullish()
-  .meta({ examples: [{ filter: { status: 422 }, dry_run: true }] });
+  .meta({ examples: [{ filter: { state: 'failed', status: 422 }, dry_run: true }] });
 
 const skipped = z
   .number()
   .int()
   .describe('Selected, but left as they are. Retry or dismiss one of them by itself to see why');
 
+const jobsThatWere = (state: string) => z.number().int().optional().describe(`Jobs that were ${state}`);
+
+export const byStateSchema = z
+  .object({
+    failed: jobsThatWere('failed'),
+    held: jobsThatWere('held'),
+    cancelled: jobsThatWere('cancelled'),
+    expired: jobsThatWere('expired'),
+  })
+  .describe('The jobs that run again, by their state before the retry. States without a job are left out');
+
 export const batchRetriedSchema = z
-  .object({ retried: z.number().int().describe('Jobs that run again; a dry run only counts them'), skipped })
-  .meta({ id: 'BatchRetried', description: 'Result of a retry of many jobs', examples: [{ retried: 30, skipped: 0 }] });
+  .object({
+    retried: z.number().int().describe('Jobs that run again; a dry run only counts them'),
+    skipped,
+    by_state: byStateSchema,
+  })
+  .meta({
+    id: 'BatchRetried',
+    description: 'Result of a retry of many jobs',
+    examples: [{ retried: 30, skipped: 0, by_state: { failed: 30 } }],
+  });
 
 export const dismissedSchema = z
   .object({ dismissed: z.number().int().describe('Jobs that were dismissed; a dry run only counts them'), skipped })

@@ -156,7 +156,12 @@ function failed({
   const title = `${numberOfJobs(jobs)} for ${upstream} failed in the last hour${because(status, example ?? reason?.replaceAll('_', ' ') ?? null)}.`;
   const advice = 'Correct the cause, then retry them.';
   const filter = { state: 'failed', upstream, reason: reason ?? undefined, status: status ?? undefined };
-  const fix = { label: 'Retry', method: 'POST', path: '/admin/dead-letter/redrive', body: { filter } } as const;
+  const fix = {
+    label: 'Retry failed jobs',
+    method: 'POST',
+    path: '/admin/dead-letter/redrive',
+    body: { filter },
+  } as const;
   return problem({ kind: 'failed', needs_action: true, title, advice, since, jobs, upstream, job_id, fix });
 }
 

@@ -18,7 +18,7 @@ export const callbackSchema = z.strictObject(
       .max(callbackEvents.length)
       .optional()
       .describe(
-        '`ended`: the batch is completed or cancelled. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`',
+        '`ended`: the batch is completed or cancelled. `ended_again`: it has ended again after a retry. `needs_action`: jobs have begun to wait for a person. Default: `["ended"]`',
       ),
   },
   {
@@ -36,13 +36,28 @@ const example = {
 };
 const noJobs = { scheduled: 0, ready: 0, running: 0, succeeded: 0, failed: 0, held: 0, cancelled: 0, expired: 0 };
 
-export const endedCallbackSchema = z.object({ event: z.literal('ended').describe('Why Sluice calls'), ...batch }).meta({
+const ended = { ...batch, suspects: batchProgressSchema.shape.suspects };
+const endedExample = {
+  ...example,
+  status: 'completed',
+  completed_at: sample.at,
+  jobs: { ...noJobs, succeeded: 2 },
+  suspects: 0,
+} as const;
+
+export const endedCallbackSchema = z.object({ event: z.literal('ended').describe('Why Sluice calls'), ...ended }).meta({
   id: 'EndedCallback',
   description: 'The body of the callback for a batch that is completed or cancelled',
-  examples: [
-    { event: 'ended', ...example, status: 'completed', completed_at: sample.at, jobs: { ...noJobs, succeeded: 2 } },
-  ],
+  examples: [{ event: 'ended', ...endedExample }],
 });
+
+export const endedAgainCallbackSchema = z
+  .object({ event: z.literal('ended_again').describe('Why Sluice calls'), ...ended })
+  .meta({
+    id: 'EndedAgainCallback',
+    description: 'The body of the callback for a batch that has ended again after a retry',
+    examples: [{ event: 'ended_again', ...endedExample }],
+  });
 
 const causeSchema = z.object({
   cause: z
@@ -98,5 +113,6 @@ export const needsActionCallbackSchema = z
   });
 
 export type EndedCallback = z.output<typeof endedCallbackSchema>;
+export type EndedAgainCallback = z.output<typeof endedAgainCallbackSchema>;
 export type NeedsActionCallback = z.output<typeof needsActionCallbackSchema>;
 export type ActionCause = z.output<typeof causeSchema>;

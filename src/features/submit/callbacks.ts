@@ -1,7 +1,6 @@
 /**
  * Reports on batches with a `callback`: stores one job for each report, in a batch of its own. The key of that job comes from the
- * batch, so it is stored exactly once, even if several replicas try or one dies in between. A batch ends once: what a person
- * retries afterwards is not reported again.
+ * batch, so it is stored exactly once, even if several replicas try or one dies in between.
  */
 
 import type { Database } from '../../db/database.ts';
@@ -12,17 +11,18 @@ import { callbackAttempts, callbackKey } from '../../engine/jobs/callback.ts';
 import { noCallOptions } from '../../engine/jobs/job.ts';
 import type { Logger } from '../../system/logger.ts';
 import { isDone } from '../batches/batch-watches.ts';
-import { type BatchProgress, findLastUnfinished, getBatch } from '../batches/batches.ts';
+import { type BatchProgress, getBatch } from '../batches/batches.ts';
 import { showProgress } from '../batches/show-batch.ts';
-import type { EndedCallback, NeedsActionCallback } from './callback-schemas.ts';
+import type { EndedAgainCallback, EndedCallback, NeedsActionCallback } from './callback-schemas.ts';
 import { reportWaits } from './needed-actions.ts';
 import {
-  type ActionCheck,
-  deleteCallback,
-  findCallbacks,
+  type BatchEnd,
+  checkAgain,
+  checkBatchEnds,
+  findBatchEnds,
+  noteBatchEnd,
   noteReport,
   type PendingCallback,
-  postponeCallback,
   readWaits,
   takeActionChecks,
 } from './store/callback-rows.ts';
@@ -32,10 +32,12 @@ import { insertBatch } from './store/insert-batch.ts';
 const maxBatches = 100;
 /** The items of the batches that one round checks for `needs_action`. If each has a stopped lane of its own, that takes seconds. */
 const maxCheckedItems = 20_000;
+/** One check for ends is a short transaction. The checks of a round can read a batch of a million items. */
+const endChecks = { perRound: 50, maxBatches: 500, maxItems: 20_000 };
 
 interface Report {
   readonly key: string;
-  readonly body: EndedCallback | NeedsActionCallback;
+  readonly body: EndedCallback | EndedAgainCallback | NeedsActionCallback;
   /** Writes what must be committed with the job. */
   readonly note?: (client: TransactionClient) => Promise<void>;
 }
@@ -46,29 +48,34 @@ export async function storeCallbacks(database: Database, logger: Logger): Promis
 }
 
 async function reportEnds(database: Database, logger: Logger): Promise<number> {
+  for (let checks = 0; checks < endChecks.perRound; checks += 1) {
+    if (!(await checkBatchEnds(database, endChecks.maxBatches, endChecks.maxItems))) break;
+  }
   let stored = 0;
-  for (const callback of await findCallbacks(database, maxBatches)) {
-    const { batchId, tenant, cancelled } = callback;
-    const unfinished = await findLastUnfinished(database, batchId);
-    // A cancelled batch does not wait for all of its jobs, so its status decides.
-    if (unfinished !== null && !cancelled) {
-      await postponeCallback(database, 'ended', batchId, unfinished.jobId);
-      continue;
-    }
-    const batch = await getBatch({ database }, tenant, batchId);
-    if (!isDone(batch)) continue;
-    const body = { event: 'ended', ...fieldsOf(batch) } as const;
-    if (await storeReport(database, logger, callback, { key: callbackKey(batchId), body })) stored += 1;
-    await deleteCallback(database, 'ended', batchId);
+  for (const found of await findBatchEnds(database, maxBatches)) {
+    const batch = await getBatch({ database }, found.tenant, found.batchId);
+    if (!isDone(batch)) await checkAgain(database, found.batchId);
+    else if (await reportEnd(database, logger, found, batch)) stored += 1;
   }
   return stored;
 }
 
-async function reportNeededActions(database: Database, logger: Logger): Promise<number> {
-  const checks: ActionCheck[] = [];
-  for (const check of await takeActionChecks(database, maxBatches, maxCheckedItems)) {
-    if (await goesOn(database, check)) checks.push(check);
+async function reportEnd(database: Database, logger: Logger, found: BatchEnd, batch: BatchProgress): Promise<boolean> {
+  const event = found.ends === 0 ? 'ended' : 'ended_again';
+  // The last callback may already show the result of the retry that has caused this check.
+  const end = JSON.stringify([batch.completedAt, batch.jobs]);
+  if (found.events.includes(event) && end !== found.lastEnd) {
+    const key = callbackKey(found.batchId, event, found.ends);
+    const body = { event, ...fieldsOf(batch), suspects: batch.suspects } as const;
+    const note = (client: TransactionClient) => noteBatchEnd(client, found, end);
+    if (await storeReport(database, logger, found, { key, body, note })) return true;
   }
+  await noteBatchEnd(database, found, end);
+  return false;
+}
+
+async function reportNeededActions(database: Database, logger: Logger): Promise<number> {
+  const checks = await takeActionChecks(database, maxBatches, maxCheckedItems);
   if (checks.length === 0) return 0;
   const waits = await readWaits(
     database,
@@ -82,22 +89,13 @@ async function reportNeededActions(database: Database, logger: Logger): Promise<
     const batch = await getBatch({ database }, tenant, batchId);
     if (isDone(batch)) continue;
     const sent = check.sent + 1;
-    const key = callbackKey(batchId, sent);
+    const key = callbackKey(batchId, 'needs_action', sent);
     const body = { event: 'needs_action', ...fieldsOf(batch), causes: news.causes } as const;
     const note = (client: TransactionClient) =>
       noteReport(client, batchId, { sent, lastKey: key, reported: news.reported });
     if (await storeReport(database, logger, check, { key, body, note })) stored += 1;
   }
   return stored;
-}
-
-/** Whether jobs of the batch can still begin to wait. If not, the batch is never checked again. */
-async function goesOn(database: Database, { batchId, cancelled, mayHaveEnded }: ActionCheck): Promise<boolean> {
-  if (!mayHaveEnded) return true;
-  const unfinished = cancelled ? null : await findLastUnfinished(database, batchId);
-  if (unfinished === null) await deleteCallback(database, 'needs_action', batchId);
-  else await postponeCallback(database, 'needs_action', batchId, unfinished.jobId);
-  return unfinished !== null;
 }
 
 /** false: another worker was first, or the job was rejected. */
@@ -143,7 +141,7 @@ function batchOf({ tenant, correlationId, upstream, path }: PendingCallback, { k
 }
 
 /** The same fields as in GET /v1/batches/{batch_id}. */
-function fieldsOf(batch: BatchProgress): Omit<EndedCallback, 'event'> {
+function fieldsOf(batch: BatchProgress): Omit<EndedCallback, 'event' | 'suspects'> {
   const { batch_id, status, created_at, completed_at, correlation_id, counts, jobs } = showProgress(batch);
   return { batch_id, status, created_at, completed_at, correlation_id, counts, jobs };
 }

@@ -78,9 +78,11 @@ t.test('a retry first says that held calls may have taken effect, unless they we
   const [dry, failedOnly, neverSent] = await Promise.all([
     retry(lost, '--dry-run'),
     retry(lost, '--state', 'failed'),
-    retry(unsent),
+    retry(unsent, '--state', 'held'),
   ]);
   t.match(dry, strictly({ code: 0, stdout: /^1 job to retry\n$/, stderr }));
+  t.match(dry.stderr, /includes jobs that have not failed: 1 held\. --state failed/);
+  t.strictSame(await client.retryFailed(lost), { retried: 0, skipped: 0, by_state: {} });
   t.same([failedOnly.stderr, neverSent.stderr], ['', '']);
   t.match(await retry(lost), strictly({ code: 0, stdout: /^1 job retried\n/, stderr }));
 });

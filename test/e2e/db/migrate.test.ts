@@ -64,6 +64,8 @@ t.test('five that start at once on an empty database all end well, and each migr
     t.same(
       tuned.map((row) => row.name),
       [
+        'batch_changes',
+        'batch_ends',
         'claims_ahead',
         'cooldowns',
         'lane_groups',

@@ -96,7 +96,8 @@ t.test('failures are shown in the words of the upstream, explained, and retried;
     stdout,
     /completed: 1 succeeded, 1 failed\n1 × api answered 422: VAT id\\u001b\[2J BAD3 is not valid \(job \S+\)\n/,
   );
-  const [, batchId = ''] = /\nTo retry them: sluice retry (\S+)\nTo correct one: .*"replaces"/.exec(stdout) ?? [];
+  const [, batchId = ''] =
+    /\nTo retry the failed jobs: sluice retry (\S+) --state failed\nTo correct one: .*"replaces"/.exec(stdout) ?? [];
   const [failures, explained, counted] = await Promise.all([
     run('failures', batchId).ended,
     run('explain', 'k-1').ended,

@@ -113,9 +113,9 @@ t.test('a person on call finds and fixes what is wrong, by keyboard on a small s
     await inspect(t, 'a job');
     await page.goBack();
     upstream.script({ path: '/orders/*', answer: {} });
-    await press('Retry…', 'Card declined');
+    await press('Retry failed jobs…', 'Card declined');
     await sees(/^4 jobs will run again, with the same idempotency keys/);
-    await press('Retry', '4 jobs');
+    await press('Retry failed jobs', '4 jobs');
     await sees('4 jobs will run again');
     await press('Dismiss…', 'There is no such article');
     await press('Dismiss', '2 jobs');

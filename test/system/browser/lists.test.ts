@@ -147,7 +147,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
       await page.goto(`${url}/#/${address}`);
       await page
         .locator('.problem', { hasText: `${held} jobs` })
-        .getByRole('button', { name: 'Retry…' })
+        .getByRole('button', { name: 'Retry held jobs…' })
         .click();
       await dialog.getByText(`${held} held calls may have taken effect`).waitFor();
       if (held === 3) await check('held-group');

@@ -1,14 +1,14 @@
 import t from 'tap';
 import { failuresOf } from '../../../src/cli/failure-lines.ts';
 
-t.test('the suggested retry never includes held jobs', async (t) => {
+t.test('a suggested retry names its state, which is never `held`', async (t) => {
   const client = { batchFailures: async () => [{ jobs: 1, upstream: 'api', reason: 'x', status: 504, message: null }] };
-  const advice = async (failed: number, held: number) => {
-    const batch = { batch_id: 'B', jobs: { failed, held, expired: 0, cancelled: 0 } };
+  const advice = async (failed: number, held: number, expired = 0) => {
+    const batch = { batch_id: 'B', jobs: { failed, held, expired, cancelled: 0 } };
     const lines = await failuresOf(client as never, batch as never, new AbortController().signal);
     return lines.filter((line) => line.includes('sluice retry'));
   };
-  t.same(await advice(1, 0), ['To retry them: sluice retry B']);
-  t.same(await advice(1, 1), ['To retry them: sluice retry B --state failed']);
+  t.same(await advice(0, 0, 1), ['To retry the expired jobs: sluice retry B --state expired']);
+  t.same(await advice(1, 1), ['To retry the failed jobs: sluice retry B --state failed']);
   t.same(await advice(0, 1), []);
 });

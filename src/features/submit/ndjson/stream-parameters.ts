@@ -35,7 +35,10 @@ export const streamParameters = {
   callback_path: callbackSchema.shape.path.optional().describe(`${only}: as \`callback.path\` of a batch`),
   callback_events: z
     .string()
-    .regex(new RegExp(`^${anEvent}(,${anEvent})?$`), 'must be ended, needs_action or both, with a comma between them')
+    .regex(
+      new RegExp(`^${anEvent}(,${anEvent}){0,${callbackEvents.length - 1}}$`),
+      `must be one or more of ${callbackEvents.join(', ')}, with commas between them`,
+    )
     .optional()
     .describe(`${only}: as \`callback.events\` of a batch, separated by commas`),
   upstream: upstream.describe(`${only}: default for all lines`),

@@ -8,6 +8,7 @@
 
 import { and, eq, inArray, lt, lte, sql } from 'drizzle-orm';
 import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
 import { clockTime, hex, inSeconds, orm } from '../../../db/orm.ts';
 import { batches, batchStreams as streams } from '../../../db/schema.ts';
 import { inTransaction, RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
@@ -113,15 +114,18 @@ export async function releaseStream(database: Database, batchId: string, holder:
   await orm(database, 'release-stream').update(streams).set({ heldUntil: clockTime }).where(heldBy(batchId, holder));
 }
 
+/** Returned by each statement that ends a stream, so that the batch gets its callback. */
+const noteClosed = { noted: sql.raw(`${fn}.note_change('batch_closed', array[batch_id])`) };
+
 /** Ends the batch after its last line. false: this stream did not hold the batch. */
 export async function endStream(database: Database, batchId: string, holder: string): Promise<boolean> {
-  const rows = await orm(database, 'end-stream').delete(streams).where(heldBy(batchId, holder)).returning();
+  const rows = await orm(database, 'end-stream').delete(streams).where(heldBy(batchId, holder)).returning(noteClosed);
   return rows.length === 1;
 }
 
 /** Ends a batch in its current state. A stream that still sends lines finds it ended. The caller checks the tenant. */
 export async function closeStream(database: Database, batchId: string): Promise<void> {
-  await orm(database).delete(streams).where(eq(streams.batchId, batchId));
+  await orm(database).delete(streams).where(eq(streams.batchId, batchId)).returning(noteClosed);
 }
 
 /** Ends at most `max` streams that were silent for this time. Returns how many. */
@@ -136,7 +140,7 @@ export async function closeSilentStreams(
     .orderBy(streams.heldUntil)
     .limit(max)
     .for('update', { skipLocked: true });
-  return (await orm(database).delete(streams).where(inArray(streams.batchId, silent)).returning()).length;
+  return (await orm(database).delete(streams).where(inArray(streams.batchId, silent)).returning(noteClosed)).length;
 }
 
 function heldBy(batchId: string, holder: string) {

@@ -1,41 +1,68 @@
-/** Callbacks of unfinished batches: one row for each event that a batch has asked for. The rows are deleted when the batch ends. */
+/** The rows that say which batches report what. The SQL is in sql/jobs/batch-ends.sql and needed-actions.sql. */
 
-import { eq, sql } from 'drizzle-orm';
-import type { Database } from '../../../db/database.ts';
+import { and, eq, sql } from 'drizzle-orm';
+import type { Database, Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { orm } from '../../../db/orm.ts';
-import { actionCallbacks, batchCallbacks } from '../../../db/schema.ts';
+import { actionCallbacks, batchEnds } from '../../../db/schema.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import type { Callback, CallbackEvent } from '../../../engine/jobs/callback.ts';
+import type { Callback } from '../../../engine/jobs/callback.ts';
 import type { Reported, Wait } from '../needed-actions.ts';
 
 export interface PendingCallback extends Pick<Callback, 'upstream' | 'path'> {
   readonly batchId: string;
   readonly tenant: string;
   readonly correlationId: string | null;
-  readonly cancelled: boolean;
 }
 
 export interface ActionCheck extends PendingCallback {
-  readonly mayHaveEnded: boolean;
   /** The number of its `needs_action` callbacks so far. */
   readonly sent: number;
   readonly reported: Reported;
 }
 
-const tables = { ended: batchCallbacks, needs_action: actionCallbacks } as const;
+export interface BatchEnd extends PendingCallback, Pick<Callback, 'events'> {
+  /** How often the batch has ended before. */
+  readonly ends: number;
+  readonly lastEnd: string | null;
+  readonly version: number;
+}
 
 export async function insertCallback(
   client: TransactionClient,
   batchId: string,
   { upstream, path, events }: Callback,
 ): Promise<void> {
-  for (const event of new Set(events)) await orm(client).insert(tables[event]).values({ batchId, upstream, path });
+  await client.query(`select ${fn}.watch_batch($1, $2, $3, $4)`, [batchId, upstream, path, events], 'watch-batch');
 }
 
-/** The callbacks `ended` of batches that may have ended. */
-export function findCallbacks(database: Database, max: number): Promise<PendingCallback[]> {
-  return database.query<PendingCallback>(`select * from ${fn}.find_callbacks($1)`, [max], 'find-callbacks');
+/** Checks the batches that have changed. Returns whether more are left. */
+export async function checkBatchEnds(database: Queryable, maxBatches: number, maxItems: number): Promise<boolean> {
+  const text = `select ${fn}.check_batch_ends($1, $2) as "hasMore"`;
+  const [row] = await database.query<{ hasMore: boolean }>(text, [maxBatches, maxItems], 'check-batch-ends');
+  return row!.hasMore;
+}
+
+/** The batches in which a check has found nothing to wait for. */
+export function findBatchEnds(database: Database, max: number): Promise<BatchEnd[]> {
+  return database.query<BatchEnd>(`select * from ${fn}.find_batch_ends($1)`, [max], 'find-batch-ends');
+}
+
+/** Repeating it changes nothing. @param end the next `lastEnd` */
+export async function noteBatchEnd(
+  client: Queryable,
+  { batchId, ends, version }: BatchEnd,
+  end: string,
+): Promise<void> {
+  await client.query(`select ${fn}.note_batch_end($1, $2, $3, $4)`, [batchId, ends, version, end], 'note-batch-end');
+}
+
+/** For a batch that has an unfinished job again. The next check reads all its items. */
+export async function checkAgain(database: Database, batchId: string): Promise<void> {
+  await orm(database)
+    .update(batchEnds)
+    .set({ state: 'due', below: null })
+    .where(and(eq(batchEnds.batchId, batchId), eq(batchEnds.state, 'ended')));
 }
 
 /** The batches that are next to be checked for `needs_action`. Other workers do not get them for a second or longer. */
@@ -65,18 +92,4 @@ export async function noteReport(
     .update(actionCallbacks)
     .set({ ...report, checkAt })
     .where(eq(actionCallbacks.batchId, batchId));
-}
-
-/** The batch is not checked for its end before this job has ended. */
-export async function postponeCallback(
-  database: Database,
-  event: CallbackEvent,
-  batchId: string,
-  jobId: string,
-): Promise<void> {
-  await orm(database).update(tables[event]).set({ waitsFor: jobId }).where(eq(tables[event].batchId, batchId));
-}
-
-export async function deleteCallback(database: Database, event: CallbackEvent, batchId: string): Promise<void> {
-  await orm(database).delete(tables[event]).where(eq(tables[event].batchId, batchId));
 }

@@ -74,7 +74,11 @@ t.test('a held call goes out again with its key when a person says so, and a red
   for (const id of [a, b]) t.match(await jobIn('held', id), strictly({ reason: 'outcome_unknown' }));
   await act(`/v1/jobs/${a}/retry`);
   await jobIn('succeeded', a);
-  t.same(await act('/admin/dead-letter/redrive', { filter: { state: 'held' } }), { redriven: 1, skipped: 0 });
+  t.same(await act('/admin/dead-letter/redrive', { filter: { state: 'held' } }), {
+    redriven: 1,
+    skipped: 0,
+    by_state: { held: 1 },
+  });
   await jobIn('succeeded', b);
   t.same(keys(), ['a', 'b', 'a', 'b']);
   t.equal(upstream.log.doubles().length, 0, 'the upstream deduplicates by the key');

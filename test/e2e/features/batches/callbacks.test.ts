@@ -44,12 +44,15 @@ t.test('one signed call when the batch has ended, though several replicas notice
   await eventually('both jobs', async () => (await intake.count('done_jobs')) >= 2);
   await Promise.all(Array.from({ length: 5 }, () => storeCallbacks(database, logger)));
   await eventually('the callback', async () => (await intake.count('done_jobs')) === 3);
-  // As if the process had died after it had stored the job.
+  // As if a process of an earlier release had died after it had stored the job.
   await database.query(`insert into sluice.batch_callbacks (batch_id, upstream, path) values ($1, 'api', '/hook')`, [
     body.batch_id,
   ]);
   t.equal(await storeCallbacks(database, logger), 0, 'it is stored already');
-  t.equal(await intake.count('batch_callbacks'), 0);
+  await eventually('its row to go', async () => {
+    await storeCallbacks(database, logger);
+    return (await intake.count('batch_callbacks')) + (await intake.count('batch_ends')) === 0;
+  });
   t.equal(await intake.count('batches'), 2, 'the callback has a batch of its own');
 
   const callbacks = requests.filter((each) => each.startsWith('POST /hook'));
@@ -78,5 +81,5 @@ t.test('without the secret, a batch with a callback is refused; without a callba
     strictly({ status: 422, body: { code: 'callback_secret_missing', detail: /SLUICE_CALLBACK_SECRET/ } }),
   );
   await intake.submit(items);
-  t.equal(await intake.count('batch_callbacks'), 0);
+  t.equal(await intake.count('batch_ends'), 0);
 });

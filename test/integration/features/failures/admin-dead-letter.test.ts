@@ -92,11 +92,19 @@ t.test('a redrive by filter takes what it fits, keeps keys, and says how many', 
     strictly({ status: 200, body: { redriven: 1, skipped: 0 } }),
   );
   t.match(await send({ filter: { queue: 'none' } }), strictly({ status: 200, body: { redriven: 0, skipped: 0 } }));
-  t.same((await send({ filter: { status: 422 }, dry_run: true })).body, { redriven: 1, skipped: 0 });
-  t.same((await send({ filter: { status: 500 }, dry_run: true })).body, { redriven: 0, skipped: 0 });
+  t.same((await send({ filter: { status: 422 }, dry_run: true })).body, {
+    redriven: 1,
+    skipped: 0,
+    by_state: { failed: 1 },
+  });
+  t.same((await send({ filter: { status: 500 }, dry_run: true })).body, { redriven: 0, skipped: 0, by_state: {} });
   t.same([await stateOf(a.job), await stateOf(b.job)], ['ready', 'failed']);
   t.match(await send({ filter: {} }), strictly({ status: 422, body: { code: 'empty_filter' } }));
-  t.same((await send({ filter: {}, all: true, dry_run: true })).body, { redriven: 2, skipped: 0 });
+  t.same((await send({ filter: {}, all: true, dry_run: true })).body, {
+    redriven: 2,
+    skipped: 0,
+    by_state: { failed: 1, held: 1 },
+  });
   t.same(await keys(), ['c', 'b'], 'a dry run only counts');
   t.match(await send({ filter: {}, all: true }), strictly({ status: 200, body: { redriven: 2, skipped: 0 } }));
   t.same(await keys(), []);
@@ -137,8 +145,8 @@ t.test('more than one step takes; of another tenant nothing', async (t) => {
   );
   const filter = { state: null, reason: null, upstream: null, queue: null, batchId: null };
   const retry = { kind: 'retry', freshKey: false } as const;
-  t.same(await actOnFailures({ database }, 'other', { filter }, retry, false), { done: 0, skipped: 0 });
-  t.same((await send({ filter: { state: 'failed' } })).body, { redriven: 450, skipped: 0 });
+  t.same(await actOnFailures({ database }, 'other', { filter }, retry, false), { done: 0, skipped: 0, byState: {} });
+  t.same((await send({ filter: { state: 'failed' } })).body, { redriven: 450, skipped: 0, by_state: { failed: 450 } });
   t.same(await keys(), []);
 });
 
@@ -211,8 +219,8 @@ t.test('a dismissed job keeps its state, and is retried only by itself', async (
   t.same((await send({ job_ids: ids }, '/admin/dead-letter/dismiss')).body, { dismissed: 2, skipped: 1 });
   t.same(await keys(), []);
   t.same((await get<Json>('/admin/dead-letter/groups')).body.items, []);
-  t.same((await send({ job_ids: ids })).body, { redriven: 0, skipped: 3 });
-  t.same((await send({}, `/v1/batches/${a.batch}/retry`)).body, { retried: 0, skipped: 0 });
+  t.same((await send({ job_ids: ids })).body, { redriven: 0, skipped: 3, by_state: {} });
+  t.same((await send({}, `/v1/batches/${a.batch}/retry`)).body, { retried: 0, skipped: 0, by_state: {} });
   t.match((await get<Json>(`/v1/jobs/${b.job}`)).body, strictly({ state: 'held', dismissed_at: String }));
   t.match(
     await send({}, `/v1/jobs/${a.job}/dismiss`),
@@ -244,10 +252,18 @@ t.test('a batch retries and dismisses the failures behind its items, also those 
     ['outcome_unknown', 1],
     ['rejected_by_upstream', 1],
   ]);
-  t.same((await send({ dry_run: true }, `${batch}/retry`)).body, { retried: 3, skipped: 0 });
-  t.same((await send({ filter: { status: 422 } }, `${batch}/retry`)).body, { retried: 1, skipped: 0 });
+  t.same((await send({ dry_run: true }, `${batch}/retry`)).body, {
+    retried: 3,
+    skipped: 0,
+    by_state: { failed: 1, held: 1, cancelled: 1 },
+  });
+  t.same((await send({ filter: { status: 422 } }, `${batch}/retry`)).body, {
+    retried: 1,
+    skipped: 0,
+    by_state: { failed: 1 },
+  });
   t.same((await send({ filter: { state: 'held' } }, `${batch}/dismiss`)).body, { dismissed: 1, skipped: 0 });
-  t.same((await send({}, `${batch}/retry`)).body, { retried: 1, skipped: 0 });
+  t.same((await send({}, `${batch}/retry`)).body, { retried: 1, skipped: 0, by_state: { cancelled: 1 } });
   t.same(await Promise.all([a.job, b.job, c, other.job].map(stateOf)), ['ready', 'held', 'ready', 'failed']);
   t.equal((await send({}, `/v1/batches/${a.job}/retry`)).status, 404);
 });

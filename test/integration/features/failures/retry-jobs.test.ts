@@ -70,7 +70,7 @@ t.test('budgets start anew, calls and epoch go on, the key stays, the place too'
   await store.database.query('update sluice.lane_groups set opens_at = clock_timestamp(), closed_by = null');
   await store.settle([await claimOne(store)], failed);
   await store.addJobs({ count: 1 });
-  t.same(await retry(store, [first.jobId]), [{ kind: 'retried' }]);
+  t.same(await retry(store, [first.jobId]), [{ kind: 'retried', from: 'failed' }]);
   const again = await claimOne(store);
   t.match(
     again,
@@ -132,7 +132,7 @@ t.test('before its run_at a job is scheduled again, and keeps a deadline that is
   const [id] = (await jobIds(store)) as [string];
   await store.database.query(`update sluice.jobs set run_at = clock_timestamp() + interval '1 hour'`);
   await cancelJobs(store.database, [id]);
-  t.same(await retry(store, [id]), [{ kind: 'retried' }]);
+  t.same(await retry(store, [id]), [{ kind: 'retried', from: 'cancelled' }]);
   t.same(
     await store.database.query(
       'select p.state, p.due_at = j.run_at as due, p.expires_at = j.expires_at as expires from sluice.parked_jobs p join sluice.jobs j on j.id = p.job_id',
@@ -242,7 +242,10 @@ t.test('a key that was forgotten is taken again; where another job has it, the o
     `insert into sluice.idempotency_keys (tenant, key, fingerprint, job_id)
      select 'default', 'theirs', '\\x00', id from sluice.jobs where idempotency_key = 'mine'`,
   );
-  t.same(await retry(store, [idOf('mine'), idOf('theirs')]), [{ kind: 'retried' }, { kind: 'key_taken' }]);
+  t.same(await retry(store, [idOf('mine'), idOf('theirs')]), [
+    { kind: 'retried', from: 'failed' },
+    { kind: 'key_taken' },
+  ]);
   t.same(await store.database.query('select keys_gone from sluice.batches'), [{ keys_gone: false }]);
   const again = await intake();
   t.same(
@@ -286,7 +289,7 @@ t.test('a key that is taken again recognises its item, also with bytes or long n
       const { jobId } = await intake(body);
       await store.settle(await store.claimAll(10), failed);
       await store.database.query('delete from sluice.idempotency_keys');
-      t.same(await retry(store, [jobId!]), [{ kind: 'retried' }]);
+      t.same(await retry(store, [jobId!]), [{ kind: 'retried', from: 'failed' }]);
       t.equal((await intake(body)).verdict, 'duplicate');
       t.equal((await intake('"body":1.123456789012345679')).verdict, 'conflict');
     });

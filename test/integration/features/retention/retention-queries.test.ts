@@ -344,7 +344,7 @@ t.test('a job is listed by its key as long as it is there', async (t) => {
     await ageBatch(database, id, '9 days');
     t.match(await retain(database, policy), strictly({ keys: 1 }));
     const request = { tenant: 'default', jobIds: [jobId], from: ['failed'], freshKey: false, dismissed: true } as const;
-    t.same(await retryJobs(database, request), [{ kind: 'retried' }]);
+    t.same(await retryJobs(database, request), [{ kind: 'retried', from: 'failed' }]);
     t.same(await listed('retried'), [jobId]);
     await endJob(database, 'retried', '8 days');
     t.match(await retain(database, policy), strictly({ keys: 1 }));

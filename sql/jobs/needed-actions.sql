@@ -1,59 +1,66 @@
--- The callbacks of batches (src/features/submit/callbacks.ts). A batch without a callback has no row here, and costs nothing.
+-- Finds the batches that report `needs_action` (src/features/submit/callbacks.ts). The search begins at the jobs that wait for a
+-- person, so its cost does not grow with healthy batches.
 
--- p_job: a job that was unfinished at the last check; null: there was no check. An open stream has not ended, even if all its jobs have.
-create function fn.may_have_ended(b sluice.batches, p_job uuid) returns boolean language plpgsql stable as $$
-begin
-  return b.cancelled_at is not null
-      or ((select true from sluice.jobs j where j.id = p_job) is null or (select true from sluice.done_jobs d where d.job_id = p_job) is not null)
-         and (select true from sluice.batch_streams s where s.batch_id = b.id) is null;
-end $$;
-
--- The callbacks `ended` of batches that may have ended.
-create function fn.find_callbacks(p_max int)
-returns table ("batchId" uuid, tenant text, "correlationId" text, upstream text, path text, cancelled boolean)
-language plpgsql stable
-set enable_hashjoin = off set enable_mergejoin = off set jit = off as $$
-begin
-  return query
-    select c.batch_id, b.tenant, b.correlation_id, c.upstream, c.path, b.cancelled_at is not null
-      from sluice.batch_callbacks c join sluice.batches b on b.id = c.batch_id
-     where fn.may_have_ended(b, c.waits_for)
-     -- Tenants take turns.
-     order by row_number() over (partition by b.tenant order by c.batch_id) limit p_max;
-end $$;
-
--- Takes the batches that are next to be checked for `needs_action`, and sets their next check, so that workers share them. It writes
--- nothing while no lane is stopped, no grant is refused and no job is held. The work of a check grows with the items, so a large batch
--- is checked less often, and a round stops after about p_max_items.
+-- Takes the batches that are next to be checked, and sets their next check, so that workers share them. The work of a check grows
+-- with the items, so a large batch is checked less often, and a round stops after about p_max_items.
 create function fn.take_action_checks(p_max int, p_max_items int)
-returns table ("batchId" uuid, tenant text, "correlationId" text, upstream text, path text, cancelled boolean, "mayHaveEnded" boolean,
-               sent int, reported jsonb)
-language plpgsql set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+returns table ("batchId" uuid, tenant text, "correlationId" text, upstream text, path text, sent int, reported jsonb) language plpgsql
+set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set enable_bitmapscan = off set jit = off as $$
 declare
+  k_max_read constant int := 1000;
   v_now timestamptz := fn.at_us(fn.clock_us());
-  v_has_waits boolean;
+  v_oldest uuid[] := array(select c.batch_id from sluice.action_callbacks c where c.check_at <= v_now order by c.check_at limit p_max);
+  v_lanes bigint[];
+  v_jobs uuid[];
 begin
-  if not exists (select from sluice.action_callbacks) then return; end if;
-  v_has_waits := exists (select from sluice.stops s where s.state <> 'resumed')
-              or exists (select from sluice.tokens t where t.error is not null and t.refused_at is not null)
-              or exists (select from sluice.parked_jobs p where p.state = 'held');
+  if v_oldest = '{}' then return; end if;
+  v_lanes := array(select fn.lanes_needing_action(k_max_read));
+  v_jobs := array(select fn.jobs_needing_action(v_lanes, k_max_read));
+  -- Only if too much waits to read it all, the other batches are checked in turn as well.
+  if greatest(cardinality(v_lanes), cardinality(v_jobs)) < k_max_read then v_oldest := '{}'; end if;
   return query
     with due as (
-      -- Tenants take turns.
-      select c.batch_id, b.total, row_number() over (partition by b.tenant order by c.check_at, c.batch_id) as turn
-        from sluice.action_callbacks c join sluice.batches b on b.id = c.batch_id
-       where c.check_at <= v_now and (v_has_waits or fn.may_have_ended(b, c.waits_for))
-         and (c.last_key is null or fn.is_next_callback_due(b.tenant, c.last_key, v_now))
-       order by turn, c.check_at limit p_max),
+      -- Tenants take turns, and so do the two sources.
+      select c.batch_id, b.total,
+             row_number() over (partition by b.tenant, c.batch_id = any (v_oldest) order by c.check_at, c.batch_id) as turn
+        from (select fn.batches_of_jobs(v_jobs) union select unnest(v_oldest)) candidate (id)
+       cross join lateral (select * from sluice.action_callbacks x where x.batch_id = candidate.id offset 0) c
+       cross join lateral (select * from sluice.batches x where x.id = c.batch_id offset 0) b
+       where c.check_at <= v_now order by turn, c.check_at limit p_max),
     taken as (
       select c.batch_id from (select d.batch_id, sum(d.total) over (order by d.turn, d.batch_id) - d.total as items_before from due d) d
-        join sluice.action_callbacks c on c.batch_id = d.batch_id
-       where d.items_before < p_max_items and c.check_at <= v_now for no key update of c skip locked)
-    update sluice.action_callbacks c set check_at = v_now + least(30, 1 + b.total / 2000) * interval '1 second'
-      from taken join sluice.batches b on b.id = taken.batch_id where c.batch_id = taken.batch_id
-    returning c.batch_id, b.tenant::text, b.correlation_id, c.upstream::text, c.path, b.cancelled_at is not null,
-              fn.may_have_ended(b, c.waits_for), c.sent, c.reported;
+       cross join lateral (select * from sluice.action_callbacks x where x.batch_id = d.batch_id offset 0 for no key update skip locked) c
+       where d.items_before < p_max_items and c.check_at <= v_now),
+    postponed as (
+      update sluice.action_callbacks c
+         set check_at = v_now + least(30, 1 + (select b.total from sluice.batches b where b.id = c.batch_id) / 2000) * interval '1 second'
+       where c.batch_id = any (array(select t.batch_id from taken t)) returning c.*)
+    select c.batch_id, b.tenant::text, b.correlation_id, c.upstream::text, c.path, c.sent, c.reported
+      from postponed c cross join lateral (select * from sluice.batches x where x.id = c.batch_id offset 0) b
+     where b.cancelled_at is null and (c.last_key is null or fn.is_next_callback_due(b.tenant, c.last_key, v_now));
 end $$;
+
+-- Up to p_max stopped lanes, the newest stop first, and up to p_max lanes that may use a refused token.
+create function fn.lanes_needing_action(p_max int) returns setof bigint language sql stable as $$
+  (select s.lane_id from sluice.stops s where s.state <> 'resumed' order by s.at desc limit p_max)
+  union all
+  (select l.id from sluice.tokens t join sluice.lane_groups g on g.upstream = t.upstream
+    cross join lateral (select x.id from sluice.lanes x where x.group_id = g.id and t.partition_key <> '' and x.partition_key = t.partition_key
+                        union all
+                        select x.id from sluice.lanes x where x.group_id = g.id and t.partition_key = '' offset 0) l
+    where t.error is not null and t.refused_at is not null limit p_max)
+$$;
+
+-- The newest p_max held jobs, and up to p_max jobs that wait in these lanes.
+create function fn.jobs_needing_action(p_lanes bigint[], p_max int) returns setof uuid language sql stable as $$
+  (select p.job_id from sluice.parked_jobs p where p.state = 'held' and p.dismissed_at is null order by p.job_id desc limit p_max)
+  union all
+  (select j.job_id from unnest(p_lanes) l (id)
+    cross join lateral (select r.job_id from sluice.ready_jobs r where r.lane_id = l.id
+                        union all
+                        select p.job_id from sluice.parked_jobs p where p.lane_id = l.id offset 0) j
+    limit p_max)
+$$;
 
 -- The minute between two callbacks counts from the end of the first one's job. So they do not pile up while the receiver is down.
 create function fn.is_next_callback_due(p_tenant text, p_last_key text, p_now timestamptz) returns boolean language plpgsql stable as $$

@@ -1,0 +1,166 @@
+-- Finds the ends of batches with a callback. Such a batch waits for one unfinished job, and is checked when that job ends.
+--
+-- A transaction that can end a batch only appends to `batch_changes`, so it waits for no lock. One check runs at a time. It first
+-- takes the committed changes, and then chooses jobs. If a job ends while it is chosen, a later check therefore finds its change.
+
+-- Runs in the transaction that stores the batch. No other transaction sees its new jobs yet, so it can wait for one at once.
+create function fn.watch_batch(p_batch uuid, p_upstream text, p_path text, p_events text[]) returns void language plpgsql as $$
+declare
+  v_job uuid := (select j.id from sluice.jobs j where j.batch_id = p_batch order by j.item_index desc limit 1);
+begin
+  if exists (select from sluice.done_jobs d where d.job_id = v_job) then v_job := null; end if;
+  insert into sluice.batch_ends (batch_id, upstream, path, events, state, waits_for)
+  values (p_batch, p_upstream, p_path, p_events, case when v_job is null then 'due' else 'waiting' end, v_job);
+  if 'needs_action' = any (p_events) then
+    insert into sluice.action_callbacks (batch_id, upstream, path) values (p_batch, p_upstream, p_path);
+  end if;
+end $$;
+
+-- Writes nothing while no batch is watched. A batch with a duplicate of these jobs may be stored before this transaction commits,
+-- so the lock keeps checks away until then.
+create function fn.note_change(p_kind text, p_ids uuid[]) returns void language plpgsql strict as $$
+begin
+  if not fn.watches_batches() then
+    if fn.try_share_end_checks() then
+      -- A whole check may have run before the lock was taken.
+      if not fn.watches_batches() then return; end if;
+    end if;
+  end if;
+  insert into sluice.batch_changes (kind, ids) values (p_kind, p_ids);
+end $$;
+
+-- Reads from the new end of the index, which has the fewest deleted rows.
+create function fn.watches_batches() returns boolean language plpgsql set enable_seqscan = off set enable_sort = off as $$
+begin
+  return (select e.batch_id from sluice.batch_ends e order by e.batch_id desc limit 1) is not null;
+end $$;
+
+-- One check, of up to p_max batches and about p_max_items items. Returns whether work is left.
+create function fn.check_batch_ends(p_max int, p_max_items int) returns boolean language plpgsql
+set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off
+set enable_bitmapscan = off set jit = off as $$
+declare
+  v_due sluice.batch_ends;
+  v_items int := 0;
+  v_changes int;
+begin
+  if not fn.try_lock_end_checks() then return false; end if;
+  v_changes := fn.apply_batch_changes(p_max);
+  perform fn.cover_earlier_releases(p_max);
+  for v_due in select * from sluice.batch_ends e where e.state = 'due' order by e.checked_at limit p_max loop
+    v_items := v_items + fn.check_batch_end(v_due, p_max_items);
+    exit when v_items >= p_max_items;
+  end loop;
+  return v_changes = p_max or exists (select from sluice.batch_ends e where e.state = 'due')
+      or (select c.batch_id from sluice.batch_callbacks c order by c.batch_id limit 1) is not null;
+end $$;
+
+-- Takes the oldest changes, and makes their batches due. Returns the number of changes.
+create function fn.apply_batch_changes(p_max int) returns int language plpgsql as $$
+declare
+  v_changes int;
+  v_ended uuid[];
+  v_retried uuid[];
+  v_batches uuid[];
+begin
+  with taken as (
+    delete from sluice.batch_changes c
+     where c.id = any (array(select x.id from sluice.batch_changes x order by x.id limit p_max)) returning c.*)
+  select count(distinct t.id), array_agg(u.id) filter (where t.kind in ('jobs_ended', 'jobs_held')),
+         array_agg(u.id) filter (where t.kind = 'jobs_retried'), array_agg(u.id) filter (where t.kind = 'batch_closed')
+    into v_changes, v_ended, v_retried, v_batches from taken t cross join unnest(t.ids) u (id);
+  if v_changes = 0 then return 0; end if;
+  update sluice.batch_ends e set state = 'due', waits_for = null where e.waits_for = any (v_ended);
+  v_batches := array(select e.batch_id from sluice.batch_ends e where e.batch_id = any (v_batches) and e.state <> 'reported')
+            || array(select fn.batches_of_jobs(v_retried));
+  update sluice.batch_ends e set state = 'due', waits_for = null, below = null, version = e.version + 1
+   where e.batch_id = any (v_batches);
+  update sluice.action_callbacks c set check_at = 'epoch' where c.batch_id = any (v_batches) and not isfinite(c.check_at);
+  return v_changes;
+end $$;
+
+-- The batches that created these jobs, and the batches that wait for them as duplicates.
+create function fn.batches_of_jobs(p_jobs uuid[]) returns setof uuid language sql stable as $$
+  select j.batch_id from sluice.jobs j where j.id = any (p_jobs)
+  union
+  select i.batch_id from sluice.stored_items i
+   where i.job_id = any (p_jobs) and i.verdict = 'duplicate'
+     and (select b.cancelled_at from sluice.batches b where b.id = i.batch_id) is null
+$$;
+
+-- Earlier releases store callbacks in `batch_callbacks`. During an upgrade, they also end jobs and batches without noting it.
+-- So the few batches that have waited longest are checked again.
+create function fn.cover_earlier_releases(p_max int) returns void language plpgsql as $$
+declare
+  k_max_rechecked constant int := 10;
+begin
+  with moved as (
+    delete from sluice.batch_callbacks c
+     where c.batch_id = any (array(select x.batch_id from sluice.batch_callbacks x order by x.batch_id limit p_max)) returning c.*)
+  insert into sluice.batch_ends (batch_id, upstream, path, events)
+  select m.batch_id, m.upstream, m.path, '{ended}' from moved m where (select true from sluice.batches b where b.id = m.batch_id)
+      on conflict (batch_id) do nothing;
+  update sluice.batch_ends e set state = 'due'
+   where e.batch_id = any (array(select x.batch_id from sluice.batch_ends x
+                                  where x.state = 'waiting' and x.checked_at < now() - interval '1 minute'
+                                  order by x.checked_at limit k_max_rechecked));
+end $$;
+
+-- Searches the next p_max_items items, from the last to the first, for a job to wait for. Returns how many it has read.
+-- An open stream waits to be closed. A cancelled batch waits only for its own jobs, and not for held ones.
+create function fn.check_batch_end(p_end sluice.batch_ends, p_max_items int) returns int language plpgsql as $$
+declare
+  batch record;
+  v_from int;
+  v_job uuid;
+  v_index int;
+begin
+  select coalesce(p_end.below, b.total) as below, b.cancelled_at is not null as is_cancelled,
+         (select true from sluice.batch_streams s where s.batch_id = b.id) as is_open
+    into batch from sluice.batches b where b.id = p_end.batch_id;
+  if not found then return 0; end if;
+  if batch.is_open and not batch.is_cancelled then
+    update sluice.batch_ends e set state = 'waiting', checked_at = clock_timestamp() where e.batch_id = p_end.batch_id;
+    return 0;
+  end if;
+  v_from := greatest(batch.below - p_max_items, 0);
+  select u.job_id, u.index into v_job, v_index from fn.find_unfinished(p_end.batch_id, batch.below, p_max_items, batch.is_cancelled) u;
+  update sluice.batch_ends e
+     set state = case when v_job is not null then 'waiting' when v_from > 0 then 'due' else 'ended' end,
+         waits_for = v_job, below = coalesce(v_index + 1, v_from), checked_at = clock_timestamp()
+   where e.batch_id = p_end.batch_id;
+  return batch.below - coalesce(v_index, v_from);
+end $$;
+
+-- The batches whose end is to be reported. The fields match `BatchEnd`.
+create function fn.find_batch_ends(p_max int)
+returns table ("batchId" uuid, tenant text, "correlationId" text, upstream text, path text, events text[], ends int, "lastEnd" text,
+               version int)
+language plpgsql stable set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off set jit = off as $$
+begin
+  return query
+    select e.batch_id, b.tenant, b.correlation_id, e.upstream, e.path, e.events, e.ends, e.last_end, e.version
+      from sluice.batch_ends e cross join lateral (select * from sluice.batches x where x.id = e.batch_id offset 0) b
+     where e.state = 'ended'
+     -- Tenants take turns.
+     order by row_number() over (partition by b.tenant order by e.checked_at) limit p_max;
+end $$;
+
+-- Records an end, unless another worker was first. p_ends, p_version: as they were found. If a retry has raised the version
+-- since, the batch is still watched.
+create function fn.note_batch_end(p_batch uuid, p_ends int, p_version int, p_end text) returns void language plpgsql
+set enable_seqscan = off as $$
+declare
+  v_state text;
+begin
+  delete from sluice.batch_ends e where e.batch_id = p_batch and 'ended_again' <> all (e.events);
+  if found then
+    delete from sluice.action_callbacks c where c.batch_id = p_batch;
+    return;
+  end if;
+  update sluice.batch_ends e
+     set ends = e.ends + (e.last_end is distinct from p_end)::int, last_end = p_end,
+         state = case when e.version = p_version then 'reported' else e.state end
+   where e.batch_id = p_batch and e.ends = p_ends returning e.state into v_state;
+  update sluice.action_callbacks c set check_at = 'infinity' where c.batch_id = p_batch and v_state = 'reported';
+end $$;

@@ -10,7 +10,7 @@ begin
   select (array_agg(x.id order by x.id))[1], (array_agg(x.id order by x.id desc))[1],
          -- A job that supersedes another inherits its seq, so such ends do not bound the jobs between them.
          case when bool_or(x.supersede) and count(distinct x.id) > 1 then 0 else min(x.seq) end,
-         case when bool_or(x.supersede) and count(distinct x.id) > 1 then 9223372036854775807 else max(x.seq) end
+         case when bool_or(x.supersede) and count(distinct x.id) > 1 then pg_sequence_last_value('sluice.job_seq') else max(x.seq) end
     into first_id, last_id, first_seq, last_seq from (
     (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id limit 1) union all
     (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id desc limit 1) union all

@@ -5,15 +5,18 @@ create function fn.batch_stops(p_batch uuid) returns setof sluice.stops language
 set plan_cache_mode = force_generic_plan set enable_hashjoin = off set enable_mergejoin = off set enable_seqscan = off
 set enable_bitmapscan = off set jit = off as $$
 declare
+  k_large constant int := 20000;
   b sluice.batches;
   ends record;
 begin
   if not exists (select 1 from sluice.stops s where s.state <> 'resumed') then return; end if;
   select * into b from sluice.batches x where x.id = p_batch;
   select * into ends from fn.ends_of_batch(p_batch);
+  -- A job that supersedes another inherits its seq, which can lie before the first job of the batch.
+  if b.accepted < k_large then ends.first_seq := (select min(j.seq) from sluice.jobs j where j.batch_id = p_batch); end if;
   return query
     select * from sluice.stops s
-     where case when b.accepted >= 20000 or s.lane_id in (select j.lane_id from sluice.jobs j where j.batch_id = p_batch)
+     where case when b.accepted >= k_large or s.lane_id in (select j.lane_id from sluice.jobs j where j.batch_id = p_batch)
                 then fn.waits_in_lane(p_batch, s.lane_id, ends.first_seq, ends.last_seq) and not fn.passes_stop(s, ends.first_id) end;
   if b.duplicate = 0 then return; end if;
   return query

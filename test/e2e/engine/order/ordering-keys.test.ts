@@ -5,10 +5,12 @@ import type { BatchProgress } from '../../../../src/client/index.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { newSweepCursor, sweepOrders } from '../../../../src/engine/claim/sweep.ts';
 import { lockOrdersOf } from '../../../../src/engine/jobs/ordering-keys.ts';
+import { readWaits } from '../../../../src/features/submit/store/callback-rows.ts';
 import { heldUnknown } from '../../../support/claims.ts';
 import { defaults } from '../../../support/intake.ts';
 import { backsOff, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { stopLaneOf } from '../../../support/stops.ts';
 
 const supersede = true;
 
@@ -132,4 +134,28 @@ t.test('only the same kind of call is superseded', async (t) => {
   await add(...changes.flatMap((change, at) => [update(`a${at}`, same), update(`a${at}x`, { ...same, ...change })]));
   await add(update('a8', same), update('a9', { supersede, headers: { Y: '2', x: '1' } }));
   t.strictSame([await count('done_jobs'), (await job('a8')).reason], [1, 'superseded']);
+});
+
+t.test('a stop of a batch with supersede: a refused probe is settled, and other credentials pass', async (t) => {
+  const { add, claim, settle, work, count, database } = await useOrderedJobs(t);
+  const stops = { ...refused, next: { kind: 'stopped', probeSeconds: 600 }, status: 401, charge: 'none' } as const;
+  const refuseOne = async () => settle((await claim(1))[0]!, stops);
+  await add(update('a1', { supersede }), update('b1', { supersede }));
+  await refuseOne();
+  await refuseOne();
+  await database.query(`update sluice.stops set probe_at = 'epoch'`);
+  await add(update('c1'));
+  await refuseOne();
+  t.equal(await count('running_jobs'), 0);
+  await add(update('d1', { headers: { 'x-account': 'other' } }));
+  t.strictSame(await work(), ['d1']);
+});
+
+t.test('a batch needs action if only a job with an inherited position waits in a stopped lane', async (t) => {
+  const { add, job, ids, database } = await useOrderedJobs(t);
+  await add(update('a1', { supersede }));
+  await add(update('b1', { partition_key: 'p' }), update('a2', { supersede }), update('c1', { partition_key: 'p' }));
+  await stopLaneOf(database, { jobId: ids.get('a2')! });
+  const { batch_id } = await job('a2');
+  t.equal((await readWaits(database, [batch_id])).get(batch_id)![0]?.cause, 'stopped');
 });

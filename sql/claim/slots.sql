@@ -9,12 +9,12 @@ declare
   is_first boolean := true;
   offer record;
   free_before int;
-  finished_before int;
+  groups_before int;
   starts int;
 begin
   loop
     free_before := p_claim.free;
-    finished_before := cardinality(p_claim.finished);
+    groups_before := cardinality(contending);
     for offer in select * from fn.slot_offers(p_claim, contending) loop
       continue when offer.id = any (p_claim.finished);
       exit when p_claim.bytes <= 0 or p_claim.lanes_left <= 0;
@@ -29,10 +29,11 @@ begin
                                                                    starts / offer.weight / fn.nominal_capacity()));
       end if;
     end loop;
-    if cardinality(p_claim.finished) > finished_before then
+    -- A rival can finish again in each contest, so only fewer contending groups are progress.
+    if contending && p_claim.finished then
       contending := array(select x from unnest(contending) x where x <> all (p_claim.finished));
     end if;
-    exit when contending = '{}' or p_claim.free = 0 or p_claim.free = free_before and cardinality(p_claim.finished) = finished_before;
+    exit when contending = '{}' or p_claim.free = 0 or p_claim.free = free_before and cardinality(contending) = groups_before;
     is_first := false;
   end loop;
   p_claim.needs_slots := p_claim.needs_slots or contending <> '{}';

@@ -7,7 +7,7 @@ import { drawBriefTroubles, drawTargets } from './targets/draw.ts';
 /** Seeds beyond the first 40 that have found a fault. */
 const revealing = [46, 655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
 const revealingOfTargets = [57, 82, 511, 766, 1_423, 2_243, 2_877, 3_475];
-const revealingOfStories = [66, 139];
+const revealingOfStories = [66, 139, 896];
 
 /** Seeds in which claims and obstacles have disagreed, in any kind of scenario. */
 const revealingOfObstacles = [11, 46, 57];

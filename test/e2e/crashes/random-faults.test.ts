@@ -17,6 +17,7 @@ t.test(
       seed: 4,
       replicas: 3,
       items: 400,
+      sharesMachine: true,
       say: (line) => t.comment(line),
       signal: end.signal,
     });

@@ -287,8 +287,9 @@ t.test('a page reads a few pages of each table, whichever filter leads', async (
     batch: { batchId: '01890000-0000-7000-8000-000000000001' },
     'correlation id': { correlationId: 'c1' },
   };
-  // A page of 20 and one more, each found in six tables through an index of three levels at most.
-  const most = 21 * 6 * 3;
+  // A page of 20 and one more, each with nine look-ups through an index of three levels at most. Look-ups in empty tables
+  // count too, and their cost varies between runs.
+  const most = 21 * 9 * 3;
   const [table] = await store.database.query<{ pages: number }>(
     `select relpages as pages from pg_class where oid = 'sluice.jobs'::regclass`,
   );

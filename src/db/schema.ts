@@ -746,13 +746,22 @@ const item = () => ({
 /**
  * Items with a row of their own: duplicates, conflicts, rejected items, and all items of a stream. Accepted items of a JSON batch
  * are read from their jobs (`jobs.item_index`). The view `batch_items` combines both (drizzle/0012_items_of_jobs.sql). Always ask
- * the view for an index from 0 on, because it shows jobs with a stored item at -1. The view has no `label`.
+ * the view for an index from 0 on, because it shows jobs with a stored item at -1. The view has no `label` and no `ignored`.
  */
-export const storedItems = sluice.table('stored_items', { ...item(), label: text('label') }, (t) => [
-  primaryKey({ name: 'batch_items_pkey', columns: [t.batchId, t.index] }),
-  // Which other batches have a job as a duplicate (sql/reports/batch-activity.sql).
-  index('batch_items_duplicates').on(t.jobId).where(sql`${t.verdict} = 'duplicate'`),
-]);
+export const storedItems = sluice.table(
+  'stored_items',
+  {
+    ...item(),
+    label: text('label'),
+    /** The fields in which a duplicate differed from its job; null: none. */
+    ignored: text('ignored').array(),
+  },
+  (t) => [
+    primaryKey({ name: 'batch_items_pkey', columns: [t.batchId, t.index] }),
+    // Which other batches have a job as a duplicate (sql/reports/batch-activity.sql).
+    index('batch_items_duplicates').on(t.jobId).where(sql`${t.verdict} = 'duplicate'`),
+  ],
+);
 
 export const batchItems = sluice.view('batch_items', item()).existing();
 

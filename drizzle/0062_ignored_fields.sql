@@ -1,0 +1,1 @@
+ALTER TABLE "sluice"."stored_items" ADD COLUMN "ignored" text[];

@@ -22,6 +22,7 @@ import type {
   Preset,
   Queue,
   QueueDefinitionInput,
+  QueuePatchInput,
   RateLimit,
   RateLimitDefinitionInput,
   RateWindow,
@@ -33,6 +34,7 @@ import type {
   Tenant,
   Upstream,
   UpstreamDefinitionInput,
+  UpstreamPatchInput,
   Worker,
 } from './api-types.ts';
 import { itemsOf } from './pages.ts';
@@ -49,18 +51,20 @@ export interface PauseOptions extends WindowOptions {
 }
 
 export class AdminClient {
-  readonly upstreams: Definitions<Upstream, UpstreamDefinitionInput> & Pausable<Upstream, WindowOptions>;
+  readonly upstreams: Definitions<Upstream, UpstreamDefinitionInput> &
+    Pausable<Upstream, WindowOptions> &
+    Patchable<Upstream, UpstreamPatchInput>;
   readonly rateLimits: Definitions<RateLimit, RateLimitDefinitionInput>;
-  readonly queues: Definitions<Queue, QueueDefinitionInput> & Pausable<Queue>;
+  readonly queues: Definitions<Queue, QueueDefinitionInput> & Pausable<Queue> & Patchable<Queue, QueuePatchInput>;
   readonly accounts: Accounts;
   readonly apiKeys: ApiKeys;
   readonly #transport: Transport;
 
   constructor(transport: Transport) {
     this.#transport = transport;
-    this.upstreams = pausable<Upstream, UpstreamDefinitionInput>(transport, '/admin/upstreams');
+    this.upstreams = pausable<Upstream, UpstreamDefinitionInput, UpstreamPatchInput>(transport, '/admin/upstreams');
     this.rateLimits = definitions<RateLimit, RateLimitDefinitionInput>(transport, '/admin/rate-limits');
-    this.queues = pausable<Queue, QueueDefinitionInput>(transport, '/admin/queues');
+    this.queues = pausable<Queue, QueueDefinitionInput, QueuePatchInput>(transport, '/admin/queues');
     this.accounts = accounts(transport);
     this.apiKeys = apiKeys(transport);
   }
@@ -189,6 +193,11 @@ export interface Pausable<Stored, Resume = CallOptions> {
   resume(name: string, options?: Resume): Promise<Stored>;
 }
 
+export interface Patchable<Stored, Patch> {
+  /** Changes only the members that `patch` names. Unlike `put`, it keeps a pause. */
+  patch(name: string, patch: Patch, options?: CallOptions): Promise<Stored>;
+}
+
 /** Selects and orders accounts. */
 export type AccountListOptions = CallOptions & Pick<ListAccountsParams, 'trouble' | 'order'>;
 
@@ -258,10 +267,10 @@ function definitions<Stored, Definition>(transport: Transport, path: string): De
   };
 }
 
-function pausable<Stored, Definition>(
+function pausable<Stored, Definition, Patch>(
   transport: Transport,
   path: string,
-): Definitions<Stored, Definition> & Pausable<Stored, WindowOptions> {
+): Definitions<Stored, Definition> & Pausable<Stored, WindowOptions> & Patchable<Stored, Patch> {
   const lever = (name: string, action: string, { partitionKey, reason, ...options }: PauseOptions) => {
     const given = { partition_key: partitionKey, reason };
     const body = Object.values(given).every((value) => value === undefined) ? {} : { body: given };
@@ -270,6 +279,8 @@ function pausable<Stored, Definition>(
   };
   return {
     ...definitions<Stored, Definition>(transport, path),
+    patch: (name, body, options) =>
+      transport.call<Stored>('PATCH', `${path}/${encodeURIComponent(name)}`, { ...options, body }),
     pause: (name, options = {}) => lever(name, 'pause', options),
     resume: (name, options = {}) => lever(name, 'resume', options),
   };

@@ -1269,9 +1269,9 @@ export interface CredentialsState {
     | "oauth2_client_credentials"
     | "oauth2_refresh_token"
     | "oauth2_jwt_bearer";
-  /** Grows when a PUT changes them */
+  /** Grows when a PUT or PATCH changes them */
   version: number;
-  /** When the token endpoint refused them for good, so that you must PUT new ones; null: it has not */
+  /** When the token endpoint refused them for good, so that you must send new ones; null: it has not */
   refused_at: string | null;
   /** Why the last request for a token failed; null: it did not */
   error: string | null;
@@ -1288,9 +1288,9 @@ export interface CredentialsStateInput {
     | "oauth2_client_credentials"
     | "oauth2_refresh_token"
     | "oauth2_jwt_bearer";
-  /** Grows when a PUT changes them */
+  /** Grows when a PUT or PATCH changes them */
   version: number;
-  /** When the token endpoint refused them for good, so that you must PUT new ones; null: it has not */
+  /** When the token endpoint refused them for good, so that you must send new ones; null: it has not */
   refused_at: string | null;
   /** Why the last request for a token failed; null: it did not */
   error: string | null;
@@ -2907,6 +2907,8 @@ export interface Queue {
     /** As it was given; null: none was */
     reason: string | null;
   } | null;
+  /** Only in the response to a PUT or PATCH that has ended a pause: `pause_ended` */
+  warnings?: Warning[];
 }
 
 /** A named group of jobs */
@@ -2935,6 +2937,18 @@ export interface QueueDefinitionInput {
    * @default 1
    */
   weight?: number;
+}
+
+/** The members to change. null restores a default */
+export interface QueuePatchInput {
+  /** Its jobs wait */
+  paused?: boolean | null;
+  /** `fifo`: one unfinished job at a time per lane, in order of acceptance */
+  ordering?: "none" | "fifo" | null;
+  /** Worker slots of each process that only this queue may use */
+  reserved_slots?: number | null;
+  /** Share of the other slots, compared with the weights of the queues that have work */
+  weight?: number | null;
 }
 
 /** A rate limit as it is stored */
@@ -4385,6 +4399,8 @@ export interface Upstream {
   cooldowns: Cooldown[];
   /** Current paces, for the whole upstream or for a partition, at most 1,000 */
   paces: Pace[];
+  /** Only in the response to a PUT or PATCH that has ended a pause: `pause_ended` */
+  warnings?: Warning[];
 }
 
 /** A third-party API, or a group of its endpoints with a quota of its own */
@@ -4794,6 +4810,361 @@ export interface UpstreamDefinitionInput {
   credentials?: (CredentialsInput | CredentialsStateInput) | null;
 }
 
+/** The members to change. Objects merge by member. null removes a member or restores its default, but turns `idempotency_header` and `outage` off */
+export interface UpstreamPatchInput {
+  /** A job's path is appended and cannot leave it */
+  base_url?: string | null;
+  /** Sent with every call. Stored and shown as written, so write credentials as `${NAME}`. Sluice reads that environment variable at the time of the call */
+  headers?: Partial<Record<string, string | null>> | null;
+  /** Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning */
+  idempotency_header?: string | null;
+  /** How long the API remembers a key, in seconds */
+  key_ttl_s?: number | null;
+  /** Time limit for the whole call, including the body, in milliseconds */
+  timeout_ms?: number | null;
+  /** Longest time between two bytes of a response, in milliseconds; null: no limit but `timeout_ms` */
+  idle_timeout_ms?: number | null;
+  /** For live calls, `timeout_ms` limits the wait for the headers, and each silence unless `idle_timeout_ms` is set. A response may last for two hours */
+  live_streams?: boolean | null;
+  /** Time limit for connecting, including TLS, in milliseconds */
+  connect_timeout_ms?: number | null;
+  /** How often, and after which waits, a call is made again */
+  retry?: {
+    /** Attempts a job may spend; throttles are counted separately */
+    max_attempts?: number | null;
+    /** First backoff, in milliseconds, before jitter */
+    base_ms?: number | null;
+    /** Longest backoff, in milliseconds */
+    cap_ms?: number | null;
+    /** Throttled answers a job may get */
+    max_throttles?: number | null;
+    /** Upper limit for Retry-After, in seconds; longer waits are shortened to it */
+    retry_after_cap_s?: number | null;
+    /** A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts` */
+    for_s?: number | null;
+  } | null;
+  /** How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random */
+  cooldown_s?: number | null;
+  /** Replaces the default (2xx) */
+  success_statuses?: number[] | null;
+  /** Replaces the default (408, 425, 5xx); 429 is always a throttle */
+  retry_statuses?: number[] | null;
+  /** Rules that override the usual meaning of a status. The first rule that matches decides */
+  rules?:
+    | {
+        /** A status, a class such as `"5xx"`, or a list of them */
+        status?: (number | string) | (number | string)[];
+        /** Values by header name. `*` at the end of a value matches any remainder */
+        header?: Partial<Record<string, string>>;
+        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+        body?: Partial<
+          Record<
+            string,
+            | string
+            | number
+            | boolean
+            | null
+            | {
+                /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                empty: boolean;
+              }
+          >
+        >;
+        /**
+         * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+         * @minLength 1
+         * @maxLength 1000
+         */
+        contains?: string;
+        /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call */
+        then:
+          | "success"
+          | "fail"
+          | "retry"
+          | "unavailable"
+          | "throttle"
+          | "stop"
+          | "hold";
+        /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+        retry_after?: number | string;
+        /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+        retry_after_ms?: number | string;
+        /**
+         * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+         * @min 1
+         * @max 900
+         */
+        probe_s?: number;
+      }[]
+    | null;
+  /** What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend */
+  on_unknown?: "resend" | "hold" | null;
+  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection */
+  outage?: {
+    /** Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one */
+    failures?: number | null;
+    /** The time in which they fail, in seconds */
+    within_s?: number | null;
+    /** After an outage has lasted this many seconds without a success, failed calls spend attempts again */
+    max_s?: number | null;
+    /** In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test */
+    probe_path?: string | null;
+  } | null;
+  /** If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job */
+  reconcile?: {
+    /** Sluice sends a GET to this path; `{key}` is replaced by the outbound key, percent-encoded */
+    path?: string | null;
+    /** Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list */
+    applied_when?:
+      | (
+          | number
+          | {
+              /** A status, a class such as `"5xx"`, or a list of them */
+              status?: (number | string) | (number | string)[];
+              /** Values by header name. `*` at the end of a value matches any remainder */
+              header?: Partial<Record<string, string>>;
+              /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+              body?: Partial<
+                Record<
+                  string,
+                  | string
+                  | number
+                  | boolean
+                  | null
+                  | {
+                      /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                      empty: boolean;
+                    }
+                >
+              >;
+              /**
+               * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+               * @minLength 1
+               * @maxLength 1000
+               */
+              contains?: string;
+            }
+        )[]
+      | null;
+    /** Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses */
+    absent_when?:
+      | (
+          | number
+          | {
+              /** A status, a class such as `"5xx"`, or a list of them */
+              status?: (number | string) | (number | string)[];
+              /** Values by header name. `*` at the end of a value matches any remainder */
+              header?: Partial<Record<string, string>>;
+              /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+              body?: Partial<
+                Record<
+                  string,
+                  | string
+                  | number
+                  | boolean
+                  | null
+                  | {
+                      /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                      empty: boolean;
+                    }
+                >
+              >;
+              /**
+               * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+               * @minLength 1
+               * @maxLength 1000
+               */
+              contains?: string;
+            }
+        )[]
+      | null;
+  } | null;
+  /** `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. `off`: only limits and cooldowns apply */
+  pace?: "auto" | "even" | "off" | null;
+  /** The rate-limit headers that are read from every response. They can close the upstream early */
+  rate_headers?:
+    | "off"
+    | "auto"
+    | "ietf"
+    | "delta"
+    | "epoch"
+    | "openai"
+    | "anthropic"
+    | null;
+  /** How much of each response is stored. A response is kept as long as its job */
+  answers?: {
+    /** `full`: the whole response, and a success whose body breaks off has an unknown outcome. `excerpt`: the first 64 KiB. `none`: only the status */
+    keep?: "full" | "excerpt" | "none" | null;
+    /** A longer response is cut to this many bytes, and the answer has `"complete": false` */
+    max_bytes?: number | null;
+    /** Response headers to keep, in addition to those that every answer keeps */
+    headers?: string[] | null;
+  } | null;
+  /** A private certificate authority, or a client certificate */
+  tls?: {
+    /** The certificate authorities to trust instead of the public ones: PEM text or `${NAME}` */
+    ca?: string | null;
+    /** The client certificate: PEM text or `${NAME}` */
+    cert?: string | null;
+    /** The private key of the client certificate. It must be a secret: `${NAME}` */
+    key?: string | null;
+  } | null;
+  /** false: connect directly, also if `HTTPS_PROXY` or `HTTP_PROXY` is set */
+  proxy?: boolean | null;
+  /** Keys with the scope `submit` may make live calls, at `/gateway/{upstream}/{path}` */
+  gateway?: boolean | null;
+  /** In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway */
+  rewrite_urls?: boolean | null;
+  /** Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins */
+  routes?:
+    | {
+        /**
+         * The whole path after `base_url`, without the query. `*` matches any characters, also `/`
+         * @maxLength 200
+         * @pattern ^\/[^?#\s]*$
+         */
+        path: string;
+        /**
+         * 1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit
+         * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+         */
+        upstream: string;
+      }[]
+    | null;
+  /** `required`: an item is rejected unless its partition key names an account of its tenant */
+  accounts?: "optional" | "required" | null;
+  /** The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin */
+  account_secrets?: string[] | null;
+  /** Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule */
+  fuse?: {
+    /** Statuses that stop a lane */
+    statuses?: number[] | null;
+  } | null;
+  /** Its jobs wait */
+  paused?: boolean | null;
+  /** Calls may go to loopback, private, link-local and metadata addresses */
+  allow_private_addresses?: boolean | null;
+  /** null removes them */
+  credentials?:
+    | (
+        | {
+            /** A header with a fixed value */
+            type?: "header" | null;
+            /** The name of the header */
+            name?: string | null;
+            /** Its whole value, such as `Bearer …` */
+            value?: string | null;
+          }
+        | {
+            /** A fixed token in the Authorization header (RFC 6750) */
+            type?: "bearer" | null;
+            /** The token, without `Bearer` */
+            token?: string | null;
+          }
+        | {
+            /** A parameter of the URL with a fixed value */
+            type?: "query" | null;
+            /** The name of the parameter */
+            name?: string | null;
+            /** Its value, not percent-encoded */
+            value?: string | null;
+          }
+        | {
+            /** HTTP Basic authentication (RFC 7617) */
+            type?: "basic" | null;
+            /** The user name, without a colon */
+            username?: string | null;
+            /** The password; empty if the API takes its key as the user name */
+            password?: string | null;
+          }
+        | {
+            /** Sluice fetches access tokens with the secret of a client */
+            type?: "oauth2_client_credentials" | null;
+            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            token_url?: string | null;
+            /** The id of the OAuth client */
+            client_id?: string | null;
+            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+            client_auth?: "basic" | "body" | null;
+            /** The format of the body of the token request */
+            token_request?: "form" | "json" | null;
+            /** More parameters of the token request, such as `audience` */
+            params?: Partial<Record<string, string | null>> | null;
+            /** The header that carries the access token */
+            header?: string | null;
+            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            prefix?: string | null;
+            /** The scopes to ask for, separated by spaces */
+            scope?: string | null;
+            /** The secret of the OAuth client */
+            client_secret?: string | null;
+          }
+        | {
+            /** Sluice fetches access tokens with a refresh token */
+            type?: "oauth2_refresh_token" | null;
+            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            token_url?: string | null;
+            /** The id of the OAuth client */
+            client_id?: string | null;
+            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+            client_auth?: "basic" | "body" | null;
+            /** The format of the body of the token request */
+            token_request?: "form" | "json" | null;
+            /** More parameters of the token request, such as `audience` */
+            params?: Partial<Record<string, string | null>> | null;
+            /** The header that carries the access token */
+            header?: string | null;
+            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            prefix?: string | null;
+            /** The scopes to ask for, separated by spaces */
+            scope?: string | null;
+            /** The secret of the OAuth client; a public client has none */
+            client_secret?: string | null;
+            /** The refresh token. If the provider rotates it, Sluice stores the new one */
+            refresh_token?: string | null;
+          }
+        | {
+            /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
+            type?: "oauth2_jwt_bearer" | null;
+            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            token_url?: string | null;
+            /** The id of the OAuth client, if the provider wants it beside the assertion */
+            client_id?: string | null;
+            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+            client_auth?: "basic" | "body" | null;
+            /** The format of the body of the token request */
+            token_request?: "form" | "json" | null;
+            /** More parameters of the token request, such as `audience` */
+            params?: Partial<Record<string, string | null>> | null;
+            /** The header that carries the access token */
+            header?: string | null;
+            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            prefix?: string | null;
+            /** The scopes to ask for, separated by spaces */
+            scope?: string | null;
+            /** The claim `iss`: the address of a service account, or the id of a client */
+            issuer?: string | null;
+            /** The RSA key that signs the assertion with RS256, as PEM without a passphrase */
+            private_key?: string | null;
+            /** The claim `sub`: the user to act for */
+            subject?: string | null;
+            /** The claim `aud`. Default: `token_url` */
+            audience?: string | null;
+            /** The secret of that client */
+            client_secret?: string | null;
+          }
+      )
+    | null;
+}
+
+/** The request has succeeded, but may not have done what you meant */
+export interface Warning {
+  /** `pause_ended`, `unknown_upstream` or `unknown_queue`. More may be added */
+  code: string;
+  /** For people */
+  message: string;
+}
+
 /** A live worker process */
 export interface Worker {
   /**
@@ -4920,6 +5291,13 @@ export interface DeleteUpstreamParams {
 
 export type DeleteUpstreamData = unknown;
 
+export interface PatchUpstreamParams {
+  /** Name of the definition */
+  name: string;
+}
+
+export type PatchUpstreamData = Upstream;
+
 export interface ListRateLimitsParams {
   /** `next_cursor` of the page before */
   cursor?: string;
@@ -4999,6 +5377,13 @@ export interface DeleteQueueParams {
 }
 
 export type DeleteQueueData = unknown;
+
+export interface PatchQueueParams {
+  /** Name of the definition */
+  name: string;
+}
+
+export type PatchQueueData = Queue;
 
 export type PauseUpstreamPayload = {
   /** Shown to others who look at it */

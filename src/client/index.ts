@@ -5,6 +5,7 @@ export {
   AdminClient,
   type ApiKeys,
   type Definitions,
+  type Patchable,
   type Pausable,
   type WindowOptions,
 } from './admin.ts';

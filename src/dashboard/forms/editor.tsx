@@ -27,6 +27,8 @@ export interface Kind {
   readonly hasCredentials: boolean;
   /** Whether its path takes a PATCH. */
   readonly canPatch?: boolean;
+  /** The patches that restore the default of a removed member, where null would turn its feature off. */
+  readonly resets?: Definition;
   /** Says what the JSON can hold. */
   readonly othersHint: string;
   /** The address of its page. */
@@ -74,7 +76,8 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
     const credentials = typedCredentials(form, credentialsOf(shown.current));
     // Only a PUT replaces credentials whole: a patch would keep stored values that the page cannot see.
     if (kind.canPatch && credentials?.type === undefined) {
-      await call('PATCH', path, { body: { ...mergePatch(shown.current, definition), credentials } });
+      const resets = membersOf(kind.resets ?? {}, (member) => definition[member] === undefined);
+      await call('PATCH', path, { body: { ...mergePatch(shown.current, definition), ...resets, credentials } });
     } else {
       await saveEdits(path, shown.current, definition, credentials);
     }

@@ -3,9 +3,9 @@
  * or deletes only definitions that this first run has created.
  */
 import type { Signal } from '@preact/signals';
-import type { Preset } from '../../client/api-types.ts';
+import type { Preset, Upstream } from '../../client/api-types.ts';
 import { call } from '../api.ts';
-import { namesIn, pathOf, rateLimits, upstreams } from './definitions.ts';
+import { isNotFound, namesIn, pathOf, rateLimits, upstreams } from './definitions.ts';
 import { InvalidInput } from './form.tsx';
 import type { Definition } from './merge.ts';
 import type { Plan } from './plan.ts';
@@ -42,8 +42,21 @@ export async function storePlan(
     for (const name of stored.value.limits.keys()) await remove(stored, 'limits', name);
     stored.value = { ...stored.value, preset };
   }
-  for (const [name, body] of plan.upstreams) await put(stored, 'upstreams', name, body);
+  for (const [name, body] of plan.upstreams) {
+    // A PUT would end a pause that began after the first try.
+    const paused = stored.value.upstreams.has(name) && (await isPaused(name));
+    await put(stored, 'upstreams', name, paused ? { ...body, paused } : body);
+  }
   for (const [name, body] of plan.limits) if (!stored.value.limits.has(name)) await put(stored, 'limits', name, body);
+}
+
+async function isPaused(upstream: string): Promise<boolean> {
+  try {
+    return (await call<Upstream>('GET', pathOf(upstreams, upstream))).paused;
+  } catch (error) {
+    if (isNotFound(error)) return false;
+    throw error;
+  }
 }
 
 export async function put(stored: Signal<Stored>, kind: Kind, name: string, body: Definition): Promise<void> {

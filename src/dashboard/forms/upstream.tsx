@@ -50,6 +50,8 @@ const kind: Kind = {
     },
   ],
   hasCredentials: true,
+  canPatch: true,
+  resets: { outage: { failures: null, within_s: null, max_s: null, probe_path: null } },
   othersHint: 'For example headers, retry and rules. Headers are shown as written, so put tokens into the credentials.',
   link: (name) => link('upstreams', name),
 };

@@ -4,9 +4,9 @@ import type { Queryable } from '../../db/database.ts';
 import { orm } from '../../db/orm.ts';
 import { upstreams } from '../../db/schema.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
+import { accountSchema } from '../../engine/accounts/account.ts';
 import { hasUnfinishedJobs } from '../../engine/accounts/account-jobs.ts';
 import { checkAccount, limitsNamedBy } from '../../engine/accounts/check-account.ts';
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
 import { foreignSecretsOfAccount } from '../../engine/accounts/foreign-secrets.ts';
 import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
 import {
@@ -16,18 +16,16 @@ import {
   removeAccount,
   type StoredAccount,
 } from '../../engine/accounts/stored-accounts.ts';
-import { openCredentials } from '../../engine/credentials/store-credentials.ts';
-import { type AccountRef, Vault } from '../../engine/credentials/vault.ts';
+import type { AccountRef } from '../../engine/credentials/vault.ts';
 import type { Upstream } from '../../engine/definitions/definitions.ts';
 import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
-import { isObject, membersOf } from '../../engine/definitions/sound-fields.ts';
 import { highestRevision, readDefinitions } from '../../engine/definitions/stored-definitions.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 import { refuseIssues } from '../definitions/change-definitions.ts';
 import { type DefinitionDependencies, getDefinition } from '../definitions/manage-definitions.ts';
+import { applyPatch, readCredentialsToPatch } from '../definitions/merge-patch.ts';
 import { withoutShownCredentials } from '../definitions/shown-credentials.ts';
 import { publishAccounts, writeAccount } from './change-account.ts';
-import { patchedAccount } from './patched-account.ts';
 
 export async function getAccount(deps: DefinitionDependencies, accountRef: AccountRef): Promise<StoredAccount> {
   await getDefinition(deps, 'upstreams', accountRef.upstream);
@@ -67,24 +65,17 @@ export async function patchAccount(
   accountRef: AccountRef,
   body: unknown,
 ): Promise<StoredAccount> {
-  const { vault = new Vault([]) } = deps;
   const { definition: upstream } = await getDefinition(deps, 'upstreams', accountRef.upstream);
   const change = await storeAccount(deps, accountRef, upstream, async (client) => {
     const before = found(await lockAccount(client, accountRef, 'no key update'));
     const patch = await withoutShownCredentials(client, accountRef, body);
-    const [state] = isObject(membersOf(patch).credentials) ? await readCredentialStates(client, [accountRef]) : [];
-    const credentials = state ? openCredentials(vault, state.sealed, accountRef) : undefined;
-    const definition = patchedAccount(before.definition, credentials, patch);
+    const { credentials, explain } = await readCredentialsToPatch(client, deps, accountRef, patch);
+    const patched = (account: object) => applyPatch(accountSchema, account, credentials, patch);
     // The sizes of a deleted rate limit stay in the account, and must not block a new token.
     const sizes = Object.entries(before.definition.limits).filter(([name]) => limitsNamedBy(patch).includes(name));
-    const checked = patchedAccount({ ...before.definition, limits: Object.fromEntries(sizes) }, credentials, patch);
-    const issues = await issuesOf(deps, client, accountRef, upstream, checked);
-    if (state && !credentials && issues.some(({ pointer }) => pointer?.startsWith('/credentials/'))) {
-      const message = vault.whyClosed(state.sealed, 'send them complete');
-      issues.unshift({ pointer: '/credentials', code: 'invalid', message });
-    }
-    refuseIssues(subjectOf(accountRef), issues);
-    return definition;
+    const checked = patched({ ...before.definition, limits: Object.fromEntries(sizes) });
+    refuseIssues(subjectOf(accountRef), explain(await issuesOf(deps, client, accountRef, upstream, checked)));
+    return patched(before.definition);
   });
   return change.after;
 }

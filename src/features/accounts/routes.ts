@@ -8,6 +8,7 @@ import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import type { DefinitionDependencies } from '../definitions/change-definitions.ts';
+import { mergePatchType } from '../definitions/merge-patch.ts';
 import { withoutReadOnly } from '../definitions/read-only-members.ts';
 import { added } from '../definitions/schemas.ts';
 import { showCredentials } from '../definitions/shown-credentials.ts';
@@ -26,7 +27,6 @@ import { pageByTrouble, type TroubleCursor } from './troubled-accounts.ts';
 const path = '/admin/upstreams/:name/accounts';
 const config = { scope: 'admin' } as const;
 const tags = ['definitions'];
-const mergePatch = 'application/merge-patch+json';
 const readOnly = new Set([...Object.keys(added), 'trouble']);
 
 export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
@@ -107,7 +107,7 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
 
   // A scope of its own, so that no other route takes a merge patch for a whole body.
   app.register(async (scope) => {
-    addJsonParser(scope, mergePatch);
+    addJsonParser(scope, mergePatchType);
     const media = { schema: patchAccountSchema };
     scope.withTypeProvider<ZodTypeProvider>().patch(
       `${path}/:partition_key`,
@@ -121,7 +121,7 @@ export function adminAccountRoutes(app: FastifyInstance, deps: DefinitionDepende
             'A JSON merge patch (RFC 7396), also of the stored credentials. It has the checks and the effects of a PUT of the result.',
           tags,
           params: accountParameters,
-          body: { content: { [mergePatch]: media, 'application/json': media } },
+          body: { content: { [mergePatchType]: media, 'application/json': media } },
           errors: ['invalid_definition'],
           response: { 200: storedAccountSchema.describe('Changed') },
         },

@@ -1,8 +1,8 @@
 /** Accounts as the admin API takes and shows them. */
 import { z } from 'zod';
 import { accountSchema } from '../../engine/accounts/account.ts';
-import { credentialsSchema } from '../../engine/credentials/schema.ts';
 import { sample } from '../../http/schemas.ts';
+import { membersOfPatch, patchCredentialsSchema } from '../definitions/merge-patch.ts';
 import { added } from '../definitions/schemas.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from '../definitions/shown-credentials.ts';
 
@@ -33,14 +33,10 @@ export const putAccountSchema = accountSchema.extend({ credentials: putCredentia
   examples: [{ ...example, credentials: { type: 'header', name: 'x-access-token', value: '${API_KEY}' } }],
 });
 
-const credentialsPatchSchema = z
-  .union(credentialsSchema.options.map(patchOf))
-  .describe('Merged into the stored credentials. A new `type` keeps only the members that it has too');
-
 export const patchAccountSchema = z
   .strictObject({
     ...membersOfPatch(accountSchema),
-    credentials: credentialsPatchSchema.nullable().optional().describe('null removes them'),
+    credentials: patchCredentialsSchema,
   })
   .meta({
     id: 'AccountPatch',
@@ -96,21 +92,3 @@ export const listedAccountSchema = storedAccountSchema
     description: 'An account in a list',
     examples: [{ ...storedExample, trouble: { cause: 'stopped', status: 401, message: 'Invalid access token' } }],
   });
-
-/** Describes a merge patch of `schema`: it has no defaults, and each member may be missing or null. */
-function patchOf(schema: z.ZodType): z.ZodType {
-  if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodNullable) {
-    return patchOf(schema.unwrap() as z.ZodType);
-  }
-  if (schema instanceof z.ZodRecord) return z.record(schema.keyType, patchOf(schema.valueType as z.ZodType).nullable());
-  return schema instanceof z.ZodObject ? z.strictObject(membersOfPatch(schema)) : schema;
-}
-
-function membersOfPatch({ shape }: z.ZodObject): Record<string, z.ZodType> {
-  return Object.fromEntries(
-    Object.entries<z.ZodType>(shape).map(([name, member]) => [
-      name,
-      patchOf(member).nullable().optional().meta({ description: member.description }),
-    ]),
-  );
-}

@@ -23,6 +23,7 @@ import {
   type GrowingReach,
   parse,
   readCoveredNames,
+  warnOfEndedPause,
   warnOfOmittedHeader,
   write,
   writeCredentials,
@@ -135,8 +136,10 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
       filed: allFiled.get(name),
       credentials: kind === 'upstreams' ? { accountRef, given, stored: states[at]! } : undefined,
       async write(revision) {
-        await write(client, reach, kind, name, parse(deps, kind, name, definition, stored), stored, revision, actor);
+        const parsed = parse(deps, kind, name, definition, stored);
+        const written = await write(client, reach, kind, name, parsed, stored, revision, actor);
         await writeCredentials(deps, client, accountRef, given);
+        warnOfEndedPause(deps, kind, stored, written, actor);
       },
     });
   }

@@ -101,6 +101,20 @@ export function warnOfOmittedHeader({ logger }: DefinitionDependencies, upstream
   if (omitsIdempotencyHeader(definition)) logger?.warn({ upstream }, omittedHeaderWarning);
 }
 
+/** A definition that omits `paused` ends a pause, and its author may not know that. Returns whether a pause has ended. */
+export function warnOfEndedPause(
+  { logger }: DefinitionDependencies,
+  kind: DefinitionKind,
+  before: Stored | undefined,
+  after: Stored,
+  { by }: Actor,
+): boolean {
+  if (kind === 'rate_limits' || !membersOf(before?.definition).paused || membersOf(after.definition).paused)
+    return false;
+  logger?.warn({ [wordOfPause[kind]]: after.name, by }, 'a new definition has ended a pause');
+  return true;
+}
+
 export async function write<K extends DefinitionKind>(
   client: TransactionClient,
   reach: GrowingReach,

@@ -1,9 +1,10 @@
 /** Reads and changes definitions for operators. A change checks the new definition in the transaction that writes it. */
 
+import type { TransactionClient } from '../../db/transaction.ts';
 import { noteDeletedAccounts } from '../../engine/accounts/deleted-accounts.ts';
 import { foreignSecretsOfUpstream } from '../../engine/accounts/foreign-secrets.ts';
 import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
-import { checkDefinition } from '../../engine/definitions/check-definitions.ts';
+import { checkDefinition, schemas } from '../../engine/definitions/check-definitions.ts';
 import { type DefinitionKind, type Upstream, kindWords as words } from '../../engine/definitions/definitions.ts';
 import { forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
@@ -17,7 +18,7 @@ import {
 import { defaultQueue } from '../../engine/items/submission.ts';
 import { resumeLanesOfUpstream } from '../../engine/jobs/stopped-lanes.ts';
 import { readUpstreamPaces, type UpstreamPace } from '../../engine/windows/read-paces.ts';
-import { ProblemError, quoted } from '../../system/errors.ts';
+import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 import {
   accountRefOfUpstream,
   change,
@@ -27,11 +28,13 @@ import {
   parse,
   readCoveredNames,
   refuseIssues,
+  warnOfEndedPause,
   warnOfOmittedHeader,
   wordOfPause,
   write,
   writeCredentials,
 } from './change-definitions.ts';
+import { applyPatch, readCredentialsToPatch } from './merge-patch.ts';
 import { withoutShownCredentials } from './shown-credentials.ts';
 import { isInUse } from './unfinished-jobs.ts';
 import { readUpstreamCooldowns, type UpstreamCooldown } from './upstream-cooldowns.ts';
@@ -86,21 +89,63 @@ export async function listPauses(
   return pauses.map((pause, at) => ((items[at]!.definition as Pausable).paused ? pause : null));
 }
 
+export interface Put<K extends DefinitionKind> {
+  readonly created: boolean;
+  readonly stored: Stored<K>;
+  readonly hasEndedPause: boolean;
+}
+
 /** Creates or replaces a definition. Throws ProblemError `invalid_definition` with every error and its JSON pointer. */
-export async function putDefinition<K extends DefinitionKind>(
+export function putDefinition<K extends DefinitionKind>(
   deps: DefinitionDependencies,
   kind: K,
   name: string,
   body: unknown,
   actor: Actor = noActor,
-): Promise<{ created: boolean; stored: Stored<K> }> {
-  const put = await change(deps, async (client, reach) => {
+): Promise<Put<K>> {
+  return storeDefinition(deps, { kind, name, body, actor }, async (_client, given) => ({ definition: given }));
+}
+
+/**
+ * Changes the members that a JSON merge patch names. Changes of definitions run one at a time, so concurrent ones lose nothing.
+ * Throws ProblemError `not_found`, and as `putDefinition`.
+ */
+export function patchDefinition<K extends 'upstreams' | 'queues'>(
+  deps: DefinitionDependencies,
+  kind: K,
+  name: string,
+  body: unknown,
+  actor: Actor = noActor,
+): Promise<Put<K>> {
+  return storeDefinition(deps, { kind, name, body, actor }, async (client, patch, before) => {
+    const { definition } = found(before, kind);
+    if (kind === 'queues') return { definition: applyPatch(schemas.queues, definition, undefined, patch) };
+    const { credentials, explain } = await readCredentialsToPatch(client, deps, accountRefOfUpstream(name), patch);
+    return { definition: applyPatch(schemas.upstreams, definition, credentials, patch), explain };
+  });
+}
+
+/** Makes the unchecked definition from a body. It runs in the transaction of the change. */
+type Define<K extends DefinitionKind> = (
+  client: TransactionClient,
+  body: unknown,
+  before: Stored<K> | undefined,
+) => Promise<{ readonly definition: unknown; readonly explain?: (issues: Issue[]) => Issue[] }>;
+
+async function storeDefinition<K extends DefinitionKind>(
+  deps: DefinitionDependencies,
+  { kind, name, body, actor }: { kind: K; name: string; body: unknown; actor: Actor },
+  define: Define<K>,
+): Promise<Put<K>> {
+  const { definition, before, stored } = await change(deps, async (client, reach) => {
     const accountRef = accountRefOfUpstream(name);
-    const definition = kind === 'upstreams' ? await withoutShownCredentials(client, accountRef, body) : body;
+    const given = kind === 'upstreams' ? await withoutShownCredentials(client, accountRef, body) : body;
+    const before = await readStored(client, kind, name);
+    const { definition, explain } = await define(client, given, before);
     const known = await readCoveredNames(client, [definition]);
     const subject = `the ${words[kind]} ${quoted(name)}`;
-    refuseIssues(subject, checkDefinition(kind, name, definition, known, { secrets: deps.secrets }));
-    const before = await readStored(client, kind, name);
+    const issues = checkDefinition(kind, name, definition, known, { secrets: deps.secrets });
+    refuseIssues(subject, explain?.(issues) ?? issues);
     const parsed = parse(deps, kind, name, definition, before);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
     await writeCredentials(deps, client, accountRef, credentialsIn(definition));
@@ -109,15 +154,16 @@ export async function putDefinition<K extends DefinitionKind>(
       refuseIssues(subject, await foreignSecretsOfUpstream(scope, before.definition as Upstream));
     }
     await reviewDifferences(client, kind, name, stored, definition);
-    return { created: before === undefined, stored };
+    return { definition, before, stored };
   });
+  const hasEndedPause = warnOfEndedPause(deps, kind, before, stored, actor);
   if (kind === 'upstreams') {
-    warnOfOmittedHeader(deps, name, body);
+    warnOfOmittedHeader(deps, name, definition);
     // The new definition may correct the cause of the stop.
     await resumeLanesOfUpstream(deps.database, name);
     deps.notifyWorkers?.();
   }
-  return put;
+  return { created: before === undefined, stored, hasEndedPause };
 }
 
 /**

@@ -1,15 +1,16 @@
 /**
- * Upstreams, rate limits and queues: read, put, delete, pause. The three kinds have the same routes; what differs is in
+ * Upstreams, rate limits and queues: read, put, patch, delete, pause. The kinds share their routes; what differs is in
  * `kinds`. Bodies are checked by the use case, whose issues have codes of their own.
  */
 
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { type DefinitionKind, definitionName } from '../../engine/definitions/definitions.ts';
+import { type DefinitionKind, definitionName, kindWords } from '../../engine/definitions/definitions.ts';
 import type { Stored } from '../../engine/definitions/stored-definitions.ts';
 import { upstreamCondition } from '../../engine/reports/condition.ts';
 import { readUpstreamObstacles } from '../../engine/reports/read-obstacles.ts';
+import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
@@ -22,13 +23,17 @@ import {
   listDefinitions,
   listPaces,
   listPauses,
+  type Put,
+  patchDefinition,
   putDefinition,
   setPaused,
 } from './manage-definitions.ts';
+import { mergePatchType } from './merge-patch.ts';
 import { withoutReadOnly } from './read-only-members.ts';
 import { resumeService, resumeUpstream } from './resume.ts';
 import {
   addedMembers,
+  patchSchemas,
   pauseRequestSchema,
   putSchemas,
   resumeUpstreamSchema,
@@ -51,6 +56,12 @@ export function adminDefinitionRoutes(app: FastifyInstance, deps: DefinitionDepe
   addKind(app, deps, 'upstreams');
   addKind(app, deps, 'rate_limits');
   addKind(app, deps, 'queues');
+  // A scope of its own, so that no other route takes a merge patch for a whole body.
+  app.register(async (scope) => {
+    addJsonParser(scope, mergePatchType);
+    addPatch(scope, deps, 'upstreams');
+    addPatch(scope, deps, 'queues');
+  });
   addControlRoutes(app, deps);
 }
 
@@ -117,17 +128,9 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
     },
     async (request, reply) => {
       const { name } = request.params;
-      const { created, stored } = await putDefinition(
-        deps,
-        kind,
-        name,
-        withoutReadOnly(request.body, { name }, addedMembers),
-        {
-          by: request.principal.name,
-          reason: null,
-        },
-      );
-      return reply.code(created ? 201 : 200).send(await showOne(deps, kind, request.principal.tenant, stored));
+      const body = withoutReadOnly(request.body, { name }, addedMembers);
+      const put = await putDefinition(deps, kind, name, body, { by: request.principal.name, reason: null });
+      return reply.code(put.created ? 201 : 200).send(await showPut(deps, kind, request.principal.tenant, put));
     },
   );
 
@@ -153,6 +156,34 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
     async (request, reply) => {
       await deleteDefinition(deps, kind, request.params.name);
       return reply.code(204).send(null);
+    },
+  );
+}
+
+function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: keyof typeof patchSchemas): void {
+  const { path, one, id } = kinds[kind];
+  const media = { schema: patchSchemas[kind] };
+  app.withTypeProvider<ZodTypeProvider>().patch(
+    `${path}/:name`,
+    {
+      config: access,
+      validatorCompiler: validatorButForBody,
+      schema: {
+        operationId: `patch${id}`,
+        summary: `Change single fields of ${one}`,
+        description:
+          'A JSON merge patch (RFC 7396). It has the checks and the effects of a PUT of the result. All that it does not name stays, including a pause.',
+        tags: ['definitions'],
+        params: nameParameter,
+        body: { content: { [mergePatchType]: media, 'application/json': media } },
+        errors: ['invalid_definition', 'conflict'],
+        response: { 200: storedSchemas[kind].describe('Changed') as z.ZodType },
+      },
+    },
+    async ({ params: { name }, body, principal }) => {
+      const patch = withoutReadOnly(body, { name }, addedMembers);
+      const put = await patchDefinition(deps, kind, name, patch, { by: principal.name, reason: null });
+      return showPut(deps, kind, principal.tenant, put);
     },
   );
 }
@@ -247,6 +278,19 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
         await resumeUpstream(deps, request.params.name, request.body?.partition_key ?? null),
       ),
   );
+}
+
+async function showPut(
+  deps: DefinitionDependencies,
+  kind: DefinitionKind,
+  tenant: string,
+  { stored, hasEndedPause }: Put<DefinitionKind>,
+): Promise<object> {
+  const shown = await showOne(deps, kind, tenant, stored);
+  if (!hasEndedPause) return shown;
+  const { name } = stored;
+  const message = `this request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause`;
+  return { ...shown, warnings: [{ code: 'pause_ended', message }] };
 }
 
 async function showOne(

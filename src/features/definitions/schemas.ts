@@ -10,7 +10,8 @@ import {
 } from '../../engine/definitions/definitions.ts';
 import type { Pause } from '../../engine/definitions/pauses.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
-import { sample } from '../../http/schemas.ts';
+import { sample, warningSchema } from '../../http/schemas.ts';
+import { membersOfPatch, patchCredentialsSchema } from './merge-patch.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from './shown-credentials.ts';
 
 const putUpstreamSchema = upstreamSchema.extend({ credentials: putCredentialsSchema }).meta({
@@ -40,6 +41,25 @@ queueSchema.register(z.globalRegistry, {
 
 /** Bodies by kind. */
 export const putSchemas = { upstreams: putUpstreamSchema, rate_limits: rateLimitSchema, queues: queueSchema } as const;
+
+export const patchSchemas = {
+  upstreams: z.strictObject({ ...membersOfPatch(upstreamSchema), credentials: patchCredentialsSchema }).meta({
+    id: 'UpstreamPatch',
+    description:
+      'The members to change. Objects merge by member. null removes a member or restores its default, but turns `idempotency_header` and `outage` off',
+    examples: [{ timeout_ms: 30_000, retry: { max_attempts: 8 } }],
+  }),
+  queues: z.strictObject(membersOfPatch(queueSchema)).meta({
+    id: 'QueuePatch',
+    description: 'The members to change. null restores a default',
+    examples: [{ weight: 2 }],
+  }),
+} as const;
+
+const warnings = z
+  .array(warningSchema)
+  .optional()
+  .describe('Only in the response to a PUT or PATCH that has ended a pause: `pause_ended`');
 
 const cooldownSchema = z
   .object({
@@ -151,6 +171,7 @@ export const storedSchemas = {
         .array(cooldownSchema)
         .describe('Current cooldowns after a 429 or 503, for the whole upstream or for a partition'),
       paces: z.array(paceSchema).describe('Current paces, for the whole upstream or for a partition, at most 1,000'),
+      warnings,
     })
     .meta({
       id: 'Upstream',
@@ -223,7 +244,7 @@ export const storedSchemas = {
     ],
   }),
   queues: z
-    .object({ name: definitionName, ...queueSchema.shape, ...added, pause: pauseSchema })
+    .object({ name: definitionName, ...queueSchema.shape, ...added, pause: pauseSchema, warnings })
     .meta({ id: 'Queue', description: 'A queue as it is stored' }),
 } as const satisfies Record<DefinitionKind, z.ZodType>;
 
@@ -235,4 +256,5 @@ export const addedMembers: ReadonlySet<string> = new Set([
   'pause',
   'cooldowns',
   'paces',
+  'warnings',
 ]);

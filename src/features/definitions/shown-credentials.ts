@@ -12,11 +12,11 @@ import { keyIssue } from '../../engine/items/idempotency.ts';
 const stateSchema = z
   .strictObject({
     type: z.enum(credentialsSchema.options.map(({ shape }) => shape.type.value)).describe('The kind of credentials'),
-    version: z.number().int().describe('Grows when a PUT changes them'),
+    version: z.number().int().describe('Grows when a PUT or PATCH changes them'),
     refused_at: z.iso
       .datetime()
       .nullable()
-      .describe('When the token endpoint refused them for good, so that you must PUT new ones; null: it has not'),
+      .describe('When the token endpoint refused them for good, so that you must send new ones; null: it has not'),
     error: z.string().nullable().describe('Why the last request for a token failed; null: it did not'),
   })
   .meta({

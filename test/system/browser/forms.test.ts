@@ -356,7 +356,7 @@ t.test(
     const detail = '/retry/for_s needs version 1.1.0 in every replica, but older workers are alive: w1 on host-a';
     const json = { type: 'about:blank', title: 'Conflict', status: 409, code: 'conflict', detail, errors: [] };
     await page.route(`**${path}`, (route) =>
-      route.request().method() === 'PUT'
+      route.request().method() === 'PATCH'
         ? route.fulfill({ status: 409, contentType: 'application/problem+json', body: JSON.stringify(json) })
         : route.fallback(),
     );
@@ -369,6 +369,7 @@ t.test(
     await field(label).fill('');
     await save();
     t.hasStrict(await retry(), { for_s: undefined, max_attempts: 7 });
+    t.hasStrict(await ask('GET', path), { outage: { failures: 10 } }, 'a removed field gets its default, not null');
   },
 );
 

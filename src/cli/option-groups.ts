@@ -19,7 +19,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'database',
   ],
   'With a service:': ['url', 'tenant', 'upstream', 'method', 'path', 'queue'],
-  'Keys and accounts:': ['partition-key', 'derive-keys', 'key', 'correlation-id'],
+  'Keys and accounts:': ['partition-key', 'derive-keys', 'derive-keys-with-partition', 'key', 'correlation-id'],
 };
 const rest = 'Other options:';
 

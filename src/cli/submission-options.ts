@@ -13,6 +13,7 @@ export interface LineOptions {
   readonly partitionKey?: string;
   readonly correlationId?: string;
   readonly deriveKeys?: true;
+  readonly deriveKeysWithPartition?: true;
 }
 
 const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'];
@@ -26,6 +27,7 @@ export function lineOptions(command: Command): Command {
     .option('--partition-key <key>', 'partition key for lines without one')
     .option('--correlation-id <id>', 'kept with the batch and its jobs')
     .option('--derive-keys', 'make the keys of lines without one from their content')
+    .option('--derive-keys-with-partition', 'likewise, but from their partition key too: one call for each account')
     .option('--key <key>', 'Idempotency-Key of the submission (default: made from the file and these options)');
 }
 
@@ -38,7 +40,7 @@ export function defaultsOf(options: LineOptions): LineDefaults {
     path,
     partition_key: partitionKey,
     correlation_id: correlationId,
-    derive_keys: deriveKeys,
+    derive_keys: options.deriveKeysWithPartition ? 'with_partition' : deriveKeys,
   };
   return Object.fromEntries(Object.entries(defaults).filter(([, value]) => value !== undefined));
 }

@@ -211,7 +211,7 @@ class Run {
       }
     } finally {
       this.#view.end();
-      this.#issues.end(this.#itemsHint());
+      this.#issues.end(this.#itemsHint(), this.#submission.warnings);
     }
   }
 
@@ -223,11 +223,11 @@ class Run {
       this.#needRetry += 1;
       this.#statesToRetry.add(verdict.job_state);
     }
-    if (verdict.verdict === 'accepted' || verdict.verdict === 'duplicate') return;
+    if (verdict.verdict === 'accepted') return;
     const { index, idempotency_key, errors = [] } = verdict;
     const line = this.#input.numberOf(index);
     this.#issues.tell(line, verdict);
-    if (this.#notTaken.length === maxListed) return;
+    if (verdict.verdict === 'duplicate' || this.#notTaken.length === maxListed) return;
     this.#notTaken.push({ line, index, idempotency_key, verdict: verdict.verdict, errors });
   }
 

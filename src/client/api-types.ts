@@ -435,6 +435,8 @@ export interface BatchAnswer {
     /** Refused; `errors` says why */
     rejected: number;
   };
+  /** For people: a derived key has made a duplicate of an item that may need its own call. Absent if there are none */
+  warnings?: string[];
   /** In the order of the items sent */
   items: {
     /** Position in the batch, from 0 */
@@ -462,6 +464,15 @@ export interface BatchAnswer {
       | "expired";
     /** The existing job ended as failed, cancelled or expired; it does not run again by itself */
     needs_retry?: true;
+    /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+    ignored?: (
+      | "partition_key"
+      | "run_at"
+      | "expires_at"
+      | "priority"
+      | "queue"
+      | "ordering_key"
+    )[];
     /** The errors; empty or absent if there are none */
     errors?: {
       /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
@@ -515,8 +526,8 @@ export interface BatchInput {
   name?: string | null;
   /** Your own id, stored with the batch and its jobs */
   correlation_id?: string | null;
-  /** true: an item without a key gets `sluice-` and the hex of its fingerprint. Default: false */
-  derive_keys?: boolean;
+  /** true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false */
+  derive_keys?: boolean | "with_partition";
   /** Reports on the batch with a POST for each event, signed as in Standard Webhooks. Needs `SLUICE_CALLBACK_SECRET` */
   callback?: {
     /**
@@ -600,7 +611,7 @@ export interface BatchInput {
    * @minItems 1
    */
   items: {
-    /** Identifies the call within the tenant: 1 to 255 Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless `derive_keys` is true */
+    /** Identifies the call within the tenant: 1 to 255 Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless the batch has `derive_keys` */
     idempotency_key?: string | null;
     /** What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared */
     label?: string | null;
@@ -700,6 +711,15 @@ export interface BatchItem {
   response_status: number | null;
   /** Why the job failed: the upstream's own message, or what went wrong with the last call; null: no message */
   message: string | null;
+  /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+  ignored?: (
+    | "partition_key"
+    | "run_at"
+    | "expires_at"
+    | "priority"
+    | "queue"
+    | "ordering_key"
+  )[];
   /** The errors; empty or absent if there are none */
   errors: {
     /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
@@ -1531,6 +1551,8 @@ export interface DryRunAnswer {
     /** Refused; `errors` says why */
     rejected: number;
   };
+  /** For people: a derived key has made a duplicate of an item that may need its own call. Absent if there are none */
+  warnings?: string[];
   /** In the order of the items sent */
   items: {
     /** Position in the batch, from 0 */
@@ -1555,6 +1577,15 @@ export interface DryRunAnswer {
       | "expired";
     /** The existing job ended as failed, cancelled or expired; it does not run again by itself */
     needs_retry?: true;
+    /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+    ignored?: (
+      | "partition_key"
+      | "run_at"
+      | "expires_at"
+      | "priority"
+      | "queue"
+      | "ordering_key"
+    )[];
     /** The errors; empty or absent if there are none */
     errors?: {
       /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
@@ -3774,6 +3805,15 @@ export type StreamAnswer =
         | "expired";
       /** The existing job ended as failed, cancelled or expired; it does not run again by itself */
       needs_retry?: true;
+      /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+      ignored?: (
+        | "partition_key"
+        | "run_at"
+        | "expires_at"
+        | "priority"
+        | "queue"
+        | "ordering_key"
+      )[];
       /** The errors; empty or absent if there are none */
       errors?: {
         /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
@@ -3791,6 +3831,8 @@ export type StreamAnswer =
   | {
       /** The last line of a stream that is complete */
       summary: BatchProgress;
+      /** For people: a derived key has made a duplicate of an item that may need its own call. Absent if there are none */
+      warnings?: string[];
       /** Never sent. A stream has it in `Sluice-Batch-Id` */
       batch_id?: unknown;
     }
@@ -3803,7 +3845,7 @@ export type StreamAnswer =
 
 /** One item per line, each at most 16 MiB, any number of them; blank lines are ignored */
 export interface StreamLineInput {
-  /** Identifies the call within the tenant: 1 to 255 Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless `derive_keys` is true */
+  /** Identifies the call within the tenant: 1 to 255 Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless the batch has `derive_keys` */
   idempotency_key?: string | null;
   /** What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared */
   label?: string | null;
@@ -5940,8 +5982,8 @@ export interface SubmitBatchParams {
   name?: string;
   /** For streams (`application/x-ndjson`): your own id, stored with the batch and its jobs */
   correlation_id?: string;
-  /** For streams (`application/x-ndjson`): true: a line without a key gets `sluice-` and the hex of its fingerprint */
-  derive_keys?: "true" | "false";
+  /** For streams (`application/x-ndjson`): as `derive_keys` of a batch */
+  derive_keys?: "true" | "false" | "with_partition";
   /**
    * For streams (`application/x-ndjson`): as `callback.upstream` of a batch
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$

@@ -135,18 +135,29 @@ async function* answersOf(
 
 async function readVerdicts(submission: LineSubmission, onRefused: RunOptions['onRefused']): Promise<void> {
   let tell = onRefused ?? warn;
+  let hasIgnored = false;
   for await (const verdict of submission) {
+    if (verdict.ignored !== undefined && !hasIgnored) {
+      hasIgnored = true;
+      const text = `Item ${verdict.index} is a duplicate, so Sluice has ignored its ${verdict.ignored.join(', ')}. That may apply to other items too.`;
+      emitWarning(text, 'SLUICE_DUPLICATE');
+    }
     if (verdict.verdict !== 'conflict' && verdict.verdict !== 'rejected') continue;
     tell(verdict);
     if (onRefused === undefined) tell = () => undefined;
   }
+  for (const warning of submission.warnings) emitWarning(warning, 'SLUICE_DUPLICATE');
 }
 
-/** A browser has no process. The warning goes to a terminal, and its message can quote the item. */
 function warn({ index, verdict, errors = [] }: LineVerdict): void {
   const [error] = errors;
   const why = [verdict, error?.pointer?.replace(/^\/items\/\d+\/?/, ''), error?.message].filter(Boolean).join(': ');
   const text = `Sluice did not accept item ${index} (${why}), so it gets no answer. Other items may be refused too. To get each, pass onRefused to run.`;
+  emitWarning(text, 'SLUICE_ITEM_REFUSED');
+}
+
+/** A browser has no process. The warning goes to a terminal, and its message can quote the item. */
+function emitWarning(text: string, code: string): void {
   const { process: node } = globalThis as { process?: { emitWarning?(text: string, options: object): void } };
-  node?.emitWarning?.(text.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, ' '), { code: 'SLUICE_ITEM_REFUSED' });
+  node?.emitWarning?.(text.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, ' '), { code });
 }

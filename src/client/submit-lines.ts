@@ -17,7 +17,7 @@ export type LineVerdict = Extract<StreamAnswer, { verdict: unknown }>;
 
 /** Fields for lines that do not have them. They are sent as query parameters. */
 export type LineDefaults = Omit<SubmitBatchParams, 'dry_run' | 'derive_keys' | 'name' | `callback_${string}`> & {
-  readonly derive_keys?: boolean;
+  readonly derive_keys?: NonNullable<BatchInput['derive_keys']>;
 };
 
 /** `patienceMs`: how long to repeat a broken stream. Default: as many attempts as for any other call. */
@@ -86,6 +86,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   #name: string | undefined;
   #batchId: string | undefined;
   #summary: BatchProgress | undefined;
+  #warnings: readonly string[] = [];
   /** The index of the next verdict. */
   #next = 0;
   /** Whether the last stream broke while it only waited for its source. */
@@ -113,6 +114,11 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   /** The batch after its last line was stored. undefined until all verdicts were read. */
   get summary(): BatchProgress | undefined {
     return this.#summary;
+  }
+
+  /** The `warnings` of the response. Empty until all verdicts were read. */
+  get warnings(): readonly string[] {
+    return this.#warnings;
   }
 
   /** Reads the remaining verdicts and returns the summary. */
@@ -220,10 +226,11 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
         throw this.#transport.connectionError(request, error);
       }
       if (next.done === true) throw new SluiceConnectionError(`${request}: the answer ended before its summary`);
-      const line = next.value as LineVerdict | { summary: BatchProgress } | { error: Problem };
+      const line = next.value as LineVerdict | { summary: BatchProgress; warnings?: string[] } | { error: Problem };
       if ('error' in line) throw new SluiceError(request, line.error);
       if ('summary' in line) {
         this.#summary = line.summary;
+        this.#warnings = line.warnings ?? [];
         return;
       }
       if (line.index < this.#next) continue;

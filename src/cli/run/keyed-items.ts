@@ -6,8 +6,9 @@ import type { KeyedItem } from '../../files/submission/item-keys.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
 import { JsonReader, writtenMember } from '../../system/json/json-reader.ts';
 
-export function itemContext({ derive_keys: deriveKeys = false, upstream, method, path }: LineDefaults): ItemContext {
-  const shared = { ...(upstream && { upstream }), ...(method && { method }), ...(path && { path }) };
+export function itemContext(defaults: LineDefaults): ItemContext {
+  const { derive_keys: deriveKeys = false, upstream, method, path, partition_key = null } = defaults;
+  const shared = { ...(upstream && { upstream }), ...(method && { method }), ...(path && { path }), partition_key };
   return { queue: 'default', deriveKeys, defaults: shared };
 }
 

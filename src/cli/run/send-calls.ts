@@ -103,12 +103,11 @@ async function submit(
     if (!isPipe && stored % 1000 === 0) view.show(stored, null, `of ${calls.total} ${calls.unit}s stored`);
     // The plan has reported these rows.
     if (plannedEntry(verdict.idempotency_key) !== undefined) continue;
-    if (verdict.verdict === 'rejected' || verdict.verdict === 'conflict') {
-      issues.tell(calls.numberOf(verdict.index), verdict);
-    }
+    if (verdict.verdict !== 'accepted') issues.tell(calls.numberOf(verdict.index), verdict);
   }
   issues.end(
     local ? 'see the output' : `GET /v1/batches/${submission.batchId}/items?verdict=rejected, or verdict=conflict`,
+    submission.warnings,
   );
 }
 

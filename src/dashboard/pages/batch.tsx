@@ -277,12 +277,13 @@ const itemColumns: Column<BatchItem>[] = [
   ['Verdict', ({ verdict }) => verdict, 'trend wide'],
   [
     'State',
-    ({ job_state: state, errors, message }) =>
+    ({ job_state: state, errors, message, ignored }) =>
       state === null ? (
         errors[0]?.message
       ) : (
         <>
           <State is={state} />
+          {ignored && <span class="under">Duplicate; its {ignored.join(', ')} had no effect</span>}
           {state === 'failed' && message != null && <span class="under clipped">{message}</span>}
         </>
       ),

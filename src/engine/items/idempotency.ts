@@ -4,6 +4,7 @@ import { canonicalJson, exactCanonicalJson } from '../../system/json/canonical-j
 import { maxKeyLength } from '../../system/request/request-rules.ts';
 import { sha256 } from '../../system/sha256.ts';
 import type { JobState, Method, Verdict } from '../jobs/job.ts';
+import type { Placement } from './placement.ts';
 
 /** The error in a key; null: it is legal. Keys are compared code point by code point, without normalisation. */
 export function keyIssue(key: string): string | null {
@@ -77,9 +78,15 @@ function holdsLargeNumber(value: unknown): boolean {
   return Object.keys(value).some((name) => holdsLargeNumber((value as Record<string, unknown>)[name]));
 }
 
-/** The key of an item that came without one, in a batch that derives keys. */
-export function derivedKey(fingerprintHex: string): string {
-  return `sluice-${fingerprintHex}`;
+/** Whether items without a key get one. `with_partition`: it also depends on their partition key. */
+export type DeriveKeys = boolean | 'with_partition';
+
+/**
+ * The key of an item that came without one, in a batch that derives keys. It is stored, so it must never change.
+ * @param partitionKey null: the item has none, or it does not count
+ */
+export function derivedKey(fingerprintHex: string, partitionKey: string | null = null): string {
+  return `sluice-${partitionKey === null ? fingerprintHex : sha256(`${fingerprintHex}:${partitionKey}`)}`;
 }
 
 /**
@@ -106,6 +113,8 @@ export interface KnownKey {
   readonly jobId: string;
   /** null: the job's rows are deleted, and only its key is kept. */
   readonly jobState: JobState | null;
+  /** null: likewise. */
+  readonly placement: Placement | null;
 }
 
 /** The verdict of an item. `first`: the position of the item in this batch that creates the job. */

@@ -9,6 +9,7 @@ import type { BodyKind, CallOptions, JobState, KeySource, Method, Verdict } from
 import type { Costs } from './estimate-cost.ts';
 import type { BodyRules, ExaminedBody } from './examine-body.ts';
 import type { RequestFingerprint } from './idempotency.ts';
+import type { IgnoredField } from './placement.ts';
 
 /** Most items in one JSON batch. */
 export const maxItems = 10_000;
@@ -106,6 +107,8 @@ export interface ItemVerdict {
   readonly jobState: JobState | null;
   /** The job is cancelled because a newer one has superseded it. */
   readonly isSuperseded?: boolean;
+  /** The fields in which a duplicate differs from its job; null: none. */
+  readonly ignored: readonly IgnoredField[] | null;
   readonly issues: readonly Issue[];
 }
 

@@ -5,6 +5,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
+import type { IgnoredField } from '../../engine/items/placement.ts';
 import type { JobState, KeySource, Verdict } from '../../engine/jobs/job.ts';
 import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
 import type { Issue } from '../../system/errors.ts';
@@ -68,6 +69,8 @@ export interface StoredItem {
   readonly responseStatus: number | null;
   /** Why the job did not succeed; null: it did, it has not ended, or the reason is unknown. */
   readonly message: string | null;
+  /** The fields in which a duplicate differed from its job; null: none. */
+  readonly ignored: readonly IgnoredField[] | null;
   readonly issues: readonly Issue[];
 }
 
@@ -120,6 +123,8 @@ export async function readBatchItems(
               case when i.verdict <> 'conflict' then done.status end as "responseStatus",
               case when i.verdict <> 'conflict' then done.message end as message,
               coalesce(i.errors::json, '[]') as issues,
+              case when i.verdict = 'duplicate'
+                   then (select x.ignored from sluice.stored_items x where x.batch_id = $1 and x.index = i.index) end as ignored,
               case when i.verdict = 'accepted' and job.id is not null then job.label
                    else (select x.label from sluice.stored_items x where x.batch_id = $1 and x.index = i.index) end as label
          from sluice.batch_items i ${jobRows('i.job_id')}

@@ -151,6 +151,7 @@ function showItem(item: StoredItem): z.output<typeof batchItemSchema> {
     job_state: item.jobState,
     response_status: item.responseStatus,
     message: item.message,
+    ...(item.ignored !== null && { ignored: [...item.ignored] }),
     errors: [...item.issues],
   };
 }

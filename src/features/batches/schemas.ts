@@ -1,6 +1,7 @@
 /** A batch and its items, as the API returns them. */
 
 import { z } from 'zod';
+import { ignorableFields } from '../../engine/items/placement.ts';
 import { callbackEvents } from '../../engine/jobs/callback.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { integerParameter } from '../../http/list-schemas.ts';
@@ -10,6 +11,13 @@ import { jobSummarySchema } from '../jobs/schemas.ts';
 import { maxShownCallbacks } from './read-callbacks.ts';
 
 export const verdict = z.enum(['accepted', 'duplicate', 'conflict', 'rejected']);
+
+export const ignoredSchema = z
+  .array(z.enum(ignorableFields))
+  .optional()
+  .describe(
+    'The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none',
+  );
 
 export const countsSchema = z
   .object({
@@ -199,6 +207,7 @@ export const batchItemSchema = z
     job_state: jobState.nullable().describe('The current state of the job; null if the item has no job'),
     response_status: z.number().int().nullable().describe('HTTP status of the response that ended the job'),
     message: jobMessage,
+    ignored: ignoredSchema,
     errors: z.array(issueSchema).describe('The errors; empty or absent if there are none'),
   })
   .meta({

@@ -13,6 +13,7 @@ import { type Eta, estimateSubmission } from '../batches/estimate.ts';
 import { checkItems } from './store/check-items.ts';
 import { withEarlierKeys } from './store/earlier-keys.ts';
 import { examineAhead } from './store/examine-ahead.ts';
+import { findIgnored } from './store/find-ignored.ts';
 import { markSuperseded } from './store/mark-superseded.ts';
 import { withNamedJobs } from './store/named-jobs.ts';
 import { lockReplaced } from './store/replace-jobs.ts';
@@ -59,18 +60,19 @@ export async function dryRunBatch(
   );
   const nowUs = await readClock(database);
   const decided = await withNamedJobs(database, tenant, checked, keyVerdicts(keyed, known));
+  const ignored = await findIgnored(database, checked, decided);
   const scheduledOf = ({ job }: SubmittedItem) => job!.runAt !== null && Date.parse(job!.runAt) * 1_000 > nowUs;
   const verdicts = decided.map((each, index): ItemVerdict => {
     const { key, keySource, issues } = checked[index]!;
     const { verdict } = each;
-    const base = { index, key, keySource, verdict, jobId: null, jobState: null, issues: [] };
+    const base = { index, key, keySource, verdict, jobId: null, jobState: null, ignored: null, issues: [] };
     if (verdict === 'rejected') return { ...base, issues };
     const first = 'first' in each ? each.first : index;
     const known = 'known' in each ? each.known : null;
     const jobId = known?.jobId ?? null;
     if (verdict === 'conflict') return { ...base, jobId, issues: [reusedKey(index)] };
     const jobState = known === null ? (scheduledOf(checked[first]!) ? 'scheduled' : 'ready') : known.jobState;
-    return { ...base, jobId, jobState };
+    return { ...base, jobId, jobState, ignored: ignored.get(index) ?? null };
   });
   return {
     at: new Date(Math.floor(nowUs / 1_000)),

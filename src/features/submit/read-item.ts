@@ -3,7 +3,13 @@
  * Returns errors as issues and never throws, so an invalid item does not affect the others.
  */
 
-import { derivedKey, type FingerprintedRequest, fingerprint, keyIssue } from '../../engine/items/idempotency.ts';
+import {
+  type DeriveKeys,
+  derivedKey,
+  type FingerprintedRequest,
+  fingerprint,
+  keyIssue,
+} from '../../engine/items/idempotency.ts';
 import type { JobTerms, SubmittedItem } from '../../engine/items/submission.ts';
 import type { KeySource } from '../../engine/jobs/job.ts';
 import { checkItemHeaders, checkPath } from '../../engine/outbound/outbound-request.ts';
@@ -19,7 +25,7 @@ import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
 /** What all items of a batch share. */
 export interface ItemContext {
   readonly queue: string;
-  readonly deriveKeys: boolean;
+  readonly deriveKeys: DeriveKeys;
   readonly defaults: SentDefaults;
   /** The `body` of the defaults as it was written. */
   readonly defaultBody?: WrittenJson | undefined;
@@ -99,7 +105,8 @@ function checkSound(
     json === undefined || json.rounding === 'none' ? request : { ...request, exactBody: json.text },
   );
   const text = body === null || 'json' in body ? null : 'text' in body ? body.text : body.base64;
-  const key = given ?? derivedKey(print);
+  const partitionKey = orDefault(item.partition_key, defaults.partition_key);
+  const key = given ?? derivedKey(print, context.deriveKeys === 'with_partition' ? partitionKey : null);
   const replaces = item.replaces ?? null;
   if (replaces === key) {
     const message = 'is the key of the item itself; a corrected item needs a new key';
@@ -133,7 +140,7 @@ function checkSound(
     body: text === null ? (json?.text ?? null) : JSON.stringify(text),
     bodyIsText: text !== null,
     bodyIsBase64: body !== null && 'base64' in body,
-    partitionKey: orDefault(item.partition_key, defaults.partition_key),
+    partitionKey,
     priority: item.priority ?? defaults.priority ?? 0,
     runAt: inUtc(orDefault(item.run_at, defaults.run_at)),
     expiresAt,

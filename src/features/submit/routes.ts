@@ -10,7 +10,7 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
 import { keyFromHeader, keyIssue, needsRetry } from '../../engine/items/idempotency.ts';
-import type { BatchVerdict, ItemVerdict } from '../../engine/items/submission.ts';
+import type { BatchVerdict, ItemVerdict, Submission } from '../../engine/items/submission.ts';
 import { closingSignal } from '../../http/closing-signal.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { answerSerializer } from '../../http/response-serializer.ts';
@@ -19,6 +19,7 @@ import { FairTurns } from '../../system/fair-turns.ts';
 import { isCompleted } from '../batches/batches.ts';
 import { showEta, showProgress } from '../batches/show-batch.ts';
 import { type DryRun, dryRunBatch } from './dry-run.ts';
+import { keyWarnings, showWarnings } from './key-warnings.ts';
 import { OpenStreams } from './ndjson/open-streams.ts';
 import { refuseStreamParameters, streamParameters } from './ndjson/stream-parameters.ts';
 import { type AnswerStreamDependencies, answerStream, ndjson, type StreamAnswer } from './ndjson/verdict-stream.ts';
@@ -131,10 +132,11 @@ function addSubmission(app: FastifyInstance, deps: BatchRouteDependencies): void
       return reader.read(sent, async ({ submission, fingerprint }) => {
         const name = requestKey(header);
         const key = name === null ? null : { key: name, ...fingerprint() };
-        if (isDryRun) return reply.code(200).send(showDryRun(await dryRunBatch(own, tenant, submission, key)));
+        if (isDryRun)
+          return reply.code(200).send(showDryRun(await dryRunBatch(own, tenant, submission, key), submission));
         const { batch, replayed } = await submitBatch(own, tenant, submission, key, traceparentOf(request));
         reply.code(202).header('location', `${path}/${batch.batchId}`);
-        return showAnswer(batch, replayed);
+        return showAnswer(batch, submission, replayed);
       });
     },
   );
@@ -171,7 +173,11 @@ function noDryStream(): ProblemError {
   });
 }
 
-function showAnswer({ batchId, createdAt, correlationId, items }: BatchVerdict, replayed: boolean): BatchAnswer {
+function showAnswer(
+  { batchId, createdAt, correlationId, items }: BatchVerdict,
+  sent: Submission,
+  replayed: boolean,
+): BatchAnswer {
   return {
     batch_id: batchId,
     status: isCompleted(items) ? 'completed' : 'processing',
@@ -179,11 +185,12 @@ function showAnswer({ batchId, createdAt, correlationId, items }: BatchVerdict, 
     correlation_id: correlationId,
     replayed,
     counts: countVerdicts(items),
+    ...showWarnings(keyWarnings(sent.items, items)),
     items: items.map(showVerdict),
   };
 }
 
-function showDryRun({ at, correlationId, items, eta }: DryRun): DryRunAnswer {
+function showDryRun({ at, correlationId, items, eta }: DryRun, sent: Submission): DryRunAnswer {
   return {
     dry_run: true,
     batch_id: null,
@@ -192,6 +199,7 @@ function showDryRun({ at, correlationId, items, eta }: DryRun): DryRunAnswer {
     correlation_id: correlationId,
     replayed: false,
     counts: countVerdicts(items),
+    ...showWarnings(keyWarnings(sent.items, items)),
     eta: showEta(eta),
     items: items.map((item) => ({
       ...showVerdict(item),
@@ -207,7 +215,7 @@ function countVerdicts(items: readonly ItemVerdict[]): BatchAnswer['counts'] {
 }
 
 /** JSON omits undefined members. Adding members conditionally would be several times slower. */
-function showVerdict({ index, key, keySource, verdict, jobId, jobState, isSuperseded, issues }: ItemVerdict) {
+function showVerdict({ index, key, keySource, verdict, jobId, jobState, isSuperseded, ignored, issues }: ItemVerdict) {
   return {
     index,
     idempotency_key: key,
@@ -216,6 +224,7 @@ function showVerdict({ index, key, keySource, verdict, jobId, jobState, isSupers
     job_id: jobId ?? undefined,
     job_state: jobState ?? undefined,
     needs_retry: needsRetry(verdict, jobState) && !isSuperseded ? (true as const) : undefined,
+    ignored: ignored === null ? undefined : [...ignored],
     errors: issues.length === 0 ? undefined : [...issues],
   };
 }

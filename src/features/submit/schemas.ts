@@ -10,7 +10,7 @@ import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { instant, jobState, keySource, sample } from '../../http/schemas.ts';
 import { labelIssue, maxLabelLength } from '../../system/request/item-label.ts';
 import { maxFieldLength, maxKeyLength } from '../../system/request/request-rules.ts';
-import { batchProgressSchema, countsSchema, etaSchema, verdict } from '../batches/schemas.ts';
+import { batchProgressSchema, countsSchema, etaSchema, ignoredSchema, verdict } from '../batches/schemas.ts';
 import { callbackSchema } from './callback-schemas.ts';
 import { maxMetadataBytes } from './item-metadata.ts';
 
@@ -41,7 +41,7 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      `Identifies the call within the tenant: 1 to ${maxKeyLength} Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless \`derive_keys\` is true`,
+      `Identifies the call within the tenant: 1 to ${maxKeyLength} Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless the batch has \`derive_keys\``,
     ),
   label: z
     .string()
@@ -178,9 +178,11 @@ export const envelopeSchema = z.strictObject({
   name: name.nullable().optional().describe('What people call the batch, such as the name of its file'),
   correlation_id: name.nullable().optional().describe('Your own id, stored with the batch and its jobs'),
   derive_keys: z
-    .boolean()
+    .union([z.boolean(), z.literal('with_partition')], { error: 'must be true, false or "with_partition"' })
     .optional()
-    .describe('true: an item without a key gets `sluice-` and the hex of its fingerprint. Default: false'),
+    .describe(
+      'true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false',
+    ),
   callback: callbackSchema
     .nullable()
     .optional()
@@ -228,8 +230,16 @@ const verdictSchema = z.object({
     .literal(true)
     .optional()
     .describe('The existing job ended as failed, cancelled or expired; it does not run again by itself'),
+  ignored: ignoredSchema,
   errors: z.array(issueSchema).optional().describe('The errors; empty or absent if there are none'),
 });
+
+const warnings = z
+  .array(z.string())
+  .optional()
+  .describe(
+    'For people: a derived key has made a duplicate of an item that may need its own call. Absent if there are none',
+  );
 
 const verdictExample = {
   index: 0,
@@ -268,6 +278,7 @@ export const batchAnswerSchema = z
       .boolean()
       .describe('The request was sent before under the same Idempotency-Key; this is the first answer again'),
     counts: countsSchema,
+    warnings,
     items: z.array(verdictSchema).describe('In the order of the items sent'),
   })
   .meta({
@@ -347,7 +358,11 @@ export const streamAnswerSchema = z
       replayed: z.literal(true).optional().describe('The line was stored before; this is its first verdict again'),
       ...noBatchId,
     }),
-    z.object({ summary: batchProgressSchema.describe('The last line of a stream that is complete'), ...noBatchId }),
+    z.object({
+      summary: batchProgressSchema.describe('The last line of a stream that is complete'),
+      warnings,
+      ...noBatchId,
+    }),
     z.object({
       error: problemSchema.describe('The last line of a stream that failed; send the stream again to resume it'),
       ...noBatchId,

@@ -8,7 +8,7 @@
  */
 import { v4 as newHolder } from 'uuid';
 import { DatabaseUnavailableError } from '../../db/database.ts';
-import type { ItemVerdict, RequestKey } from '../../engine/items/submission.ts';
+import type { ItemVerdict, RequestKey, SubmittedItem } from '../../engine/items/submission.ts';
 import type { Callback } from '../../engine/jobs/callback.ts';
 import { type Clock, LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
@@ -16,6 +16,7 @@ import type { FairTurns } from '../../system/fair-turns.ts';
 import type { MemoryShare } from '../../system/memory-budget.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type BatchProgress, getBatch } from '../batches/batches.ts';
+import { keyWarnings, mayWarn } from './key-warnings.ts';
 import { chunkLines, type StreamLine } from './line-chunks.ts';
 import { appendToBatch } from './store/append-to-batch.ts';
 import { type BegunStream, beginStream, endStream, releaseStream, renewStream } from './store/batch-streams.ts';
@@ -52,7 +53,7 @@ export interface IncomingStream {
 export type StreamEvent =
   | { readonly kind: 'verdicts'; readonly items: readonly ItemVerdict[] }
   /** The last event of a complete stream. */
-  | { readonly kind: 'summary'; readonly batch: BatchProgress }
+  | { readonly kind: 'summary'; readonly batch: BatchProgress; readonly warnings: readonly string[] }
   /** The last event of any other stream. */
   | { readonly kind: 'failed'; readonly error: unknown };
 
@@ -136,6 +137,7 @@ class Intake {
   readonly #batch: Batch;
   readonly #verdicts: VerdictQueue;
   readonly #over: WakeSignal;
+  readonly #warnings = new Set<string>();
   #done = false;
   /** The number of lines with a verdict. */
   #count = 0;
@@ -182,7 +184,7 @@ class Intake {
         return;
       }
       const batch = await getBatch(this.#deps, this.#stream.tenant, this.#batch.batchId);
-      yield { kind: 'summary', batch };
+      yield { kind: 'summary', batch, warnings: [...this.#warnings] };
     } catch (error) {
       // These verdicts cannot be read again, and later ones would be out of order.
       this.#stream.stop.abort(error);
@@ -235,6 +237,7 @@ class Intake {
     });
     this.#give(differs === -1 ? verdicts : verdicts.slice(0, differs));
     if (differs !== -1) throw mismatch(`line ${first + differs} (from 0) is not the one that is stored`);
+    if (verdicts.some(mayWarn)) this.#warn(await itemsOf(lines), verdicts);
   }
 
   async #store(lines: readonly StreamLine[]): Promise<void> {
@@ -243,7 +246,7 @@ class Intake {
     const { tenant, correlationId } = this.#stream;
     const first = this.#count;
     if (!held) throw mismatch(`the batch was ended with ${stored} lines, and this stream has more`);
-    const items = await new LongWork().map(lines, (line) => line.item());
+    const items = await itemsOf(lines);
     const appended = await appendToBatch(database, {
       batchId,
       tenant,
@@ -258,7 +261,12 @@ class Intake {
     this.#deps.journal.itemsDecided(appended.items);
     this.#deps.notifyWorkers?.();
     this.#storedMs = this.#deps.clock.monotonicMs();
+    this.#warn(items, appended.items);
     this.#give(appended.items);
+  }
+
+  #warn(items: readonly SubmittedItem[], verdicts: readonly ItemVerdict[]): void {
+    for (const warning of keyWarnings(items, verdicts)) this.#warnings.add(warning);
   }
 
   #give(items: readonly ItemVerdict[]): void {
@@ -297,6 +305,10 @@ class Intake {
       }
     }
   }
+}
+
+function itemsOf(lines: readonly StreamLine[]): Promise<SubmittedItem[]> {
+  return new LongWork().map(lines, (line) => line.item());
 }
 
 function mismatch(detail: string): ProblemError {

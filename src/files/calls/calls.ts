@@ -70,7 +70,7 @@ export interface Calls {
   /** Equal rows are one call. */
   readonly distinct: number;
   /** The options of the submission that a batch file contains. */
-  readonly defaults: { readonly derive_keys?: boolean; readonly correlation_id?: string };
+  readonly defaults: { readonly derive_keys?: boolean | 'with_partition'; readonly correlation_id?: string };
   /** Identifies the lines, in hex. */
   readonly sha256: string;
   /** What `numberOf` counts. */

@@ -17,6 +17,8 @@ export interface Forecast {
   readonly rejected?: Uint8Array;
   /** Whether the service has rejected some of the first items, and has not seen the others. */
   readonly mayRejectMore?: boolean;
+  /** Of the service. */
+  readonly warnings?: readonly string[] | undefined;
 }
 
 export interface DryRunOptions extends Forecast {
@@ -61,7 +63,12 @@ export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise
   const { seconds } = options;
   const time = seconds === undefined ? 'the expected time is unknown' : `expected time: ${timeWords(seconds)}`;
   const refused = rejected === 0 ? [] : [`${rejected} ${unit}${rejected === 1 ? '' : 's'} would be rejected`];
-  return [...lines, `${[count, ...refused, ...(total === 0 ? [] : [time])].join('; ')}. Nothing was sent.`];
+  const warnings = (options.warnings ?? []).map((warning) => `Warning: ${warning}`);
+  return [
+    ...lines,
+    ...warnings,
+    `${[count, ...refused, ...(total === 0 ? [] : [time])].join('; ')}. Nothing was sent.`,
+  ];
 }
 
 /** The number of calls that the items make if the rejected ones are left out. */
@@ -102,12 +109,22 @@ export async function forecastOf(
   try {
     // Unlike `client.dryRun`, this does not wait for a service that is not running.
     const request = { body: batch, query: { dry_run: true }, signal };
-    const { created_at, eta, items, counts } = await client.call<DryRunAnswer>('POST', '/v1/batches', request);
+    const { created_at, eta, items, counts, warnings } = await client.call<DryRunAnswer>(
+      'POST',
+      '/v1/batches',
+      request,
+    );
     const seconds =
       eta === null ? undefined : ((Date.parse(eta.at) - Date.parse(created_at)) / 1_000) * (calls.total / read);
     const rejected = invalid.slice();
     for (const { index, verdict } of items) if (verdict === 'rejected') rejected[indexes[index]!] = 1;
-    return { seconds, limitedBy: eta?.limited_by, rejected, mayRejectMore: counts.rejected > 0 && read < calls.total };
+    return {
+      seconds,
+      limitedBy: eta?.limited_by,
+      rejected,
+      warnings,
+      mayRejectMore: counts.rejected > 0 && read < calls.total,
+    };
   } catch (error) {
     if (error instanceof SluiceError || error instanceof SluiceConnectionError) return { rejected: invalid };
     throw error;

@@ -28,9 +28,9 @@ export const streamParameters = {
   name: text(name).describe(`${only}: what people call the batch. A stream that is sent again keeps its first name`),
   correlation_id: text(correlationId).describe(`${only}: your own id, stored with the batch and its jobs`),
   derive_keys: z
-    .enum(['true', 'false'])
+    .enum(['true', 'false', 'with_partition'])
     .optional()
-    .describe(`${only}: true: a line without a key gets \`sluice-\` and the hex of its fingerprint`),
+    .describe(`${only}: as \`derive_keys\` of a batch`),
   callback_upstream: callbackSchema.shape.upstream.optional().describe(`${only}: as \`callback.upstream\` of a batch`),
   callback_path: callbackSchema.shape.path.optional().describe(`${only}: as \`callback.path\` of a batch`),
   callback_events: z
@@ -72,7 +72,8 @@ export interface ReadParameters {
 
 /** The name is not part of the fingerprint, so that a file can be renamed between two attempts. */
 export function readParameters({ name, ...query }: StreamParameters): ReadParameters {
-  const { queue = defaultQueue, correlation_id: correlationId = null, derive_keys: deriveKeys, ...others } = query;
+  const { queue = defaultQueue, correlation_id: correlationId = null, derive_keys: derive, ...others } = query;
+  const deriveKeys = derive === 'with_partition' ? derive : derive === 'true';
   const defaults = Object.fromEntries(
     Object.entries(others).filter(([field, value]) => value !== undefined && !field.startsWith('callback_')),
   );
@@ -81,7 +82,7 @@ export function readParameters({ name, ...query }: StreamParameters): ReadParame
     name,
     correlationId,
     callback: callbackOf(query),
-    context: { queue, deriveKeys: deriveKeys === 'true', defaults: defaults as SentDefaults },
+    context: { queue, deriveKeys, defaults: defaults as SentDefaults },
     // No JSON batch has this form.
     fingerprint: createHash('sha256').update(`application/x-ndjson ${form}`).digest('hex'),
   };

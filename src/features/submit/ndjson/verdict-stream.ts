@@ -13,6 +13,7 @@ import { LongWork } from '../../../system/clock.ts';
 import type { Logger } from '../../../system/logger.ts';
 import { type MemoryBudget, MemoryShare } from '../../../system/memory-budget.ts';
 import type { BatchProgress } from '../../batches/batches.ts';
+import { showWarnings } from '../key-warnings.ts';
 import type { StreamLine } from '../line-chunks.ts';
 import { openStream, type StreamDependencies, type StreamEvent } from '../stream-batch.ts';
 import type { SubmissionReader } from '../submission-reader.ts';
@@ -95,7 +96,9 @@ export async function answerStream(
       request.facts.lines = event.items.at(-1)!.index + 1;
       return event.items.map((item) => `${JSON.stringify(showLine(item, stored, answer.showVerdict))}\n`).join('');
     }
-    if (event.kind === 'summary') return `${JSON.stringify({ summary: answer.showSummary(event.batch) })}\n`;
+    if (event.kind === 'summary') {
+      return `${JSON.stringify({ summary: answer.showSummary(event.batch), ...showWarnings(event.warnings) })}\n`;
+    }
     return problemLine(deps.logger, request, event.error);
   };
 

@@ -19,7 +19,9 @@ export async function withEarlierKeys(
   const earlier = items.map(({ job }) => {
     const fingerprint = job?.roundedFingerprint;
     if (fingerprint === undefined) return undefined;
-    return { fingerprint, key: job!.keySource === 'derived' ? derivedKey(fingerprint) : job!.key };
+    // No release with rounded numbers has derived a key from a partition key.
+    const isPlainlyDerived = job!.keySource === 'derived' && job!.key === derivedKey(job!.fingerprint);
+    return { fingerprint, key: isPlainlyDerived ? derivedKey(fingerprint) : job!.key };
   });
   const keys = earlier.flatMap((each) => each?.key ?? []);
   if (keys.length === 0) return items;

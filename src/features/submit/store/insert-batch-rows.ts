@@ -10,6 +10,7 @@ import { textArray, uuidArray } from '../../../db/binary-array.ts';
 import { type ColumnValue, column, shortColumn } from '../../../db/column.ts';
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
+import type { IgnoredField } from '../../../engine/items/placement.ts';
 import type { RequestedJob } from '../../../engine/items/submission.ts';
 import type { KeySource, Verdict } from '../../../engine/jobs/job.ts';
 import type { StoredState } from '../../../engine/jobs/job-state.ts';
@@ -37,6 +38,8 @@ export interface BatchRow {
   /** The lane of the new job; null: the item is not accepted. */
   readonly laneId: number | null;
   readonly issues: readonly Issue[];
+  /** The fields in which a duplicate differs from its job. */
+  readonly ignored?: readonly IgnoredField[] | undefined;
 }
 
 /** The batches of the rows. They have the same creation time. */
@@ -154,6 +157,7 @@ const keySource = `case when i.derived then 'derived' when i.key is not null the
 const itemArrays = {
   job_state: ofRows('text', ({ behind }) => (behind?.kind === 'stored' ? (behind.state ?? gone) : null)),
   errors: ofRows('text', ({ issues }) => (issues.length === 0 ? null : JSON.stringify(issues)), 'long'),
+  ignored: ofRows('text', ({ ignored }) => ignored?.join() ?? null),
   line: parameter('text[]', ({ position }) => position.lines ?? []),
 };
 
@@ -192,12 +196,13 @@ const insertText = `
                                     is_blocked => ordering_key is not null,
                                     expires_at => expires_at, eligible_at => greatest(run_at, created_at)) as waiting),
   stored_item as (
-    insert into sluice.stored_items (batch_id, index, idempotency_key, key_source, verdict, job_id, job_state, errors, line, label)
+    insert into sluice.stored_items (batch_id, index, idempotency_key, key_source, verdict, job_id, job_state, errors, line, label,
+                                     ignored)
     select ${batchIds}${ofBatch}, i.index, i.key, ${keySource}, coalesce(i.verdict, 'accepted'), i.job_id,
            case when i.job_id is null or i.verdict = 'conflict' then null
                 else nullif(coalesce(i.job_state, case when i.run_at > b.now then 'scheduled' else 'ready' end),
                             '${gone}') end,
-           i.errors, decode(i.line, 'hex'), i.label
+           i.errors, decode(i.line, 'hex'), i.label, string_to_array(i.ignored, ',')
       from batch b cross join ${unnest({ ...rowArrays, ...itemArrays })}
      -- With the first condition, PostgreSQL reads no item of a JSON batch that was accepted completely.
      where (select ${isStream} or ${verdict} <> '{}') and (${isStream} or i.verdict is not null)),

@@ -4,9 +4,11 @@
  */
 import type { Queryable } from '../../../db/database.ts';
 import type { KeyVerdict } from '../../../engine/items/idempotency.ts';
+import type { Placement } from '../../../engine/items/placement.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
 import type { JobState } from '../../../engine/jobs/job.ts';
 import { jobRows, stateOfRows } from '../../../engine/jobs/job-state.ts';
+import { placementOfRows } from './find-ignored.ts';
 
 export async function withNamedJobs(
   client: Queryable,
@@ -16,8 +18,9 @@ export async function withNamedJobs(
 ): Promise<readonly KeyVerdict[]> {
   const ids = items.flatMap(({ job }) => job?.duplicateOf ?? []);
   if (ids.length === 0) return verdicts;
-  const rows = await client.query<{ id: string; key: string; state: JobState }>(
-    `select u.id, coalesce(job.idempotency_key, receipt.idempotency_key) as key, coalesce(${stateOfRows}, receipt.state) as state
+  const rows = await client.query<{ id: string; key: string; state: JobState; placement: Placement | null }>(
+    `select u.id, coalesce(job.idempotency_key, receipt.idempotency_key) as key, coalesce(${stateOfRows}, receipt.state) as state,
+            ${placementOfRows} as placement
        from unnest($2::uuid[]) u (id) ${jobRows('u.id')}
        left join lateral (select * from sluice.receipts x where job.id is null and x.job_id = u.id offset 0) receipt on true
       where coalesce(job.tenant, receipt.tenant) = $1`,
@@ -29,6 +32,7 @@ export async function withNamedJobs(
     if (job?.duplicateOf === undefined) return verdicts[at]!;
     const found = named.get(job.duplicateOf);
     if (found?.key !== job.key) return { verdict: 'rejected' };
-    return { verdict: 'duplicate', known: { fingerprint: job.fingerprint, jobId: found.id, jobState: found.state } };
+    const { id: jobId, state: jobState, placement } = found;
+    return { verdict: 'duplicate', known: { fingerprint: job.fingerprint, jobId, jobState, placement } };
   });
 }

@@ -7,7 +7,7 @@ import { and, eq, gte, sql } from 'drizzle-orm';
 import { commitNothing } from '../../../db/check-writable.ts';
 import type { Database } from '../../../db/database.ts';
 import { hex, orm } from '../../../db/orm.ts';
-import { batches, batchItems } from '../../../db/schema.ts';
+import { batches, batchItems, storedItems } from '../../../db/schema.ts';
 import type { BatchVerdict, ItemVerdict, RequestKey } from '../../../engine/items/submission.ts';
 import { withExactNumbers } from './earlier-keys.ts';
 import { markSuperseded } from './mark-superseded.ts';
@@ -51,8 +51,10 @@ export async function readVerdicts(
 ) {
   const { index, idempotencyKey: key, keySource, verdict, jobId, jobState } = batchItems;
   const issues = sql<ItemVerdict['issues']>`coalesce(${batchItems.errors}::json, '[]')`;
+  const ignored = sql<ItemVerdict['ignored']>`case when ${verdict} = 'duplicate' then (
+    select x.ignored from ${storedItems} x where x.batch_id = ${batchId} and x.index = batch_items.index) end`;
   const verdicts = await orm(database, 'read-verdicts')
-    .select({ index, key, keySource, verdict, jobId, jobState, issues, line: hex(batchItems.line) })
+    .select({ index, key, keySource, verdict, jobId, jobState, ignored, issues, line: hex(batchItems.line) })
     .from(batchItems)
     .where(and(eq(batchItems.batchId, batchId), gte(index, from)))
     .orderBy(index)

@@ -21,6 +21,7 @@ import type { Verdict } from '../../../engine/jobs/job.ts';
 import type { Issue } from '../../../system/errors.ts';
 import { checkItems } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
+import { findIgnored, type IgnoredByItem } from './find-ignored.ts';
 import { type BatchRow, insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
 import { markSuperseded } from './mark-superseded.ts';
 import { withNamedJobs } from './named-jobs.ts';
@@ -87,7 +88,8 @@ export async function storeItems(
     job === null || issues.length > 0 ? null : laneOf(job, groups[at]!),
   );
   const [keys, laneIds] = await Promise.all([takeKeys(client, tenant, items), holdLanes(client, tenant, lanes)]);
-  const taken = { ...keys, verdicts: await withNamedJobs(client, tenant, items, keys.verdicts) };
+  const decided = await withNamedJobs(client, tenant, items, keys.verdicts);
+  const taken = { ...keys, verdicts: decided, ignored: await findIgnored(client, items, decided) };
   const rows = items.map((item, at) => toRow(item, places[at]!, items, taken, laneIds[at]!));
   // If both fail, the error of the first statement arrives first.
   const [, scheduled] = await Promise.all([
@@ -137,7 +139,7 @@ function toRow(
   { key, keySource, label = null, issues }: SubmittedItem,
   { at, batch, index }: Place,
   items: readonly SubmittedItem[],
-  { verdicts, jobIds }: TakenKeys,
+  { verdicts, jobIds, ignored }: TakenKeys & { readonly ignored: IgnoredByItem },
   laneId: number | null,
 ): BatchRow {
   const decided = verdicts[at]!;
@@ -158,7 +160,7 @@ function toRow(
   }
   const base = { batch, index, key, keySource, label, verdict, laneId: null, jobId: null, behind: null, issues };
   if (verdict === 'rejected') return base;
-  const found = { ...base, issues: verdict === 'conflict' ? [reusedKey(index)] : [] };
+  const found = { ...base, issues: verdict === 'conflict' ? [reusedKey(index)] : [], ignored: ignored.get(at) };
   if ('known' in decided) {
     const { jobId, jobState } = decided.known;
     return { ...found, jobId, behind: { kind: 'stored', state: jobState } };
@@ -180,10 +182,10 @@ function toVerdict(
   row: BatchRow,
   { scheduled, held }: Readonly<Record<'scheduled' | 'held', ReadonlySet<string>>>,
 ): ItemVerdict {
-  const { index, key, keySource, verdict, jobId, behind, issues } = row;
+  const { index, key, keySource, verdict, jobId, behind, issues, ignored = null } = row;
   let jobState: ItemVerdict['jobState'] = null;
   if (jobId !== null && held.has(jobId)) jobState = 'held';
   else if (behind?.kind === 'stored') jobState = behind.state;
   else if (behind !== null) jobState = scheduled.has(jobId!) ? 'scheduled' : 'ready';
-  return { index, key, keySource, verdict, jobId, jobState: verdict === 'conflict' ? null : jobState, issues };
+  return { index, key, keySource, verdict, jobId, jobState: verdict === 'conflict' ? null : jobState, ignored, issues };
 }

@@ -9,8 +9,9 @@ import { keyRow } from '../../../db/key-row.ts';
 import { RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
 import { firstOfEachKey, type KeyVerdict, type KnownKey, keyVerdicts } from '../../../engine/items/idempotency.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../../engine/jobs/job-state.ts';
+import { jobRows, stateOfRows } from '../../../engine/jobs/job-state.ts';
 import { ascendingIds } from './ascending-ids.ts';
+import { placementOfRows } from './find-ignored.ts';
 
 /** A verdict per item, and the ids of the jobs to create. null: the item creates no job. */
 export interface TakenKeys {
@@ -80,9 +81,10 @@ export async function readKnownKeys(
   tenant: string,
   keys: ReadonlyArray<readonly [key: string, ownJobId: string | null]>,
 ): Promise<Map<string, KnownKey>> {
-  const rows = await client.query<{ key: string; fingerprint: string; job_id: string; state: StoredState }>(
+  const rows = await client.query<KnownKey & { key: string }>(
     // If retention has deleted the job, its receipt has the state.
-    `select k.key, encode(k.fingerprint, 'hex') as fingerprint, k.job_id, coalesce(${stateOfRows}, receipt.state) as state
+    `select k.key, encode(k.fingerprint, 'hex') as fingerprint, k.job_id as "jobId",
+            coalesce(${stateOfRows}, receipt.state) as "jobState", ${placementOfRows} as placement
        from unnest($2::text[], $3::uuid[]) u (key, job_id)
        cross join lateral ${keyRow('$1', 'u.key')} k
        ${jobRows('k.job_id')}
@@ -91,7 +93,5 @@ export async function readKnownKeys(
     [tenant, keys.map(([key]) => key), keys.map(([, jobId]) => jobId)],
     'read-known-keys',
   );
-  return new Map(
-    rows.map(({ key, fingerprint, job_id: jobId, state: jobState }) => [key, { fingerprint, jobId, jobState }]),
-  );
+  return new Map(rows.map(({ key, ...known }) => [key, known]));
 }

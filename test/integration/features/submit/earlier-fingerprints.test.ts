@@ -85,6 +85,18 @@ t.test('an item of an earlier release is a duplicate, with a given or a derived 
   t.equal(await intake.count('jobs'), 2 * earlier.length);
 });
 
+t.test('with_partition does not give all accounts the derived key of an earlier release', async (t) => {
+  const intake = await useIntake(t);
+  const { body, item } = earlier[1]!;
+  const [stored] = await intake.submit([{ idempotency_key: `sluice-${item}` }]);
+  await makeEarlier(intake, stored!, item);
+  const batch = batchOf(`{"partition_key":"a","body":${body}}`, lineOf(body)).replace('true', '"with_partition"');
+  t.same(
+    (await intake.post(batch)).body.items.map(({ verdict }) => verdict),
+    ['accepted', 'duplicate'],
+  );
+});
+
 t.test('a batch and a stream of an earlier release are replayed under their request key', async (t) => {
   for (const { body, item, batch, line } of earlier) {
     const intake = await useIntake(t);

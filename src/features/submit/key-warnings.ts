@@ -1,0 +1,33 @@
+/**
+ * The `warnings` of a response: a derived key has made a duplicate of an item that its sender probably meant as a new call.
+ * They follow from the request and its verdicts, so a replay has them too.
+ */
+import type { ItemVerdict, SubmittedItem } from '../../engine/items/submission.ts';
+
+const otherAccount =
+  'Items with different partition keys got the same derived key, so they share one call and its answer. ' +
+  'For one call per partition key, set derive_keys to "with_partition". That changes the keys, so the first call is made again too.';
+
+const earlierValue =
+  'An item with supersede is a duplicate under its derived key, and is not sent. If its record had another value in between, ' +
+  'the API keeps that value. Give each change its own idempotency_key, for example with a version number.';
+
+/** Each warning once. @param items in the order of `verdicts` */
+export function keyWarnings(items: readonly SubmittedItem[], verdicts: readonly ItemVerdict[]): string[] {
+  const warnings = new Set<string>();
+  verdicts.forEach((verdict, at) => {
+    if (!mayWarn(verdict)) return;
+    if (verdict.ignored?.includes('partition_key')) warnings.add(otherAccount);
+    if (items[at]!.job?.supersede) warnings.add(earlierValue);
+  });
+  return [...warnings];
+}
+
+export function mayWarn({ verdict, keySource }: ItemVerdict): boolean {
+  return verdict === 'duplicate' && keySource === 'derived';
+}
+
+/** The member of a response, which is absent if there are none. */
+export function showWarnings(warnings: readonly string[]): { readonly warnings?: string[] } {
+  return warnings.length === 0 ? {} : { warnings: [...warnings] };
+}

@@ -249,7 +249,7 @@ create type fn.claim_state as (
   prefetching jsonb,      -- by group: 1 if its calls are fast enough for that
   lane_loads jsonb, slow jsonb, -- `lanes` and `slow` of Shares (src/engine/claim/claim-jobs.ts)
   bytes bigint,           -- memory for request bodies; the first job may be larger
-  memory jsonb,           -- what the worker keeps between its claims: its buckets, and the virtual times at its slots
+  memory jsonb,           -- what the worker keeps between its claims: its buckets, its slots' times, its recent checks
   lanes_left int,         -- how many more lanes this claim may read
   leases fn.leased[],
   finished int[],         -- groups that have nothing more for this claim

@@ -26,6 +26,7 @@ begin
     return;
   end if;
   v_claim.has_more := fn.move_due_jobs(v_now);
+  v_claim := fn.check_orders(v_claim);
   v_now := fn.at_us(fn.clock_us());
   due := array(
     select g.id from sluice.lane_groups g where g.opens_at <= v_now order by g.opens_at limit fn.max_groups());
@@ -114,14 +115,11 @@ begin
 end $$;
 
 -- When another claim may find jobs, because a group opens or a job becomes due or expires. p_retry_at: the earliest
--- time that this claim has found in groups that stay open.
+-- time that this claim has found in ordering keys, and in groups that stay open.
 create function fn.next_claim_us(p_retry_at timestamptz, p_since timestamptz) returns bigint language plpgsql as $$
 declare
-  -- Another transaction has locked an ordering key. A small intake takes about this long.
-  k_order_pause constant interval := interval '10 milliseconds';
   v_at timestamptz := least(
     p_retry_at,
-    case when fn.has_order_checks() then p_since + k_order_pause end,
     (select g.opens_at from sluice.lane_groups g where g.opens_at > p_since and g.closed_by is not null
       order by g.opens_at limit 1),
     (select p.due_at from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1),

@@ -1,5 +1,4 @@
--- Makes scheduled jobs ready when they are due, ends expired jobs, and advances ordering keys. Each claim first does
--- a limited part of this work.
+-- Makes scheduled jobs ready when they are due, and ends expired jobs. Each claim first does a part of this work.
 
 -- In milliseconds. Limited to the range of an int, because a job may wait for months.
 create function fn.wait_ms(p_since timestamptz, p_until timestamptz) returns int language sql immutable as $$
@@ -12,16 +11,12 @@ declare
   k_max constant int := 500;
   due boolean;
   late boolean;
-  unchecked boolean;
-  has_more boolean;
 begin
   select exists (select 1 from sluice.parked_jobs p where p.due_at <= p_now),
          exists (select 1 from sluice.ready_jobs r where r.expires_at <= p_now)
-         or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held'),
-         fn.has_order_checks()
-    into due, late, unchecked;
-  has_more := due and fn.promote_due_jobs(p_now, k_max) >= k_max or late and fn.expire_jobs(p_now, k_max) >= k_max;
-  return (unchecked or late and fn.has_order_checks()) and fn.check_orders(k_max) or has_more;
+         or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held')
+    into due, late;
+  return due and fn.promote_due_jobs(p_now, k_max) >= k_max or late and fn.expire_jobs(p_now, k_max) >= k_max;
 end $$;
 
 -- Makes scheduled jobs ready that are due, and returns how many: the oldest p_max, and a few of the newest. Otherwise,

@@ -4,18 +4,6 @@ create function fn.age_ms(p_since timestamptz, p_now timestamptz) returns float8
   select date_part('epoch', p_now - p_since) * 1000
 $$;
 
--- Whether the API may have handled this call, and so may know its key. A 503 says that the server has not
--- (RFC 9110, 15.6.4), and so does a rule that means `unavailable`. A refusal that spends nothing is a stop.
-create function fn.may_be_handled(a sluice.attempts) returns boolean language sql immutable as $$
-  select case a.outcome
-    when 'throttled' then false
-    when 'not_sent' then false
-    when 'rejected' then a.charged <> 'none'
-    when 'error' then a.status is distinct from 503 and a.code is distinct from 'unavailable'
-    else true
-  end
-$$;
-
 -- When the age of a job's key begins: at the first call that the API may have handled, or when a person decided later
 -- to send it again. null: there was no such call.
 create function fn.key_age_start(p_job uuid, p_first_sent timestamptz, p_decided timestamptz) returns timestamptz
@@ -39,14 +27,4 @@ begin
      limit 1;
   end if;
   return case when v_start is not null then greatest(v_start, p_decided) end;
-end $$;
-
--- When the last call of a job ended on which the API may still be working. A 409 only reports such a call.
-create function fn.last_doubt_at(p_job uuid) returns timestamptz language plpgsql stable as $$
-begin
-  return (select a.ended_at
-            from sluice.attempts a
-           where a.job_id = p_job and fn.may_be_handled(a) and a.status is distinct from 409
-           order by a.number desc
-           limit 1);
 end $$;

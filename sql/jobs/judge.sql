@@ -82,10 +82,11 @@ declare
 begin
   with v as materialized (
     select * from jsonb_to_recordset(p_verdicts) x ("jobId" uuid, "from" text, "to" text, calls int, status smallint, rule smallint,
-                                                    message text, suspect jsonb, missing text, "laneId" bigint)),
+                                                    message text, suspect jsonb, missing text, "laneId" bigint,
+                                                    code text)),
   attempt as (
     update sluice.attempts a
-       set rule = v.rule, message = v.message, error = case when v."from" = 'succeeded' then a.error end,
+       set rule = v.rule, code = v.code, message = v.message, error = case when v."from" = 'succeeded' then a.error end,
            outcome = case v."to" when 'succeeded' then 'success' when 'failed' then 'rejected' else 'unknown' end
       from v where a.job_id = any (array[v."jobId"]) and a.number = v.calls),
   doubted as (
@@ -116,6 +117,7 @@ begin
     into ended_again, held, ended, released, succeeded, failed;
   perform fn.end_jobs_again(ended_again), fn.park(held), fn.end_jobs(ended, v_now);
   perform fn.return_to_order(array(select h.job_id from unnest(held) h));
+  perform fn.correct_marks(fn.orders_of(failed));
   if released <> '{}' then perform fn.wake_lanes(released); end if;
   perform fn.tell_ended('succeeded', null, succeeded);
   perform fn.tell_ended('failed', 'rejected_by_upstream', failed);

@@ -42,8 +42,9 @@ begin
   end if;
   v_now := fn.at_us(fn.clock_us());
 
-  -- A reconcile call is not recorded as an attempt.
-  if v_running.job_id is not null and not exists (
+  if v_running.job_id is not null then perform fn.block_during_call(v_running); end if;
+  -- A reconcile call or the probe of a path is not recorded as an attempt.
+  if v_running.job_id is not null and v_running.probes_path is not true and not exists (
        select 1 from sluice.upstreams u
         where u.name = v_batch.upstream and jsonb_typeof(u.definition -> 'reconcile') = 'object'
           and (v_waiting.outcome_unknown

@@ -28,12 +28,17 @@ end $$;
 create function fn.lock_replaced(p_tenant text, p_keys text[])
 returns table (key text, "jobId" uuid, state text, "replacedBy" uuid, "isOvertaken" boolean) language plpgsql
 set sluice.plan = 'lookups' as $$
+declare
+  v_jobs uuid[];
+  overtaken uuid[];
 begin
   -- Waits for a change of definitions, which also moves jobs.
   perform fn.share_definitions();
-  perform fn.lock_orders(fn.orders_of(fn.jobs_with_keys(p_tenant, p_keys)));
+  v_jobs := fn.jobs_with_keys(p_tenant, p_keys);
+  perform fn.lock_orders(fn.orders_of(v_jobs));
+  overtaken := fn.lock_overtaken(v_jobs);
   return query
-    select k.key, k.job_id, l.state, l.replaced_by, fn.is_overtaken(k.job_id)
+    select k.key, k.job_id, l.state, l.replaced_by, k.job_id in (select unnest(overtaken))
       from (select x.key, x.job_id from sluice.idempotency_keys x
              where x.tenant = p_tenant and x.key = any (p_keys) order by x.job_id offset 0) k
      cross join lateral fn.lock_job(k.job_id) l;

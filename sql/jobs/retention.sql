@@ -100,13 +100,13 @@ begin
      order by d.job_id for update of d skip locked) x;
   perform fn.archive_receipts(v_known);
   delete from sluice.receipts r where r.job_id = any (v_jobs) and r.ended_at < p_keys_before;
+  perform fn.forget_ordered_jobs(v_jobs);
   delete from sluice.attempts a where a.job_id = any (v_jobs);
   -- A receipt shows the start of the response.
   delete from sluice.answers a
    where a.job_id = any (v_jobs) and (select true from sluice.receipts r where r.job_id = a.job_id) is null;
   delete from sluice.reconciliations r where r.job_id = any (v_jobs);
   delete from sluice.repeated_jobs r where r.job_id = any (v_jobs);
-  perform fn.forget_ordered_jobs(v_jobs);
   delete from sluice.done_jobs d where d.job_id = any (v_jobs);
   get diagnostics v_gone = row_count;
   with gone as (

@@ -43,6 +43,17 @@ begin
   return coalesce(taken, '{}');
 end $$;
 
+-- Locks the row of a waiting job. false: the job does not wait, or another transaction has locked it.
+create function fn.try_lock_waiting(p_job uuid) returns boolean language plpgsql as $$
+begin
+  perform from sluice.parked_jobs p where p.job_id = p_job for update skip locked;
+  if found then return true; end if;
+  perform from sluice.jobs j
+     join sluice.ready_jobs r on r.lane_id = any (array[j.lane_id]) and r.rank = j.rank and r.seq = j.seq
+    where j.id = p_job and r.job_id = p_job for update of r skip locked;
+  return found;
+end $$;
+
 -- Parks jobs alike: `scheduled` until p_due, `held` until a person decides, or `ready` but blocked. A held job does not expire.
 create function fn.park(p_jobs fn.waiting_job[], p_state text, p_reason text, p_due timestamptz) returns void language plpgsql as $$
 declare

@@ -2,7 +2,7 @@
 -- they are parked in the state `ready`, without a time, so no claim reads them. A job is *open* until it ends or is dismissed.
 --
 -- The row of a key guards its head and the positions of its jobs. Intakes and decisions lock it before any job. A settle must not
--- wait for them, so a job that ends only leaves a row in order_checks, and the next claim releases the job behind it.
+-- wait for them, so a job that ends only leaves a check (checks.sql), and the next claim releases the job behind it.
 
 -- Creates the missing ones of these keys, and locks all in one pass.
 create function fn.lock_orders(p_orders uuid[]) returns void language plpgsql as $$
@@ -24,11 +24,48 @@ create function fn.ordered_job(p_job uuid) returns setof sluice.ordered_jobs lan
 $$;
 
 -- The job that is the head, or should become it. null: the key has no open job.
--- A head stays the head, also if an earlier job becomes held during its call.
+-- A head stays the head, also if an earlier job becomes held during its call, or if a receipt ends it during its call.
 create function fn.next_head(k sluice.ordering_keys) returns uuid language plpgsql stable as $$
 begin
-  return coalesce((select o.job_id from fn.ordered_job(k.head) o where o.is_open),
-                  (select o.job_id from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1));
+  return coalesce(
+    (select o.job_id from fn.ordered_job(k.head) o where o.is_open or o.called_by is not null and fn.is_calling(o)),
+    (select o.job_id from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1));
+end $$;
+
+-- Whether the call can still be running during which a receipt has ended this job.
+create function fn.is_calling(o sluice.ordered_jobs) returns boolean language plpgsql stable as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+begin
+  return o.call_ends_by > v_now
+     and exists (select from sluice.workers w where w.id = o.called_by and w.lease_expires_at > v_now);
+end $$;
+
+-- Keeps the key of a running job blocked after the job has ended, until its worker reports the call or is gone.
+create function fn.block_during_call(r sluice.running_jobs) returns void language plpgsql as $$
+declare
+  -- A claimed call can wait for its slot, and its outcome for a settle.
+  k_margin constant interval := interval '1 minute';
+begin
+  update sluice.ordered_jobs o
+     set called_by = r.worker_id,
+         call_ends_by = coalesce(r.booked_for, r.admitted_at) + k_margin + interval '1 millisecond' * (
+           select coalesce(j.timeout_ms, (select (u.definition ->> 'timeout_ms')::int
+                                            from sluice.upstreams u where u.name = j.upstream))
+             from sluice.jobs j where j.id = r.job_id)
+   where o.job_id = r.job_id;
+end $$;
+
+-- The worker's calls of these jobs have ended, although it no longer has the jobs.
+create function fn.unblock_after_calls(p_worker uuid, p_jobs uuid[]) returns void language plpgsql as $$
+declare
+  v_orders uuid[];
+begin
+  with freed as (
+    update sluice.ordered_jobs o set called_by = null, call_ends_by = null
+     where o.job_id = any (p_jobs) and o.called_by = p_worker returning o.order_id)
+  select array_agg(f.order_id) into v_orders from freed f;
+  perform fn.ask_for_checks(v_orders);
 end $$;
 
 -- The held jobs that block the ordering keys of these jobs.
@@ -42,69 +79,105 @@ begin
      where p.state = 'held' and p.dismissed_at is null and p.job_id <> all (p_jobs);
 end $$;
 
--- These jobs no longer block their keys. The caller has locked the rows of their states.
+-- These jobs no longer block their keys. The caller has locked the rows of their states, and has written their attempts.
 create function fn.leave_order(p_jobs uuid[]) returns void language plpgsql strict
 set sluice.plan = 'indexes generic' as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
 begin
   with closed as (
     update sluice.ordered_jobs o set is_open = false where o.job_id = any (p_jobs) returning o.*)
-  insert into sluice.order_checks (order_id, effect_position)
-  select c.order_id, max(c.position) filter (where fn.may_have_effect(c.job_id)) from closed c group by c.order_id;
+  insert into sluice.order_checks (order_id, effect_position, due_at)
+  select c.order_id, max(c.position) filter (where fn.may_have_effect(c.job_id)), v_now
+    from closed c group by c.order_id;
 end $$;
 
-create function fn.has_order_checks() returns boolean language plpgsql stable as $$
-begin
-  return (select true from sluice.order_checks c order by c.order_id limit 1) is not null;
-end $$;
-
--- A part of each claim: advances the keys of up to p_max checks, and skips locked keys. Returns whether there is more to do at once.
-create function fn.check_orders(p_max int) returns boolean language plpgsql as $$
-declare
-  v_orders uuid[] := array(
-    select k.id from sluice.order_checks c
-     cross join lateral (select x.id from sluice.ordering_keys x where x.id = c.order_id for update skip locked) k
-     order by c.order_id limit p_max);
-  v_lanes bigint[] := fn.advance_orders(v_orders);
-begin
-  perform fn.wake_lanes(v_lanes);
-  return cardinality(v_orders) = p_max and v_lanes is not null;
-end $$;
-
--- Releases the blocked jobs that become heads, and returns the lanes to wake. The caller has locked the keys. It waits for no lock:
--- if another transaction has a job or its lane, the key gets a new check.
+-- Supersedes outdated heads, releases the blocked jobs that become heads, and returns the lanes to wake. The caller has
+-- locked the keys. It waits for no lock. A key that must wait gets a new check.
 create function fn.advance_orders(p_orders uuid[]) returns bigint[] language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
+  retrying sluice.bulk_retries[] := array(select r from sluice.bulk_retries r where r.until > v_now);
   heads uuid[];
+  outdated uuid[];
   job fn.waiting_job;
   due fn.waiting_job[];
   later fn.waiting_job[];
 begin
   with checked as (
     delete from sluice.order_checks c where c.order_id = any (p_orders) returning c.*)
-  update sluice.ordering_keys k set effect_position = c.position
-    from (select x.order_id, max(x.effect_position) as position from checked x group by x.order_id) c
-   where k.id = any (array[c.order_id]) and k.effect_position < c.position;
+  update sluice.ordering_keys k
+     set effect_position = greatest(k.effect_position, c.effect),
+         deleted_position = greatest(k.deleted_position, c.deleted)
+    from (select x.order_id, max(x.effect_position) as effect, max(x.deleted_position) as deleted
+            from checked x group by x.order_id) c
+   where k.id = any (array[c.order_id]) and (k.effect_position < c.effect or k.deleted_position < c.deleted);
 
   -- A separate statement, so that it sees the end of each job whose check was deleted.
-  with wanted as materialized (
-    select k.id, fn.next_head(k) as job_id from sluice.ordering_keys k where k.id = any (p_orders)),
-  blocked as materialized (
-    select t.id, t.job_id,
-           fn.try_lock_to_open((select p.lane_id from sluice.parked_jobs p where p.job_id = t.job_id for update skip locked)) as is_free
-      from wanted t where (select p.state from sluice.parked_jobs p where p.job_id = t.job_id) = 'ready'),
+  with step as materialized (
+    select k.id, s.* from sluice.ordering_keys k cross join lateral fn.next_step(k, retrying, v_now) s
+     where k.id = any (p_orders)),
   postponed as (
-    insert into sluice.order_checks (order_id) select b.id from blocked b where not b.is_free),
+    insert into sluice.order_checks (order_id, due_at)
+    select s.id, s.check_at from step s where s.check_at is not null),
   advanced as (
-    update sluice.ordering_keys k set head = b.job_id from blocked b where k.id = any (array[b.id]) and b.is_free returning k.head)
-  select array_agg(a.head) into heads from advanced a;
-  if heads is null then return null; end if;
+    update sluice.ordering_keys k set head = s.releases from step s
+     where k.id = any (array[s.id]) and s.releases is not null)
+  select array_agg(s.releases) filter (where s.releases is not null),
+         array_agg(s.supersedes) filter (where s.supersedes is not null)
+    into heads, outdated from step s;
 
-  foreach job in array fn.take_parked(heads) loop
-    job.eligible_at := greatest(v_now, (select o.not_before from fn.ordered_job(job.job_id) o));
-    if job.eligible_at > v_now then later := later || job; else due := due || job; end if;
-  end loop;
-  perform fn.park(later);
-  return fn.make_ready(due);
+  if heads is not null then
+    foreach job in array fn.take_parked(heads) loop
+      job.eligible_at := greatest(v_now, (select o.not_before from fn.ordered_job(job.job_id) o),
+                                  (select j.run_at from sluice.jobs j where j.id = job.job_id));
+      if job.eligible_at > v_now then later := later || job; else due := due || job; end if;
+    end loop;
+    perform fn.park(later);
+  end if;
+  if outdated is null then return fn.make_ready(due); end if;
+  perform fn.supersede_jobs(outdated);
+  return fn.make_ready(due) || fn.advance_orders(fn.orders_of(outdated));
+end $$;
+
+-- What to do with a key: supersede its first job, or release it, and when to look again. It locks the rows that this
+-- step needs.
+create function fn.next_step(
+  k sluice.ordering_keys, p_retrying sluice.bulk_retries[], p_now timestamptz,
+  out releases uuid, out supersedes uuid, out check_at timestamptz
+) language plpgsql as $$
+declare
+  -- For what can end without a check: a worker can die, and so can the process of a bulk retry.
+  k_poll constant interval := interval '1 second';
+  v_job uuid := fn.next_head(k);
+  head sluice.ordered_jobs;
+  v_successor uuid;
+begin
+  if v_job is null then return; end if;
+  select * into head from fn.ordered_job(v_job);
+  if not head.is_open then
+    check_at := p_now + k_poll;
+    return;
+  end if;
+  v_successor := fn.successor_of(head);
+  -- A running head asks for a check if it returns.
+  if v_successor is not null and not exists (select from sluice.running_jobs r where r.job_id = v_job) then
+    check_at := p_now;
+    if not fn.try_lock_to_supersede(v_job, v_successor) then return; end if;
+    check_at := nullif(greatest(fn.doubt_ends_at(v_job), p_now), p_now);
+    if check_at is null then
+      supersedes := v_job;
+      return;
+    end if;
+  end if;
+  if (select p.state from sluice.parked_jobs p where p.job_id = v_job) is distinct from 'ready' then return; end if;
+  if p_retrying <> '{}' and fn.awaits_retry(k, head, p_retrying) then
+    check_at := p_now + k_poll;
+  elsif fn.try_lock_to_open((select p.lane_id from sluice.parked_jobs p
+                              where p.job_id = v_job for update skip locked)) then
+    releases := v_job;
+  else
+    check_at := p_now;
+  end if;
 end $$;

@@ -1,37 +1,11 @@
--- Jobs that return to an old position of their ordering key: by a retry, as a replacement, or because they are held after a new
--- judgement. An old call must never follow a newer one. So a key remembers the last position that may have had an effect, also
--- after retention has deleted that job.
-
--- Only a refusal, a throttle or a call that never left surely had no effect.
-create function fn.may_have_effect(p_job uuid) returns boolean language plpgsql stable as $$
-begin
-  -- A settle ends a job before it writes the last attempt, so the attempts alone are not enough.
-  return (select d.state = 'succeeded' or d.outcome_unknown or d.first_sent_at is not null and d.reason = 'attempts_exhausted'
-            from sluice.done_jobs d where d.job_id = p_job) is true
-      or exists (select from sluice.attempts a where a.job_id = p_job and a.outcome in ('success', 'error', 'timeout', 'unknown'));
-end $$;
+-- Jobs that return to an old position of their ordering key: by a retry, as a replacement, or because they are held
+-- after a new judgement. A job that is overtaken is not sent again (overtaken.sql).
 
 -- The head of the job's key, if it is open and comes after the job.
 create function fn.later_head(o sluice.ordered_jobs) returns uuid language plpgsql stable as $$
 begin
   return (select h.job_id from sluice.ordering_keys k cross join lateral fn.ordered_job(k.head) h
            where k.id = o.order_id and h.is_open and h.position > o.position);
-end $$;
-
--- Whether a later job of the key is claimed or may have had its effect. If the caller has locked the key, a "no" holds until the
--- commit, because this locks the head against claims.
-create function fn.is_overtaken(p_job uuid) returns boolean language plpgsql set sluice.plan = 'indexes' as $$
-declare
-  job sluice.ordered_jobs;
-  v_head uuid;
-begin
-  select * into job from fn.ordered_job(p_job);
-  if not found then return false; end if;
-  v_head := fn.later_head(job);
-  if v_head is not null and (fn.lock_job(v_head)).state = 'running' then return true; end if;
-  return fn.may_have_effect(v_head)
-      or (select k.effect_position > job.position from sluice.ordering_keys k where k.id = job.order_id)
-      or exists (select from sluice.order_checks c where c.order_id = job.order_id and c.effect_position > job.position);
 end $$;
 
 -- Opens these waiting jobs at their positions. They, and the waiting heads that come after them, are blocked unless they are held.
@@ -58,4 +32,35 @@ begin
    where o.job_id = any (array[t.job_id]) and t.eligible_at is not null;
   perform fn.park(taken, 'ready', null, fn.at_us(fn.clock_us()));
   perform fn.wake_lanes_of(taken);
+end $$;
+
+-- Whether a bulk retry may still return an earlier job of the key (src/features/failures/keep-order.ts). This blocked
+-- job would overtake it.
+create function fn.awaits_retry(k sluice.ordering_keys, o sluice.ordered_jobs, p_retrying sluice.bulk_retries[])
+returns boolean language plpgsql stable as $$
+declare
+  v_began timestamptz := (
+    select max(r.began_at) from unnest(p_retrying) r
+     where r.tenant = (select j.tenant from sluice.jobs j where j.id = o.job_id));
+begin
+  return v_began is not null and (
+    select true from sluice.ordered_jobs x
+     where x.order_id = k.id and x.position >= k.effect_position and x.position < o.position
+       and (select f.at from fn.failures() f where f.job_id = x.job_id) <= v_began
+     order by x.position desc limit 1) is not null;
+end $$;
+
+-- Blocks the heads again that could overtake these failed jobs before a bulk retry reaches them. It locks their keys.
+create function fn.block_later_heads(p_tenant text, p_jobs uuid[]) returns void language plpgsql
+set sluice.plan = 'lookups' as $$
+declare
+  heads uuid[] := array(
+    select h.id
+      from (select distinct fn.later_head(o) as id from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
+            offset 0) h
+     where (select j.tenant from sluice.jobs j where j.id = h.id) = p_tenant and not fn.may_have_effect(h.id));
+begin
+  perform fn.lock_orders(fn.orders_of(heads));
+  perform fn.return_to_order(array(
+    select u.id from unnest(heads) u (id) where (fn.lock_job(u.id)).state in ('ready', 'scheduled')));
 end $$;

@@ -1,13 +1,19 @@
 -- Deletes ordering keys without jobs, and repairs keys after replicas of ac26aa64, which do not know them.
 
--- Follows the deletion of these jobs.
+-- Comes before the deletion of these jobs. If an earlier job stays, its key remembers that it is overtaken.
 create function fn.forget_ordered_jobs(p_jobs uuid[]) returns void language plpgsql strict as $$
 declare
   v_orders uuid[];
+  v_effects bigint[];
 begin
   with gone as (
-    delete from sluice.ordered_jobs o where o.job_id = any (p_jobs) returning o.order_id)
-  select array_agg(g.order_id) into v_orders from gone g;
+    delete from sluice.ordered_jobs o where o.job_id = any (p_jobs) returning o.*)
+  select array_agg(x.order_id), array_agg(x.effect) into v_orders, v_effects
+    from (select g.order_id, max(g.position) filter (where fn.may_have_effect(g.job_id)) as effect
+            from gone g group by g.order_id) x;
+  insert into sluice.order_checks (order_id, deleted_position)
+  select u.id, u.effect from unnest(v_orders, v_effects) u (id, effect)
+   where (select true from sluice.ordered_jobs o where o.order_id = u.id and o.position < u.effect limit 1);
   perform fn.delete_unused_orders(v_orders);
 end $$;
 

@@ -31,33 +31,50 @@ begin
     select * from fn.duplicate_failures(p_batch);
 end $$;
 
--- The next p_max failures of a batch in this state, after the job p_after, by id.
-create function fn.next_batch_failures(p_batch uuid, p_state text, p_after uuid, p_max int)
-returns setof fn.failure language plpgsql stable
-set sluice.plan = 'lookups no_bitmaps' as $$
+-- A page of the failures that a bulk action selects, oldest first. It looks at p_max jobs after p_after. `last`: where
+-- to continue; null: there is no more. p_filter: FailureFilter (src/features/failures/select-failures.ts).
+create function fn.next_failures(p_filter jsonb, p_after uuid, p_max int, out last uuid, out jobs json)
+language plpgsql stable set sluice.plan = 'lookups no_bitmaps' as $$
 declare
-  ends record;
+  v_states text[] := array(select jsonb_array_elements_text(p_filter -> 'states'));
+  v_batch uuid := p_filter ->> 'batchId';
+  v_first uuid := p_after;
+  v_last uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+  duplicates uuid[] := '{}';
+  candidates uuid[];
 begin
-  select * into ends from fn.ends_of_batch(p_batch);
+  if v_batch is not null then
+    select e.first_id, e.last_id into v_first, v_last from fn.ends_of_batch(v_batch) e;
+  end if;
+  if (p_filter ->> 'withDuplicates')::boolean then
+    duplicates := array(
+      select f.job_id from fn.duplicate_failures(v_batch) f where f.job_id > p_after order by f.job_id limit p_max);
+  end if;
   -- Reads the tables and not fn.failures, so that the rows come in the order of an index, and PostgreSQL stops at the
   -- limit.
-  return query
-    select x.* from (
-      (select d.job_id, d.state, d.reason, d.status, d.cause, d.ended_at from sluice.done_jobs d
-        where d.state = p_state and d.state <> 'succeeded' and d.dismissed_at is null
-          and d.job_id > p_after and d.job_id between ends.first_id and ends.last_id
-          and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch
-        order by d.job_id limit p_max)
-      union all
-      (select p.job_id, p.state, p.reason, null::smallint, p.cause, p.parked_at from sluice.parked_jobs p
-        where p.state = p_state and p.state = 'held' and p.dismissed_at is null
-          and p.job_id > p_after and p.job_id between ends.first_id and ends.last_id
-          and (select j.batch_id from sluice.jobs j where j.id = p.job_id) = p_batch
-        order by p.job_id limit p_max)
-      union all
-      (select f.* from fn.duplicate_failures(p_batch) f where f.state = p_state and f.job_id > p_after
-        order by f.job_id limit p_max)) x
-     order by x.job_id limit p_max;
+  candidates := array(
+    select d.job_id from unnest(v_states) s (state)
+     cross join lateral (
+       select x.job_id from sluice.done_jobs x
+        where x.state = s.state and x.state <> 'succeeded'
+          and x.job_id > p_after and x.job_id between v_first and v_last
+        order by x.job_id limit p_max) d
+     union
+    (select p.job_id from sluice.parked_jobs p
+      where 'held' = any (v_states) and p.state = 'held' and p.job_id > p_after and p.job_id between v_first and v_last
+      order by p.job_id limit p_max)
+     union
+    select unnest(duplicates)
+     order by 1 limit p_max);
+  last := candidates[p_max];
+  select coalesce(json_agg(j.id order by j.id), '[]') into jobs
+    from unnest(candidates) c (id)
+   cross join lateral (select * from fn.failures() x where x.job_id = c.id offset 0) f
+   cross join lateral (select * from sluice.jobs x where x.id = f.job_id offset 0) j
+   where j.tenant = p_filter ->> 'tenant' and f.state = any (v_states)
+     and (f.at > fn.at_us((p_filter ->> 'untilUs')::bigint)) is not true
+     and (v_batch is null or j.batch_id = v_batch or j.id in (select unnest(duplicates)))
+     and jsonb_build_object('reason', f.reason, 'upstream', j.upstream, 'queue', j.queue) @> (p_filter -> 'equal');
 end $$;
 
 create function fn.has_success_near(p_job uuid, p_upstream text) returns boolean language plpgsql stable

@@ -43,7 +43,8 @@ begin
            j.sent_at, j.ended_at, fn.wait_ms(j.eligible_at, coalesce(j.booked_for, j.admitted_at)),
            j.retry_after_ms::bigint, coalesce(j.capped, false), j.rule, j.message, j.excerpt,
            coalesce(j.truncated, false), decode(j.sha256, 'hex'), j.error, j.code, j.costs, j.content_type, j.headers
-      from job j where j.outcome is not null)
+      from job j where j.outcome is not null
+    returning 1)
   select
     coalesce(array_agg(fn.new_ended(
       job_id => j.job_id, lane_id => j.lane_id, group_id => j.group_id, next => j.next,
@@ -75,7 +76,8 @@ begin
       reason => case when j.next <> j.goes_to then 'upstream_changed' else j.reason end,
       cause => case when j.next = 'held' then fn.cause(j.job_id, j.reason, j.status, coalesce(j.message, j.error)) end
     )) filter (where j.goes_to in ('scheduled', 'held')))
-    into written from job j;
+    -- The condition writes the attempts first, because fn.end_jobs reads them.
+    into written from job j where (select count(*) from attempt) >= 0;
   return written.ended;
 end $$;
 

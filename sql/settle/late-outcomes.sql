@@ -5,6 +5,7 @@
 create function fn.keep_late_outcomes(p_worker uuid, p_outcomes fn.outcome[], p_settled uuid[]) returns uuid[]
 language plpgsql as $$
 begin
+  perform fn.unblock_after_calls(p_worker, array(select o.job_id from unnest(p_outcomes) o));
   update sluice.attempts a
      set late_outcome = o.outcome, late_status = o.status, late_at = fn.at_us(fn.clock_us()),
          sent_at = coalesce(a.sent_at, a.started_at + o.sent_after_ms * interval '1 millisecond'),

@@ -121,5 +121,6 @@ begin
   if returned is not null then
     perform fn.cancel_returned(array(select x.job_id from unnest(p_ended) x where x.next not in ('done', 'held')),
                                (select min(x.admitted_at) from unnest(p_ended) x), p_now);
+    perform fn.check_returned(array(select x.job_id from unnest(p_ended) x where x.next <> 'done'));
   end if;
 end $$;

@@ -576,9 +576,9 @@ export interface BatchInput {
     queue?: string;
     /** A label for counting quota, such as an account */
     partition_key?: string | null;
-    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future */
+    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
     ordering_key?: string | null;
-    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at` */
+    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
     supersede?: boolean | null;
     /**
      * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
@@ -644,9 +644,9 @@ export interface BatchInput {
     queue?: string;
     /** A label for counting quota, such as an account */
     partition_key?: string | null;
-    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future */
+    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
     ordering_key?: string | null;
-    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at` */
+    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
     supersede?: boolean | null;
     /**
      * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
@@ -904,6 +904,8 @@ export interface BatchRetried {
   retried: number;
   /** Selected, but left as they are. Retry or dismiss one of them by itself to see why */
   skipped: number;
+  /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
+  overtaken?: number;
   /** The jobs that run again, by their state before the retry. States without a job are left out */
   by_state: {
     /** Jobs that were failed */
@@ -3473,6 +3475,8 @@ export interface Redriven {
   redriven: number;
   /** Selected, but left as they are. Retry one of them by itself to see why */
   skipped: number;
+  /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
+  overtaken?: number;
   /** The jobs that run again, by their state before the retry. States without a job are left out */
   by_state: {
     /** Jobs that were failed */
@@ -3878,9 +3882,9 @@ export interface StreamLineInput {
   queue?: string;
   /** A label for counting quota, such as an account */
   partition_key?: string | null;
-  /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future */
+  /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
   ordering_key?: string | null;
-  /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at` */
+  /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
   supersede?: boolean | null;
   /**
    * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue

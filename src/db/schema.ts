@@ -869,8 +869,10 @@ export const orderingKeys = sluice.table('ordering_keys', {
   id: uuid('id').primaryKey(),
   /** The job that was released last. It may have ended. */
   head: uuid('head'),
-  /** The last position whose job may have had its effect, apart from the head and from `order_checks`. */
+  /** No later job has had an effect, apart from the head and from `order_checks` (sql/order/overtaken.sql). */
   effectPosition: bigint('effect_position', { mode: 'number' }).notNull().default(0),
+  /** The last position of a deleted job that may have had an effect, while earlier jobs stayed. */
+  deletedPosition: bigint('deleted_position', { mode: 'number' }).notNull().default(0),
 });
 
 /** The jobs with an ordering key, in every state. */
@@ -887,6 +889,9 @@ export const orderedJobs = sluice.table(
     notBefore: instant('not_before'),
     /** The first refusals of the jobs that it has superseded (sql/order/records.sql); null: none. */
     refusals: jsonb('refusals'),
+    /** A receipt has ended the job while this worker was making its call. null: no such call runs. */
+    calledBy: uuid('called_by'),
+    callEndsBy: instant('call_ends_by'),
   },
   (t) => [
     index('ordered_jobs_position').on(t.orderId, t.position, t.isOpen),
@@ -902,9 +907,20 @@ export const orderChecks = sluice.table(
     id: uuid('id').notNull().defaultRandom(),
     /** As in `ordering_keys`; null: the jobs that caused the check had no effect. */
     effectPosition: bigint('effect_position', { mode: 'number' }),
+    deletedPosition: bigint('deleted_position', { mode: 'number' }),
+    dueAt: instant('due_at').notNull().defaultNow(),
   },
-  (t) => [primaryKey({ name: 'order_checks_pkey', columns: [t.orderId, t.id] })],
+  (t) => [primaryKey({ name: 'order_checks_pkey', columns: [t.orderId, t.id] }), index('order_checks_due').on(t.dueAt)],
 );
+
+/** Retries and redrives of many jobs that are in progress (src/features/failures/keep-order.ts). */
+export const bulkRetries = sluice.table('bulk_retries', {
+  id: uuid('id').primaryKey(),
+  tenant: exactText('tenant').notNull(),
+  beganAt: instant('began_at').notNull(),
+  /** The request extends it. After this time, its process has died. */
+  until: instant('until').notNull(),
+});
 
 /** Due now; read by the claim in key order. */
 export const readyJobs = sluice.table(

@@ -4,6 +4,7 @@
  */
 import { codeOf } from '../system/error-code.ts';
 import { ProblemError } from '../system/errors.ts';
+import type { Queryable } from './database.ts';
 import { fn } from './functions.ts';
 import { type OldestVersion, selectOldestVersion } from './program-version.ts';
 import type { TransactionClient } from './transaction.ts';
@@ -17,6 +18,12 @@ export interface Release {
 
 export const release1_1: Release = { name: '1.1.0', programVersion: 62 };
 
+interface OlderWorker {
+  readonly id: string;
+  readonly host: string;
+  readonly release: string;
+}
+
 const lockNotAvailable = '55P03';
 const retryAfterSeconds = 5;
 
@@ -29,10 +36,7 @@ export async function takeOverFor(client: TransactionClient, feature: string, si
   const [allowed] = await client.query<OldestVersion>(selectOldestVersion);
   if (allowed !== undefined && allowed.oldest >= since.programVersion) return;
   const older = await client
-    .query<{ id: string; host: string; release: string }>(`select * from ${fn}.take_over($1, $2)`, [
-      since.programVersion,
-      since.name,
-    ])
+    .query<OlderWorker>(`select * from ${fn}.take_over($1, $2)`, [since.programVersion, since.name])
     .catch((error: unknown) => {
       if (codeOf(error) !== lockNotAvailable) throw error;
       throw new ProblemError(
@@ -41,11 +45,19 @@ export async function takeOverFor(client: TransactionClient, feature: string, si
         { retryAfterSeconds },
       );
     });
-  if (older.length === 0) return;
+  if (older.length > 0) throw new ProblemError('conflict', describeOlder(feature, since, older));
+}
+
+/** Why `takeOverFor` would refuse the feature; null: it would not. */
+export async function whyNotYet(client: Queryable, feature: string, since: Release): Promise<string | null> {
+  const older = await client.query<OlderWorker>(`select * from ${fn}.older_workers($1)`, [since.programVersion]);
+  return older.length === 0 ? null : describeOlder(feature, since, older);
+}
+
+function describeOlder(feature: string, since: Release, older: readonly OlderWorker[]): string {
   const workers = older.map(({ id, host, release }) => `${id} on ${host} (version ${release})`).join(', ');
-  throw new ProblemError(
-    'conflict',
+  return (
     `${feature} needs version ${since.name} in every replica, but older workers are alive: ${workers}. ` +
-      'Stop or upgrade them first. A worker that was killed counts until its lease ends',
+    'Stop or upgrade them first. A worker that was killed counts until its lease ends'
   );
 }

@@ -21,6 +21,12 @@ export const backsOff = {
   status: 500,
 } as const satisfies Partial<SettleRow>;
 
+/** A 500 that was the last attempt. */
+export const exhausted = {
+  ...backsOff,
+  next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },
+} as const satisfies Partial<SettleRow>;
+
 /** The first letter of the name is the ordering key. */
 export function update(name: string, fields: Item = {}): Item {
   return { idempotency_key: name, method: 'PUT', ordering_key: name[0], body: name, ...fields };

@@ -94,7 +94,10 @@ export interface Claim {
   readonly partitioned: readonly number[];
 }
 
-/** What belongs to one worker: its buckets for limits with the scope `process`, and the virtual times at its slots. Only claims change it. */
+/**
+ * What belongs to one worker: its buckets for limits with the scope `process`, the virtual times at its slots, and which checks of
+ * ordering keys it reads. Only claims change it.
+ */
 export interface ClaimMemory {
   readonly buckets?: Readonly<Record<string, Bucket>>;
 }

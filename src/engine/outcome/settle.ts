@@ -53,8 +53,9 @@ export type ReconcileVerdict = 'applied' | 'absent' | 'throttled' | 'unclear';
 /**
  * `stop_probe`: the call was the probe of a stopped lane, so its refusal never counts against the job.
  * `unavailable`: a rule says that the API is down, and has not handled the call.
+ * `judged_refusal`: a new judgement says that the API refused the call, although it holds the job.
  */
-export type AttemptCode = 'stop_probe' | 'unavailable';
+export type AttemptCode = 'stop_probe' | 'unavailable' | 'judged_refusal';
 
 export interface Settlement {
   readonly next: Next;

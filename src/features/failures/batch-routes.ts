@@ -6,7 +6,7 @@ import type { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
 import { batchParameter } from '../../http/schemas.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
-import { actOnFailures, type FailureSelection, groupFailures } from './failures.ts';
+import { actOnFailures, groupFailures } from './failures.ts';
 import {
   batchFailureRequestSchema,
   batchRetriedSchema,
@@ -14,6 +14,7 @@ import {
   failureGroupsSchema,
   showGroups,
 } from './schemas.ts';
+import type { FailureSelection } from './select-failures.ts';
 
 const path = '/v1/batches/:batch_id';
 const tags = ['batches'];
@@ -57,14 +58,14 @@ export function batchFailureRoutes(app: FastifyInstance, deps: JobDependencies):
       const { tenant } = request.principal;
       const action = { kind: 'retry', freshKey: false } as const;
       const selection = selectionOf(request.params.batch_id, request.body);
-      const { done, skipped, byState } = await actOnFailures(
+      const { done, skipped, overtaken, byState } = await actOnFailures(
         forTenant(deps, tenant),
         tenant,
         selection,
         action,
         request.body?.dry_run ?? false,
       );
-      return { retried: done, skipped, by_state: byState };
+      return { retried: done, skipped, overtaken, by_state: byState };
     },
   );
 

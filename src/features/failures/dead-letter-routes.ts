@@ -18,8 +18,9 @@ import {
   statusParameter,
 } from './dead-letter-schemas.ts';
 import { type DeadLetterFilter, listDeadLetters } from './dead-letters.ts';
-import { actOnFailures, type FailureSelection, groupFailures } from './failures.ts';
+import { actOnFailures, groupFailures } from './failures.ts';
 import { dismissedSchema, failureGroupsSchema, showGroups } from './schemas.ts';
+import type { FailureSelection } from './select-failures.ts';
 
 const path = '/admin/dead-letter';
 const tags = ['dead letters'];
@@ -90,14 +91,14 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
     },
     async ({ body, principal }) => {
       const action = { kind: 'retry', freshKey: body.fresh_key } as const;
-      const { done, skipped, byState } = await actOnFailures(
+      const { done, skipped, overtaken, byState } = await actOnFailures(
         deps,
         principal.tenant,
         selectionOf(body),
         action,
         body.dry_run,
       );
-      return { redriven: done, skipped, by_state: byState };
+      return { redriven: done, skipped, overtaken, by_state: byState };
     },
   );
 

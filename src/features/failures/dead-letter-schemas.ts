@@ -1,7 +1,7 @@
 /** Schemas for filtering, redriving and dismissing dead letters. */
 import { z } from 'zod';
 import { integerParameter } from '../../http/list-schemas.ts';
-import { byStateSchema, likeJob } from './schemas.ts';
+import { byStateSchema, likeJob, overtakenCountSchema } from './schemas.ts';
 
 export const deadLetterFilters = {
   state: z.enum(['failed', 'held']).optional().describe('Only jobs in this state'),
@@ -69,6 +69,7 @@ export const redriveAnswerSchema = z
   .object({
     redriven: z.number().int().describe('Jobs that run again; a dry run only counts them'),
     skipped: z.number().int().describe('Selected, but left as they are. Retry one of them by itself to see why'),
+    overtaken: overtakenCountSchema,
     by_state: byStateSchema,
   })
   .meta({

@@ -26,7 +26,7 @@ export function listDeadLetters(
   return listJobs(deps, { tenant, filter: { ...jobFilterOf(filter), status }, before, limit });
 }
 
-export function jobFilterOf({ state, reason, upstream, queue, batchId }: DeadLetterFilter): JobFilter {
+function jobFilterOf({ state, reason, upstream, queue, batchId }: DeadLetterFilter): JobFilter {
   const states = state === null ? deadStates : [state];
   return { states, reason, queue, upstream, batchId, key: null, correlationId: null, notDismissed: true };
 }

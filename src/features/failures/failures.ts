@@ -3,19 +3,12 @@
  * request, the same request does the rest.
  */
 
-import type { Database } from '../../db/database.ts';
-import { readClock } from '../../db/read-clock.ts';
-import { withoutOvertaken } from '../../engine/jobs/ordering-keys.ts';
-import { ProblemError } from '../../system/errors.ts';
 import { requireBatch } from '../batches/batches.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
-import { jobIdsInSteps } from '../jobs/lists.ts';
-import { type DeadLetterFilter, deadStates, jobFilterOf } from './dead-letters.ts';
 import { dismissJobs } from './dismiss-jobs.ts';
+import { keepingOrder } from './keep-order.ts';
 import {
   type FailureGroup,
-  readBatchFailures,
-  readCauses,
   readFailureGroups,
   readFailureStates,
   readSuspectGroups,
@@ -23,26 +16,7 @@ import {
 } from './queries.ts';
 import { notAllowed, retryable } from './retry.ts';
 import { type RetryableState, retryJobs } from './retry-jobs.ts';
-
-/** Filters for the failures of a batch. null: any. */
-export interface BatchFailureFilter {
-  readonly state: RetryableState | null;
-  readonly reason: string | null;
-  readonly upstream: string | null;
-}
-
-/** Filters for the values that the groups show. undefined: any. */
-interface CauseFilter {
-  /** HTTP status of the last response. */
-  readonly status?: number | undefined;
-  /** Only failures in the same group as this job. */
-  readonly likeJob?: string | undefined;
-}
-
-export type FailureSelection =
-  | { readonly filter: DeadLetterFilter & CauseFilter }
-  | { readonly jobIds: readonly string[] }
-  | { readonly batchId: string; readonly filter: BatchFailureFilter & CauseFilter };
+import { type FailurePages, type FailureSelection, selectFailures, statesOf } from './select-failures.ts';
 
 export type FailureAction = { readonly kind: 'retry'; readonly freshKey: boolean } | { readonly kind: 'dismiss' };
 
@@ -83,29 +57,30 @@ export async function actOnFailures(
   selection: FailureSelection,
   action: FailureAction,
   dryRun: boolean,
-): Promise<FailuresDone & { readonly byState: ByState }> {
-  const ofBatch = 'batchId' in selection;
-  if (ofBatch) await requireBatch(database, tenant, selection.batchId);
-  const from = ofBatch ? retryable : deadStates;
+): Promise<FailuresDone & { readonly byState: ByState; readonly overtaken?: number }> {
+  if ('batchId' in selection) await requireBatch(database, tenant, selection.batchId);
+  const from = statesOf(selection);
+  const pages = await selectFailures(database, tenant, selection);
+  const sends = action.kind === 'retry' && !dryRun;
   let done = 0;
   let seen = 0;
+  let overtaken = 0;
   const byState: ByState = {};
-  const count = (state: RetryableState) => {
-    done += 1;
-    byState[state] = (byState[state] ?? 0) + 1;
-  };
-  for await (const selected of stepsOf(database, tenant, selection)) {
-    const jobIds = dryRun && action.kind === 'retry' ? await withoutOvertaken(database, selected) : selected;
-    seen += selected.length;
-    if (dryRun) (await readFailureStates(database, tenant, jobIds, from)).forEach(count);
-    else if (action.kind === 'dismiss') done += await dismissJobs(database, tenant, jobIds, from);
-    else {
-      const outcomes = await retryJobs(database, { tenant, jobIds, from, freshKey: action.freshKey, dismissed: false });
-      for (const outcome of outcomes) if (outcome.kind === 'retried') count(outcome.from);
-    }
+  for await (const jobIds of sends ? keepingOrder(database, tenant, pages, stepsOf(pages)) : stepsOf(pages)) {
+    seen += jobIds.length;
+    if (action.kind === 'retry') {
+      const request = { tenant, jobIds, from, freshKey: action.freshKey, dismissed: false, dryRun };
+      for (const outcome of await retryJobs(database, request)) {
+        if (outcome.kind === 'overtaken') overtaken += 1;
+        if (outcome.kind !== 'retried') continue;
+        done += 1;
+        byState[outcome.from] = (byState[outcome.from] ?? 0) + 1;
+      }
+    } else if (dryRun) done += (await readFailureStates(database, tenant, jobIds, from)).length;
+    else done += await dismissJobs(database, tenant, jobIds, from);
     if (!dryRun) notifyWorkers?.();
   }
-  return { done, skipped: seen - done, byState };
+  return { done, skipped: seen - done, byState, ...(overtaken > 0 && { overtaken }) };
 }
 
 /** Dismisses one job. Repeating it is safe. Throws ProblemError `not_found`, and `conflict` with the job's state. */
@@ -126,57 +101,8 @@ export async function dismissJob(
   return { job, done, skipped: 1 - done };
 }
 
-async function* stepsOf(database: Database, tenant: string, selection: FailureSelection): AsyncGenerator<string[]> {
-  if ('jobIds' in selection) return yield* givenJobs(selection.jobIds);
-  const steps =
-    'batchId' in selection
-      ? failuresOfBatch(database, selection.batchId, selection.filter)
-      : jobIdsInSteps(database, { tenant, filter: jobFilterOf(selection.filter), limit: stepSize });
-  const { status, likeJob } = selection.filter;
-  if (status === undefined && likeJob === undefined) return yield* steps;
-  // Read the cause only once, because one of the steps changes the example itself.
-  const cause = likeJob === undefined ? undefined : await causeOf(database, tenant, likeJob);
-  for await (const jobIds of steps) {
-    const selected = (await readCauses(database, tenant, jobIds)).filter(
-      (job) => (status === undefined || job.status === status) && (cause === undefined || job.cause === cause),
-    );
-    if (selected.length > 0) yield selected.map(({ jobId }) => jobId);
-  }
-}
-
-async function causeOf(database: Database, tenant: string, jobId: string): Promise<string> {
-  const [failure] = await readCauses(database, tenant, [jobId]);
-  if (failure !== undefined) return failure.cause;
-  throw new ProblemError(
-    'not_found',
-    `job ${jobId} is not among the failures; list them again, and use the job of a group`,
-  );
-}
-
-async function* givenJobs(jobIds: readonly string[]): AsyncGenerator<string[]> {
-  const all = [...new Set(jobIds)];
-  for (let from = 0; from < all.length; from += stepSize) yield all.slice(from, from + stepSize);
-}
-
-async function* failuresOfBatch(
-  database: Database,
-  batchId: string,
-  { state, reason, upstream }: BatchFailureFilter,
-): AsyncGenerator<string[]> {
-  // Skip jobs that fail again after this time.
-  const beganMs = (await readClock(database)) / 1_000;
-  for (const each of state === null ? retryable : [state]) {
-    for (let after: string | null = null; ; ) {
-      const page = await readBatchFailures(database, batchId, each, { after, limit: stepSize });
-      const selected = page.filter(
-        (job) =>
-          (reason === null || job.reason === reason) &&
-          (upstream === null || job.upstream === upstream) &&
-          (job.at === null || job.at.getTime() <= beganMs),
-      );
-      if (selected.length > 0) yield selected.map(({ jobId }) => jobId);
-      if (page.length < stepSize) break;
-      after = page.at(-1)!.jobId;
-    }
+async function* stepsOf(pages: FailurePages): AsyncGenerator<readonly string[]> {
+  for await (const jobIds of pages()) {
+    for (let from = 0; from < jobIds.length; from += stepSize) yield jobIds.slice(from, from + stepSize);
   }
 }

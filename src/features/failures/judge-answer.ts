@@ -19,7 +19,7 @@ import { readAnswer } from '../../engine/outcome/meaning.ts';
 import type { UpstreamAnswer } from '../../engine/outcome/outcome.ts';
 import { isAboutRedirect } from '../../engine/outcome/redirect.ts';
 import type { Rule } from '../../engine/outcome/rules.ts';
-import { isUnsafeMethod } from '../../engine/outcome/settle.ts';
+import { type AttemptCode, isUnsafeMethod } from '../../engine/outcome/settle.ts';
 import { findSuspect, type Suspect } from '../../engine/outcome/suspect.ts';
 import { messageOfAnswer } from '../../engine/outcome/upstream-message.ts';
 import { sha256 } from '../../system/sha256.ts';
@@ -51,6 +51,7 @@ export interface Verdict extends Pick<StoredResponse, 'jobId' | 'epoch' | 'calls
   readonly to: JudgedState;
   readonly rule: number | null;
   readonly message: string | null;
+  readonly code?: AttemptCode;
 }
 
 /** `unclear`: a rule needs a part of the response that is not stored. @param body null: none is stored */
@@ -71,7 +72,8 @@ export async function judgeAnswer(
   if (meaning !== 'success') {
     if (from !== 'succeeded' || (rule === null && unmet === undefined)) return 'unchanged';
     const to = meaning === 'hold' || isUnsafeMethod(method) ? 'held' : 'failed';
-    return { ...judged, to, message: unmet ?? messageOfAnswer(answer, rule), suspect: null };
+    const code = to === 'held' && meaning !== 'hold' && unmet === undefined ? 'judged_refusal' : undefined;
+    return { ...judged, to, message: unmet ?? messageOfAnswer(answer, rule), suspect: null, ...(code && { code }) };
   }
   if (from !== 'succeeded') {
     // No rule can repair that.

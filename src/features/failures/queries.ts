@@ -73,34 +73,6 @@ export function readCauses(database: Database, tenant: string, jobIds: readonly 
   return database.query<FailureCause>(`select * from ${fn}.failure_causes($1, $2::uuid[])`, [tenant, jobIds]);
 }
 
-export interface BatchFailure {
-  readonly jobId: string;
-  readonly upstream: string;
-  readonly reason: string | null;
-  /** null: unknown. */
-  readonly at: Date | null;
-}
-
-/** The next failures of a batch in this state, by id. @param after null: from the first */
-export async function readBatchFailures(
-  database: Database,
-  batchId: string,
-  state: RetryableState,
-  { after, limit }: { readonly after: string | null; readonly limit: number },
-): Promise<BatchFailure[]> {
-  return database.query<BatchFailure>(
-    `select f.job_id as "jobId", j.upstream, f.reason, f.at
-       from ${fn}.next_batch_failures($1, $2, $3, $4) f
-      cross join lateral (select * from sluice.jobs x where x.id = f.job_id offset 0) j
-      order by f.job_id`,
-    [batchId, state, after ?? beforeAll, limit],
-    'read-batch-failures',
-  );
-}
-
-/** Below every id. */
-const beforeAll = '00000000-0000-0000-0000-000000000000';
-
 /** The state of each of these jobs that is in one of these states, and not dismissed. */
 export async function readFailureStates(
   database: Database,

@@ -50,6 +50,8 @@ export interface RetryRequest {
   readonly freshKey: boolean;
   /** Whether jobs that a person has dismissed are sent again too. */
   readonly dismissed: boolean;
+  /** Only finds the outcomes. */
+  readonly dryRun?: boolean;
 }
 
 /** Retries the jobs and returns their outcomes in order. Pass at most a few hundred. */
@@ -71,10 +73,13 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
       if (replacedBy !== null) outcomes.set(id, { kind: 'replaced', by: replacedBy });
       return !outcomes.has(id);
     });
+    if (request.dryRun) await client.query('savepoint dry_run');
     const lanes = await lanesToReturnTo(client, request.tenant, clear, outcomes);
-    if (lanes.size > 0)
+    if (request.dryRun) await client.query('rollback to savepoint dry_run');
+    else if (lanes.size > 0) {
       await client.query(moveText, [[...lanes.keys()], [...lanes.values()], request.freshKey], 'retry-jobs');
-    if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
+      if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
+    }
     for (const { id, state } of clear) if (lanes.has(id)) outcomes.set(id, { kind: 'retried', from: state });
     return request.jobIds.map((id): RetryOutcome => outcomes.get(id) ?? { kind: 'elsewhere' });
   });
@@ -99,14 +104,14 @@ export async function lanesToReturnTo(
   return new Map(going.map(({ id }, at) => [id, laneIds[at]!]));
 }
 
-async function lockJobs(client: TransactionClient, { tenant, jobIds, from, dismissed }: RetryRequest) {
+async function lockJobs(client: TransactionClient, { tenant, jobIds, from, dismissed, dryRun }: RetryRequest) {
   const lock = async (table: typeof doneJobs | typeof parkedJobs) => {
     // PostgreSQL refuses a name with a schema after `for update of`.
     const s = alias(table, 's');
     const { queue, upstream, partitionKey } = jobsTable;
     const replacedBy = sql<string | null>`${'replacedBy' in s ? s.replacedBy : sql`null`}`;
     const { jobId: id, reason, outcomeUnknown } = s;
-    return orm(client)
+    const found = orm(client)
       .select({
         id,
         state: sql<RetryableState>`${s.state}`,
@@ -120,8 +125,8 @@ async function lockJobs(client: TransactionClient, { tenant, jobIds, from, dismi
       .from(s)
       .innerJoin(jobsTable, and(eq(jobsTable.id, s.jobId), eq(jobsTable.tenant, tenant)))
       .where(and(anyOf(s.jobId, jobIds), anyOf(s.state, from), dismissed ? undefined : isNull(s.dismissedAt)))
-      .orderBy(s.jobId)
-      .for('update', { of: s });
+      .orderBy(s.jobId);
+    return dryRun ? found : found.for('update', { of: s });
   };
   return [...(await lock(doneJobs)), ...(await lock(parkedJobs))];
 }

@@ -180,10 +180,17 @@ export const byStateSchema = z
   })
   .describe('The jobs that run again, by their state before the retry. States without a job are left out');
 
+export const overtakenCountSchema = z
+  .number()
+  .int()
+  .optional()
+  .describe('How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none');
+
 export const batchRetriedSchema = z
   .object({
     retried: z.number().int().describe('Jobs that run again; a dry run only counts them'),
     skipped,
+    overtaken: overtakenCountSchema,
     by_state: byStateSchema,
   })
   .meta({

@@ -19,7 +19,7 @@ import type { Database } from '../../db/database.ts';
 import { jobsKind, orderingKind } from '../../db/jobs-kind.ts';
 import { jobsOfBatch } from '../../engine/jobs/batch-jobs.ts';
 import type { JobState } from '../../engine/jobs/job.ts';
-import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
+import { stateOfRows } from '../../engine/jobs/job-state.ts';
 import { findIdRange, type Period } from './id-range.ts';
 import { type JobSummary, lastAttempt, summaryColumns, summaryJoins } from './job-summary.ts';
 import type { StoredAttempt } from './read-jobs.ts';
@@ -121,15 +121,6 @@ export async function readListedJobs(database: Database, jobIds: readonly string
     [jobIds],
   );
   return rows.map(toListedJob);
-}
-
-/** One page of ids, for bulk actions. */
-export async function listJobIds(database: Database, walk: JobWalk, bounds = usualBounds): Promise<JobPage<string>> {
-  const { items, next } = await walkJobs<Found>(database, walk, bounds, {
-    columns: 'job.id',
-    joins: jobRows('candidate.id'),
-  });
-  return { items: items.map(({ id }) => id), next };
 }
 
 interface Found {

@@ -7,7 +7,6 @@ import {
   type JobPage,
   type JobWalk,
   type ListedJob,
-  listJobIds,
   readListedJobs,
   listJobs as readPageOfJobs,
 } from './list-jobs.ts';
@@ -32,14 +31,4 @@ async function withMaxAttempts(database: Database, items: readonly ListedJob[]):
   // From the job, or else from the current definition of the upstream. null: the upstream is deleted.
   const maxAttemptsOf = ({ maxAttempts, upstream }: ListedJob) => maxAttempts ?? usual.get(upstream) ?? null;
   return items.map((job) => ({ ...job, maxAttempts: maxAttemptsOf(job) }));
-}
-
-/** The ids of all such jobs, at most `limit` at a time. It goes from new to old, so no job comes twice. */
-export async function* jobIdsInSteps(database: Database, walk: Omit<JobWalk, 'before'>): AsyncGenerator<string[]> {
-  let before: string | null = null;
-  do {
-    const page = await listJobIds(database, { ...walk, before });
-    if (page.items.length > 0) yield page.items;
-    before = page.next;
-  } while (before !== null);
 }

@@ -94,14 +94,14 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      'The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue, or with a `run_at` in the future',
+      'The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`',
     ),
   supersede: z
     .boolean()
     .nullable()
     .optional()
     .describe(
-      'true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. Needs `ordering_key`, and excludes `expires_at`',
+      'true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at`',
     ),
   priority: z
     .number()

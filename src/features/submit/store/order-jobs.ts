@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { column } from '../../../db/column.ts';
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
+import { release1_1, takeOverFor, whyNotYet } from '../../../db/take-over.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
 import type { BatchRow } from './insert-batch-rows.ts';
@@ -37,20 +38,37 @@ export async function withInheritedOrder(
   });
 }
 
-/** Adds an error to each item whose `run_at` would block its key. @param indexes of the items in their batches, for pointers */
+/** Release 1.0.0 would ignore the time. */
+const scheduledOrder = 'a run_at in the future with an ordering_key';
+
+/**
+ * Adds an error to each item whose `run_at` would block its key, unless a later item can move it.
+ * @param indexes of the items in their batches, for pointers
+ */
 export async function refuseLateStarts(
   client: Queryable,
   items: readonly SubmittedItem[],
   indexes: readonly number[],
 ): Promise<readonly SubmittedItem[]> {
-  const startMs = ({ job }: SubmittedItem) => (job?.orderingKey && job.runAt ? Date.parse(job.runAt) : 0);
-  if (!items.some((item) => startMs(item) > 0)) return items;
-  const [clock] = await client.query<{ now: Date }>('select clock_timestamp() as now');
-  const message = 'must not be in the future, because the item has an ordering_key';
+  const late = await findLateStarts(client, items);
+  if (late.size === 0) return items;
+  const tooEarly = await whyNotYet(client, scheduledOrder, release1_1);
   return items.map((item, at) => {
-    if (startMs(item) <= clock!.now.getTime()) return item;
+    if (!late.has(item)) return item;
+    const message = item.job!.supersede
+      ? tooEarly
+      : 'must not be in the future, because the item has an ordering_key. With supersede, it may be';
+    if (message === null) return item;
     return { ...item, issues: [...item.issues, { pointer: `/items/${indexes[at]}/run_at`, code: 'invalid', message }] };
   });
+}
+
+/** The items with an ordering key and a `run_at` in the future. */
+async function findLateStarts(client: Queryable, items: readonly SubmittedItem[]): Promise<Set<SubmittedItem>> {
+  const timed = items.filter(({ job }) => job?.orderingKey && job.runAt);
+  if (timed.length === 0) return new Set();
+  const [clock] = await client.query<{ now: Date }>('select clock_timestamp() as now');
+  return new Set(timed.filter(({ job }) => Date.parse(job!.runAt!) > clock!.now.getTime()));
 }
 
 /** The id of each item's row in `ordering_keys`; null: the item needs none. */
@@ -63,6 +81,8 @@ export async function lockOrders(
   items: readonly SubmittedItem[],
 ): Promise<OrderIds | null> {
   if (!items.some(({ job }) => job?.orderingKey)) return null;
+  const valid = items.filter(({ issues }) => issues.length === 0);
+  if ((await findLateStarts(client, valid)).size > 0) await takeOverFor(client, scheduledOrder, release1_1);
   const ids = items.map(({ job, issues }) => (job?.orderingKey && issues.length === 0 ? orderId(tenant, job) : null));
   await client.query(
     `select ${fn}.lock_orders($2::uuid[] || ${fn}.orders_of(${fn}.jobs_with_keys($1, $3::text[])))`,

@@ -16,12 +16,20 @@ import { stopClock } from '../../../support/stopped-clock.ts';
 
 interface Job {
   readonly name: string;
+  readonly position: number;
   readonly supersede: boolean;
   state: string;
   hasActed?: boolean;
   isUnknown?: boolean;
+  /** A call got no response, and no later call was refused. */
+  isInDoubt?: boolean;
+  /** A receipt has ended it during its call. */
+  isCalling?: boolean;
+  /** It has made no call since a person retried it. */
+  isRetried?: boolean;
   isDismissed?: boolean;
   isReplaced?: boolean;
+  isSuperseded?: boolean;
   /** undefined: it waits or runs. */
   result?: Entry | undefined;
 }
@@ -41,7 +49,7 @@ function picker(): <T>(list: readonly T[]) => T {
 
 const waiting = ['ready', 'held'];
 const unsuccessful = ['failed', 'cancelled', 'expired', 'held'];
-const blocks = (job: Job) => [...waiting, 'running'].includes(job.state) && !job.isDismissed;
+const blocks = (job: Job) => ([...waiting, 'running'].includes(job.state) && !job.isDismissed) || job.isCalling;
 
 t.test(`each claim, decision and page of results agrees with the model (seed ${seed})`, async (t) => {
   const store = await useOrderedJobs(t, { fresh: true, max: 1 });
@@ -80,6 +88,7 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
     const old = feed.slice(deleted, feed.findLastIndex(({ atMs }) => atMs <= untilMs) + 1);
     deleted += old.length;
     for (const { job } of old.filter((entry) => entry.job.result === entry && entry.state !== 'held')) {
+      job.isCalling = false;
       await store.retain(job.name);
       job.state = 'deleted';
       seen.add('deleted');
@@ -88,8 +97,23 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
   let latestMs = clock.nowMs();
   // A clock that has stepped back may delay a claim.
   const restoreClock = () => clock.pass(latestMs - clock.nowMs());
+  const supersede = (job: Job | undefined, why: string) => {
+    if (!job?.supersede || !waiting.includes(job.state) || job.isInDoubt) return;
+    seen.add(why);
+    job.isReplaced = job.isSuperseded = true;
+    move(job, 'cancelled');
+  };
+  const supersedeFirst = (jobs: Job[]) => {
+    const first = jobs.find(blocks);
+    const later = jobs.slice(jobs.indexOf(first!) + 1).filter(({ state }) => state !== 'deleted');
+    const next = later.find(blocks);
+    const isDirect = later[0]?.position === next?.position || later[0]?.isSuperseded;
+    if (isDirect && next?.supersede && next.state === 'ready' && !first!.isRetried) supersede(first, 'returned');
+    if (first?.state === 'cancelled') supersedeFirst(jobs);
+  };
   const claim = async () => {
     await restoreClock();
+    Object.values(keys).forEach(supersedeFirst);
     await store.endBackoffs();
     const due = Object.values(keys)
       .flatMap((jobs) => jobs.find(blocks) ?? [])
@@ -114,25 +138,30 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
       if (job !== undefined) await act(job);
     };
     const submit = async () => {
-      const supersede = pick([true, true, false]);
-      await store.add(update(name, { supersede }));
+      const job = { name, position: step, supersede: pick([true, true, false]), state: 'ready' };
+      await store.add(update(name, { supersede: job.supersede }));
       const last = jobs.findLast(({ state }) => state !== 'deleted');
-      if (supersede && last?.supersede && waiting.includes(last.state)) {
-        last.isReplaced = true;
-        move(last, 'cancelled');
-        seen.add('superseded');
-      }
-      jobs.push({ name, supersede, state: 'ready' });
+      if (job.supersede) supersede(last, 'superseded');
+      jobs.push(job);
+      supersedeFirst(jobs);
+    };
+    const endCall = async () => {
+      const job = jobs.find(({ isCalling }) => isCalling);
+      if (job === undefined) return;
+      await store.settle(job.name);
+      job.isCalling = false;
+      seen.add('receipt during a call');
     };
     const settle = withJob(['running'], async (job) => {
       const [fields, change] = pick([
         [{}, { state: 'succeeded', hasActed: true, isUnknown: false }],
-        [refused, { state: 'failed', isUnknown: false }],
+        [refused, { state: 'failed', isUnknown: false, isInDoubt: false }],
         [backsOff, { state: 'ready', hasActed: true, isUnknown: false }],
-        [heldUnknown, { state: 'held', hasActed: true, isUnknown: true }],
+        [heldUnknown, { state: 'held', hasActed: true, isUnknown: true, isInDoubt: true }],
         [neverLeft, { state: 'ready' }],
       ] as const);
       await store.settle(job.name, fields);
+      job.isRetried &&= fields === neverLeft;
       move(Object.assign(job, change), change.state);
     });
     const decisions = [
@@ -148,12 +177,15 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
       withJob([...waiting, 'running'], async (job) => {
         await store.putReceipt(job.name);
         job.hasActed = true;
+        job.isCalling = job.state === 'running';
         move(job, 'succeeded');
       }),
       withJob(unsuccessful, async (job) => {
         const expected = isOvertaken(job) ? 'overtaken' : 'ok';
+        await restoreClock();
         t.equal(await store.act(job.name, 'retry'), expected);
-        if (expected === 'ok') move(Object.assign(job, { isDismissed: false }), 'ready');
+        await clock.pass(1);
+        if (expected === 'ok') move(Object.assign(job, { isDismissed: false, isRetried: true }), 'ready');
         seen.add(`retry ${expected}`);
       }),
       withJob(['ready', 'failed', 'cancelled', 'expired'], async (job) => {
@@ -161,11 +193,12 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
         t.equal((await store.add(update(name, { replaces: job.name })))[0]!.verdict, expected);
         seen.add(`replacement ${expected}`);
         if (expected === 'rejected') return;
-        const replacement = { name, supersede: false, state: 'ready' };
+        const replacement = { name, position: job.position, supersede: false, state: 'ready' };
         jobs.splice(jobs.indexOf(job) + 1, 0, replacement);
         job.isReplaced = true;
         if (job.state === 'ready') move(job, 'cancelled');
         if (job.isUnknown) move(replacement, 'held');
+        supersedeFirst(jobs);
       }),
       withJob(['ready'], async (job) => {
         await restoreClock();
@@ -176,7 +209,7 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
       }),
     ];
     const known = feed.length;
-    await pick([submit, submit, submit, claim, claim, settle, settle, settle, ...decisions])();
+    await pick([submit, submit, submit, claim, claim, settle, settle, settle, endCall, ...decisions])();
     if (feed.length > known) await eager!();
     if (step % 10 === 0) await pick(late)();
     // Many results have the same time, and the clock also steps back.
@@ -188,7 +221,7 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
   await claim();
   for (const { name, state } of Object.values(keys).flat())
     t.equal((await store.job(name)).state ?? 'deleted', state, name);
-  t.equal(seen.size, 10, `the history has each case: ${[...seen]}`);
+  t.equal(seen.size, 12, `the history has each case: ${[...seen]}`);
 });
 
 t.test(`in a concurrent history, no record goes back and no result is lost (seed ${seed})`, async (t) => {

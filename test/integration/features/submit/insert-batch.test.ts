@@ -6,7 +6,7 @@ import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import { ensureLaneGroups } from '../../../../src/engine/definitions/lane-groups.ts';
 import { holdLanes } from '../../../../src/engine/definitions/lanes.ts';
 import { readBatchItems } from '../../../../src/features/batches/read-batches.ts';
-import { type JobPage, listJobIds } from '../../../../src/features/jobs/list-jobs.ts';
+import { type JobPage, type ListedJob, listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';
 import { readVerdicts } from '../../../../src/features/submit/store/read-replay.ts';
 import { newWorker } from '../../../support/claims.ts';
@@ -105,8 +105,8 @@ t.test('an accepted item is its job, without a row beside it, and reads as any o
   const filter = { states: null, reason: null, queue: null, upstream: null, batchId, key: null, correlationId: null };
   const listed: string[] = [];
   for (let before: string | null = null; listed.length < ids.length; ) {
-    const page: JobPage<string> = await listJobIds(database, { tenant: 'default', filter, before, limit: 1 });
-    listed.push(...page.items);
+    const page: JobPage<ListedJob> = await listJobs(database, { tenant: 'default', filter, before, limit: 1 });
+    listed.push(...page.items.map(({ jobId }) => jobId));
     if (page.next === null) break;
     before = page.next;
   }

@@ -1,0 +1,48 @@
+-- What the calls of a job may have done at the API. These answers are derived from the attempts each time, so a new
+-- judgement of a response corrects them.
+
+-- Whether the API may have handled this call, and so may know its key. A 503 says that the server has not
+-- (RFC 9110, 15.6.4), and so does a rule that means `unavailable`. A refusal that spends nothing is a stop.
+create function fn.may_be_handled(a sluice.attempts) returns boolean language sql immutable as $$
+  select case a.outcome
+    when 'throttled' then false
+    when 'not_sent' then false
+    when 'rejected' then a.charged <> 'none'
+    when 'error' then a.status is distinct from 503 and a.code is distinct from 'unavailable'
+    else true
+  end
+$$;
+
+-- Whether a job has succeeded, or the API may have handled one of its calls without refusing it.
+create function fn.may_have_effect(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select d.state = 'succeeded' from sluice.done_jobs d where d.job_id = p_job) is true
+      or exists (select from sluice.attempts a
+                  where a.job_id = p_job and fn.may_be_handled(a)
+                    and a.outcome <> 'rejected' and a.code is distinct from 'judged_refusal');
+end $$;
+
+-- When the last call of a job ended on which the API may still be working. A 409 only reports such a call.
+create function fn.last_doubt_at(p_job uuid) returns timestamptz language plpgsql stable as $$
+begin
+  return (select a.ended_at
+            from sluice.attempts a
+           where a.job_id = p_job and fn.may_be_handled(a) and a.status is distinct from 409
+           order by a.number desc
+           limit 1);
+end $$;
+
+-- When the first and the last call ended that got no response, since the API last showed that it has finished with the
+-- job's key. A 409, a 429 or a 5xx does not show that. Both are null if there is no such call.
+create function fn.unanswered_calls(p_job uuid, out first_at timestamptz, out last_at timestamptz)
+language plpgsql stable as $$
+begin
+  with call as (
+    select a.number, a.outcome, a.ended_at, coalesce(a.status, a.late_status) as status
+      from sluice.attempts a where a.job_id = p_job)
+  select min(c.ended_at), max(c.ended_at) into first_at, last_at
+    from call c
+   where c.outcome in ('timeout', 'unknown') and c.status is null
+     and c.number > (select coalesce(max(x.number), 0) from call x
+                      where x.status / 100 in (2, 4) and x.status not in (409, 429));
+end $$;

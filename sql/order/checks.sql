@@ -1,0 +1,67 @@
+-- A check asks the claims to advance an ordering key, at once or at a time (heads.sql). A transaction leaves one if it
+-- cannot lock the key, or if the next job must wait.
+--
+-- While another session keeps a snapshot open, vacuum cannot remove the checks that were done, and each search reads
+-- all of them. So after a long search, a worker reads only recent checks for two seconds. The checks of a slow
+-- transaction wait for its next full search.
+
+create function fn.ask_for_checks(p_orders uuid[]) returns void language plpgsql strict as $$
+begin
+  insert into sluice.order_checks (order_id, due_at) select distinct unnest(p_orders), now.at
+    from (select fn.at_us(fn.clock_us()) offset 0) now (at);
+end $$;
+
+-- A part of each claim: advances the keys whose checks are due, and notes when the next check is.
+create function fn.check_orders(c fn.claim_state) returns fn.claim_state language plpgsql as $$
+declare
+  -- Of the index: about 3,000 checks.
+  k_long_search_blocks constant int := 10;
+  k_index constant regclass := 'sluice.order_checks_due';
+  -- Another transaction has locked an ordering key. A small intake takes about this long.
+  k_pause constant interval := interval '10 milliseconds';
+  k_commit_time constant interval := interval '1 second';
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_until timestamptz := fn.at_us((c.memory #>> '{recentChecks,untilUs}')::bigint);
+  v_from timestamptz := case when v_until > v_now then fn.at_us((c.memory #>> '{recentChecks,fromUs}')::bigint) end;
+  blocks_before bigint := pg_stat_get_xact_blocks_fetched(k_index);
+  v_next timestamptz := fn.next_check_at(v_from);
+begin
+  if v_from is null then
+    v_until := case when pg_stat_get_xact_blocks_fetched(k_index) - blocks_before > k_long_search_blocks
+                    then v_now + interval '2 seconds' end;
+  end if;
+  if v_next <= v_now then
+    c.has_more := fn.advance_checked_orders(v_next, v_now) or c.has_more;
+    v_next := fn.next_check_at(v_next);
+  end if;
+  c.retry_at := least(c.retry_at, v_until, case when v_next <= v_now then v_now + k_pause else v_next end);
+  c.memory := c.memory - 'recentChecks';
+  if v_until is not null then
+    c.memory := c.memory || jsonb_build_object('recentChecks', jsonb_build_object(
+      'fromUs', fn.us_of(least(v_next - k_pause, v_now - k_commit_time)), 'untilUs', fn.us_of(v_until)));
+  end if;
+  return c;
+end $$;
+
+-- p_from null: of all checks.
+create function fn.next_check_at(p_from timestamptz) returns timestamptz language plpgsql stable as $$
+begin
+  return (select c.due_at from sluice.order_checks c
+           where c.due_at >= coalesce(p_from, '-infinity') order by c.due_at limit 1);
+end $$;
+
+-- Skips locked keys. Returns whether there is more to do at once.
+create function fn.advance_checked_orders(p_from timestamptz, p_until timestamptz) returns boolean
+language plpgsql as $$
+declare
+  k_max constant int := 500;
+  v_orders uuid[] := array(
+    select k.id from sluice.order_checks c
+     cross join lateral (select x.id from sluice.ordering_keys x where x.id = c.order_id for update skip locked) k
+     where c.due_at between p_from and p_until
+     order by c.due_at limit k_max);
+  v_lanes bigint[] := fn.advance_orders(v_orders);
+begin
+  perform fn.wake_lanes(v_lanes);
+  return cardinality(v_orders) = k_max and v_lanes is not null;
+end $$;

@@ -1,0 +1,86 @@
+-- An old call must never follow a newer one. So a job is *overtaken*, and is not sent again, if a later job of its key
+-- is claimed or may have had an effect (sql/jobs/effects.sql).
+--
+-- A key has a mark, `effect_position`. No job after it has had an effect, except for the head. The search for the last
+-- effect begins there, so it reads no backlog. A new judgement can leave the mark too high, which only costs time.
+
+-- The last job of a key that may have had an effect, apart from an open head. `job_id` is null if retention has deleted
+-- that job. `at` is its position, or 0 if there is none.
+create function fn.last_effect(k sluice.ordering_keys, out job_id uuid, out at bigint) language plpgsql stable as $$
+declare
+  v_mark bigint;
+  v_deleted bigint;
+begin
+  select greatest(k.effect_position, max(c.effect_position)), greatest(k.deleted_position, max(c.deleted_position))
+    into v_mark, v_deleted
+    from sluice.order_checks c where c.order_id = k.id;
+  -- Release 1.0.0 does not record what it deletes.
+  if not exists (select from sluice.ordered_jobs o where o.order_id = k.id and o.position = v_mark) then
+    v_deleted := v_mark;
+  end if;
+  select o.job_id, o.position into job_id, at
+    from (select * from sluice.ordered_jobs x
+           where x.order_id = k.id and x.position between v_deleted and v_mark
+           order by x.position desc offset 0) o
+   where fn.may_have_effect(o.job_id)
+   limit 1;
+  at := coalesce(at, v_deleted);
+end $$;
+
+-- The overtaken ones of these jobs, each with the last job that has overtaken it; null: retention has deleted that job.
+-- `is_outdated`: that job has succeeded, and could have superseded this one.
+create function fn.overtaken(p_jobs uuid[]) returns table (job_id uuid, overtaken_by uuid, is_outdated boolean)
+language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
+#variable_conflict use_column
+begin
+  return query
+    with record as materialized (
+      select o.order_id, array_agg(o) as jobs
+        from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
+       group by o.order_id)
+    select job.job_id, last.job_id,
+           (select fn.can_supersede(newer, (select j from sluice.jobs j where j.id = job.job_id))
+              from sluice.jobs newer
+             where newer.id = last.job_id
+               and (select d.state from sluice.done_jobs d where d.job_id = last.job_id) = 'succeeded') is true
+      from record r
+     cross join lateral (select x from sluice.ordering_keys x where x.id = r.order_id offset 0) k (key)
+     cross join lateral (
+       select e.job_id, e.at from fn.last_effect(k.key) e
+        union all
+       select h.job_id, h.position from fn.ordered_job((k.key).head) h
+        where h.is_open
+          and (exists (select from sluice.running_jobs x where x.job_id = h.job_id) or fn.may_have_effect(h.job_id))
+        order by 2 desc limit 1) last
+     cross join lateral unnest(r.jobs) job
+     where job.position < last.at;
+end $$;
+
+-- The overtaken ones of these jobs. The caller has locked their keys, and this locks later heads against claims. So the
+-- other jobs are not overtaken until the commit.
+create function fn.lock_overtaken(p_jobs uuid[]) returns uuid[] language plpgsql set sluice.plan = 'lookups' as $$
+declare
+  -- A running head has no row to lock. It could return and be claimed again.
+  before_running uuid[] := array(
+    select unnest(h.jobs)
+      from (select fn.later_head(o) as id, array_agg(o.job_id) as jobs
+              from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
+             group by 1 offset 0) h
+     where h.id is not null and (fn.lock_job(h.id)).state = 'running');
+begin
+  perform fn.correct_marks(fn.orders_of(p_jobs));
+  return before_running || array(select x.job_id from fn.overtaken(p_jobs) x);
+end $$;
+
+-- Lowers the marks that are too high. The caller has locked the keys. It is one statement, so that it leaves the check
+-- of a job that ends meanwhile.
+create function fn.correct_marks(p_orders uuid[]) returns void language plpgsql as $$
+begin
+  with effect as materialized (
+    select k.id, (fn.last_effect(k)).at from sluice.ordering_keys k where k.id = any (p_orders)),
+  checks as (
+    update sluice.order_checks c set effect_position = e.at from effect e
+     where c.order_id = any (array[e.id]) and c.effect_position > e.at)
+  update sluice.ordering_keys k set effect_position = e.at from effect e
+   where k.id = any (array[e.id]) and k.effect_position > e.at;
+end $$;

@@ -14,6 +14,7 @@ import { callRate } from './call-rate.ts';
 import { distantDatabase } from './distant-database.ts';
 import { everydayRates } from './everyday-rates.ts';
 import { failingCalls } from './failing-calls.ts';
+import { intake } from './intake.ts';
 import { interruptions } from './interruptions.ts';
 import { jobSearch } from './job-search.ts';
 import { laneSpeed } from './lane-speed.ts';
@@ -33,6 +34,7 @@ import { troubledAccounts } from './troubled-accounts.ts';
 
 const loads: Record<string, [measure: (scene: Scene, options: Options) => Promise<void>, summary: string]> = {
   speed: [speed, 'intake, calls and latency, beside the previous release'],
+  intake: [intake, 'items per second with each kind of key, beside the previous release'],
   'call-rate': [callRate, 'calls with and without idempotency keys, beside the previous release'],
   'everyday-rates': [everydayRates, 'table: quota used and cost to PostgreSQL at 60 calls a second'],
   interruptions: [interruptions, 'table: calls after a 429, and jobs in doubt after a kill'],
@@ -61,7 +63,11 @@ const command = new Command('npm run bench -- load')
   .option('--dist <path>', 'the dist folder of another build to measure')
   .option('--previous <path>', 'a built checkout to compare with (default: the previous release)')
   .option('--slots <number>', 'slots of each replica', wholeNumber(1))
-  .option('--runs <number>', 'rounds of speed, call-rate and live-latency (default: 3), or of a table', wholeNumber(1))
+  .option(
+    '--runs <number>',
+    'rounds of speed, intake, call-rate and live-latency (default: 3), or of a table',
+    wholeNumber(1),
+  )
   .option('--beside <path>', 'the dist folder of a build that a table compares with (default: none)')
   .option('--rows <names>', 'rows of a table, with commas between them')
   .option(
@@ -70,7 +76,12 @@ const command = new Command('npm run bench -- load')
     wholeNumber(1),
   )
   .option('--replicas <number>', 'replicas of a table (default: 3; lane-speed: 1)', wholeNumber(1))
-  .option('--jobs <number>', 'jobs of call-rate, small-batches and the smaller run-growth', wholeNumber(1), 20_000)
+  .option(
+    '--jobs <number>',
+    'jobs of intake, call-rate, small-batches and the smaller run-growth',
+    wholeNumber(1),
+    20_000,
+  )
   .option('--keys <number>', 'accounts of troubled-accounts', wholeNumber(1), 5_000)
   .option('--waiting <number>', 'jobs that wait in other lanes during speed', wholeNumber(1), 200_000)
   .option('--pinned <seconds>', 'how long speed leaves a transaction open', wholeNumber(0), 180)

@@ -1,6 +1,7 @@
 /** The feed of results, without an end. After a broken connection, it continues after the last received page. */
 import type { Result, ResultPage } from './api-types.ts';
 import { type PatienceOptions, patiently } from './patience.ts';
+import { emitWarning } from './process-warning.ts';
 import type { Transport } from './transport.ts';
 
 export interface ResultOptions extends PatienceOptions {
@@ -13,6 +14,8 @@ export interface ResultOptions extends PatienceOptions {
    * filter that rarely matches, that one grows older than the retention. The loop awaits this function, and throws its error.
    */
   readonly onCursor?: ((cursor: string) => unknown) | undefined;
+  /** Gets each warning once, for example that `upstream` does not exist. Default: a process warning. */
+  readonly onWarning?: ((warning: string) => void) | undefined;
   /** Default: it never gives up. */
   readonly patienceMs?: number | undefined;
 }
@@ -22,6 +25,7 @@ export const resultOptionNames: Readonly<Record<keyof ResultOptions, true>> = {
   upstream: true,
   queue: true,
   onCursor: true,
+  onWarning: true,
   patienceMs: true,
   onOutage: true,
   signal: true,
@@ -31,13 +35,19 @@ export const resultOptionNames: Readonly<Record<keyof ResultOptions, true>> = {
 const waitSeconds = 20;
 
 export async function* readResults(transport: Transport, options: ResultOptions): AsyncGenerator<Result> {
-  const { upstream, queue, signal, onCursor, patienceMs = Number.POSITIVE_INFINITY } = options;
+  const { upstream, queue, signal, onCursor, onWarning = warn, patienceMs = Number.POSITIVE_INFINITY } = options;
   let cursor = options.cursor ?? undefined;
-  for (;;) {
-    // If a wait at `now` broke off, its repeat would skip the results in between.
-    const query = { cursor, upstream, queue, wait: cursor === 'now' ? 0 : waitSeconds };
+  // If a wait at `now` broke off, its repeat would skip the results in between. And a wait would delay a warning of the filter.
+  let wait = cursor === 'now' || (upstream ?? queue) !== undefined ? 0 : waitSeconds;
+  const warned = new Set<string>();
+  for (; ; wait = waitSeconds) {
+    const query = { cursor, upstream, queue, wait };
     const readPage = () => transport.call<ResultPage>('GET', '/v1/results', { query, signal });
     const page = await patiently(readPage, { ...options, patienceMs });
+    for (const warning of page.warnings ?? []) {
+      if (!warned.has(warning)) onWarning(warning);
+      warned.add(warning);
+    }
     for (const result of page.items) {
       signal?.throwIfAborted();
       yield result;
@@ -45,4 +55,8 @@ export async function* readResults(transport: Transport, options: ResultOptions)
     if (page.next_cursor !== (page.items.at(-1)?.cursor ?? cursor)) await onCursor?.(page.next_cursor);
     cursor = page.next_cursor;
   }
+}
+
+function warn(warning: string): void {
+  emitWarning(`Sluice's results: ${warning}`, 'SLUICE_RESULTS_WARNING');
 }

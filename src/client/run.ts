@@ -2,10 +2,12 @@
  * Submits lines as one batch and returns each answer as it arrives. A second run with the same key returns the same answers and
  * sends nothing again.
  */
+
 import type { Answer, AnswerText } from './answers.ts';
 import { readAnswers } from './answers.ts';
 import { checkNames } from './known-options.ts';
 import { type PatienceOptions, usualPatienceMs } from './patience.ts';
+import { emitWarning } from './process-warning.ts';
 import { followStops, type StopOptions, watchesStops } from './stops.ts';
 import {
   type LineDefaults,
@@ -154,10 +156,4 @@ function warn({ index, verdict, errors = [] }: LineVerdict): void {
   const why = [verdict, error?.pointer?.replace(/^\/items\/\d+\/?/, ''), error?.message].filter(Boolean).join(': ');
   const text = `Sluice did not accept item ${index} (${why}), so it gets no answer. Other items may be refused too. To get each, pass onRefused to run.`;
   emitWarning(text, 'SLUICE_ITEM_REFUSED');
-}
-
-/** A browser has no process. The warning goes to a terminal, and its message can quote the item. */
-function emitWarning(text: string, code: string): void {
-  const { process: node } = globalThis as { process?: { emitWarning?(text: string, options: object): void } };
-  node?.emitWarning?.(text.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, ' '), { code });
 }

@@ -69,14 +69,3 @@ export const suspectSchema = z
 
 /** Not checked, because responses have it as a `WrittenValue`. */
 export const metadataSchema = z.unknown().meta({ type: 'object', additionalProperties: true });
-
-export const warningSchema = z
-  .object({
-    code: z.string().describe('`pause_ended`, `unknown_upstream` or `unknown_queue`. More may be added'),
-    message: z.string().describe('For people'),
-  })
-  .meta({
-    id: 'Warning',
-    description: 'The request has succeeded, but may not have done what you meant',
-    examples: [{ code: 'unknown_upstream', message: 'there is no upstream crn (did you mean "crm"?)' }],
-  });

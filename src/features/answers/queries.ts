@@ -110,6 +110,9 @@ export interface ResultAnswer extends StoredAnswer {
   readonly orderingKey: string | null;
   /** Why the job failed, even if it got no response. */
   readonly failure: string | null;
+  readonly replacedBy: string | null;
+  /** Only if no response has ended the job, and it is no success. `message`: the API's words, or else what went wrong. */
+  readonly lastCall: { readonly status: number | null; readonly message: string | null } | null;
 }
 
 /**
@@ -124,7 +127,10 @@ export async function* readResultAnswers(
   const rows = await database.query<Row>(
     `select e.nth::int - 1 as index, job.idempotency_key as key, e.job_id as "jobId", job.batch_id as "batchId",
             nullif(job.partition_key, '') as "partitionKey", job.ordering_key as "orderingKey",
-            case when done.state = 'failed' then done.message end as failure, ${columns}
+            case when done.state = 'failed' then done.message end as failure, done.replaced_by as "replacedBy",
+            case when done.status is null and done.state is distinct from 'succeeded' then (
+              select json_build_object('status', x.status, 'message', coalesce(x.message, x.error))
+                from sluice.attempts x where x.job_id = e.job_id order by x.number desc limit 1) end as "lastCall", ${columns}
        from unnest($1::uuid[], $2::bigint[]) with ordinality e (job_id, note_id, nth) ${jobRows('e.job_id')} ${answerRows}
       where job.id is null
          or (done.job_id is not null or parked.state = 'held') and (e.note_id < coalesce(done.note_id, parked.note_id)) is not true

@@ -289,8 +289,8 @@ async function showPut(
   const shown = await showOne(deps, kind, tenant, stored);
   if (!hasEndedPause) return shown;
   const { name } = stored;
-  const message = `this request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause`;
-  return { ...shown, warnings: [{ code: 'pause_ended', message }] };
+  const message = `This request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause.`;
+  return { ...shown, warnings: [message] };
 }
 
 async function showOne(

@@ -10,7 +10,7 @@ import {
 } from '../../engine/definitions/definitions.ts';
 import type { Pause } from '../../engine/definitions/pauses.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
-import { sample, warningSchema } from '../../http/schemas.ts';
+import { sample } from '../../http/schemas.ts';
 import { membersOfPatch, patchCredentialsSchema } from './merge-patch.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from './shown-credentials.ts';
 
@@ -57,9 +57,9 @@ export const patchSchemas = {
 } as const;
 
 const warnings = z
-  .array(warningSchema)
+  .array(z.string())
   .optional()
-  .describe('Only in the response to a PUT or PATCH that has ended a pause: `pause_ended`');
+  .describe('For people. Only the response to a PUT or PATCH that has ended a pause has it');
 
 const cooldownSchema = z
   .object({

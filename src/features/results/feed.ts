@@ -3,16 +3,19 @@
  * error. A reader that waits holds no connection to the database.
  */
 import type { Database } from '../../db/database.ts';
+import { readNamesNear } from '../../engine/definitions/stored-definitions.ts';
 import type { Reading } from '../../http/reading.ts';
 import { type Clock, LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { jointReads } from '../../system/joint-reads.ts';
+import { didYouMean } from '../../system/near-name.ts';
 import { type ResultAnswer, readResultAnswers } from '../answers/export-answers.ts';
 import { textOfAnswer } from '../answers/text-of-answer.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';
 import { type FeedPoint, readCursor, writeCursor } from './cursor.ts';
 import { Polls } from './polls.ts';
 import { type Entry, type FeedFilter, numberResults, readPiece } from './queries.ts';
+import { explainResult } from './result-message.ts';
 
 export interface FeedDependencies {
   readonly database: Database;
@@ -45,6 +48,7 @@ export class Feed {
   /** The end of a tenant's feed, after all results that are committed. */
   readonly #readEnd: (tenant: string) => Promise<FeedPoint>;
   readonly #polls: Polls;
+  readonly #readNamesNear: (kind: 'upstreams' | 'queues', name: string) => Promise<Set<string>>;
   /** The pages that were read after one read of the end. They are fresh for all requests that shared that read. */
   readonly #pagesAfter = new WeakMap<FeedPoint, Map<string, Page>>();
 
@@ -52,6 +56,7 @@ export class Feed {
     this.#deps = deps;
     const number = jointReads(() => numberResults(deps.database));
     this.#polls = new Polls(deps, number);
+    this.#readNamesNear = jointReads((kind, name) => readNamesNear(deps.database, kind, [name]));
     this.#readEnd = jointReads(async (tenant: string) => {
       await number();
       return (await readPiece(deps.database, { tenant }, null, 0)).end;
@@ -64,6 +69,7 @@ export class Feed {
     const { tenant, cursor, waitMs } = request;
     const untilMs = clock.monotonicMs() + waitMs;
     const given = cursor === undefined || cursor === 'now' ? null : readCursor(tenant, cursor);
+    const warnings = await this.#checkFilter(request);
     const end = await this.#readEnd(tenant);
     let page = await this.#findPage(request, cursor === 'now' ? end : given, end, reading, signal);
     while (page.items.length === 0 && !signal.aborted) {
@@ -78,8 +84,21 @@ export class Feed {
     return Buffer.concat([
       Buffer.from('{"items":['),
       ...page.items.flatMap((item, at) => (at === 0 ? [item] : [Buffer.from(','), item])),
-      Buffer.from(`],"next_cursor":"${writeCursor(tenant, page.next)}"}`),
+      Buffer.from(`],"next_cursor":"${writeCursor(tenant, page.next)}"`),
+      Buffer.from(warnings.length === 0 ? '}' : `,"warnings":${JSON.stringify(warnings)}}`),
     ]);
+  }
+
+  /** An unknown name is no error, because a deleted upstream keeps its results, and a reader may start before its upstream exists. */
+  async #checkFilter(filter: FeedFilter): Promise<string[]> {
+    const warnings = [];
+    for (const word of ['upstream', 'queue'] as const) {
+      const name = filter[word];
+      if (name === undefined) continue;
+      const known = await this.#readNamesNear(`${word}s`, name);
+      if (!known.has(name)) warnings.push(`there is no ${word} ${name}${didYouMean(name, known)}`);
+    }
+    return warnings;
   }
 
   /** Reads a page in a turn, unless `start` is the end or another request has just read the same page. */
@@ -145,7 +164,7 @@ export class Feed {
       queue: entry.queue,
       partition_key: answer.partitionKey,
       ordering_key: answer.orderingKey,
-      ...(answer.failure !== null && { message: answer.failure }),
+      ...explainResult(answer),
     };
     const shown = { ...answer, metadata: answer.metadata ?? 'null' };
     const form = { members, cursor: writeCursor(tenant, entry) };

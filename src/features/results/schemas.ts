@@ -34,7 +34,12 @@ const resultSchema = answerSchema
     message: z
       .string()
       .nullable()
-      .describe("The upstream's own message, or what went wrong with the last call; null: none"),
+      .describe(
+        "Why it is no success: the upstream's own message, what went wrong with the last call, or what else has ended or held the job; null: nothing is known",
+      ),
+    status: answerSchema.shape.status.describe(
+      'HTTP status of the response that ended the job, or of the last call of a held job; null: there is none',
+    ),
   })
   .meta({ id: 'Result', description: 'A job has ended, or is held' });
 
@@ -42,5 +47,9 @@ export const resultPageSchema = z
   .object({
     items: z.array(resultSchema).describe('The results of this page, oldest first'),
     next_cursor: z.string().describe('Pass it as `cursor` for the next page, also after an empty one'),
+    warnings: z
+      .array(z.string())
+      .optional()
+      .describe('For people: a filter names an upstream or a queue that does not exist. Absent if there are none'),
   })
   .meta({ id: 'ResultPage', description: 'A page of the feed of results' });

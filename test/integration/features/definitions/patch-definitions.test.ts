@@ -117,7 +117,8 @@ t.test('a change that ends a pause says so', async (t) => {
     t.hasStrict(await patch({}, path), { paused: true, warnings: undefined });
     t.hasStrict(await call('PUT', path, { ...body, paused: true }), { paused: true, warnings: undefined });
     const ended = await call('PUT', path, body);
-    t.hasStrict(ended, { paused: false, warnings: [{ code: 'pause_ended' }] });
+    t.equal(ended.paused, false);
+    t.match(ended.warnings[0], /has ended the pause/);
     t.hasStrict(await call('PUT', path, ended), { paused: false, warnings: undefined }, 'a PUT takes its response');
   }
   t.hasStrict(service.logLines().filter(isEnd), [{ upstream: 'api' }, { queue: 'default' }]);

@@ -1,10 +1,11 @@
 /** What enters the feed of results, and that a reader misses none of it. The service has one connection. */
 import t from 'tap';
-import type { ResultPage } from '../../../../src/client/index.ts';
+import { type ResultOptions, type ResultPage, SluiceClient } from '../../../../src/client/index.ts';
 import { withOwnClient } from '../../../../src/db/database.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { heldUnknown } from '../../../support/claims.ts';
 import { keysOf, useFeed } from '../../../support/feed.ts';
+import { backsOff } from '../../../support/ordered-jobs.ts';
 import { tenantClient } from '../../../support/tenants.ts';
 
 t.test('a result has the fields of its item and its answer', async (t) => {
@@ -80,4 +81,65 @@ t.test('a tenant gets only its own results, and cannot use the cursor of another
   t.strictSame(keysOf(body), ['theirs']);
   for (const query of ['', 'upstream=api', 'queue=default']) t.strictSame(keysOf(await feed.read(query)), ['ours']);
   for (const cursor of [body.next_cursor, '', 'x']) await t.rejects(feed.read(`cursor=${cursor}`), /^400 /);
+});
+
+t.test('a filter with an unknown name gets a warning, which the client reports once', async (t) => {
+  const { app, read, succeed, putUpstream } = await useFeed(t);
+  await putUpstream('crm');
+  t.equal((await read('upstream=crm&queue=default')).warnings, undefined);
+  const warnings = ['there is no upstream crn (did you mean "crm"?)', 'there is no queue mail'];
+  t.strictSame((await read('upstream=crn&queue=mail')).warnings, warnings);
+
+  const baseUrl = await app.app.listen({ port: 0, host: '127.0.0.1' });
+  const withoutWait: typeof fetch = (url, init) => fetch(String(url).replace(/wait=\d+/, 'wait=0'), init);
+  const client = new SluiceClient({ baseUrl, fetch: withoutWait });
+  const readTwoPages = (options: ResultOptions) => {
+    let pages = 0;
+    const onCursor = async () => {
+      if (++pages === 2) throw new Error('enough');
+      await succeed([crypto.randomUUID()]);
+    };
+    return t.rejects(client.results({ upstream: 'crn', onCursor, ...options }).next(), /enough/);
+  };
+  const emitted = t.capture(process, 'emitWarning');
+  const given: unknown[] = [];
+  await readTwoPages({ onWarning: (warning) => given.push(warning) });
+  t.strictSame([given, emitted()], [[warnings[0]], []]);
+  await readTwoPages({});
+  t.strictSame(
+    emitted().map(({ args }) => args[0]),
+    [`Sluice's results: ${warnings[0]}`],
+  );
+});
+
+t.test('each result that is no success says why', async (t) => {
+  const { database, submit, send, settle, claimAll, read } = await useFeed(t);
+  const call = async (key: string, row: Parameters<typeof settle>[1], fields = {}) => {
+    const { items } = await submit([key], fields);
+    await settle(await claimAll(1), { excerpt: null, ...row });
+    return items[0]!.job_id;
+  };
+  await call('lost', { ...heldUnknown, error: 'the connection was reset' });
+  await call('broken', { ...heldUnknown, outcome: 'error', status: 500, excerpt: '{"error":"boom"}' });
+  await call('silent', { ...heldUnknown, outcome: 'error', status: 502 });
+  await send('POST', `/v1/jobs/${await call('cancelled', backsOff)}/cancel`);
+  const newest = { method: 'PUT', ordering_key: 'o', supersede: true };
+  await submit(['old'], newest);
+  const successor = await call('new', backsOff, newest);
+  await submit(['late'], { expires_at: '2999-01-01T00:00:00Z' });
+  await database.query(`update sluice.ready_jobs set expires_at = 'epoch'`);
+  await claimAll(1);
+  await send('PUT', '/admin/upstreams/api', { base_url: 'https://moved.example.test' });
+  t.strictSame(
+    (await read()).items.map(({ idempotency_key, status, message }) => [idempotency_key, status, message]).sort(),
+    [
+      ['broken', 500, 'boom'],
+      ['cancelled', null, 'it was cancelled; its last call: the API answered 500'],
+      ['late', null, 'its expires_at has passed'],
+      ['lost', null, 'the connection was reset'],
+      ['new', 500, 'base_url or idempotency_header has changed since it was sent; its last call: the API answered 500'],
+      ['old', null, `the job ${successor} has superseded it`],
+      ['silent', 502, 'the API answered 502'],
+    ],
+  );
 });

@@ -38,6 +38,13 @@ export function callbackKey(batchId: string, event: CallbackEvent, number: numbe
   return `${callbackKeyPrefix}${batchId}${suffix}`;
 }
 
+/** The inverse of `callbackKey`. */
+export function eventOfCallbackKey(key: string, batchId: string): CallbackEvent {
+  const ended = callbackKey(batchId, 'ended', 0);
+  if (key === ended) return 'ended';
+  return key.startsWith(`${ended}-again-`) ? 'ended_again' : 'needs_action';
+}
+
 /** A client's item never matches, because its derived key has only hex digits after `sluice-`. */
 export function isCallback({ keySource, idempotencyKey }: Pick<ClaimedJob, 'keySource' | 'idempotencyKey'>): boolean {
   return keySource === 'derived' && idempotencyKey.startsWith(callbackKeyPrefix);

@@ -29,7 +29,7 @@ import {
   type StoredBatch,
   type StoredItem,
 } from './read-batches.ts';
-import { readCallbacks, type StoredCallback } from './read-callbacks.ts';
+import { type Callbacks, readCallbacks } from './read-callbacks.ts';
 import { findUnfinished, type UnfinishedJob } from './read-unfinished.ts';
 
 export interface BatchDependencies extends WorkHints {
@@ -38,7 +38,7 @@ export interface BatchDependencies extends WorkHints {
 
 export type BatchStatus = 'incomplete' | 'processing' | 'completed' | 'cancelled';
 
-export interface BatchProgress extends StoredBatch {
+export interface BatchProgress extends StoredBatch, Callbacks {
   readonly status: BatchStatus;
   readonly condition: Condition;
   /** Of the lanes in which its jobs wait. */
@@ -61,7 +61,6 @@ export interface BatchProgress extends StoredBatch {
   readonly completedAt: Date | null;
   /** When the batch is expected to end; null: it has ended, or the time is unknown. */
   readonly eta: Eta | null;
-  readonly callbacks: readonly StoredCallback[];
 }
 
 export const noJobs: BatchProgress['jobs'] = {
@@ -98,7 +97,7 @@ export async function getBatch(
         : unfinishedCondition(status, jobs, obstacles, now),
     obstacles,
     heldBy,
-    callbacks: await readCallbacks(database, tenant, batch.batchId),
+    ...(await readCallbacks(database, tenant, batch.batchId)),
     repeated: await countRepeatedJobs(database, batchId),
     superseded: jobs.cancelled === 0 ? 0 : Math.min(jobs.cancelled, await countSupersededJobs(database, batchId)),
     eta: canTell ? await estimateBatch(database, { tenant, batchId, items: batch.counts.total }, obstacles) : null,

@@ -1,11 +1,12 @@
 /**
  * Links a batch and its callbacks. Each callback is a batch of its own, whose request key contains the id of the batch that it
- * reports on (`callbackKey`). Indexes used: batches_request_key, jobs_batch.
+ * reports on (`callbackKey`). Indexes used: batches_request_key, jobs_batch, batch_items_pkey.
  */
 import type { Database } from '../../db/database.ts';
-import { type CallbackEvent, callbackKeyPrefix } from '../../engine/jobs/callback.ts';
+import { type CallbackEvent, callbackKeyPrefix, eventOfCallbackKey } from '../../engine/jobs/callback.ts';
 import type { JobState } from '../../engine/jobs/job.ts';
-import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
+import type { Issue } from '../../system/errors.ts';
 
 export interface StoredCallback {
   readonly batchId: string;
@@ -13,6 +14,17 @@ export interface StoredCallback {
   readonly event: CallbackEvent;
   readonly state: JobState;
   readonly createdAt: Date;
+}
+
+/** A callback that the intake has refused, for example because its upstream was deleted. */
+export interface UnsentCallback extends Pick<StoredCallback, 'event' | 'createdAt'> {
+  readonly code: string;
+  readonly message: string;
+}
+
+export interface Callbacks {
+  readonly callbacks: readonly StoredCallback[];
+  readonly unsentCallbacks: readonly UnsentCallback[];
 }
 
 /** A batch can report `needs_action` every minute. */
@@ -24,20 +36,48 @@ const callbackJob = `
     select j.id from sluice.jobs j
      where j.batch_id = b.id and j.key_source = 'derived' and j.idempotency_key = b.request_key order by j.item_index limit 1) end`;
 
-/** The id of the batch that `sluice.batches b` reports on; null: `b` is no callback. */
-export const reportedBatch = `case when ${callbackJob} is not null then substr(b.request_key, ${callbackKeyPrefix.length + 1}, 36) end`;
+/** Why the callback in `sluice.batches b` has got no job, as the JSON text of its errors; null: `b` is no such callback. */
+const refusal = `
+  case when b.accepted = 0 and starts_with(b.request_key, '${callbackKeyPrefix}') then (
+    select coalesce(i.errors, '[]') from sluice.stored_items i
+     where i.batch_id = b.id and i.index = 0 and i.key_source = 'derived' and i.idempotency_key = b.request_key) end`;
 
-/** Newest first. */
-export function readCallbacks(database: Database, tenant: string, batchId: string): Promise<StoredCallback[]> {
-  return database.query<StoredCallback>(
-    `select job.batch_id as "batchId", job.id as "jobId", coalesce(job.body::json ->> 'event', 'ended') as event,
-            ${stateOfRows} as state, job.created_at as "createdAt"
-       from (select ${callbackJob} as id
-               from (select x.id, x.request_key from sluice.batches x
+/** The id of the batch that `sluice.batches b` reports on; null: `b` is no callback. */
+export const reportedBatch = `
+  case when ${callbackJob} is not null or ${refusal} is not null
+       then substr(b.request_key, ${callbackKeyPrefix.length + 1}, 36) end`;
+
+interface Row extends Pick<StoredCallback, 'batchId' | 'createdAt'> {
+  readonly key: string;
+  readonly jobId: string | null;
+  readonly state: StoredState;
+  readonly errors: readonly Issue[] | null;
+}
+
+/** The last callbacks of a batch, newest first. */
+export async function readCallbacks(database: Database, tenant: string, batchId: string): Promise<Callbacks> {
+  const rows = await database.query<Row>(
+    `select callback.batch_id as "batchId", callback.key, job.id as "jobId", ${stateOfRows} as state,
+            coalesce(job.created_at, callback.created_at) as "createdAt", callback.errors
+       from (select b.id as batch_id, b.request_key as key, b.created_at, ${callbackJob} as id, (${refusal})::json as errors
+               from (select x.id, x.request_key, x.accepted, x.created_at from sluice.batches x
                       where x.tenant = $1 and x.request_key between $2 and $2 || '~' order by x.request_key offset 0) b
               order by b.id desc limit ${maxShownCallbacks}) callback ${jobRows('callback.id')}
-      where job.id is not null and ${stateOfRows} is not null order by job.id desc`,
+      order by callback.batch_id desc`,
     [tenant, callbackKeyPrefix + batchId],
     'read-callbacks',
   );
+  const callbacks: StoredCallback[] = [];
+  const unsentCallbacks: UnsentCallback[] = [];
+  for (const { key, jobId, state, errors, ...row } of rows) {
+    const event = eventOfCallbackKey(key, batchId);
+    if (jobId !== null && state !== null) callbacks.push({ ...row, jobId, event, state });
+    if (errors === null) continue;
+    const { code, message } = errors[0] ?? keyTaken;
+    unsentCallbacks.push({ event, code, message, createdAt: row.createdAt });
+  }
+  return { callbacks, unsentCallbacks };
 }
+
+/** A duplicate has no errors. */
+const keyTaken = { code: 'duplicate', message: 'another job has its idempotency key' };

@@ -166,6 +166,19 @@ export const batchProgressSchema = z
       )
       .optional()
       .describe(`Its last ${maxShownCallbacks} callbacks, newest first. Absent: none`),
+    unsent_callbacks: z
+      .array(
+        z.object({
+          event: z.enum(callbackEvents).describe('What the callback would have reported'),
+          code: z.string().describe('As for a rejected item, such as `unknown_upstream`'),
+          message: z.string().describe('For people'),
+          created_at: instant.describe('When it was due'),
+        }),
+      )
+      .optional()
+      .describe(
+        'Recent callbacks that could not be sent, for example because their upstream was deleted. They have no job, and are not tried again. Absent: none',
+      ),
     repeated: count.describe(
       'POSTs and PATCHes that were sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice',
     ),

@@ -66,7 +66,8 @@ end $$;
 create function fn.obstacle_key(p_job uuid) returns text language plpgsql stable set sluice.plan = 'indexes' as $$
 begin
   return (select concat_ws('/', j.lane_id, (select fn.passes_stop(s, j.id) from sluice.stops s where s.lane_id = j.lane_id),
-                           (select p.job_id from fn.held_ahead(array[j.id]) p where j.ordering_key is not null))
+                           (select fn.order_obstacles(j.batch_id, array[j.id], now()) #>> '{0,job_id}'
+                             where j.ordering_key is not null))
             from sluice.jobs j where j.id = p_job);
 end $$;
 

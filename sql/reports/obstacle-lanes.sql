@@ -96,7 +96,7 @@ begin
     jobs := fn.search_waiting_jobs(p_batch, sample_size);
     select * into lanes, sampled from fn.lanes_of_jobs(jobs);
   end if;
-  of_jobs := fn.held_obstacles(p_batch, jobs) || fn.failing_among(jobs, p_now);
+  of_jobs := fn.order_obstacles(p_batch, jobs, p_now) || fn.failing_among(jobs, p_now);
   obstacles := fn.obstacles(lanes, batch.tenant, p_now) || of_jobs;
   if batch.total <= sample_size then return; end if;
   if is_searched or not obstacles @> '[{"is": "stop"}]' then
@@ -113,16 +113,6 @@ begin
   end if;
   obstacles := (select coalesce(jsonb_agg(case when is_searched and o ->> 'is' = 'stop' then o else o || '{"has_more": true}' end), '[]')
                   from jsonb_array_elements(obstacles) o);
-end $$;
-
--- An obstacle for the oldest held job of another batch that blocks one of these jobs. It belongs to no lane, so fn.obstacles lacks it.
-create function fn.held_obstacles(p_batch uuid, p_jobs uuid[]) returns jsonb language plpgsql stable as $$
-begin
-  return to_jsonb(array(
-    select jsonb_build_object('is', 'order', 'is_held', true, 'kind', 'queue', 'name', j.queue, 'partitions', 1,
-                              'partition_keys', array[j.partition_key], 'since', p.parked_at, 'until', null, 'job_id', j.id)
-      from fn.held_ahead(p_jobs) p cross join lateral (select * from sluice.jobs x where x.id = p.job_id offset 0) j
-     where j.batch_id <> p_batch order by j.id limit 1));
 end $$;
 
 -- Stands for these upstreams and limits: each as a whole, and up to 1,000 partitions for each kind of trouble.

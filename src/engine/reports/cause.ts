@@ -65,10 +65,16 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
       return `${obstacle.calls} calls are in flight${words}, as many as max_in_flight of the rate limit ${name}.`;
     case 'saved':
       return `The rate limit ${name} saves its room for a job whose turn is earlier.`;
-    case 'order':
-      return obstacle.is_held
-        ? `The earlier job ${obstacle.job_id} with the same ordering key is held, and needs your decision.`
-        : `An earlier job in the queue ${name}${words} is unfinished.`;
+    case 'order': {
+      if (obstacle.head === undefined) return `An earlier job in the queue ${name}${words} is unfinished.`;
+      const state = {
+        held: 'is held, and needs your decision',
+        obstructed: 'cannot start',
+        scheduled: `is scheduled for ${until === null ? 'later' : timeOfDay(until, now)}`,
+        ended: 'has a receipt, but its call is still running',
+      }[obstacle.head];
+      return `The earlier job ${obstacle.job_id} with the same ordering key ${state}.`;
+    }
     case 'failing': {
       const { jobs, has_more } = obstacle;
       const subject = `${has_more ? 'At least ' : ''}${numberOfJobs(jobs)} for ${name}`;

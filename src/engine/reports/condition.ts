@@ -80,8 +80,11 @@ export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
     case 'in_flight':
     case 'saved':
       return null;
-    case 'order':
-      return obstacle.is_held ? is('waiting') : null;
+    case 'order': {
+      if (obstacle.head === 'held') return is('waiting');
+      const ofHead = gravest(obstacle.obstacles?.filter((each) => traitsOf(each).blocks) ?? [], now);
+      return ofHead && { ...ofHead, cause: `${causeOf(obstacle, now)} ${ofHead.cause}` };
+    }
     case 'failing':
       return condition(obstacle.is_ahead ? 'waiting' : 'open', `${causeOf(obstacle, now)} ${giveUpOf(obstacle, now)}`);
   }
@@ -169,6 +172,7 @@ export function unfinishedCondition(
   if (inTheWay !== null) return inTheWay;
   if (held > 0) return condition(scheduled + ready + running > 0 ? status : 'held', heldCause(held));
   return (
+    (running === 0 ? blockedCondition(status, obstacles, now) : null) ??
     (ready > 0 ? limitedCondition(status, obstacles, now) : null) ??
     failingCondition(status, ready + running > 0, obstacles, now) ??
     flowingCondition(status, ready + running > 0, numberOfJobs(scheduled))
@@ -184,10 +188,21 @@ export function sampledCondition(
 ): Condition {
   return (
     obstacleOfBatch(obstacles, now) ??
+    blockedCondition(status, obstacles, now) ??
     (hasDue ? limitedCondition(status, obstacles, now) : null) ??
     failingCondition(status, hasDue, obstacles, now) ??
     flowingCondition(status, hasDue, 'its jobs')
   );
+}
+
+/** No job of the batch is due, because some wait behind a job of their ordering key that will move by itself. */
+function blockedCondition(
+  status: 'incomplete' | 'processing',
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition | null {
+  const order = obstacles.find((each) => each.is === 'order' && (each.head === 'scheduled' || each.head === 'ended'));
+  return order === undefined || status === 'incomplete' ? null : condition('waiting', causeOf(order, now), order.until);
 }
 
 /** Names the slots or a limit for each process, unless the jobs would wait without them too. */

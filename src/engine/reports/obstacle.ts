@@ -104,8 +104,12 @@ interface Details {
   in_flight: { readonly calls: number };
   /** A window saves its room for a job whose turn is earlier. */
   saved: unknown;
-  /** An earlier job of a FIFO lane is unfinished. `is_held`, only for a batch: a held job blocks an ordering key instead. */
-  order: { readonly is_held?: true };
+  /** An earlier job of a FIFO lane is unfinished. With `head`, only for a batch: `job_id` blocks an ordering key instead. */
+  order: {
+    /** `obstructed`: its lane has `obstacles`. `scheduled`: until `until`. `ended`: by a receipt, but its call still runs. */
+    readonly head?: 'held' | 'obstructed' | 'scheduled' | 'ended';
+    readonly obstacles?: readonly Obstacle[];
+  };
   /** Jobs whose calls keep failing (sql/reports/failing-jobs.sql). The details are of the oldest, and of its last failed call. */
   failing: {
     readonly tenant: string;
@@ -157,8 +161,10 @@ export function traitsOf(obstacle: Obstacle): Traits {
     case 'full':
     case 'in_flight':
       return { blocks: true, ends: 'itself' };
-    case 'order':
-      return { blocks: true, ends: obstacle.is_held ? 'person' : 'itself' };
+    case 'order': {
+      const ends = obstacle.obstacles?.map((each) => traitsOf(each).ends).find((each) => each !== 'itself');
+      return { blocks: true, ends: obstacle.head === 'held' ? 'person' : (ends ?? 'itself') };
+    }
     case 'no_slots':
     case 'process_limit':
     case 'pace':

@@ -19,9 +19,13 @@ export async function explainJob(
   tenant: string,
   jobId: string,
 ): Promise<JobExplanation> {
-  const facts = isUuid(jobId)
-    ? await readWait(database, { tenant, jobId }, await readDefinitionsOfJob(database, jobId))
-    : null;
+  const read = async (id: string) =>
+    readWait(database, { tenant, jobId: id }, await readDefinitionsOfJob(database, id));
+  const facts = isUuid(jobId) ? await read(jobId) : null;
   if (facts === null) throw new ProblemError('not_found', `there is no job ${jobId}`);
-  return { ...explainWait(facts), jobId, state: facts.state, failing: explainFailing(facts) };
+  const ahead = facts.blocker && (await read(facts.blocker.jobId));
+  // If the blocker has moved on between the two reads, its waits say nothing about this job.
+  const waitingOn = ahead && ahead.state === facts.blocker?.state ? explainWait(ahead).waitingOn : [];
+  const blocker = facts.blocker && { ...facts.blocker, waitingOn };
+  return { ...explainWait({ ...facts, blocker }), jobId, state: facts.state, failing: explainFailing(facts) };
 }

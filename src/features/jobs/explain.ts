@@ -7,6 +7,7 @@ import { credentialsRequest } from '../../engine/credentials/credentials-request
 import type { RateLimit } from '../../engine/definitions/definitions.ts';
 import type { Costs } from '../../engine/items/estimate-cost.ts';
 import type { JobState } from '../../engine/jobs/job.ts';
+import { isEnded } from '../../engine/jobs/state-machine.ts';
 import { accountsOf, because, causeOf, failingSince, giveUpOf, slotAdvice } from '../../engine/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
 import { describePace, lastStartUs } from '../../engine/windows/pace-in-force.ts';
@@ -89,10 +90,18 @@ export interface WaitFacts {
     readonly holder: { readonly jobId: string; readonly state: JobState; readonly dueAtUs: number | null } | null;
   } | null;
   /** The other job of its ordering key whose turn it is. */
-  readonly blocker?: { readonly jobId: string; readonly state: JobState; readonly dueAtUs: number | null } | undefined;
+  readonly blocker?: Blocker | undefined;
   readonly windows: readonly WindowFacts[];
   /** Of the job, or else of a job that it waits behind. */
   readonly failing?: ObstacleOf<'failing'> | undefined;
+}
+
+interface Blocker {
+  readonly jobId: string;
+  readonly state: JobState;
+  readonly dueAtUs: number | null;
+  /** What it waits for itself. */
+  readonly waitingOn?: readonly Wait[];
 }
 
 /** A rate window that covers the job. */
@@ -112,9 +121,9 @@ export function explainWait(facts: WaitFacts): Explanation {
     case 'held':
       return { runnable: false, position: positionOf(facts), waitingOn: [heldWait(facts)] };
     case 'scheduled':
-      return { runnable: false, position: positionOf(facts), waitingOn: scheduledWaits(facts) };
+      return { runnable: false, position: positionOf(facts), waitingOn: withOrder(facts, scheduledWaits(facts)) };
     case 'ready': {
-      const waitingOn = [...orderWaits(facts), ...readyWaits(facts)];
+      const waitingOn = withOrder(facts, readyWaits(facts));
       return { runnable: waitingOn.every(({ kind }) => kind === 'slot'), position: positionOf(facts), waitingOn };
     }
     default: {
@@ -175,10 +184,27 @@ function whyLater({ calls, reason }: WaitFacts): string {
     : `call ${calls} failed with a temporary error; this is its backoff`;
 }
 
-function orderWaits({ blocker }: WaitFacts): Wait[] {
-  if (blocker === undefined) return [];
-  const detail = `job ${blocker.jobId} comes before it with the same ordering key, and is ${blocker.state}`;
-  return [wait('order', blocker.jobId, { untilUs: blocker.dueAtUs, detail })];
+/** These describe a job, and not its lane. */
+const kindsOfJob: readonly WaitKind[] = ['scheduled', 'slot', 'order', 'lease', 'held', 'ended'];
+
+/** Puts the blocker before the job's own waits. It can be in another queue, so its lane can have other obstacles. */
+function withOrder({ blocker }: WaitFacts, own: readonly Wait[]): readonly Wait[] {
+  if (blocker === undefined) return own;
+  const { jobId, state, dueAtUs, waitingOn = [] } = blocker;
+  const ofOtherLane = waitingOn
+    .filter(
+      ({ kind, name }) => !kindsOfJob.includes(kind) && !own.some((each) => each.kind === kind && each.name === name),
+    )
+    .map((each) => ({ ...each, detail: `for the earlier job ${jobId}: ${each.detail}` }));
+  const detail = `job ${jobId} comes before it with the same ordering key, and ${describeBlocker(state, waitingOn)}`;
+  return [wait('order', jobId, { untilUs: dueAtUs, detail }), ...ofOtherLane, ...own];
+}
+
+function describeBlocker(state: JobState, waitingOn: readonly Wait[]): string {
+  if (isEnded(state)) return 'has a receipt, but its call is still running';
+  const [first] = waitingOn;
+  if (first === undefined || state === 'running') return `is ${state}`;
+  return `${state === 'ready' ? 'cannot start' : `is ${state}`}: ${first.detail}`;
 }
 
 function readyWaits(facts: WaitFacts): Wait[] {

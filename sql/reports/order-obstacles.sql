@@ -1,0 +1,63 @@
+-- What keeps the heads of ordering keys from running, for the batch whose jobs wait behind them. A head has the
+-- upstream and the partition key of these jobs, but it can have another queue, and so another lane.
+
+-- A JSON array of the obstacle `order` with a `head` (src/engine/reports/obstacle.ts), for these jobs of a batch:
+-- * the oldest held head of another batch, because the batch counts its own held jobs;
+-- * a head of each lane that has obstacles which the lanes of these jobs need not have;
+-- * if none of the jobs and heads is due or running, the head that is the first to move.
+create function fn.order_obstacles(p_batch uuid, p_jobs uuid[], p_now timestamptz) returns jsonb
+language plpgsql stable set sluice.plan = 'lookups generic' as $$
+declare
+  -- Each lane costs a call of fn.obstacles.
+  k_max_lanes constant int := 10;
+  v_keys uuid[] := array(select distinct o.order_id from unnest(p_jobs) u (id)
+                          cross join lateral fn.ordered_job(u.id) o where o.is_open);
+begin
+  if v_keys = '{}' then return '[]'; end if;
+  return (
+    with head as materialized (
+      select j.id, j.batch_id, j.tenant, j.queue, j.partition_key, j.lane_id, k.id as order_id, p.parked_at, p.due_at,
+             case when (select true from sluice.done_jobs d where d.job_id = j.id) then 'ended'
+                  when (select true from sluice.running_jobs r where r.job_id = j.id) then 'running'
+                  else coalesce(p.state, 'ready') end as state
+        from unnest(v_keys) k (id)
+       cross join lateral (select fn.next_head(x) as id from sluice.ordering_keys x where x.id = k.id offset 0) h
+       cross join lateral (select * from sluice.jobs x where x.id = h.id offset 0) j
+        left join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p on true),
+    own as materialized (
+      select j.id, j.lane_id, j.rank, j.seq, o.order_id from unnest(p_jobs) u (id)
+       cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
+        left join lateral fn.ordered_job(j.id) o on true
+       where (select true from sluice.done_jobs d where d.job_id = j.id) is null),
+    blocker as materialized (
+      select h.*, (select true from sluice.stops s where s.lane_id = h.lane_id) is not null as has_stop
+        from head h where exists (select from own o where o.order_id = h.order_id and o.id <> h.id)),
+    of_lane as (
+      -- A job of a stopped lane may pass the stop that holds its head.
+      select distinct on (b.lane_id) b.* from blocker b
+       where b.state in ('ready', 'scheduled') and (b.has_stop or b.lane_id not in (select o.lane_id from own o))
+       order by b.lane_id, b.id),
+    found (id, head, obstacles) as (
+      (select b.id, 'held', null::jsonb from blocker b
+        where b.state = 'held' and b.batch_id <> p_batch order by b.id limit 1)
+      union all
+      select b.id, 'obstructed', fn.obstacles(fn.lane_refs(array[b.lane_id], array[b.id]), b.tenant, p_now)
+        from (select * from of_lane x
+               order by row_number() over (partition by x.queue order by x.has_stop desc, x.id), x.id
+               limit k_max_lanes) b
+      union all
+      (select b.id, b.state, null from blocker b
+        where b.state in ('scheduled', 'ended')
+          and not exists (select from head h where h.state in ('ready', 'running'))
+          and not exists (
+            select from own o
+             where (select true from sluice.running_jobs r where r.job_id = o.id)
+                or (select true from sluice.ready_jobs r
+                     where r.lane_id = o.lane_id and r.rank = o.rank and r.seq = o.seq and r.job_id = o.id))
+        order by b.due_at nulls first, b.id limit 1))
+    select coalesce(jsonb_agg(jsonb_build_object(
+             'is', 'order', 'kind', 'queue', 'name', h.queue, 'partitions', 1, 'partition_keys', array[h.partition_key],
+             'since', h.parked_at, 'until', h.due_at, 'job_id', h.id,
+             'head', f.head, 'obstacles', coalesce(f.obstacles, '[]')) order by h.id), '[]')
+      from found f join head h on h.id = f.id where f.obstacles is distinct from '[]');
+end $$;

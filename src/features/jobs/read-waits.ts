@@ -1,6 +1,7 @@
 /**
  * Reads what a job waits for: its state, the jobs before it in its lane, the windows over it,
  * and the obstacles of its lane. Everything comes from one snapshot. Reading changes nothing. A window without a row has admitted nothing yet.
+ * Due times are read as floats, because a `run_at` after the year 2255 has too many microseconds for a safe integer.
  * Indexes used: primary keys, parked_jobs_lane, running_jobs_counted.
  */
 
@@ -54,7 +55,7 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
     `select ${fn}.clock_us() as "nowUs", job.batch_id as "batchId", ${stateOfRows} as state,
             coalesce(done.reason, parked.reason) as reason, job.queue, job.upstream, nullif(job.partition_key, '') as "partitionKey",
             job.cost, coalesce(job.costs, '{}') as costs, coalesce(${fn}.cost_factors(job.lane_id), '{}') as "costFactors",
-            coalesce(done.calls, running.calls, parked.calls, ready.calls) as calls, ${fn}.us_of(parked.due_at) as "dueAtUs",
+            coalesce(done.calls, running.calls, parked.calls, ready.calls) as calls, ${fn}.us_of(parked.due_at)::float8 as "dueAtUs",
             job.lane_id as "laneId", lane.group_id as "groupId", job.rank, job.seq,
             case when running.worker_id is not null
                  then json_build_object('workerId', running.worker_id, 'expiresAtUs', ${fn}.us_of(worker.lease_expires_at)) end as lease
@@ -93,7 +94,7 @@ async function readOrder(
        union all
        select r.job_id, 'ready', null, r.seq from sluice.ready_jobs r
         where r.lane_id = $1 and (r.rank, r.seq) < ($3::int, $4::bigint))
-     select (select count(*) from before) as before, b.job_id as "jobId", b.state, ${fn}.us_of(b.due_at) as "dueAtUs"
+     select (select count(*) from before) as before, b.job_id as "jobId", b.state, ${fn}.us_of(b.due_at)::float8 as "dueAtUs"
        from (select 1) one
        left join (select * from before x order by x.state = 'running' desc, x.seq limit 1) b on true`,
     [laneId, groupId, rank, seq, jobId],
@@ -105,7 +106,7 @@ async function readOrder(
 
 async function readBlocker(client: TransactionClient, jobId: string): Promise<WaitFacts['blocker']> {
   const [blocker] = await client.query<WaitFacts['blocker']>(
-    `select head.id as "jobId", ${stateOfRows} as state, ${fn}.us_of(parked.due_at) as "dueAtUs"
+    `select head.id as "jobId", ${stateOfRows} as state, ${fn}.us_of(parked.due_at)::float8 as "dueAtUs"
        from ${fn}.ordered_job($1) o
       cross join lateral (select ${fn}.next_head(k) as id from sluice.ordering_keys k where k.id = o.order_id offset 0) head
        ${jobRows('head.id')}

@@ -881,6 +881,20 @@ export interface BatchProgress {
      */
     created_at: string;
   }[];
+  /** Recent callbacks that could not be sent, for example because their upstream was deleted. They have no job, and are not tried again. Absent: none */
+  unsent_callbacks?: {
+    /** What the callback would have reported */
+    event: "ended" | "needs_action" | "ended_again";
+    /** As for a rejected item, such as `unknown_upstream` */
+    code: string;
+    /** For people */
+    message: string;
+    /**
+     * When it was due
+     * @format date-time
+     */
+    created_at: string;
+  }[];
   /**
    * POSTs and PATCHes that were sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice
    * @min 0
@@ -1820,7 +1834,7 @@ export interface Explanation {
   failing: string | null;
   /** Everything that blocks the job, starting with causes that block its whole lane; empty: the next claim takes the job */
   waiting_on: {
-    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread or limited to a number in flight, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `order`: an earlier job of its ordering key is unfinished. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
+    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread or limited to a number in flight, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `order`: an earlier job of its ordering key is unfinished; if that job is in another queue, the waits of its lane follow. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
     kind:
       | "scheduled"
       | "slot"
@@ -2940,8 +2954,8 @@ export interface Queue {
     /** As it was given; null: none was */
     reason: string | null;
   } | null;
-  /** Only in the response to a PUT or PATCH that has ended a pause: `pause_ended` */
-  warnings?: Warning[];
+  /** For people. Only the response to a PUT or PATCH that has ended a pause has it */
+  warnings?: string[];
 }
 
 /** A named group of jobs */
@@ -3503,9 +3517,9 @@ export interface Result {
   state: "succeeded" | "failed" | "cancelled" | "expired" | "held";
   /** The reason for the state; null: none */
   reason: string | null;
-  /** HTTP status of the response that ended the job; null: none did */
+  /** HTTP status of the response that ended the job, or of the last call of a held job; null: there is none */
   status: number | null;
-  /** The upstream's own message, or what went wrong with the last call; null: none */
+  /** Why it is no success: the upstream's own message, what went wrong with the last call, or what else has ended or held the job; null: nothing is known */
   message: string | null;
   /** The job has succeeded, but its response looks like an error; else null */
   suspect: Suspect | null;
@@ -3547,6 +3561,8 @@ export interface ResultPage {
   items: Result[];
   /** Pass it as `cursor` for the next page, also after an empty one */
   next_cursor: string;
+  /** For people: a filter names an upstream or a queue that does not exist. Absent if there are none */
+  warnings?: string[];
 }
 
 /** Which calls wrote a result table. The client makes and compares the digests */
@@ -4445,8 +4461,8 @@ export interface Upstream {
   cooldowns: Cooldown[];
   /** Current paces, for the whole upstream or for a partition, at most 1,000 */
   paces: Pace[];
-  /** Only in the response to a PUT or PATCH that has ended a pause: `pause_ended` */
-  warnings?: Warning[];
+  /** For people. Only the response to a PUT or PATCH that has ended a pause has it */
+  warnings?: string[];
 }
 
 /** A third-party API, or a group of its endpoints with a quota of its own */
@@ -5201,14 +5217,6 @@ export interface UpstreamPatchInput {
           }
       )
     | null;
-}
-
-/** The request has succeeded, but may not have done what you meant */
-export interface Warning {
-  /** `pause_ended`, `unknown_upstream` or `unknown_queue`. More may be added */
-  code: string;
-  /** For people */
-  message: string;
 }
 
 /** A live worker process */

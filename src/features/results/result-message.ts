@@ -12,7 +12,7 @@ const causes: Readonly<Record<string, string>> = {
   fuse: 'its batch was held after a refused call',
 };
 
-/** The members that replace those of the answer. A held job has no answer, so its status is that of its last call. */
+/** These members override the answer's. A held job has no answer, so its status is that of its last call. */
 export function explainResult(answer: ResultAnswer): { message?: string; status?: number | null } {
   const { state, status, failure, lastCall } = answer;
   if (failure !== null) return { message: failure };

@@ -25,6 +25,8 @@ const changing =
 /** The places at which `now` lacks a value of `then`. New members do not count. */
 function differences(then: unknown, now: unknown, at = ''): string[] {
   if (changing.test(at)) return [];
+  // A result that had no message may have gained its cause.
+  if (then === null && /^\.items\.\d+\.message$/.test(at)) return [];
   if (typeof then !== 'object' || then === null || typeof now !== 'object' || now === null) {
     // A fuse is shown as a stopped lane.
     const expected = at === '.held_by.reason' ? 'stopped' : then;

@@ -2,7 +2,7 @@
 -- they are parked in the state `ready`, without a time, so no claim reads them. A job is *open* until it ends or is dismissed.
 --
 -- The row of a key guards its head and the positions of its jobs. Intakes and decisions lock it before any job. A settle must not
--- wait for them, so a job that ends only leaves a check (checks.sql), and the next claim releases the job behind it.
+-- wait for them, so a job that ends leaves a check (checks.sql), which releases the job behind it when the key is free.
 
 -- Creates the missing ones of these keys, and locks all in one pass.
 create function fn.lock_orders(p_orders uuid[]) returns void language plpgsql as $$
@@ -92,8 +92,8 @@ begin
     from closed c group by c.order_id;
 end $$;
 
--- Supersedes outdated heads, releases the blocked jobs that become heads, and returns the lanes to wake. The caller has
--- locked the keys. It waits for no lock. A key that must wait gets a new check.
+-- Supersedes outdated heads, releases the blocked jobs that become heads, and returns the lanes to wake; null: it has
+-- released no job. The caller has locked the keys. It waits for no lock. A key that must wait gets a new check.
 create function fn.advance_orders(p_orders uuid[]) returns bigint[] language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -101,6 +101,7 @@ declare
   retrying sluice.bulk_retries[] := array(select r from sluice.bulk_retries r where r.until > v_now);
   heads uuid[];
   outdated uuid[];
+  lanes bigint[];
   job fn.waiting_job;
   due fn.waiting_job[];
   later fn.waiting_job[];
@@ -135,10 +136,11 @@ begin
       if job.eligible_at > v_now then later := later || job; else due := due || job; end if;
     end loop;
     perform fn.park(later);
+    lanes := coalesce(fn.make_ready(due), '{}');
   end if;
-  if outdated is null then return fn.make_ready(due); end if;
+  if outdated is null then return lanes; end if;
   perform fn.supersede_jobs(outdated);
-  return fn.make_ready(due) || fn.advance_orders(fn.orders_of(outdated));
+  return lanes || fn.advance_orders(fn.orders_of(outdated));
 end $$;
 
 -- What to do with a key: supersede its first job, or release it, and when to look again. It locks the rows that this

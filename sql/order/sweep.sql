@@ -36,19 +36,22 @@ begin
 end $$;
 
 -- Looks at the p_max keys after p_after. `last`: where to continue; null: at the start.
--- Only an upgrade needs a walk through all keys. Otherwise the walk begins at a random key, and continues while it deletes keys.
+-- Only an upgrade needs a walk through all keys. Otherwise the walk begins with a random sample, and continues while it deletes keys.
 create function fn.sweep_orders(p_after uuid, p_max int, out last uuid, out deleted int) language plpgsql
 set sluice.plan = 'lookups no_bitmaps' as $$
 declare
+  k_sample constant int := 100;
   is_upgrade boolean := fn.is_upgrading();
   v_orders uuid[];
   stuck uuid[];
 begin
-  if not is_upgrade and p_after = '00000000-0000-0000-0000-000000000000' and exists (select from sluice.ordering_keys offset p_max) then
-    p_after := gen_random_uuid();
+  if not is_upgrade and p_after = '00000000-0000-0000-0000-000000000000' then
+    p_max := least(p_max, k_sample);
+    if exists (select from sluice.ordering_keys offset p_max) then p_after := gen_random_uuid(); end if;
   end if;
   v_orders := array(select k.id from sluice.ordering_keys k where k.id > p_after order by k.id limit p_max);
-  stuck := array(select k.id from sluice.ordering_keys k where k.id = any (v_orders) and fn.blocks_nothing(fn.next_head(k))
+  stuck := array(select k.id from sluice.ordering_keys k
+                  where is_upgrade and k.id = any (v_orders) and fn.blocks_nothing(fn.next_head(k))
                     for update skip locked);
   perform fn.leave_order(array(
     select o.job_id from sluice.ordered_jobs o where o.order_id = any (stuck) and o.is_open and fn.blocks_nothing(o.job_id)

@@ -4,10 +4,11 @@
 
 -- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must
 -- decide first: because it has not seen these outcomes (p_changes null) and they can change something, or because its
--- state is outdated.
+-- state is outdated. `needs_claim`: the next job of an ordering key may be able to start.
 -- p_request: SettleRequest (src/engine/settle/settle-jobs.ts).
 create function fn.settle(
-  p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb, out ids json, out state text
+  p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb,
+  out ids json, out state text, out needs_claim boolean
 ) language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -50,6 +51,7 @@ begin
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
   end if;
   if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
+  needs_claim := fn.check_new_orders(v_now);
   ids := to_json(settled);
 end $$;
 

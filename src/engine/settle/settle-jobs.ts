@@ -29,6 +29,8 @@ export interface SettleOptions {
   readonly onlyExpired?: boolean;
   /** Called after the write, if the controller has seen the outcomes. */
   readonly onReaction?: (reaction: Reaction) => void;
+  /** Called after the write, if the next job of an ordering key may be able to start. */
+  readonly onNextInOrder?: (() => void) | undefined;
   /** For the jitter of cooldowns. Default: `Math.random`. */
   readonly random?: () => number;
 }
@@ -95,6 +97,7 @@ async function writeRows(
     );
   }
   if (reaction !== undefined) options.onReaction?.(reaction);
+  if (result.needs_claim) options.onNextInOrder?.();
   return new Set(result.ids);
 }
 
@@ -113,6 +116,7 @@ interface SettleRequest {
 interface Result {
   readonly ids: readonly string[] | null;
   readonly state: string | null;
+  readonly needs_claim?: boolean | null;
 }
 
 function requestOf(

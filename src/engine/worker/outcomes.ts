@@ -45,7 +45,7 @@ const gather = { calls: 2, ms: 12 };
 export class Outcomes {
   readonly #parts: OutcomesParts;
   readonly #responses: SeenResponses;
-  /** Outcomes of calls that counted as in flight or have an ordering key. Their write can let another job start. */
+  /** Outcomes of calls that counted as in flight. Their write can let another job start. */
   readonly #awaited = new WeakSet<SettleRow>();
 
   constructor(parts: OutcomesParts) {
@@ -65,11 +65,10 @@ export class Outcomes {
       journal.permitsExpired(1);
     }
     journal.callEnded(job, row);
-    const isAwaited = job.counted || job.isOrdered === true;
-    if (isAwaited) this.#awaited.add(row);
+    if (job.counted) this.#awaited.add(row);
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
     const keepsSlot = call.isUnsafe || stopsOthers(row);
-    const isUrgent = keepsSlot || isAwaited;
+    const isUrgent = keepsSlot || job.counted || job.isOrdered === true;
     if (!isUrgent && this.#mayWait(call, row)) settler.defer(row, permit.isBooked ? beatMs : gather.ms);
     else settler.add(row, isUrgent);
     if (logger.isLevelEnabled('debug')) this.#logAttempt(call, row);

@@ -53,6 +53,8 @@ export interface SettlerOptions {
   readonly memory: AnswerMemory;
   /** Called after each write. `stale`: outcomes of jobs that another worker has taken over. */
   readonly onSettled: (rows: readonly SettleRow[], stale: readonly SettleRow[], reaction?: Reaction) => void;
+  /** See `SettleOptions`. */
+  readonly onNextInOrder?: () => void;
   /** The database refuses this outcome. It is tried again. */
   readonly onRefused: (row: SettleRow) => void;
 }
@@ -242,12 +244,12 @@ export class Settler {
   }
 
   async #write(rows: readonly SettleRow[]): Promise<void> {
-    const { database, workerId, memory, onSettled } = this.#options;
+    const { database, workerId, memory, onSettled, onNextInOrder } = this.#options;
     let reaction: Reaction | undefined;
     const onReaction = (decided: Reaction) => {
       reaction = decided;
     };
-    const settled = await settleJobs(database, workerId, rows, { onReaction });
+    const settled = await settleJobs(database, workerId, rows, { onReaction, onNextInOrder });
     this.#writing = [];
     memory.give(rows.reduce((bytes, row) => bytes + bodyBytes(row), 0));
     onSettled(

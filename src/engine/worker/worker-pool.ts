@@ -112,6 +112,7 @@ export class WorkerPool {
       workerId,
       memory: answers,
       onSettled: (rows, stale, reaction) => outcomes.written(rows, stale, reaction),
+      onNextInOrder: () => this.#claims.wake(),
       onRefused: (row) => outcomes.refused(row),
     });
     this.#claims = new ClaimLoop({

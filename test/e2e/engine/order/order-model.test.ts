@@ -88,7 +88,7 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
     const old = feed.slice(deleted, feed.findLastIndex(({ atMs }) => atMs <= untilMs) + 1);
     deleted += old.length;
     for (const { job } of old.filter((entry) => entry.job.result === entry && entry.state !== 'held')) {
-      job.isCalling = false;
+      if (job.isCalling) continue;
       await store.retain(job.name);
       job.state = 'deleted';
       seen.add('deleted');
@@ -148,8 +148,10 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
     const endCall = async () => {
       const job = jobs.find(({ isCalling }) => isCalling);
       if (job === undefined) return;
+      await restoreClock();
       await store.settle(job.name);
       job.isCalling = false;
+      supersedeFirst(jobs);
       seen.add('receipt during a call');
     };
     const settle = withJob(['running'], async (job) => {
@@ -160,9 +162,11 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
         [heldUnknown, { state: 'held', hasActed: true, isUnknown: true, isInDoubt: true }],
         [neverLeft, { state: 'ready' }],
       ] as const);
+      await restoreClock();
       await store.settle(job.name, fields);
       job.isRetried &&= fields === neverLeft;
       move(Object.assign(job, change), change.state);
+      supersedeFirst(jobs);
     });
     const decisions = [
       withJob(waiting, async (job) => {

@@ -95,6 +95,7 @@ t.test(
       t.strictSame([await work(), await work()], [['a1', 'b1'], ['b2']]);
     });
     t.strictSame(await work(heldUnknown), ['a2']);
+    await database.query(`insert into sluice.function_schemas (name) values ('of_the_old_replica')`);
     await sweepOrders(database, newSweepCursor(), 10);
     t.strictSame(await work(), []);
     await database.query(`update sluice.parked_jobs set dismissed_at = now() where state = 'held'`);

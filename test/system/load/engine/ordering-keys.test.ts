@@ -1,7 +1,11 @@
 /** The work for an ordering key does not grow with its backlog, or with the number of keys. The plans date from empty tables. */
+import pg from 'pg';
 import t from 'tap';
+import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { newWorker } from '../../../support/claims.ts';
 import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { readsOver } from '../../../support/rows-read.ts';
+import { stopClock } from '../../../support/stopped-clock.ts';
 
 const size = 10_000;
 const items = (from: number, fields: (index: number) => Record<string, unknown>) =>
@@ -30,4 +34,27 @@ t.test('a batch that supersedes the jobs of 10,000 keys, or 10,000 jobs of one, 
     t.strictSame(await readsOver(store, 50 * size, () => store.add(...batch)), {});
   }
   t.strictSame([await store.count('ready_jobs'), await store.count('done_jobs')], [size, 2 * size]);
+});
+
+t.test('while a snapshot is open, a claim does not read the checks of the jobs that have ended', async (t) => {
+  const store = await useOrderedJobs(t, { max: 1, fresh: true });
+  const clock = await stopClock(store.database);
+  const snapshot = new pg.Client(store.connectionString);
+  await snapshot.connect();
+  await snapshot.query('begin isolation level repeatable read; select from sluice.queues');
+  await store.add(...items(0, (index) => ({ ordering_key: `k${index}` })).slice(0, 4_000));
+  const { batch_id } = await store.job('a0');
+  await store.app.app.inject({ method: 'POST', url: `/v1/batches/${batch_id}/cancel`, payload: {} });
+  while ((await store.count('order_checks')) > 0) await store.claim();
+  await clock.pass(5_000);
+  const request = { workerId: await newWorker(store.database), slots: 1 };
+  const { memory } = await claimJobs(store.database, request);
+  await store.add(update('b1'), update('b2'));
+  await store.act('b1', 'cancel');
+  const reads = await readsOver(store, 100, async () => {
+    const { jobs } = await claimJobs(store.database, { ...request, memory });
+    t.equal(jobs[0]?.idempotencyKey, 'b2');
+  });
+  t.equal(reads.order_checks, undefined);
+  await snapshot.end();
 });

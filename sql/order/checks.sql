@@ -57,9 +57,11 @@ end $$;
 -- The last step of a settle that began at p_since. Returns whether a claim must follow.
 create function fn.check_new_orders(p_since timestamptz) returns boolean language plpgsql
 set sluice.plan = 'no_bitmaps' as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
 begin
-  if fn.next_check_at(p_since) is null then return false; end if;
-  if (fn.advance_checked_orders(p_since, fn.at_us(fn.clock_us()))).has_released then return true; end if;
+  if (fn.next_check_at(p_since) <= v_now) is not true then return false; end if;
+  if (fn.advance_checked_orders(p_since, v_now)).has_released then return true; end if;
   return fn.next_check_at(p_since) is not null;
 end $$;
 

@@ -3,7 +3,7 @@ import type { Test } from 'tap';
 import { fn } from '../../src/db/functions.ts';
 import { claimJobs } from '../../src/engine/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../src/engine/jobs/job.ts';
-import { type SettleRow, settleJobs } from '../../src/engine/settle/settle-jobs.ts';
+import { type SettleOptions, type SettleRow, settleJobs } from '../../src/engine/settle/settle-jobs.ts';
 import { newWorker, settleRow } from './claims.ts';
 import type { TestDatabaseOptions } from './database.ts';
 import { type Item, useIntake } from './intake.ts';
@@ -60,8 +60,8 @@ export async function useOrderedJobs(t: Test, options: TestDatabaseOptions = {})
       }
       return names.sort();
     },
-    settle: (name: string, fields: Partial<SettleRow> = {}) =>
-      settleJobs(database, workerId, [settleRow(running.get(name)!, fields)]),
+    settle: (name: string, fields: Partial<SettleRow> = {}, options: SettleOptions = {}) =>
+      settleJobs(database, workerId, [settleRow(running.get(name)!, fields)], options),
     /** Claims, and ends the calls like this. */
     async work(fields: Partial<SettleRow> = {}): Promise<string[]> {
       const names = await store.claim();

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap';
 import { heldUnknown } from '../../../support/claims.ts';
 import type { Item } from '../../../support/intake.ts';
-import { backsOff, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
+import { backsOff, exhausted, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { stopClock } from '../../../support/stopped-clock.ts';
 
@@ -71,6 +71,28 @@ t.test('a retry sends each old value, although a newer one waits', async (t) => 
   await add(value('a2'));
   await act('a1', 'retry');
   t.strictSame([await work(), await work()], [['a1'], ['a2']]);
+});
+
+t.test('the ten minutes begin again after a retry', async (t) => {
+  const { add, work, workAfter, act } = await setup(t);
+  await add(value('a1'));
+  await work({ ...timesOut, next: exhausted.next });
+  await add(value('a2'));
+  await work(refused);
+  await workAfter(3_600_000);
+  for (const name of ['a1', 'a2']) await act(name, 'retry');
+  t.strictSame(await workAfter(1_000, timesOut), ['a1']);
+  t.strictSame([await workAfter(1_000), await workAfter(0)], [['a1'], ['a2']]);
+});
+
+t.test('while a newer value waits, the settles of other jobs ask for no claim', async (t) => {
+  const { add, work, claim, settle } = await setup(t);
+  await add(value('a1'));
+  await work(heldUnknown);
+  await add(value('a2'), { idempotency_key: 'plain' }, update('b1'), update('b2'));
+  const asked: string[] = [];
+  for (const name of await claim()) await settle(name, {}, { onNextInOrder: () => asked.push(name) });
+  t.strictSame(asked, ['b1']);
 });
 
 t.test('a newer item moves a scheduled call, and a scheduled call blocks its key', async (t) => {

@@ -35,19 +35,22 @@ begin
 end $$;
 
 -- Whether a bulk retry may still return an earlier job of the key (src/features/failures/keep-order.ts). This blocked
--- job would overtake it.
+-- job would overtake it. Behind a long run of jobs without an effect, it waits too, so that the search stays short.
 create function fn.awaits_retry(k sluice.ordering_keys, o sluice.ordered_jobs, p_retrying sluice.bulk_retries[])
 returns boolean language plpgsql stable as $$
 declare
+  k_max constant int := 100;
   v_began timestamptz := (
     select max(r.began_at) from unnest(p_retrying) r
      where r.tenant = (select j.tenant from sluice.jobs j where j.id = o.job_id));
 begin
   return v_began is not null and (
-    select true from sluice.ordered_jobs x
-     where x.order_id = k.id and x.position >= k.effect_position and x.position < o.position
-       and (select f.at from fn.failures() f where f.job_id = x.job_id) <= v_began
-     order by x.position desc limit 1) is not null;
+    select true
+      from (select x.job_id, row_number() over (order by x.position desc) as nth from sluice.ordered_jobs x
+             where x.order_id = k.id and x.position >= k.effect_position and x.position < o.position
+             order by x.position desc) earlier
+     where earlier.nth > k_max or (select f.at from fn.failures() f where f.job_id = earlier.job_id) <= v_began
+     limit 1) is not null;
 end $$;
 
 -- Blocks the heads again that could overtake these failed jobs before a bulk retry reaches them. It locks their keys.

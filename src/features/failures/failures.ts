@@ -66,7 +66,7 @@ export async function actOnFailures(
   let seen = 0;
   let overtaken = 0;
   const byState: ByState = {};
-  for await (const jobIds of sends ? keepingOrder(database, tenant, pages, stepsOf(pages)) : stepsOf(pages)) {
+  for await (const jobIds of sends ? keepingOrder(database, tenant, pages, stepsOf) : stepsOf(pages)) {
     seen += jobIds.length;
     if (action.kind === 'retry') {
       const request = { tenant, jobIds, from, freshKey: action.freshKey, dismissed: false, dryRun };

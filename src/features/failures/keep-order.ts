@@ -28,7 +28,7 @@ export async function* keepingOrder(
   database: Database,
   tenant: string,
   pages: FailurePages,
-  steps: AsyncIterable<readonly string[]>,
+  stepsOf: (pages: FailurePages) => AsyncIterable<readonly string[]>,
 ): AsyncGenerator<readonly string[]> {
   const id = newId();
   let renewAtMs = -Infinity;
@@ -37,14 +37,19 @@ export async function* keepingOrder(
     renewAtMs = systemClock.monotonicMs() + renewEveryMs;
     await database.query(register, [id, tenant]);
   };
+  const renewingPages: FailurePages = async function* () {
+    for await (const jobIds of pages()) {
+      if (jobIds.length > 0) yield jobIds;
+      await renew();
+    }
+  };
   await renew();
-  for await (const jobIds of pages()) {
+  for await (const jobIds of renewingPages()) {
     await inTransaction(database, (client) =>
       client.query(`select ${fn}.block_later_heads($1, $2::uuid[])`, [tenant, jobIds]),
     );
-    await renew();
   }
-  for await (const jobIds of steps) {
+  for await (const jobIds of stepsOf(renewingPages)) {
     yield jobIds;
     await renew();
   }

@@ -42,7 +42,7 @@ interface FailureFilter {
   readonly equal: Readonly<Record<'reason' | 'upstream' | 'queue', string | undefined>>;
 }
 
-/** Each call begins at the oldest job that is still selected. */
+/** Each call begins at the oldest job that is still selected. A page can be empty. */
 export type FailurePages = () => AsyncGenerator<readonly string[]>;
 
 const pageSize = 2_000;
@@ -95,7 +95,7 @@ async function* pagesOf(database: Database, filter: FailureFilter): AsyncGenerat
       `select * from ${fn}.next_failures($1, $2, $3)`,
       [JSON.stringify(filter), after, pageSize],
     );
-    if (page!.jobs.length > 0) yield page!.jobs;
+    yield page!.jobs;
     after = page!.last;
   }
 }

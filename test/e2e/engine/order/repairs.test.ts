@@ -1,5 +1,7 @@
 /** The order of a record when a person repairs something: retries in bulk, new judgements and receipts. */
 import t from 'tap';
+import { fn } from '../../../../src/db/functions.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
 import { heldUnknown, neverLeft } from '../../../support/claims.ts';
 import { faultPointsOf } from '../../../support/fault-points.ts';
 import { backsOff, exhausted, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
@@ -58,6 +60,56 @@ t.test('if a redrive breaks off, the records that it held back go on by themselv
   t.strictSame(await store.work(), []);
   await clock.pass(31_000);
   t.strictSame(await store.work(), ['a2']);
+});
+
+t.test('a redrive holds later jobs back also while it reads failures that it does not select', async (t) => {
+  const store = await useOrderedJobs(t, { fresh: true, max: 1 });
+  const { database } = store;
+  const clock = await stopClock(database);
+  await store.add(update('a1'));
+  await store.work(refused);
+  await store.add(update('a2'));
+  // Two pages of older failures that are not the tenant's.
+  await database.query(`
+    insert into sluice.done_jobs
+    select (jsonb_populate_record(d, jsonb_build_object('job_id', lpad(n::text, 32, '0')))).*
+      from sluice.done_jobs d, generate_series(1, 4000) n`);
+  let passedMs = 0;
+  t.capture(systemClock, 'monotonicMs', () => performance.now() + passedMs);
+  const sent: string[] = [];
+  const query = database.query.bind(database);
+  let pages = 0;
+  t.capture(database, 'query', async (text: string, ...rest: []) => {
+    // The first three pages are read to block the heads.
+    if (text.includes('.next_failures(') && ++pages > 3) {
+      passedMs += 20_000;
+      await clock.pass(20_000);
+      sent.push(...(await store.work()));
+    }
+    return query(text, ...rest);
+  });
+  t.equal((await redrive(store)).redriven, 1);
+  await clock.pass(1_000);
+  t.strictSame([pages, ...sent, ...(await workOff(store))], [6, 'a1', 'a2']);
+  await database.query('delete from sluice.done_jobs where job_id not in (select id from sluice.jobs)');
+});
+
+t.test('the wait for a redrive costs the same, however many superseded jobs a record has', async (t) => {
+  const { add, ids, database } = await useOrderedJobs(t);
+  const values = (key: string, length: number) =>
+    Array.from({ length }, (_, version) => update(`${key}${version}`, { supersede: true }));
+  await add(...values('a', 200), ...values('b', 1_000));
+  const blocks = async (name: string) => {
+    const [row] = await database.query(`
+      explain (analyze, buffers, format json)
+      select ${fn}.awaits_retry(k, o, array[row(j.id, j.tenant, now(), now())::sluice.bulk_retries])
+        from sluice.ordered_jobs o join sluice.ordering_keys k on k.id = o.order_id join sluice.jobs j on j.id = o.job_id
+       where o.job_id = '${ids.get(name)}'`);
+    return row['QUERY PLAN'][0].Plan['Shared Hit Blocks'];
+  };
+  // The first call also reads the catalog.
+  await blocks('a199');
+  t.ok((await blocks('b999')) < 2 * (await blocks('a199')));
 });
 
 t.test('a dry run skips the jobs that the retry skips', async (t) => {

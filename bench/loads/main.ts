@@ -24,6 +24,7 @@ import { liveLimit } from './live-limit.ts';
 import { liveMemory } from './live-memory.ts';
 import { longCalls } from './long-calls.ts';
 import { longOutage } from './long-outage.ts';
+import { openSnapshot } from './open-snapshot.ts';
 import { readers } from './readers.ts';
 import { runGrowth } from './run-growth.ts';
 import { runPace } from './run-pace.ts';
@@ -45,6 +46,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   readers: [readers, "memory, and a tenant's waits, while another tenant reads"],
   'job-search': [jobSearch, 'filtered pages among 200,000 jobs, and the cost of their indexes'],
   'small-batches': [smallBatches, 'costs, callbacks and retention with 200,000 one-item batches'],
+  'open-snapshot': [openSnapshot, 'blocks of an ordered and a plain event while a snapshot is open'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
   'troubled-accounts': [troubledAccounts, 'calls of healthy accounts beside failing accounts'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
@@ -78,11 +80,11 @@ const command = new Command('npm run bench -- load')
   .option('--replicas <number>', 'replicas of a table (default: 3; lane-speed: 1)', wholeNumber(1))
   .option(
     '--jobs <number>',
-    'jobs of intake, call-rate, small-batches and the smaller run-growth',
+    'jobs of intake, call-rate, small-batches, open-snapshot and the smaller run-growth',
     wholeNumber(1),
     20_000,
   )
-  .option('--keys <number>', 'accounts of troubled-accounts', wholeNumber(1), 5_000)
+  .option('--keys <number>', 'accounts of troubled-accounts, records of open-snapshot', wholeNumber(1), 5_000)
   .option('--waiting <number>', 'jobs that wait in other lanes during speed', wholeNumber(1), 200_000)
   .option('--pinned <seconds>', 'how long speed leaves a transaction open', wholeNumber(0), 180)
   .option('--minutes <number>', 'length of live-backfill and long-outage', wholeNumber(1), 3)
@@ -102,7 +104,7 @@ await onStage(
     await measure(scene, { ...sizes, previous: () => resolve(previous ?? buildRelease(scene, previousVersion)) });
     process.exitCode = scene.failed ? 1 : 0;
   },
-  measure === everydayRates || measure === smallBatches || measure === jobSearch ? { preload: statementLibrary } : {},
+  [everydayRates, smallBatches, jobSearch, openSnapshot].includes(measure) ? { preload: statementLibrary } : {},
 );
 // A client may still be sending a batch to a service that is gone.
 process.exit();

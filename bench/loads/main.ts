@@ -18,6 +18,7 @@ import { intake } from './intake.ts';
 import { interruptions } from './interruptions.ts';
 import { jobSearch } from './job-search.ts';
 import { laneSpeed } from './lane-speed.ts';
+import { largeRedrive } from './large-redrive.ts';
 import { liveBackfill } from './live-backfill.ts';
 import { liveLatency } from './live-latency.ts';
 import { liveLimit } from './live-limit.ts';
@@ -41,6 +42,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   interruptions: [interruptions, 'table: calls after a 429, and jobs in doubt after a kill'],
   'long-outage': [longOutage, 'a quiet application through an outage; needs nginx'],
   'failing-calls': [failingCalls, 'calls a second beside random 502s, and beside an API that is down'],
+  'large-redrive': [largeRedrive, 'a redrive of 100,000 ordered jobs while new items arrive'],
   'lane-speed': [laneSpeed, 'table: drain, FIFO, max_in_flight and time to call; needs pgbouncer'],
   'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
   readers: [readers, "memory, and a tenant's waits, while another tenant reads"],
@@ -74,7 +76,7 @@ const command = new Command('npm run bench -- load')
   .option('--rows <names>', 'rows of a table, with commas between them')
   .option(
     '--seconds <number>',
-    'length of a round of everyday-rates (default: 12), lane-speed (1) or readers (20)',
+    'length of a round of everyday-rates (default: 12), lane-speed (1), readers (20) or large-redrive (10)',
     wholeNumber(1),
   )
   .option('--replicas <number>', 'replicas of a table (default: 3; lane-speed: 1)', wholeNumber(1))

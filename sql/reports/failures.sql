@@ -89,14 +89,44 @@ begin
      where x.state = 'succeeded' and (select j.upstream from sluice.jobs j where j.id = x.job_id) = p_upstream collate "C");
 end $$;
 
+-- The failures that can be overtaken, of a batch or among the dead letters of the tenant (p_batch null). A look-up for
+-- each of a million failures without ordering keys would take seconds. So this joins the tables and not fn.failures,
+-- and PostgreSQL can begin with the smaller side.
+create function fn.ordered_failures(p_tenant text, p_batch uuid) returns uuid[] language plpgsql stable
+set sluice.plan = 'indexes' set plan_cache_mode = force_custom_plan as $$
+declare
+  v_first uuid := '00000000-0000-0000-0000-000000000000';
+  v_last uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+begin
+  if p_batch is not null then
+    select e.first_id, e.last_id into v_first, v_last from fn.ends_of_batch(p_batch) e;
+  end if;
+  return array(
+    select f.job_id
+      from (select d.job_id from sluice.done_jobs d join sluice.ordered_jobs o on o.job_id = d.job_id
+             where d.state <> 'succeeded' and d.dismissed_at is null and (p_batch is not null or d.state = 'failed')
+               and d.job_id between v_first and v_last and o.job_id between v_first and v_last
+            union all
+            select p.job_id from sluice.parked_jobs p join sluice.ordered_jobs o on o.job_id = p.job_id
+             where p.state = 'held' and p.dismissed_at is null
+               and p.job_id between v_first and v_last and o.job_id between v_first and v_last
+            offset 0) f
+     where (select j.tenant = p_tenant and (p_batch is null or j.batch_id = p_batch)
+              from sluice.jobs j where j.id = f.job_id)
+    union all
+    select f.job_id from fn.duplicate_failures(p_batch) f where p_batch is not null);
+end $$;
+
 -- The largest groups of failures with one state and cause, of a batch or of all dead letters of the tenant (p_batch null). The
 -- newest job of each group is the example. Status and message come from its last call. `amidSuccesses`: no rule has decided
 -- that call, and jobs of the upstream that were accepted about the same time as the group's first one have succeeded.
 -- `isOneRecord`: its first and its newest job have the same ordering key. `code`: that of the last call.
 -- `forSeconds`: the upstream's `retry.for_s`; null: more time would not keep the example.
+-- Overtaken jobs have groups of their own, because they cannot be retried.
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int)
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
-               message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int)
+               message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int,
+               "isOvertaken" boolean)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 begin
   return query
@@ -107,15 +137,17 @@ begin
     grouped as (
       select coalesce(f.cause, fn.cause(f.job_id, f.reason, f.status, null)) as cause, count(*)::int as jobs,
              min(f.at) as first_at, max(f.at) as last_at, (max(array[f.job_id]))[1] as job_id,
-             (min(array[f.job_id]))[1] as first_id
-        from failure f group by 1, f.state)
+             (min(array[f.job_id]))[1] as first_id,
+             f.job_id in (select o.job_id from fn.overtaken(fn.ordered_failures(p_tenant, p_batch)) o) as is_overtaken
+        from failure f group by 1, f.state, is_overtaken)
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id, coalesce(a.message, a.error),
            a.status is not null and a.rule is null and fn.has_success_near(g.first_id, j.upstream),
            (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = g.first_id)) is true, a.code,
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u
              where u.name = j.upstream collate "C" and j.max_attempts is null
                and (u.definition #>> '{retry,max_attempts}' is distinct from '1'
-                    or a.outcome in ('not_sent', 'throttled') or a.code = 'unavailable'))
+                    or a.outcome in ('not_sent', 'throttled') or a.code = 'unavailable')),
+           g.is_overtaken
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f
@@ -127,7 +159,8 @@ end $$;
 -- The cause and the status of these failures, as fn.failure_groups sees them. A held job has its status only in its last call.
 create function fn.failure_causes(p_tenant text, p_jobs uuid[])
 returns table ("jobId" uuid, cause text, status int) language sql stable as $$
-  select f.job_id, f.state || coalesce(f.cause, fn.cause(f.job_id, f.reason, f.status, null))::text,
+  select f.job_id, f.state || coalesce(f.cause, fn.cause(f.job_id, f.reason, f.status, null))::text
+                   || case when f.job_id in (select o.job_id from fn.overtaken(p_jobs) o) then ' overtaken' else '' end,
          coalesce(f.status, (select a.status from sluice.attempts a where a.job_id = f.job_id and f.state in ('failed', 'held')
                               order by a.number desc limit 1))::int
     from unnest(p_jobs) asked (id)

@@ -187,9 +187,10 @@ $$;
 
 -- Jobs that failed in the last hour by tenant and cause, among the 1,000 failed jobs that were accepted last. The job and the message
 -- come from the newest failure. Without a key column, a corrected row of a table is a new job that replaces none. So a failed row
--- does not count if a later run of its table lacks it.
+-- does not count if a later run of its table lacks it. Overtaken jobs count apart, and outdated ones not at all.
 create function fn.recent_failures(p_now timestamptz)
-returns table (tenant text, upstream text, reason text, status int, jobs bigint, job_id uuid, message text, first_at timestamptz)
+returns table (tenant text, upstream text, reason text, status int, jobs bigint, job_id uuid, message text, first_at timestamptz,
+               is_overtaken boolean)
 language sql stable as $$
   with failure as (
     select d.*, j.tenant, j.upstream, j.table_batch
@@ -199,13 +200,17 @@ language sql stable as $$
                            from sluice.jobs y where y.id = d.job_id offset 0) j
      where d.ended_at > p_now - interval '1 hour'),
   rerun as materialized (
-    select b.table_batch, fn.last_rerun(b.table_batch) as id from (select distinct f.table_batch from failure f) b)
+    select b.table_batch, fn.last_rerun(b.table_batch) as id from (select distinct f.table_batch from failure f) b),
+  overtaken as materialized (select * from fn.overtaken(array(select f.job_id from failure f)))
   select f.tenant::text, f.upstream::text, f.reason, f.status::int, count(*), (array_agg(f.job_id order by f.ended_at desc))[1],
-         fn.start_of((array_agg(f.message order by f.ended_at desc))[1], 200), min(f.ended_at)
+         fn.start_of((array_agg(f.message order by f.ended_at desc))[1], 200), min(f.ended_at),
+         f.job_id in (select o.job_id from overtaken o) as is_overtaken
     from failure f left join rerun r on r.table_batch = f.table_batch
-   where r.id is null
-      or r.id = any (array(select i.batch_id from sluice.stored_items i where i.job_id = f.job_id and i.verdict = 'duplicate'))
-   group by 1, 2, 3, 4
+   where f.job_id not in (select o.job_id from overtaken o where o.is_outdated)
+     and (r.id is null
+          or r.id = any (array(select i.batch_id from sluice.stored_items i
+                                where i.job_id = f.job_id and i.verdict = 'duplicate')))
+   group by 1, 2, 3, 4, is_overtaken
 $$;
 
 -- The newest later batch with new jobs that is of the same table. It has one of the first 100 jobs of this batch too. Or, since all

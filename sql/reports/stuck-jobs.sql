@@ -1,25 +1,40 @@
 -- Jobs that need a person although their upstream is open, by tenant. They are a part of the snapshot (snapshot.sql).
 -- Each function reads at most 10,000 parked jobs.
 
-create function fn.held_work() returns table (tenant text, jobs bigint) language sql stable set sluice.plan = 'indexes' as $$
-  select l.tenant::text, sum(h.jobs)::bigint
-    from (select p.lane_id, count(*) as jobs
-            from (select x.lane_id from sluice.parked_jobs x where x.state = 'held' and x.dismissed_at is null
-                   order by x.job_id desc limit 10000) p group by 1) h
-   cross join lateral (select x.tenant from sluice.lanes x where x.id = h.lane_id offset 0) l group by 1 order by 2 desc, 1
+-- `outdated` counts the jobs that are no problem, because a later job has set a newer value.
+create function fn.held_work() returns table (tenant text, is_overtaken boolean, jobs bigint, outdated bigint)
+language sql stable set sluice.plan = 'indexes' as $$
+  with held as materialized (
+    select x.job_id, x.lane_id from sluice.parked_jobs x where x.state = 'held' and x.dismissed_at is null
+     order by x.job_id desc limit 10000),
+  overtaken as materialized (select * from fn.overtaken(array(select p.job_id from held p)))
+  select l.tenant::text, h.is_overtaken, sum(h.jobs)::bigint, sum(h.outdated)::bigint
+    from (select p.lane_id, p.job_id in (select o.job_id from overtaken o) as is_overtaken, count(*) as jobs,
+                 count(*) filter (where p.job_id in (select o.job_id from overtaken o where o.is_outdated)) as outdated
+            from held p group by 1, 2) h
+   cross join lateral (select x.tenant from sluice.lanes x where x.id = h.lane_id offset 0) l
+   group by 1, 2 order by 3 desc, 1, 2
 $$;
 
 -- Held jobs behind which a job waits, with the same ordering key or in a FIFO lane. The oldest one is the example.
-create function fn.blocking_work() returns table (tenant text, upstream text, jobs bigint, job_id uuid, first_at timestamptz)
+-- An outdated job counts too, because it blocks its key until a person decides.
+create function fn.blocking_work()
+returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, job_id uuid, first_at timestamptz)
 language sql stable set sluice.plan = 'indexes' as $$
-  select l.tenant::text, g.upstream::text, count(*), (min(array[p.job_id]))[1], min(p.parked_at)
-    from (select * from sluice.parked_jobs x where x.state = 'held' order by x.job_id desc limit 10000) p
-   cross join lateral (select x.tenant, x.group_id from sluice.lanes x where x.id = p.lane_id offset 0) l
-   cross join lateral (select x.upstream, x.fifo from sluice.lane_groups x where x.id = l.group_id offset 0) g
-   where g.fifo and p.seq < (select r.seq from sluice.ready_jobs r where r.lane_id = p.lane_id order by r.rank, r.seq limit 1)
-      or (select (select true from sluice.ordered_jobs x where x.order_id = o.order_id and x.is_open and x.position > o.position limit 1)
-            from fn.ordered_job(p.job_id) o where o.is_open)
-   group by 1, 2
+  with blocking as materialized (
+    select l.tenant, g.upstream, p.job_id, p.parked_at
+      from (select * from sluice.parked_jobs x where x.state = 'held' order by x.job_id desc limit 10000) p
+     cross join lateral (select x.tenant, x.group_id from sluice.lanes x where x.id = p.lane_id offset 0) l
+     cross join lateral (select x.upstream, x.fifo from sluice.lane_groups x where x.id = l.group_id offset 0) g
+     where g.fifo and p.seq < (select r.seq from sluice.ready_jobs r where r.lane_id = p.lane_id
+                                order by r.rank, r.seq limit 1)
+        or (select (select true from sluice.ordered_jobs x
+                     where x.order_id = o.order_id and x.is_open and x.position > o.position limit 1)
+              from fn.ordered_job(p.job_id) o where o.is_open))
+  select b.tenant::text, b.upstream::text,
+         b.job_id in (select o.job_id from fn.overtaken(array(select x.job_id from blocking x)) o),
+         count(*), (min(array[b.job_id]))[1], min(b.parked_at)
+    from blocking b group by 1, 2, 3
 $$;
 
 -- Callbacks that have failed ten times, which takes longer than a quick restart of their receiver. The oldest one is the example.

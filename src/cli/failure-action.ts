@@ -4,6 +4,7 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import type { BatchRetried, FailureOptions } from '../client/index.ts';
 import { print } from '../system/terminal.ts';
 import { batchArguments } from './batch-arguments.ts';
+import { overtakenAdvice } from './failure-lines.ts';
 import { beforeRetry } from './held-notes.ts';
 import {
   clientCommand,
@@ -77,6 +78,7 @@ export function failureActionCommand(action: Action): Command {
         const jobs = 'retried' in result ? result.retried : result.dismissed;
         const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
         print(`${jobs} ${jobs === 1 ? 'job' : 'jobs'} ${dryRun ? `to ${action}` : done}${left}`);
+        if ('retried' in result && result.overtaken) print(`Overtaken: ${result.overtaken}. ${overtakenAdvice}`);
         if (action === 'retry' && jobs > 0 && !dryRun)
           print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
         return skipped === 0 ? exitCodes.ok : exitCodes.notAll;

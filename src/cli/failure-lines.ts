@@ -18,15 +18,31 @@ export async function failuresOf(
   if (jobs.failed + jobs.held + jobs.expired + jobs.cancelled === 0) return [];
   const groups = await client.batchFailures(batchId, { signal });
   if (groups.length === 0) return [];
-  if (advice !== undefined) return [...failureLines(groups, maxPrinted), ...advice];
+  const causes = [...failureLines(groups, maxPrinted), ...overtakenNote(groups)];
+  if (advice !== undefined) return [...causes, ...advice];
   const batch = batchArguments(batchId, client);
   const list = jobs.failed > 0 ? [`To list them: sluice answers ${batch} --state failed --csv`] : [];
-  const correct =
-    jobs.failed > 0 ? ['To correct one: send it under a new idempotency_key, with "replaces": "OLD KEY"'] : [];
   // The counts include dismissed jobs. A service of an earlier release names no state in its groups.
   const occurs = (state: FailureGroup['state']) =>
-    jobs[state] > 0 && groups.some((group) => (group.state ?? state) === state);
-  return [...failureLines(groups, maxPrinted), ...list, ...retryLines(batch, occurs), ...correct];
+    jobs[state] > 0 && groups.some((group) => (group.state ?? state) === state && !group.overtaken);
+  const correct = occurs('failed')
+    ? ['To correct one: send it under a new idempotency_key, with "replaces": "OLD KEY"']
+    : [];
+  return [...causes, ...list, ...retryLines(batch, occurs), ...correct];
+}
+
+export const overtakenAdvice =
+  'A retry skips overtaken jobs, because later jobs of their ordering keys were sent. Submit the current value of each record if the API lacks it, and dismiss the jobs.';
+
+/** Empty: no job is overtaken. */
+export function overtakenNote(groups: readonly FailureGroup[]): string[] {
+  return groups.some(({ overtaken }) => overtaken) ? [overtakenAdvice] : [];
+}
+
+/** Whether a retry of the ended jobs would skip them all. */
+export function areAllOvertaken(groups: readonly FailureGroup[]): boolean {
+  const ended = groups.filter(({ state }) => state !== 'held');
+  return ended.length > 0 && ended.every(({ overtaken }) => overtaken);
 }
 
 const endedStates = ['failed', 'expired', 'cancelled'] as const;
@@ -55,7 +71,7 @@ export function isRedirected({ reason, status }: FailureGroup): boolean {
 
 /** `30 × stripe answered 422, for example: VAT id BAD3 is not valid (job 01a2…) [row 17: Ada]`, the most frequent cause first. */
 export function failureLines(groups: readonly FailureGroup[], max = groups.length): string[] {
-  const lines = groups.slice(0, max).map(({ jobs, upstream, reason, status, message, job_id, label }) => {
+  const lines = groups.slice(0, max).map(({ jobs, upstream, reason, status, message, job_id, label, overtaken }) => {
     const call = status === null ? upstream : `${upstream} answered ${status}`;
     // For a refusal, the message of the upstream is enough.
     const why = [
@@ -63,7 +79,7 @@ export function failureLines(groups: readonly FailureGroup[], max = groups.lengt
       message && shortMessage(message),
     ];
     const example = jobs > 1 ? ', for example' : '';
-    return `${jobs} × ${call}${example}: ${why.filter((part) => part !== null).join(': ')} (job ${job_id})${labelNote(label)}`;
+    return `${jobs} × ${overtaken ? 'overtaken, ' : ''}${call}${example}: ${why.filter((part) => part !== null).join(': ')} (job ${job_id})${labelNote(label)}`;
   });
   const rest = groups.slice(max).reduce((sum, { jobs }) => sum + jobs, 0);
   return rest === 0 ? lines : [...lines, `${rest} for other reasons`];

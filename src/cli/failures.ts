@@ -3,7 +3,7 @@
 import { Command } from 'commander';
 import { print, printData } from '../system/terminal.ts';
 import { notesOf, refusedNote } from './batch-notes.ts';
-import { failureLines } from './failure-lines.ts';
+import { failureLines, overtakenNote } from './failure-lines.ts';
 import {
   clientCommand,
   clientHelp,
@@ -45,7 +45,12 @@ export function failuresCommand(): Command {
           printData(JSON.stringify({ items: groups, suspects: await client.batchSuspects(batchId, { signal }) }));
         } else {
           const batch = await client.getBatch(batchId, { signal });
-          print([...lines, ...refusedNote(batch), ...(await notesOf(client, batch, { signal }))]);
+          print([
+            ...lines,
+            ...overtakenNote(groups),
+            ...refusedNote(batch),
+            ...(await notesOf(client, batch, { signal })),
+          ]);
         }
         return groups.length === 0 ? exitCodes.ok : exitCodes.notAll;
       }),

@@ -462,7 +462,7 @@ export interface BatchAnswer {
       | "held"
       | "cancelled"
       | "expired";
-    /** The existing job ended as failed, cancelled or expired; it does not run again by itself */
+    /** The existing job ended as failed, cancelled or expired; it does not run again by itself. Absent if it is overtaken, superseded or replaced */
     needs_retry?: true;
     /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
     ignored?: (
@@ -1356,7 +1356,7 @@ export interface DismissDeadLettersInput {
      */
     status?: number;
     /**
-     * Only jobs with the same cause as this job, such as the `job_id` of a group. 404 if the job is not a failure now
+     * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
      * @format uuid
      */
     like_job?: string;
@@ -1501,6 +1501,10 @@ export interface DismissedJob {
   replaced_by: string | null;
   /** The job with a newer value that has cancelled this one; null: none */
   superseded_by: string | null;
+  /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
+  overtaken: boolean;
+  /** That later job; null: there is none, or retention has deleted it */
+  overtaken_by: string | null;
   /** Its last attempt that has ended; null: none has */
   last_call: {
     /** HTTP status of the response; null: there was none */
@@ -1591,7 +1595,7 @@ export interface DryRunAnswer {
       | "held"
       | "cancelled"
       | "expired";
-    /** The existing job ended as failed, cancelled or expired; it does not run again by itself */
+    /** The existing job ended as failed, cancelled or expired; it does not run again by itself. Absent if it is overtaken, superseded or replaced */
     needs_retry?: true;
     /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
     ignored?: (
@@ -1894,6 +1898,8 @@ export interface FailureGroup {
   job_id: string;
   /** The label of `job_id`. In the groups of a batch: the label of its item in this batch. null: none */
   label: string | null;
+  /** The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken */
+  overtaken: boolean;
   /** Many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that */
   rule: {
     /** A status, a class such as `"5xx"`, or a list of them */
@@ -2165,6 +2171,10 @@ export interface Job {
   replaced_by: string | null;
   /** The job with a newer value that has cancelled this one; null: none */
   superseded_by: string | null;
+  /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
+  overtaken: boolean;
+  /** That later job; null: there is none, or retention has deleted it */
+  overtaken_by: string | null;
   /** Its last attempt that has ended; null: none has */
   last_call: {
     /** HTTP status of the response; null: there was none */
@@ -2328,6 +2338,10 @@ export interface JobSummary {
   replaced_by: string | null;
   /** The job with a newer value that has cancelled this one; null: none */
   superseded_by: string | null;
+  /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
+  overtaken: boolean;
+  /** That later job; null: there is none, or retention has deleted it */
+  overtaken_by: string | null;
   /** Its last attempt that has ended; null: none has */
   last_call: {
     /** HTTP status of the response; null: there was none */
@@ -3455,7 +3469,7 @@ export interface RedriveInput {
      */
     status?: number;
     /**
-     * Only jobs with the same cause as this job, such as the `job_id` of a group. 404 if the job is not a failure now
+     * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
      * @format uuid
      */
     like_job?: string;
@@ -3823,7 +3837,7 @@ export type StreamAnswer =
         | "held"
         | "cancelled"
         | "expired";
-      /** The existing job ended as failed, cancelled or expired; it does not run again by itself */
+      /** The existing job ended as failed, cancelled or expired; it does not run again by itself. Absent if it is overtaken, superseded or replaced */
       needs_retry?: true;
       /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
       ignored?: (
@@ -6117,7 +6131,7 @@ export type RetryBatchPayload = {
     /** Only jobs of this upstream */
     upstream?: string;
     /**
-     * Only jobs with the same cause as this job, such as the `job_id` of a group. 404 if the job is not a failure now
+     * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
      * @format uuid
      */
     like_job?: string;
@@ -6155,7 +6169,7 @@ export type DismissBatchPayload = {
     /** Only jobs of this upstream */
     upstream?: string;
     /**
-     * Only jobs with the same cause as this job, such as the `job_id` of a group. 404 if the job is not a failure now
+     * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
      * @format uuid
      */
     like_job?: string;

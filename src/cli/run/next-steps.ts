@@ -1,7 +1,7 @@
 /** What the user of a table can do about its failed and held rows. Advice must neither repeat an effect nor repeat a refusal. */
 import type { FailureGroup } from '../../client/index.ts';
 import { hasRows } from '../../files/submission/submission.ts';
-import { heldInDoubt, isRedirected } from '../failure-lines.ts';
+import { areAllOvertaken, heldInDoubt, isRedirected } from '../failure-lines.ts';
 import { errorAdvice } from '../local/error-advice.ts';
 import type { FirstFailures } from '../local/first-calls.ts';
 import type { Outcome, Run } from './send-calls.ts';
@@ -53,7 +53,10 @@ export function nextSteps(
       ...(isInDoubt ? [decide] : []),
     ],
     // --retry would also send the rows that a redirect has failed, and repeat their effect.
-    retry: others > 0 && !groups.some(isRedirected) ? ['To send the failed rows again, add --retry.'] : [],
+    retry:
+      others > 0 && !groups.some(isRedirected) && !areAllOvertaken(groups)
+        ? ['To send the failed rows again, add --retry.']
+        : [],
     held: held.length > 0 ? [`Held: ${listOf(held)}. ${heldAdvice}`] : [],
   };
 }

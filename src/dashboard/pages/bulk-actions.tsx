@@ -15,6 +15,7 @@ import { problemText, said } from '../notice.tsx';
 import type { Route } from '../route.ts';
 import { unsuccessful } from '../state.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
+import { overtakenNote } from './failure-groups.tsx';
 import { MayRepeat } from './held-calls.tsx';
 
 /** Each job takes a request of its own. */
@@ -30,6 +31,10 @@ type Verb = keyof typeof verbs;
 
 export function isActionable({ state, replaced_by, superseded_by }: JobSummary): boolean {
   return unsuccessful.includes(state) && !replaced_by && !superseded_by;
+}
+
+export function canRetry(job: JobSummary): boolean {
+  return isActionable(job) && !job.overtaken;
 }
 
 interface BulkProps {
@@ -59,9 +64,17 @@ export function BulkActions(props: BulkProps) {
 function BulkAction({ verb, filter, selected, clearSelection }: BulkProps & { readonly verb: Verb }) {
   const planned = useRef<readonly JobSummary[]>([]);
   const ask = async () => {
-    planned.current = await (selected.length > 0 ? readSelected(selected) : readMatching(filter));
-    if (planned.current.length === 0) throw new Error(`There is no such job to ${verb}.`);
-    return <Plan verb={verb} jobs={planned.current} />;
+    const jobs = await (selected.length > 0 ? readSelected(selected) : readMatching(filter));
+    planned.current = verb === 'retry' ? jobs.filter(canRetry) : jobs;
+    const overtaken = jobs.length - planned.current.length;
+    const note = overtaken > 0 ? overtakenNote(overtaken) : '';
+    if (planned.current.length === 0) throw new Error(note || `There is no such job to ${verb}.`);
+    return (
+      <>
+        <Plan verb={verb} jobs={planned.current} />
+        {note !== '' && <p>{note}</p>}
+      </>
+    );
   };
   const target = selected.length > 0 ? `${selected.length} selected` : `all matching ${filter.state} jobs`;
   return (

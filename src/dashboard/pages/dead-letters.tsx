@@ -8,7 +8,7 @@ import { FailureGroups } from './failure-groups.tsx';
 import { jobColumns } from './job-columns.tsx';
 
 const path = '/admin/dead-letter';
-const ofGroups = ['upstream', 'reason', 'status'] as const;
+const ofGroups = ['upstream', 'state', 'reason', 'status'] as const;
 
 export function DeadLetters({ filter }: { readonly filter: Readonly<Record<string, string>> }) {
   const [groups, setGroups] = useState<readonly FailureGroup[]>([]);

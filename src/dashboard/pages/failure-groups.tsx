@@ -24,8 +24,10 @@ interface GroupsProps {
   readonly batchId?: string | undefined;
   /** The text to show if there are no groups. */
   readonly empty?: string;
-  /** Selects the groups to show. Default: all. A group of suspects has no reason. */
-  readonly only?: (group: Pick<FailureGroup, 'upstream' | 'status'> & { readonly reason?: string | null }) => boolean;
+  /** Selects the groups to show. Default: all. A group of suspects has no reason and no state. */
+  readonly only?: (
+    group: Pick<FailureGroup, 'upstream' | 'status'> & Partial<Pick<FailureGroup, 'reason' | 'state'>>,
+  ) => boolean;
 }
 
 function pathsOf(batchId: string | undefined) {
@@ -54,20 +56,23 @@ export function FailureGroups({ batchId, empty, only = () => true }: GroupsProps
 
 function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly group: FailureGroup }) {
   const { retryPath, dismissPath } = pathsOf(batchId);
-  const { upstream, reason, status, message, jobs, job_id, first_at, last_at, rule, retry } = group;
+  const { upstream, reason, status, message, jobs, job_id, first_at, last_at, rule, retry, overtaken } = group;
+  const thenRetry = overtaken ? '' : ' Retry the group to send these again.';
   const filter = { like_job: job_id };
   return (
     <Problem
       state="failed"
-      title={`${counted(jobs, 'job')}: ${message ?? words(reason ?? 'unknown cause')}`}
+      title={`${counted(jobs, overtaken ? 'overtaken job' : 'job')}: ${message ?? words(reason ?? 'unknown cause')}`}
       action={
         <div class="buttons">
-          <GroupAction
-            label="Retry"
-            path={retryPath}
-            filter={{ ...filter, state: group.state }}
-            listHeld={(held) => heldCallsOf(group, held, batchId)}
-          />
+          {!overtaken && (
+            <GroupAction
+              label="Retry"
+              path={retryPath}
+              filter={{ ...filter, state: group.state }}
+              listHeld={(held) => heldCallsOf(group, held, batchId)}
+            />
+          )}
           <GroupAction label="Dismiss" path={dismissPath} filter={filter} />
         </div>
       }
@@ -77,12 +82,19 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
         {jobs > 1 && message !== null && 'The message is that of one job. '}
         <Example of={group} />
       </p>
+      {overtaken && (
+        <p>
+          Later jobs of their ordering keys were sent, so a retry could overwrite newer values. Submit the current value
+          of each record if the API lacks it, and dismiss these jobs.
+          {group.state === 'held' && ' Until then, they block their keys.'}
+        </p>
+      )}
       {first_at !== null && last_at !== null && (
         <p class="under">
           First <Ago time={first_at} />, last <Ago time={last_at} />
         </p>
       )}
-      {retry != null && <ProposedRetry upstream={upstream} retry={retry} />}
+      {retry != null && <ProposedRetry upstream={upstream} retry={retry} next={thenRetry} />}
       {rule != null && (
         <div class="proposal">
           <p>
@@ -91,11 +103,7 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
           </p>
           <RuleText rule={rule} />
           <div class="buttons">
-            <AddRule
-              upstream={upstream}
-              rule={rule}
-              next="It applies to new calls. Retry the group to send these again."
-            >
+            <AddRule upstream={upstream} rule={rule} next={`It applies to new calls.${thenRetry}`}>
               Add the rule
             </AddRule>
           </div>
@@ -120,6 +128,12 @@ interface Changed {
   readonly retried?: number;
   readonly dismissed?: number;
   readonly skipped: number;
+  /** A part of `skipped`. */
+  readonly overtaken?: number;
+}
+
+export function overtakenNote(jobs: number): string {
+  return `${counted(jobs, 'overtaken job')} cannot be retried, because that could overwrite a newer value.`;
 }
 
 /** Retries or dismisses all jobs that match. */
@@ -127,7 +141,8 @@ export function GroupAction({ label, path, filter, headers = {}, listHeld, main 
   const send = async (dryRun: boolean, selected = filter) => {
     const answer = await call<Changed>('POST', path, { headers, body: { filter: selected, dry_run: dryRun } });
     const changed = answer.redriven ?? answer.retried ?? answer.dismissed ?? 0;
-    return { changed, jobs: counted(changed, 'job'), skipped: answer.skipped };
+    const { skipped, overtaken = 0 } = answer;
+    return { changed, jobs: counted(changed, 'job'), skipped: skipped - overtaken, overtaken };
   };
   const done =
     label === 'Retry' ? 'will run again, with the same idempotency keys' : 'will no longer be listed as failures';
@@ -135,7 +150,7 @@ export function GroupAction({ label, path, filter, headers = {}, listHeld, main 
     <Action
       main={main}
       ask={async () => {
-        const { jobs, skipped } = await send(true);
+        const { jobs, skipped, overtaken } = await send(true);
         const inDoubt =
           label === 'Retry' ? await countInDoubt(filter, async (held) => (await send(true, held)).changed) : 0;
         return (
@@ -143,6 +158,7 @@ export function GroupAction({ label, path, filter, headers = {}, listHeld, main 
             <p>
               {jobs} {done}.{skipped > 0 && ` ${counted(skipped, 'job')} cannot be changed now.`}
             </p>
+            {overtaken > 0 && <p>{overtakenNote(overtaken)}</p>}
             <p class="under">
               This applies to all jobs with{' '}
               {Object.entries(filter)

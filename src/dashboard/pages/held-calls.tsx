@@ -56,7 +56,7 @@ export async function heldCallsOf(group: FailureGroup, jobs: number, batchId: st
   });
   const listed = (await Promise.all([...labels].map(read)))
     .filter((job) => job.state === 'held' && job.upstream === upstream && job.reason === reason)
-    .filter((job) => job.dismissed_at === null && (job.attempts.at(-1)?.status ?? null) === status);
+    .filter((job) => job.dismissed_at === null && !job.overtaken && (job.attempts.at(-1)?.status ?? null) === status);
   const all =
     batchId === undefined
       ? link('dead-letters', undefined, { upstream, state: 'held' })

@@ -27,11 +27,22 @@ export function jobColumns(checkbox?: (job: JobSummary) => ComponentChildren): C
     ],
     [
       'State',
-      ({ state, reason, dismissed_at, failing_since }) => (
+      ({ state, reason, dismissed_at, failing_since, overtaken, overtaken_by }) => (
         <>
           <State is={state} />
           {dismissed_at !== null && <span class="note"> dismissed</span>}
           {reason !== null && <span class="under">{words(reason)}</span>}
+          {overtaken && (
+            <span class="under">
+              overtaken
+              {overtaken_by && (
+                <>
+                  {' '}
+                  by <a href={link('jobs', overtaken_by)}>{shortId(overtaken_by)}</a>
+                </>
+              )}
+            </span>
+          )}
           {failing_since != null && (
             <span class="under">
               failing since <At time={failing_since} hasSeconds={false} />

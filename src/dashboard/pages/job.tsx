@@ -10,6 +10,7 @@ import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
 import { State, StateOf, unsuccessful } from '../state.tsx';
 import { At, Sentence, Until } from '../time.tsx';
+import { canRetry } from './bulk-actions.tsx';
 import { Callbacks } from './callbacks.tsx';
 import { MayRepeat, WentThrough } from './held-calls.tsx';
 import { callOf, nameOf } from './label.tsx';
@@ -103,13 +104,8 @@ function AdjacentJob({ id }: { readonly id: string }) {
   );
 }
 
-function Why({
-  path,
-  job: { state, reason, response, suspect, batch_id, dismissed_at, ended_at },
-}: {
-  readonly path: string;
-  readonly job: JobData;
-}) {
+function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
+  const { state, reason, response, suspect, batch_id, dismissed_at, ended_at } = job;
   const { data } = usePolled<Explanation>(ended_at === null ? `${path}/explain` : undefined);
   return (
     <div class="lead">
@@ -119,6 +115,7 @@ function Why({
         {dismissed_at !== null && ' (dismissed)'}
         {response?.message != null && state === 'failed' && `, “${response.message}”`}
       </p>
+      <WhyNoRetry job={job} />
       {suspect != null && (
         <p>
           <State is="unknown" word="suspect" />: the answer looks like an error, “{suspect.message}”.{' '}
@@ -148,6 +145,35 @@ function Why({
   );
 }
 
+function WhyNoRetry({ job }: { readonly job: JobData }) {
+  const { state, overtaken, overtaken_by, superseded_by, replaced_by, dismissed_at } = job;
+  const successor = superseded_by ?? replaced_by;
+  if (successor != null) {
+    return (
+      <p>
+        {superseded_by ? 'Superseded' : 'Replaced'} by <a href={link('jobs', successor)}>job {shortId(successor)}</a>,
+        so it is not sent again.
+      </p>
+    );
+  }
+  if (!overtaken) return null;
+  return (
+    <p>
+      Overtaken by{' '}
+      {overtaken_by ? (
+        <a href={link('jobs', overtaken_by)}>job {shortId(overtaken_by)}</a>
+      ) : (
+        'a job that has since been deleted'
+      )}
+      .
+      <span class="under">
+        A retry could overwrite a newer value. Submit the record’s current value if the API lacks it.
+        {dismissed_at === null && ` Then dismiss this job${state === 'held' ? ', which blocks its ordering key' : ''}.`}
+      </span>
+    </p>
+  );
+}
+
 const reasons: Record<Explanation['waiting_on'][number]['kind'], string> = {
   window: 'Waits for the rate limit',
   stopped: 'Waits because the upstream refuses all calls:',
@@ -174,7 +200,7 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
   };
   return (
     <div class="buttons">
-      {unsuccessful.includes(state) && (
+      {canRetry(job) && (
         <Action
           main
           ask={isInDoubt ? async () => <MayRepeat jobs={1} /> : undefined}

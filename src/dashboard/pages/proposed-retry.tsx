@@ -9,9 +9,11 @@ import { readToChange } from './proposed-rule.tsx';
 interface ProposedRetryProps {
   readonly upstream: string;
   readonly retry: NonNullable<FailureGroup['retry']>;
+  /** The text that follows the confirmation. */
+  readonly next: string;
 }
 
-export function ProposedRetry({ upstream, retry }: ProposedRetryProps) {
+export function ProposedRetry({ upstream, retry, next }: ProposedRetryProps) {
   const time = counted(Math.round(retry.for_s / 3600), 'hour');
   const ask = async () => (
     <p>
@@ -22,7 +24,7 @@ export function ProposedRetry({ upstream, retry }: ProposedRetryProps) {
   const run = async () => {
     const { path, stored } = await readToChange(upstream);
     await call('PUT', path, { body: { ...stored, retry: { ...stored.retry, ...retry } } });
-    return `Sluice now tries the jobs of ${upstream} for ${time}. Retry the group to send these again.`;
+    return `Sluice now tries the jobs of ${upstream} for ${time}.${next}`;
   };
   return (
     <div class="proposal">

@@ -105,8 +105,8 @@ export interface ItemVerdict {
   readonly jobId: string | null;
   /** The state of the job at the time of the verdict; null: there is no job, or its rows are deleted. */
   readonly jobState: JobState | null;
-  /** The job is cancelled because a newer one has superseded it. */
-  readonly isSuperseded?: boolean;
+  /** The job is superseded, replaced or overtaken, so a retry would be refused. */
+  readonly isUnretryable?: boolean;
   /** The fields in which a duplicate differs from its job; null: none. */
   readonly ignored: readonly IgnoredField[] | null;
   readonly issues: readonly Issue[];

@@ -28,6 +28,8 @@ export interface FailureGroup {
   readonly code: AttemptCode | null;
   /** The upstream's `retry.for_s`. null: more time would not keep the job `jobId`, because of a `max_attempts`. */
   readonly forSeconds: number | null;
+  /** Later jobs of their ordering keys have overtaken all its jobs. Otherwise none of them is overtaken. */
+  readonly isOvertaken: boolean;
 }
 
 /** Suspect successes that one rule would decide. Field names match the API response. */

@@ -19,6 +19,7 @@ const groupExample = {
   last_at: sample.later,
   job_id: sample.jobId,
   label: 'row 17: ada@example.com',
+  overtaken: false,
   rule: null,
   retry: null,
 };
@@ -60,6 +61,11 @@ const failureGroupSchema = z
     last_at: instant.nullable().describe('When the last of them failed; null: not known'),
     job_id: z.uuid().describe('One of the jobs, as an example'),
     label: exampleLabel,
+    overtaken: z
+      .boolean()
+      .describe(
+        'The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken',
+      ),
     rule: ruleSchema
       .nullable()
       .describe(
@@ -118,6 +124,7 @@ export function showGroups({ failures, suspects }: Groups): z.output<typeof fail
       last_at: group.lastAt?.toISOString() ?? null,
       job_id: group.jobId,
       label: group.label,
+      overtaken: group.isOvertaken,
       rule: throttleRuleFor(group),
       retry: longerRetryFor(group),
     })),
@@ -133,7 +140,7 @@ export const likeJob = z
   .uuid()
   .optional()
   .describe(
-    'Only jobs with the same cause as this job, such as the `job_id` of a group. 404 if the job is not a failure now',
+    'Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now',
   );
 
 export const dismissJobRequestSchema = z

@@ -5,6 +5,7 @@ import type { WorkHints } from '../../db/notices.ts';
 import { readStored } from '../../engine/definitions/stored-definitions.ts';
 import { isEnded } from '../../engine/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
+import { type Overtaking, withOvertaking } from './overtaken.ts';
 import {
   readAttempts,
   readJob,
@@ -19,7 +20,7 @@ export interface JobDependencies extends WorkHints {
   readonly database: Database;
 }
 
-export interface JobView extends Omit<StoredJob, 'headers' | 'maxAttempts'> {
+export interface JobView extends Omit<StoredJob, 'headers' | 'maxAttempts'>, Overtaking {
   /** With masked values. */
   readonly headers: Readonly<Record<string, string>>;
   /** From the job, or else from the current definition of the upstream. null: the upstream is deleted. */
@@ -45,8 +46,9 @@ export async function getJob(
   if (job === null) throw new ProblemError('not_found', `there is no job ${jobId}`);
   const attempts = await readAttempts(database, jobId, lastAttempts);
   const upstream = await readStored(database, 'upstreams', job.upstream);
+  const [marked] = await withOvertaking(database, [job]);
   return {
-    ...job,
+    ...marked!,
     headers: job.headers === null ? {} : masked(JSON.parse(job.headers) as Record<string, string>),
     maxAttempts: job.maxAttempts ?? upstream?.definition.retry.max_attempts ?? null,
     attempts,

@@ -6,29 +6,32 @@ import {
   type JobFilter,
   type JobPage,
   type JobWalk,
-  type ListedJob,
   readListedJobs,
   listJobs as readPageOfJobs,
+  type ListedJob as StoredListedJob,
 } from './list-jobs.ts';
+import { type Overtaking, withOvertaking } from './overtaken.ts';
 
-export type { JobFilter, ListedJob };
+export type { JobFilter };
+
+export type ListedJob = StoredListedJob & Overtaking;
 
 /** The jobs of a tenant that pass the filter. */
 export async function listJobs({ database }: JobDependencies, walk: JobWalk): Promise<JobPage<ListedJob>> {
   const { items, next } = await readPageOfJobs(database, walk);
-  return { items: await withMaxAttempts(database, items), next };
+  return { items: await completeJobs(database, items), next };
 }
 
 /** These jobs as a list shows them, by id. Deleted jobs are left out. */
 export async function summarizeJobs(database: Database, jobIds: readonly string[]): Promise<Map<string, ListedJob>> {
-  const jobs = jobIds.length === 0 ? [] : await withMaxAttempts(database, await readListedJobs(database, jobIds));
+  const jobs = jobIds.length === 0 ? [] : await completeJobs(database, await readListedJobs(database, jobIds));
   return new Map(jobs.map((job) => [job.jobId, job]));
 }
 
-async function withMaxAttempts(database: Database, items: readonly ListedJob[]): Promise<ListedJob[]> {
+async function completeJobs(database: Database, items: readonly StoredListedJob[]): Promise<ListedJob[]> {
   const upstreams = await readAllStored(database, 'upstreams', [...new Set(items.map(({ upstream }) => upstream))]);
   const usual = new Map(upstreams.map(({ name, definition }) => [name, definition.retry.max_attempts]));
   // From the job, or else from the current definition of the upstream. null: the upstream is deleted.
-  const maxAttemptsOf = ({ maxAttempts, upstream }: ListedJob) => maxAttempts ?? usual.get(upstream) ?? null;
-  return items.map((job) => ({ ...job, maxAttempts: maxAttemptsOf(job) }));
+  const maxAttemptsOf = ({ maxAttempts, upstream }: StoredListedJob) => maxAttempts ?? usual.get(upstream) ?? null;
+  return (await withOvertaking(database, items)).map((job) => ({ ...job, maxAttempts: maxAttemptsOf(job) }));
 }

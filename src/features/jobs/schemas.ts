@@ -119,6 +119,8 @@ const jobSummaryExample = {
   dismissed_at: null,
   replaced_by: null,
   superseded_by: null,
+  overtaken: false,
+  overtaken_by: null,
   last_call: { status: 200, duration_ms: 84, ended_at: sample.later, request_id: 'req_1' },
 };
 
@@ -227,6 +229,12 @@ export const jobSchema = z
       .nullable()
       .describe('The job that was submitted in its place (`replaces`); this one is never sent again. null: none'),
     superseded_by: z.uuid().nullable().describe('The job with a newer value that has cancelled this one; null: none'),
+    overtaken: z
+      .boolean()
+      .describe(
+        'The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job',
+      ),
+    overtaken_by: z.uuid().nullable().describe('That later job; null: there is none, or retention has deleted it'),
     last_call: z
       .object({
         status: z.number().int().nullable().describe('HTTP status of the response; null: there was none'),

@@ -5,7 +5,8 @@ import { upstreamMessage } from '../../engine/outcome/upstream-message.ts';
 import { WrittenValue } from '../../http/response-serializer.ts';
 import type { JobSummary, LastCall } from './job-summary.ts';
 import type { JobView } from './jobs.ts';
-import type { ListedJob } from './list-jobs.ts';
+import type { ListedJob } from './lists.ts';
+import type { Overtaking } from './overtaken.ts';
 import type { StoredAttempt } from './read-jobs.ts';
 import type { attemptSchema, jobSchema, jobSummarySchema } from './schemas.ts';
 
@@ -38,7 +39,7 @@ export function showSummary(job: ListedJob): z.output<typeof jobSummarySchema> {
   };
 }
 
-function showCommon(job: JobSummary): Omit<z.output<typeof jobSummarySchema>, 'response'> {
+function showCommon(job: JobSummary & Overtaking): Omit<z.output<typeof jobSummarySchema>, 'response'> {
   return {
     job_id: job.jobId,
     batch_id: job.batchId,
@@ -77,6 +78,8 @@ function showCommon(job: JobSummary): Omit<z.output<typeof jobSummarySchema>, 'r
     dismissed_at: iso(job.dismissedAt),
     replaced_by: job.reason === 'superseded' ? null : job.replacedBy,
     superseded_by: job.reason === 'superseded' ? job.replacedBy : null,
+    overtaken: job.isOvertaken,
+    overtaken_by: job.overtakenBy,
     last_call: job.lastCall && showLastCall(job.lastCall),
   };
 }

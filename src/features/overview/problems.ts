@@ -16,6 +16,9 @@ const failoverNoticeMs = 86_400_000;
 
 const showHeld = { action: 'held_jobs', label: 'Show the held jobs' } as const;
 
+const whyNoRetry = 'Later jobs of their ordering keys were sent, so a retry is refused.';
+const overtakenAdvice = `${whyNoRetry} Submit the current value of each record if the API lacks it, and dismiss the jobs.`;
+
 /** @param error why the snapshot could not be renewed; null: it could */
 export function findProblems(snapshot: Snapshot, now: Date, error: unknown = null): Problem[] {
   const { obstacles, failures, suspects, differences, failoverAt, takenAt } = snapshot;
@@ -152,10 +155,11 @@ function liveRefused({ upstream, calls, result, reason, first_at: since }: LiveR
   return problem({ kind: 'live_refused', needs_action: result !== 'unauthorized', title, advice, since, upstream });
 }
 
-function orderBlocked({ first_at: since, ...group }: JobGroup): Problem {
+function orderBlocked({ first_at: since, is_overtaken, ...group }: Snapshot['blocking'][number]): Problem {
   const { upstream, jobs } = group;
-  const title = `Later jobs for ${upstream} wait behind ${numberOfJobs(jobs)} that ${jobs === 1 ? 'is' : 'are'} held.`;
-  const advice = 'Retry or cancel each held job. The later jobs then continue in order.';
+  const title = `Later jobs for ${upstream} wait behind ${numberOfJobs(jobs)} that ${jobs === 1 ? 'is' : 'are'} held${is_overtaken ? ' and overtaken' : ''}.`;
+  const decide = is_overtaken ? 'Dismiss each of them, because a retry is refused.' : 'Retry or cancel each held job.';
+  const advice = `${decide} The later jobs then continue in order.`;
   return problem({ kind: 'order_blocked', needs_action: true, title, advice, since, ...group, cure: showHeld });
 }
 
@@ -166,12 +170,18 @@ function callbackFailing({ first_at: since, status, message, ...group }: EndedJo
 }
 
 function held(snapshot: Snapshot): Problem[] {
-  const advice = 'Look at the held jobs, and retry or cancel each.';
   // Above 1 if there are more held jobs than the snapshot reads.
   const scale = snapshot.jobs.held / snapshot.held.reduce((sum, { jobs }) => sum + jobs, 0);
-  return snapshot.held.map(({ tenant, jobs: counted }) => {
-    const jobs = Math.round(counted * scale);
-    return problem({ kind: 'held', needs_action: true, title: heldCause(jobs), advice, jobs, tenant, cure: showHeld });
+  return snapshot.held.flatMap(({ tenant, is_overtaken, jobs: counted, outdated }) => {
+    if (counted === outdated) return [];
+    const jobs = Math.round((counted - outdated) * scale);
+    const title = is_overtaken
+      ? `${numberOfJobs(jobs)} ${jobs === 1 ? 'is' : 'are'} held and overtaken.`
+      : heldCause(jobs);
+    const advice = is_overtaken
+      ? `${overtakenAdvice} Until then, they block their keys.`
+      : 'Look at the held jobs, and retry or cancel each.';
+    return problem({ kind: 'held', needs_action: true, title, advice, jobs, tenant, cure: showHeld });
   });
 }
 
@@ -184,10 +194,13 @@ function failed({
   jobs,
   job_id,
   first_at: since,
+  is_overtaken,
 }: Snapshot['failures'][number]): Problem {
   const example = jobs > 1 && message !== null ? `for example “${message}”` : message;
-  const title = `${numberOfJobs(jobs)} for ${upstream} failed in the last hour${because(status, example ?? reason?.replaceAll('_', ' ') ?? null)}.`;
-  const advice = 'Correct the cause, then retry them.';
+  const overtaken = is_overtaken ? ` and ${jobs === 1 ? 'is' : 'are'} overtaken` : '';
+  const title = `${numberOfJobs(jobs)} for ${upstream} failed in the last hour${overtaken}${because(status, example ?? reason?.replaceAll('_', ' ') ?? null)}.`;
+  const fields = { kind: 'failed', needs_action: true, title, since, jobs, tenant, upstream, job_id } as const;
+  if (is_overtaken) return problem({ ...fields, advice: overtakenAdvice });
   const filter = { state: 'failed', upstream, reason: reason ?? undefined, status: status ?? undefined };
   const fix = {
     label: 'Retry failed jobs',
@@ -196,7 +209,7 @@ function failed({
     headers: { 'Sluice-Tenant': tenant },
     body: { filter },
   } as const;
-  return problem({ kind: 'failed', needs_action: true, title, advice, since, jobs, tenant, upstream, job_id, fix });
+  return problem({ ...fields, advice: 'Correct the cause, then retry them.', fix });
 }
 
 function suspect({ tenant, upstream, status, message, jobs, job_id, first_at: since }: EndedJobs): Problem {

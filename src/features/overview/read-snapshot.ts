@@ -26,6 +26,11 @@ export interface EndedJobs extends JobGroup {
   readonly message: string | null;
 }
 
+/** A group has only overtaken jobs, or none. */
+interface MaybeOvertaken {
+  readonly is_overtaken: boolean;
+}
+
 /** See `fn.live_refusals`. */
 export interface LiveRefusals extends Pick<JobGroup, 'upstream' | 'first_at'> {
   readonly calls: number;
@@ -48,10 +53,10 @@ export interface Snapshot {
   readonly running: readonly Jobs[];
   readonly workers: { readonly live: number; readonly slots: number };
   /** Of the last hour. */
-  readonly failures: ReadonlyArray<EndedJobs & { readonly reason: string | null }>;
+  readonly failures: ReadonlyArray<EndedJobs & MaybeOvertaken & { readonly reason: string | null }>;
   /** For these three, see sql/reports/stuck-jobs.sql. */
-  readonly held: ReadonlyArray<Pick<JobGroup, 'tenant' | 'jobs'>>;
-  readonly blocking: readonly JobGroup[];
+  readonly held: ReadonlyArray<Pick<JobGroup, 'tenant' | 'jobs'> & MaybeOvertaken & { readonly outdated: number }>;
+  readonly blocking: ReadonlyArray<JobGroup & MaybeOvertaken>;
   readonly callbacks: readonly EndedJobs[];
   /** By tenant and upstream. They close nothing, so they are not among `obstacles`. */
   readonly failing: ReadonlyArray<ObstacleOf<'failing'>>;

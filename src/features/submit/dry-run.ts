@@ -14,7 +14,7 @@ import { checkItems } from './store/check-items.ts';
 import { withEarlierKeys } from './store/earlier-keys.ts';
 import { examineAhead } from './store/examine-ahead.ts';
 import { findIgnored } from './store/find-ignored.ts';
-import { markSuperseded } from './store/mark-superseded.ts';
+import { markUnretryable } from './store/mark-unretryable.ts';
 import { withNamedJobs } from './store/named-jobs.ts';
 import { lockReplaced } from './store/replace-jobs.ts';
 import { reusedKey } from './store/store-items.ts';
@@ -77,7 +77,7 @@ export async function dryRunBatch(
   return {
     at: new Date(Math.floor(nowUs / 1_000)),
     correlationId,
-    items: await markSuperseded(database, verdicts),
+    items: await markUnretryable(database, verdicts),
     eta: await etaOf(),
   };
 

@@ -215,7 +215,7 @@ function countVerdicts(items: readonly ItemVerdict[]): BatchAnswer['counts'] {
 }
 
 /** JSON omits undefined members. Adding members conditionally would be several times slower. */
-function showVerdict({ index, key, keySource, verdict, jobId, jobState, isSuperseded, ignored, issues }: ItemVerdict) {
+function showVerdict({ index, key, keySource, verdict, jobId, jobState, isUnretryable, ignored, issues }: ItemVerdict) {
   return {
     index,
     idempotency_key: key,
@@ -223,7 +223,7 @@ function showVerdict({ index, key, keySource, verdict, jobId, jobState, isSupers
     verdict,
     job_id: jobId ?? undefined,
     job_state: jobState ?? undefined,
-    needs_retry: needsRetry(verdict, jobState) && !isSuperseded ? (true as const) : undefined,
+    needs_retry: needsRetry(verdict, jobState) && !isUnretryable ? (true as const) : undefined,
     ignored: ignored === null ? undefined : [...ignored],
     errors: issues.length === 0 ? undefined : [...issues],
   };

@@ -229,7 +229,9 @@ const verdictSchema = z.object({
   needs_retry: z
     .literal(true)
     .optional()
-    .describe('The existing job ended as failed, cancelled or expired; it does not run again by itself'),
+    .describe(
+      'The existing job ended as failed, cancelled or expired; it does not run again by itself. Absent if it is overtaken, superseded or replaced',
+    ),
   ignored: ignoredSchema,
   errors: z.array(issueSchema).optional().describe('The errors; empty or absent if there are none'),
 });

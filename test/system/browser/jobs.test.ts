@@ -92,8 +92,15 @@ t.test('a person finds calls, and retries only the chosen jobs', async (t) => {
   t.same(await page.locator('td:first-child > a').allTextContents(), ['third', 'second', 'first']);
   pageSize = 20;
   await follow('second');
-  for (const text of ['req_77', '"ticket": "T-9"', /^first$/, /^third$/]) await sees(text);
+  for (const text of ['req_77', '"ticket": "T-9"', /^first$/, /^third$/, 'Overtaken by job']) await sees(text);
+  t.same(await page.locator('.heading').getByRole('button').allTextContents(), ['Dismiss']);
   await check('record');
+  await page.goto(`${url}/#/dead-letters?status=422`);
+  await sees('1 overtaken job');
+  t.equal(await page.getByRole('button', { name: 'Retry failed jobs' }).count(), 1, 'only for the other group');
+  await check('dead-letters');
+  await page.goto(`${url}/#/dead-letters?state=held`);
+  await sees('No group fits these filters.');
 
   // Midnight may pass during the test.
   await follow('Jobs');
@@ -117,14 +124,10 @@ t.test('a person finds calls, and retries only the chosen jobs', async (t) => {
     mayLeaveEarly ??= await mayLeave();
     await route.continue();
   });
-  await confirm('Retry all matching failed jobs', '29 failed jobs will run again');
-  await sees('Retried 28 of 29 jobs. Skipped 1');
+  await confirm('Retry all matching failed jobs', '1 overtaken job cannot be retried');
+  await sees('Retried 28 of 28 jobs.');
   t.strictSame([mayLeaveEarly, await mayLeave()], [false, true], 'leaving asks first while jobs are being retried');
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   t.same(await keysAt('/v1/jobs?state=ready'), [...invalid, 'unknown-0'].sort());
-  t.same(
-    errors.filter((error) => !error.includes('409')),
-    [],
-    'only the overtaken job causes an error',
-  );
+  t.same(errors, []);
 });

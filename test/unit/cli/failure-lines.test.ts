@@ -12,3 +12,16 @@ t.test('a suggested retry names its state, which is never `held`', async (t) => 
   t.same(await advice(1, 1), ['To retry the failed jobs: sluice retry B --state failed']);
   t.same(await advice(0, 1), []);
 });
+
+t.test('overtaken jobs get advice of their own, and no retry or replacement', async (t) => {
+  const group = { jobs: 2, upstream: 'api', state: 'failed', reason: 'x', status: 504, message: null, job_id: 'J' };
+  const linesOf = async (...flags: boolean[]) => {
+    const client = { batchFailures: async () => flags.map((overtaken) => ({ ...group, overtaken })) };
+    const batch = { batch_id: 'B', jobs: { failed: 4, held: 0, expired: 0, cancelled: 0 } };
+    return (await failuresOf(client as never, batch as never, new AbortController().signal)).join('\n');
+  };
+  t.match(await linesOf(true), /^2 × overtaken, api answered 504.*\n.*Submit the current value/);
+  t.notMatch(await linesOf(true), /sluice retry|replaces/);
+  t.match(await linesOf(true, false), /sluice retry B --state failed\n.*replaces/);
+  t.notMatch(await linesOf(false), /overtaken/);
+});

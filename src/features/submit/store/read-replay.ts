@@ -10,7 +10,7 @@ import { hex, orm } from '../../../db/orm.ts';
 import { batches, batchItems, storedItems } from '../../../db/schema.ts';
 import type { BatchVerdict, ItemVerdict, RequestKey } from '../../../engine/items/submission.ts';
 import { withExactNumbers } from './earlier-keys.ts';
-import { markSuperseded } from './mark-superseded.ts';
+import { markUnretryable } from './mark-unretryable.ts';
 
 export type Replay =
   /** With the verdicts and job states of the first response. */
@@ -60,5 +60,5 @@ export async function readVerdicts(
     .orderBy(index)
     .limit(sql.placeholder('max'))
     .execute({ max });
-  return markSuperseded(database, verdicts);
+  return markUnretryable(database, verdicts);
 }

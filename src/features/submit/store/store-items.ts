@@ -23,7 +23,7 @@ import { checkItems } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
 import { findIgnored, type IgnoredByItem } from './find-ignored.ts';
 import { type BatchRow, insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
-import { markSuperseded } from './mark-superseded.ts';
+import { markUnretryable } from './mark-unretryable.ts';
 import { withNamedJobs } from './named-jobs.ts';
 import { joinOrders, lockOrders } from './order-jobs.ts';
 import { lockReplaced, replaceJobs } from './replace-jobs.ts';
@@ -98,7 +98,7 @@ export async function storeItems(
   ]);
   const held = replaces ? await replaceJobs(client, replacing, rows) : none;
   if (orders !== null) await joinOrders(client, tenant, orders, rows);
-  const verdicts = await markSuperseded(
+  const verdicts = await markUnretryable(
     client,
     rows.map((row) => toVerdict(row, { scheduled, held })),
   );

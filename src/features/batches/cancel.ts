@@ -4,7 +4,6 @@
  */
 
 import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../engine/jobs/cancel-jobs.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
 import { isLegalTransition } from '../../engine/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
@@ -19,21 +18,23 @@ const stepSize = 500;
 export async function cancelJob(deps: JobDependencies, tenant: string, jobId: string): Promise<JobView> {
   for (let looks = 1; ; looks += 1) {
     const job = await getJob(deps, tenant, jobId, { lastAttempts: 1 });
-    if (!isLegalTransition(job.state, 'cancelled')) throw notNow(job.state);
+    if (!isLegalTransition(job.state, 'cancelled')) throw notNow(job);
     const cancelled = await cancelJobs(deps.database, [jobId]);
     if (cancelled.length > 0) {
       // Other jobs may have waited for this one.
       deps.notifyWorkers?.();
       return getJob(deps, tenant, jobId);
     }
-    if (looks === maxLooks) throw notNow((await getJob(deps, tenant, jobId)).state);
+    if (looks === maxLooks) throw notNow(await getJob(deps, tenant, jobId));
   }
 }
 
-function notNow(state: JobState): ProblemError {
+function notNow({ state, replacedBy }: JobView): ProblemError {
+  const successor =
+    replacedBy === null ? '' : `. The job ${replacedBy} has taken its place; cancel that one to stop the call`;
   const why =
     state === 'running' ? 'its call is under way and cannot be cancelled' : 'a job that has ended cannot be cancelled';
-  return new ProblemError('conflict', `the job is ${state}: ${why}`, { state });
+  return new ProblemError('conflict', `the job is ${state}: ${why}${successor}`, { state });
 }
 
 /**

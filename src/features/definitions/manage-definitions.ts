@@ -184,7 +184,10 @@ export async function deleteDefinition(
     }
     const { definition } = found(await readStored(client, kind, name), kind);
     if (kind !== 'rate_limits' && (await isInUse(client, kind, name))) {
-      throw new ProblemError('in_use', `unfinished jobs depend on the ${words[kind]} "${name}"; pause it to stop them`);
+      throw new ProblemError(
+        'in_use',
+        `unfinished jobs depend on the ${words[kind]} "${name}"; pause it to stop them, or cancel them to delete it`,
+      );
     }
     if (kind === 'upstreams') await noteDeletedAccounts(client, name, null);
     await removeStored(client, kind, name);

@@ -78,6 +78,7 @@ export interface WaitFacts {
   readonly obstacles: readonly Obstacle[];
   /** Only for a scheduled job. */
   readonly dueAtUs: number | null;
+  readonly hasInheritedBackoff?: boolean | null;
   /** Only for a running job. */
   readonly lease: { readonly workerId: string; readonly expiresAtUs: number | null } | null;
   /** Ready jobs before it in its lane, and what they cost together. */
@@ -177,7 +178,8 @@ function scheduledWaits(facts: WaitFacts): Wait[] {
   return [wait('scheduled', null, { untilUs: dueAtUs, detail: whyLater(facts) }), ...laneWaits(facts).filter(outlasts)];
 }
 
-function whyLater({ calls, reason }: WaitFacts): string {
+function whyLater({ calls, reason, hasInheritedBackoff }: WaitFacts): string {
+  if (hasInheritedBackoff) return 'it has inherited the backoff of the job that it superseded';
   if (reason !== null) return `${reason}: it waits for its next try`;
   return calls === 0
     ? 'its run_at is in the future'

@@ -110,7 +110,7 @@ t.test('a newer item moves a scheduled call, and a scheduled call blocks its key
 });
 
 t.test('a scheduled value inherits a backoff, but no run_at', async (t) => {
-  const { add, work, job, inMs } = await setup(t);
+  const { add, work, job, inMs, app, ids } = await setup(t);
   await add(value('a1'));
   await work({ ...backsOff, ...after(20_000) });
   const startsAt = async (name: string, fields: Item) => {
@@ -120,6 +120,9 @@ t.test('a scheduled value inherits a backoff, but no run_at', async (t) => {
   t.equal(await startsAt('a2', { run_at: inMs(10_000) }), inMs(20_000));
   t.equal(await startsAt('a3', { run_at: inMs(90_000) }), inMs(90_000));
   t.equal(await startsAt('a4', {}), inMs(20_000));
+  t.match((await job('a4', '/explain')).waiting_on[0].detail, /inherited the backoff/);
+  const refusal = await app.app.inject({ method: 'POST', url: `/v1/jobs/${ids.get('a3')}/cancel` });
+  t.match(refusal.json().detail, new RegExp(`${ids.get('a4')} has taken its place`));
 });
 
 t.test('while an older worker is alive, only the scheduled item is rejected; its first use takes over', async (t) => {

@@ -16,7 +16,7 @@ import { Client, type ClientConfig } from './client.ts';
 import type { DatabaseUrl } from './database-url.ts';
 import { type EndedJobs, readEndedJobs } from './ended-jobs.ts';
 import { firstFree } from './first-free.ts';
-import { beginWithSettings, liftTransactionTimeout, sessionSettings } from './settings.ts';
+import { liftTransactionTimeout, selectSettings, sessionSettings } from './settings.ts';
 import { commitsHangMessage, SilenceWatch } from './silence-watch.ts';
 import { asUnavailable, DatabaseUnavailableError } from './unavailable.ts';
 
@@ -128,7 +128,7 @@ export function openDatabase({
     provenAt.set(client, lossesOf(pool));
     client.on('error', (err) => logger.debug({ err }, 'a PostgreSQL connection was lost'));
     // If this fails, the connection is lost, and the first caller notices that.
-    if (!pooled) client.query(liftTransactionTimeout('session')).catch(() => undefined);
+    if (!pooled) client.query(`SELECT ${liftTransactionTimeout('session')}`).catch(() => undefined);
     client.on('notice', (notice) => {
       if (notice.routine === 'SyncRepWaitForLSN') unreplicated.add(client);
       const ended = readEndedJobs(notice);
@@ -250,6 +250,8 @@ const refuseWrites = 'SET TRANSACTION READ ONLY; SET LOCAL lock_timeout = 100';
 /** SQLSTATE read_only_sql_transaction and lock_not_available. */
 const refusedStates = /^(25006|55P03)$/;
 
+const pooledSettings = selectSettings({ ...usualLimits, idleInTransactionMs });
+
 /** Begins a transaction in which all settings are those that Sluice relies on. */
 export async function begin(
   { pooled, watch }: Pick<Database, 'pooled'> & Partial<Pick<Database, 'watch'>>,
@@ -263,9 +265,8 @@ export async function begin(
     return;
   }
   client.pooledPid = 'awaited';
-  const text = beginWithSettings({ ...usualLimits, idleInTransactionMs }, isolation);
-  const results = await client.query(`${text}${refusal}; SELECT pg_backend_pid() AS pid`);
-  client.pooledPid = (results as unknown as pg.QueryResult<{ pid: number }>[]).at(-1)!.rows[0]!.pid;
+  const results = await client.query(`BEGIN ISOLATION LEVEL ${isolation}; ${pooledSettings}${refusal}`);
+  client.pooledPid = (results as unknown as pg.QueryResult<{ pid: number }>[])[1]!.rows[0]!.pid;
 }
 
 /** Since when commits wait for a synchronous standby that does not answer. undefined: they return. Needs no query. */
@@ -423,6 +424,7 @@ export async function queryAlone<R>(
 ): Promise<R[]> {
   if (!database.pooled && commitsHangSince(database) === undefined)
     return queryRows<R>(client, text, values, name, options);
+  writeTogether(client);
   const begun = begin(database, client);
   const rows = queryRows<R>(client, text, values, undefined, options);
   const ended = client.query('COMMIT');
@@ -433,6 +435,13 @@ export async function queryAlone<R>(
   const result = await rows;
   await ended;
   return result;
+}
+
+/** Statements that are sent together need one write, and wake the server once. */
+export function writeTogether(client: pg.ClientBase): void {
+  const socket = (client as Client).connection.stream;
+  socket.cork();
+  queueMicrotask(() => socket.uncork());
 }
 
 const int8 = 20;

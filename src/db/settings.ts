@@ -50,20 +50,20 @@ export function sessionSettings(limits: TimeLimits): Readonly<Record<string, str
   return { ...transactionSettings, ...otherSettings, ...timeSettings(limits) };
 }
 
-/** Begins a transaction with the same settings, for a connection through a pooler. */
-export function beginWithSettings(limits: TimeLimits, isolation: string): string {
+/**
+ * One statement that makes the same settings until its transaction ends, for a connection through a pooler. It returns only the
+ * process id of the session. The time limit holds from the next statement on.
+ */
+export function selectSettings(limits: TimeLimits): string {
   const settings = Object.entries({ ...everywhereSettings, ...otherSettings, ...timeSettings(limits) });
-  return [
-    `BEGIN ISOLATION LEVEL ${isolation}`,
-    ...settings.map(([name, value]) => `SET LOCAL ${name} = '${value}'`),
-    liftTransactionTimeout('transaction'),
-  ].join('; ');
+  const calls = settings.map(([name, value]) => `set_config('${name}', '${value}', true)`);
+  return `SELECT pg_backend_pid() AS pid WHERE concat(${calls.join(', ')}, ${liftTransactionTimeout('transaction')}) <> ''`;
 }
 
-/** A statement, because servers before version 17 refuse a session or a SET that names this setting. */
+/** An expression, because servers before version 17 refuse a session or a SET that names this setting. */
 export function liftTransactionTimeout(scope: 'session' | 'transaction'): string {
-  return `SELECT set_config('transaction_timeout', '0', ${scope === 'transaction'})
-           WHERE current_setting('transaction_timeout', true) <> '0'`;
+  return `CASE WHEN current_setting('transaction_timeout', true) <> '0'
+               THEN set_config('transaction_timeout', '0', ${scope === 'transaction'}) END`;
 }
 
 function timeSettings({ statementMs, idleInTransactionMs }: TimeLimits) {

@@ -4,7 +4,6 @@
  * promise cannot run outside the transaction. Never make an outbound call within a transaction.
  */
 
-import type { Writable } from 'node:stream';
 import { systemClock } from '../system/clock.ts';
 import { codeOf, hasCode } from '../system/error-code.ts';
 import type { FaultPointsAround } from '../system/fault-points.ts';
@@ -16,6 +15,7 @@ import {
   queryRows,
   type RowsOptions,
   withClient,
+  writeTogether,
 } from './database.ts';
 
 /** Serialization failure, deadlock: the same transaction can succeed when it is run again. */
@@ -79,7 +79,7 @@ function runOnce<T>(
     let failed: unknown;
     const query: TransactionClient['query'] = (text, values, name, options) => {
       if (over) return Promise.reject(new Error('this transaction is over; the statement was not sent'));
-      writeTogether(client.connection.stream);
+      writeTogether(client);
       const prepared = database.pooled ? undefined : name;
       return queryRows<never>(client, text, values, prepared, options).catch((error: unknown) => {
         // Statements that were sent after a failed one fail too, and the caller may see their errors first. Keep the
@@ -113,10 +113,4 @@ function runOnce<T>(
     if (after !== undefined) await database.faultPoints.pass(after);
     return result;
   });
-}
-
-/** Statements that are sent together need one write, and wake the server once. */
-function writeTogether(socket: Writable): void {
-  socket.cork();
-  queueMicrotask(() => socket.uncork());
 }

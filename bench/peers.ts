@@ -3,6 +3,7 @@
  * settings. The versions in the names are read from the installed packages.
  */
 import { existsSync, readFileSync } from 'node:fs';
+import { monotonicOriginMs } from '../src/system/clock.ts';
 import { items } from './calls-to-make.ts';
 import { type Contender, senders, slots } from './contender.ts';
 import { inWords } from './figures.ts';
@@ -46,6 +47,7 @@ export function peerContenders(): Contender[] {
     settings: { batchSize, loops: 2, notifies },
     timed: notifies,
     sendsEvents: true,
+    trickles: true,
   });
   const graphile = (id: string, localQueueSize: number, completeDelayMs: number): Peer => ({
     ...onPostgres,
@@ -126,13 +128,24 @@ function asContender({ peer, settings, openStore, ...contender }: Peer): Contend
           await child.load(items(label, count));
           return () => child.insert();
         },
-        async prepareEvents(label, count) {
+        async prepareEvents(label, count, perSecond) {
           await child.load(items(label, count));
           await child.work();
-          return () => child.sendEach(senders);
+          return () => child.sendEach(senders, perSecond);
         },
         drain: (count) => child.drain(count),
-        latency: (label, count) => child.latency(items(label, count)),
+        async latency(label, count) {
+          const sent = await child.latency(items(label, count));
+          const originMs = monotonicOriginMs() + upstream.clockAheadMs;
+          const arrivals = new Map(
+            (await upstream.log()).requests.map(({ key, arrivedMs }) => [key, originMs + arrivedMs]),
+          );
+          if (arrivals.size !== count) throw new Error(`${arrivals.size} of ${count} jobs were called`);
+          return {
+            took: sent.map(({ tookMs }) => tookMs),
+            toUpstream: sent.map(({ key, atMs }) => arrivals.get(key)! - atMs),
+          };
+        },
         stop: () => child.close(),
       };
     },

@@ -1,5 +1,5 @@
 /** The figures of `npm run bench` as Markdown. A table without rows is left out, and so is a ratio to a contender that did not run. */
-import type { Contender, Phase, Rates } from './contender.ts';
+import { type Contender, type Phase, type Rates, type Times, trickleRate } from './contender.ts';
 import { inWords, pairRatios, percentile, spread, spreadInWords } from './figures.ts';
 import { type Machine, machineInWords } from './results.ts';
 import type { CommandRun } from './run-command.ts';
@@ -13,8 +13,8 @@ interface Series<Run> {
 export interface Measured {
   readonly rated: ReadonlyArray<Series<Rates>>;
   readonly sending: ReadonlyArray<Series<Phase>>;
-  /** A run has the milliseconds of its jobs, ascending. */
-  readonly timed: ReadonlyArray<Series<number[]>>;
+  readonly trickling: ReadonlyArray<Series<Phase>>;
+  readonly timed: ReadonlyArray<Series<Times>>;
   /** Of `sluice run`, one for each round. */
   readonly commandRuns: CommandRun[];
 }
@@ -25,10 +25,14 @@ const intake = (run: Rates): Phase => run.intake;
 const drain = (run: Rates): Phase => run.drain;
 const whole = (run: Phase): Phase => run;
 
-export function report({ rated, sending, timed, commandRuns }: Measured, machine: Machine, rounds: number): string {
+export function report(
+  { rated, sending, trickling, timed, commandRuns }: Measured,
+  machine: Machine,
+  rounds: number,
+): string {
   const ofKind = (...kinds: Array<Contender['kind']>) =>
     rated.filter(({ contender }) => kinds.includes(contender.kind));
-  const plain = rated.filter(({ contender }) => contender.id === 'sluice');
+  const plain = ofKind('sluice').filter(({ contender }) => contender.id === 'sluice');
   const loaded = ofKind('loaded');
   return [
     `Commit ${machine.commit ?? 'unknown'}, ${machine.memoryGb} GB, ${machineInWords(machine)}.\n` +
@@ -38,13 +42,24 @@ export function report({ rated, sending, timed, commandRuns }: Measured, machine
       ...phaseColumns(whole, 'events per second'),
       ...sending.filter(({ contender }) => contender.kind === 'sluice').map((ours) => ratioOf(ours, whole)),
     ]),
-    table('Calls per second', ofKind('sluice', 'peer', 'floor'), [
+    table(`${trickleRate} events a second`, trickling, [
+      ...phaseColumns(whole, 'events per second'),
+      ...trickling
+        .filter(({ contender }) => contender.kind === 'sluice')
+        .map(
+          (ours): Column<Phase> => [
+            `store of ${ours.contender.name} ÷ row`,
+            (row) => ratioCell(ours, row, (run) => run.storeUs),
+          ],
+        ),
+    ]),
+    table('Calls per second', ofKind('sluice', 'previous', 'peer', 'floor'), [
       ['jobs', ({ runs }) => inWords(runs[0]!.jobs)],
       ...phaseColumns(drain, 'calls per second'),
       ...ofKind('sluice').map((ours) => ratioOf(ours, drain)),
     ]),
     runCommandInWords(commandRuns, plain[0]),
-    table('Items stored per second', ofKind('sluice', 'peer'), [
+    table('Items stored per second', ofKind('sluice', 'previous', 'peer'), [
       ...phaseColumns(intake, 'items per second'),
       ...plain.map((ours) => ratioOf(ours, intake)),
     ]),
@@ -86,13 +101,23 @@ function phaseColumns<Run>(phase: (run: Run) => Phase, rateHeader: string): Arra
   ];
 }
 
-function latencyColumns(timed: Measured['timed']): Array<Column<number[]>> {
-  const p50 = (took: number[]) => percentile(took, 50);
-  const ofAllRounds = (runs: number[][]) => runs.flat().sort((a, b) => a - b);
+function latencyColumns(timed: Measured['timed']): Array<Column<Times>> {
+  const p50 = ({ took }: Times) => percentile(took, 50);
+  const upstreamP50 = ({ toUpstream }: Times) => percentile(toUpstream, 50);
+  const ofAllRounds = (runs: Times[]) => runs.flatMap(({ took }) => took).sort((a, b) => a - b);
+  const graphile = timed.filter(({ contender }) => contender.id === 'graphile');
+  const previous = timed.filter(({ contender }) => contender.kind === 'previous');
+  // The time that a live call adds is no time to the upstream.
+  const unlessLive = ([header, cell]: Column<Times>): Column<Times> => [
+    header,
+    (row) => (row.contender.kind === 'live' ? '' : cell(row)),
+  ];
   return [
     ['p50, ms', ({ runs }) => spreadInWords(spread(runs.map(p50)))],
+    unlessLive(['p50 to the upstream, ms', ({ runs }) => spreadInWords(spread(runs.map(upstreamP50)))]),
     ['p99 of all rounds, ms', ({ runs }) => inWords(percentile(ofAllRounds(runs), 99))],
-    ...timed.filter(({ contender }) => contender.id === 'graphile').map((base) => ratioTo(base, p50)),
+    ...graphile.map((base) => ratioTo(base, p50)),
+    ...[...graphile, ...previous].map((base) => unlessLive(ratioTo(base, upstreamP50, 'to the upstream'))),
   ];
 }
 

@@ -2,6 +2,7 @@
  * Sluice as a contender. One process takes the jobs in over HTTP, with verdicts, while the upstream is paused. The same process
  * then works them off. A loaded contender fills its database once, and keeps it for all rounds.
  */
+import { basename, join } from 'node:path';
 import { SluiceClient } from '../src/client/index.ts';
 import type { UpstreamProcess } from '../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../src/system/clock.ts';
@@ -9,6 +10,7 @@ import { batches, items } from './calls-to-make.ts';
 import { fillClosedLanes, settleDown } from './closed-lanes.ts';
 import { type Contender, type OpenContender, senders, slots } from './contender.ts';
 import { inWords } from './figures.ts';
+import { pace } from './peers/pace.js';
 import { timeLiveCalls, timePosts } from './post-to-call.ts';
 import { declareRateLimit, declareUpstream, postAll, setPaused } from './service-client.ts';
 import type { BenchDatabase, Stage } from './stage.ts';
@@ -31,10 +33,15 @@ export interface Loads {
 
 export const plainSluice: Contender = onEmptyDatabase('sluice', 'Sluice', async () => {});
 
-export const windowSluice: Contender = onEmptyDatabase('window', 'Sluice under a fleet window', declareFreeWindow);
+export const windowSluice: Contender = {
+  ...onEmptyDatabase('window', 'Sluice under a fleet window', declareFreeWindow),
+  trickles: true,
+};
 
 export const liveSluice: Contender = {
-  ...onEmptyDatabase('live', 'Sluice under a fleet window, added to a live call', allowLiveCalls, timeLiveCalls),
+  ...onEmptyDatabase('live', 'Sluice under a fleet window, added to a live call', allowLiveCalls, {
+    time: timeLiveCalls,
+  }),
   kind: 'live',
   sendsEvents: false,
 };
@@ -57,6 +64,20 @@ export function sluiceContenders({ waiting, keys, throttled }: Loads): Contender
       },
     }),
     afterThrottles(throttled),
+  ];
+}
+
+/** Another built checkout, plain and under the limit. They have the ids of this build's contenders, so `--only` chooses both. */
+export function previousContenders(checkout: string): Contender[] {
+  const name = `Sluice ${basename(checkout)}`;
+  const build = { dist: join(checkout, 'dist') };
+  return [
+    { ...onEmptyDatabase('sluice', name, async () => {}, build), kind: 'previous' },
+    {
+      ...onEmptyDatabase('window', `${name} under a fleet window`, declareFreeWindow, build),
+      kind: 'previous',
+      trickles: true,
+    },
   ];
 }
 
@@ -85,7 +106,12 @@ function afterThrottles(accounts: number): Contender {
   };
 }
 
-function onEmptyDatabase(id: string, name: string, setUp: SetUp, time = timePosts): Contender {
+function onEmptyDatabase(
+  id: string,
+  name: string,
+  setUp: SetUp,
+  options: Pick<ServiceRun, 'time' | 'dist'> = {},
+): Contender {
   return {
     id,
     name,
@@ -94,7 +120,7 @@ function onEmptyDatabase(id: string, name: string, setUp: SetUp, time = timePost
     async open(stage, upstream) {
       const target = await newDatabase(stage);
       const store = await postgresStore(stage, target);
-      return openService(stage, { target, store, upstream, setUp, ownKeys: false, time });
+      return openService(stage, { target, store, upstream, setUp, ownKeys: false, ...options });
     },
   };
 }
@@ -131,13 +157,18 @@ interface ServiceRun {
   readonly hasCooldowns?: boolean;
   /** Measures the latency. */
   readonly time?: typeof timePosts;
+  readonly dist?: string;
 }
 
 let submissions = 0;
 
 async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender> {
-  const { target, store, upstream, setUp, ownKeys, hasCooldowns = false, time = timePosts } = run;
-  const service = await stage.startService(target, { env: { SLUICE_CONCURRENCY: String(slots) }, warns: hasCooldowns });
+  const { target, store, upstream, setUp, ownKeys, hasCooldowns = false, time = timePosts, dist } = run;
+  const service = await stage.startService(target, {
+    dist,
+    env: { SLUICE_CONCURRENCY: String(slots) },
+    warns: hasCooldowns,
+  });
   const { url, pid } = service;
   await declareUpstream(url, 'api', upstream.url);
   await setUp(url, upstream);
@@ -153,9 +184,12 @@ async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender
       const bodies = batches('api', `${label}${submissions}`, count, { ownKeys });
       return () => postAll(url, bodies);
     },
-    async prepareEvents(label, count) {
+    async prepareEvents(label, count, perSecond) {
       const bodies = batches('api', label, count, { size: 1 }).values();
-      return async () => void (await Promise.all(Array.from({ length: senders }, () => postAll(url, bodies))));
+      return async () => {
+        const turn = perSecond === undefined ? undefined : pace(perSecond);
+        await Promise.all(Array.from({ length: senders }, () => postAll(url, bodies, turn)));
+      };
     },
     async drain(count) {
       const goal = (await upstream.count()) + count;
@@ -166,7 +200,10 @@ async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender
       const [endMs] = await Promise.all([lastResultAtMs(target), pause(true)]);
       return endMs - startMs;
     },
-    latency: (label, count) => time(url, upstream, items(label, count)),
+    async latency(label, count) {
+      const took = await time(url, upstream, items(label, count));
+      return { took, toUpstream: took };
+    },
     stop: async () => void (await service.stop()),
   };
 }

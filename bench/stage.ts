@@ -23,6 +23,8 @@ export interface BenchDatabase {
 }
 
 export interface ServiceOptions {
+  /** The `dist` folder of the build to start. Default: the stage's. */
+  readonly dist?: string | undefined;
   readonly env?: Readonly<Record<string, string>>;
   /** Flags of Node itself, such as --cpu-prof. */
   readonly nodeFlags?: readonly string[];
@@ -122,9 +124,9 @@ export class Stage {
 
   async startService(
     { connectionString }: BenchDatabase,
-    { env = {}, nodeFlags = [], warns = false, onLine }: ServiceOptions = {},
+    { dist = this.dist, env = {}, nodeFlags = [], warns = false, onLine }: ServiceOptions = {},
   ) {
-    const startReplica = await startReplicaOf(this.dist);
+    const startReplica = await startReplicaOf(dist);
     const replica: Replica = await startReplica({
       environment: {
         PATH: process.env.PATH,

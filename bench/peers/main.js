@@ -7,6 +7,7 @@
  */
 import { Agent, request } from 'undici';
 import { eachWith } from './in-flight.js';
+import { pace } from './pace.js';
 
 /**
  * @typedef {import('../calls-to-make.ts').BenchItem} Item
@@ -65,7 +66,14 @@ const commands = {
     if (!isWorking) await opened.start(call);
     isWorking = true;
   },
-  sendEach: ({ senders }) => eachWith(senders, loaded, opened.send),
+  sendEach({ senders, perSecond }) {
+    if (perSecond === undefined) return eachWith(senders, loaded, opened.send);
+    const turn = pace(perSecond);
+    return eachWith(senders, loaded, async (item) => {
+      await turn();
+      await opened.send(item);
+    });
+  },
   /** Works `count` jobs off. The time leaves out the start of the workers: it begins when they are ready, or at an earlier call. */
   async drain({ count }) {
     let done = 0;
@@ -87,23 +95,27 @@ const commands = {
     await opened.reset?.();
     return tookMs;
   },
-  /** Sends one after the other to an idle worker; gives the milliseconds from each send to the start of its handler. */
+  /** Sends one after the other to an idle worker; gives the time of each send, and how much later its handler started. */
   async latency({ items }) {
     let started = () => {};
-    await opened.start(async () => started(performance.now()));
-    const took = [];
+    await opened.start((item) => {
+      started(performance.now());
+      return call(item);
+    });
+    const sent = [];
     for (const item of items) {
       const start = new Promise((resolve) => {
         started = resolve;
       });
+      const atMs = Number(process.hrtime.bigint()) / 1e6;
       const startMs = performance.now();
       await opened.send(item);
-      took.push((await start) - startMs);
+      sent.push({ key: item.idempotency_key, atMs, tookMs: (await start) - startMs });
       // Until it has gone to sleep again.
       await new Promise((resolve) => setTimeout(resolve, 10 + Math.random() * 10));
     }
     await opened.stop();
-    return took;
+    return sent;
   },
 };
 

@@ -102,6 +102,9 @@ create type fn.contest as (
   busy boolean, now_us bigint
 );
 
+-- The slots that a claim offers to a group (slots.sql).
+create type fn.offer as (id int, starts int, weight float8, may_prefetch boolean);
+
 -- A position in the order of a lane.
 create type fn.position as (rank int, seq bigint);
 
@@ -252,11 +255,14 @@ create type fn.claim_state as (
   memory jsonb,           -- what the worker keeps between its claims: its buckets, its slots' times, its recent checks
   lanes_left int,         -- how many more lanes this claim may read
   leases fn.leased[],
+  has_prefetched boolean, -- some of them wait for a slot
+  upstreams text[],       -- whose definitions they need
+  partitioned int[],      -- their groups in which each partition is a target
   finished int[],         -- groups that have nothing more for this claim
   has_more boolean,       -- another claim would get more jobs at once
   needs_slots boolean,    -- jobs are left that have no slot
   busy boolean,
-  retry_at timestamptz    -- when a group that stays open may have a job
+  retry_at timestamptz    -- when a job becomes due, or a group that stays open may have one
 );
 
 -- A claimed job, with the names of ClaimedJob (src/engine/jobs/job.ts). The last row has only `about`, which describes

@@ -18,14 +18,18 @@ declare
   next_us bigint;
 begin
   if v_claim.size is null then
-    return query select * from fn.about_claim(json_build_object('leaseLost', true, 'memory', v_claim.memory));
+    return next fn.about_claim(json_build_object('leaseLost', true, 'memory', v_claim.memory));
     return;
   end if;
   if fn.has_new_origin() and fn.notice_restore(false) then
-    return query select * from fn.about_claim(json_build_object('memory', v_claim.memory));
+    return next fn.about_claim(json_build_object('memory', v_claim.memory));
     return;
   end if;
-  v_claim.has_more := fn.move_due_jobs(v_now);
+  v_claim.retry_at := fn.next_job_time('-infinity');
+  if v_claim.retry_at <= v_now then
+    v_claim.has_more := fn.move_due_jobs(v_now);
+    v_claim.retry_at := fn.next_job_time(v_now);
+  end if;
   v_claim := fn.check_orders(v_claim);
   v_now := fn.at_us(fn.clock_us());
   due := array(
@@ -36,24 +40,19 @@ begin
     v_claim.retry_at := least(v_claim.retry_at, fn.recheck_at(v_now));
   end if;
 
-  if exists (select from unnest(v_claim.leases) x where x.prefetched) then
+  if v_claim.has_prefetched then
     insert into sluice.claims_ahead (id, worker_id) values (v_claim.claim_id, v_claim.worker_id);
   end if;
-  return query select * from fn.leased_jobs(v_claim.leases, v_claim.used);
+  if v_claim.leases <> '{}' then return query select * from fn.leased_jobs(v_claim.leases, v_claim.used); end if;
   next_us := fn.next_claim_us(v_claim.retry_at, v_now);
-  return query
-    select * from fn.about_claim(json_build_object(
-      'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy,
-      'nextInMs', case when next_us is not null then greatest(0, next_us - fn.clock_us()) / 1000.0 end,
-      'nextIsBeat', coalesce(next_us % (v_claim.beat).length_us = 0, false),
-      'tookMs', extract(epoch from clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
-      'wantsToken', current_setting('sluice.wants_token', true) = 'on',
-      'partitioned', array(
-        select g.id from sluice.lane_groups g
-         where g.id = any (array(select distinct x.group_id from unnest(v_claim.leases) x))
-           and g.partition_limits <> '{}'),
-      'memory', v_claim.memory, 'upstreams', fn.upstreams_of(v_claim.leases, v_claim.tickets <> '{}'),
-      'endedAtMs', fn.clock_us() / 1000.0));
+  return next fn.about_claim(json_build_object(
+    'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy,
+    'nextInMs', case when next_us is not null then greatest(0, next_us - fn.clock_us()) / 1000::float8 end,
+    'nextIsBeat', coalesce(next_us % (v_claim.beat).length_us = 0, false),
+    'tookMs', date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
+    'wantsToken', current_setting('sluice.wants_token', true) = 'on', 'partitioned', v_claim.partitioned,
+    'memory', v_claim.memory, 'upstreams', fn.upstreams_of(v_claim.upstreams, v_claim.leases),
+    'endedAtMs', fn.clock_us() / 1000::float8));
 end $$;
 
 -- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a
@@ -86,6 +85,8 @@ begin
   -- A claim that reads many more lanes can outlast its own permits.
   c.lanes_left := 160;
   c.leases := '{}';
+  c.upstreams := '{}';
+  c.partitioned := '{}';
   c.finished := '{}';
   c.has_more := false;
   c.needs_slots := false;
@@ -114,37 +115,28 @@ begin
   return row;
 end $$;
 
--- When another claim may find jobs, because a group opens or a job becomes due or expires. p_retry_at: the earliest
--- time that this claim has found in ordering keys, and in groups that stay open.
+-- When another claim may find jobs. p_retry_at: the earliest time that this claim has found in jobs, in ordering keys,
+-- and in groups that stay open.
 create function fn.next_claim_us(p_retry_at timestamptz, p_since timestamptz) returns bigint language plpgsql as $$
 declare
   v_at timestamptz := least(
     p_retry_at,
     (select g.opens_at from sluice.lane_groups g where g.opens_at > p_since and g.closed_by is not null
-      order by g.opens_at limit 1),
-    (select p.due_at from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1),
-    (select r.expires_at from sluice.ready_jobs r where r.expires_at > p_since order by r.expires_at limit 1),
-    (select p.expires_at from sluice.parked_jobs p where p.expires_at > p_since order by p.expires_at limit 1));
+      order by g.opens_at limit 1));
 begin
   return case when v_at < 'infinity' then fn.us_of(v_at) end;
 end $$;
 
--- The definitions of the upstreams of these jobs, each with the accounts that the jobs need.
-create function fn.upstreams_of(p_leases fn.leased[], p_has_tickets boolean) returns json language plpgsql as $$
-declare
-  v_groups int[] := array(select distinct x.group_id from unnest(p_leases) x);
+-- The definitions of these upstreams, each with the accounts that the jobs need.
+create function fn.upstreams_of(p_names text[], p_leases fn.leased[]) returns json language plpgsql as $$
 begin
-  if v_groups = '{}' then return '[]'; end if;
+  if p_names = '{}' then return '[]'; end if;
   return (
     select json_agg(fn.stored_upstream(u, (
              select fn.accounts_of(u.name::text collate "default", p_leases)
                from sluice.accounts a where a.upstream = u.name limit 1)))
       from sluice.upstreams u
-     where u.name = any (array(
-       select g.upstream from sluice.lane_groups g where g.id = any (v_groups)
-       union all
-       select (select fn.routed_from(j.tenant) from sluice.jobs j where j.id = x.job_id)
-         from unnest(p_leases) x where p_has_tickets)));
+     where u.name = any (p_names));
 end $$;
 
 -- StoredUpstream (src/engine/claim/claim-jobs.ts).

@@ -92,7 +92,10 @@ begin
   for nth in 1 .. cardinality(p_contest.members) loop
     v_group := p_contest.members[nth].lane_group;
     windows := fn.windows_of(p_contest.windows, v_group, 1);
-    is_full := windows <> '{}' and exists (select from unnest(windows) w where (w.state).full_until > v_now);
+    is_full := false;
+    for nth_window in 1 .. cardinality(windows) loop
+      is_full := is_full or (windows[nth_window].state).full_until > v_now;
+    end loop;
     -- Before the lanes are read, so that the group can be closed afterwards without missing a new job (wake.sql).
     if windows <> '{}' or (p_contest.members[nth].gate).tracks_in_flight then
       p_contest.members[nth].may_close := fn.try_lock_group(v_group.id);

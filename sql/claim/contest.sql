@@ -53,7 +53,7 @@ begin
       v_member, v_flow, fn.windows_of(v_contest.windows, v_member.lane_group, active, v_flow.is_live),
       case when active = 1 then jobs else least(jobs, greatest(1, quantum)) end, starts, p_claim, v_contest.now_us);
     starts := least(starts, cardinality(v_result.picks));
-    p_claim := fn.lease_turn(p_claim, v_flow, v_result, starts, v_now);
+    p_claim := fn.lease_turn(p_claim, v_member.lane_group, v_flow, v_result, starts, v_now);
     -- Lanes that an intake is filling stay open, and the next turn would find the same ones.
     if v_result.emptied <> '{}' and fn.close_empty_lanes(v_result.emptied, v_now) = 0 and v_result.picks = '{}' then
       v_result.has_more := false;
@@ -93,12 +93,16 @@ $$;
 
 -- Leases the jobs of a turn, and returns the claim without what the turn has used. p_starts of these jobs have a slot.
 create function fn.lease_turn(
-  p_claim fn.claim_state, p_flow fn.flow, p_result fn.flow_result, p_starts int, p_now timestamptz
+  p_claim fn.claim_state, g sluice.lane_groups, p_flow fn.flow, p_result fn.flow_result, p_starts int, p_now timestamptz
 ) returns fn.claim_state language plpgsql as $$
 begin
   if p_result.picks <> '{}' then
     p_claim.leases := p_claim.leases || fn.lease(
       p_claim.worker_id, p_claim.claim_id, p_flow.group_id, p_result.picks, p_result.tracks_in_flight, p_starts, p_now);
+    p_claim.has_prefetched := p_claim.has_prefetched or cardinality(p_result.picks) > p_starts;
+    p_claim.upstreams := array_remove(p_claim.upstreams, g.upstream::text) || g.upstream::text;
+    if p_flow.routed_from is not null then p_claim.upstreams := p_claim.upstreams || p_flow.routed_from; end if;
+    if g.partition_limits <> '{}' then p_claim.partitioned := array_remove(p_claim.partitioned, g.id) || g.id; end if;
   end if;
   p_claim.busy := p_claim.busy or p_result.busy;
   p_claim.retry_at := least(p_claim.retry_at, p_result.retry_at);

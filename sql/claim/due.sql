@@ -5,7 +5,17 @@ create function fn.wait_ms(p_since timestamptz, p_until timestamptz) returns int
   select least(2147483647, greatest(0, date_part('epoch', p_until - p_since) * 1000))::int
 $$;
 
--- Returns whether there is more to do at once. Usually nothing is due, and the first query shows this.
+-- When the next job becomes due, or expires after p_after. null: none does.
+create function fn.next_job_time(p_after timestamptz) returns timestamptz language plpgsql stable as $$
+begin
+  return least(
+    (select p.due_at from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1),
+    (select r.expires_at from sluice.ready_jobs r where r.expires_at > p_after order by r.expires_at limit 1),
+    (select p.expires_at from sluice.parked_jobs p where p.expires_at > p_after and p.state <> 'held'
+      order by p.expires_at limit 1));
+end $$;
+
+-- Returns whether there is more to do at once.
 create function fn.move_due_jobs(p_now timestamptz) returns boolean language plpgsql as $$
 declare
   k_max constant int := 500;

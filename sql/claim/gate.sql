@@ -78,15 +78,11 @@ begin
   end loop;
   -- Read again under the locks, because a change may have been committed before they were taken.
   select y as lane_group, q.definition as queue, fn.is_paused(u.definition) as is_paused,
-         case when fn.pace_mode(u) = 'even'
-                or (select t.name from sluice.targets t where t.name = y.upstream and t.pace_since is not null
-                    order by t.name limit 1) is not null
-              then nullif(fn.pace_mode(u), 'off') end as pace_mode,
+         fn.pace_mode(u) as pace_mode,
+         (select t.name from sluice.targets t where t.name = any (y.upstream || y.shared_limits || y.partition_limits)
+           limit 1) is not null as has_rows,
          (select a.upstream from sluice.accounts a where a.upstream = y.upstream and a.base_url is not null
            limit 1) is not null as has_hosts,
-         y.partition_limits <> '{}'
-           and (select a.partition_key from sluice.accounts a where a.limits is not null
-                 order by 1 limit 1) is not null as has_sizes,
          (select t.partition_key from sluice.tokens t where t.upstream = y.upstream
            order by 1 limit 1) is not null as has_tokens
     into v_found
@@ -100,20 +96,35 @@ begin
   v_member.weight := fn.weight_of(v_found.queue);
   v_member.has_hosts := v_found.has_hosts;
   v_member.has_targets := v_found.has_hosts or v_group.partition_limits <> '{}';
-  v_member.gate := case
-    when fn.is_paused(v_found.queue) then fn.closed_gate('infinity', 'queue_paused', v_group.queue)
-    when v_found.is_paused then fn.closed_gate('infinity', 'upstream_paused', v_group.upstream)
+  if fn.is_paused(v_found.queue) then
+    v_member.gate := fn.closed_gate('infinity', 'queue_paused', v_group.queue);
+  elsif v_found.is_paused then
+    v_member.gate := fn.closed_gate('infinity', 'upstream_paused', v_group.upstream);
+  elsif v_found.has_rows then
     -- An outage holds only the flows of jobs, so fn.judge_flow judges it.
-    else fn.judge_group(v_member, fn.at_us(fn.clock_us()), p_is_live => true)
-  end;
-  v_member.partition_rules := fn.rules_of(v_group.partition_limits);
+    v_member.gate := fn.judge_group(v_member, fn.at_us(fn.clock_us()), p_is_live => true);
+  else
+    v_member.gate := fn.open_gate();
+  end if;
+  if v_found.pace_mode = 'even' then
+    v_member.pace_mode := 'even';
+  elsif v_found.has_rows and v_found.pace_mode <> 'off' then
+    v_member.pace_mode := (
+      select v_found.pace_mode from sluice.targets t where t.name = v_group.upstream and t.pace_since is not null
+       order by t.name limit 1);
+  end if;
+  v_member.partition_rules := '{}';
+  v_member.has_sizes := false;
+  if v_group.partition_limits <> '{}' then
+    v_member.partition_rules := fn.rules_of(v_group.partition_limits);
+    v_member.has_sizes := (
+      select a.partition_key from sluice.accounts a where a.limits is not null order by 1 limit 1) is not null;
+  end if;
   v_member.tracks_in_flight := v_group.fifo or v_group.counted or (v_member.gate).tracks_in_flight;
   v_member.has_lane_gates := v_group.fifo or v_member.has_targets or v_found.has_tokens;
   v_member.has_tokens := v_found.has_tokens;
   v_member.may_close := false;
-  v_member.pace_mode := v_found.pace_mode;
-  v_member.is_paced := v_found.pace_mode is not null and (v_found.pace_mode = 'even' or not v_member.has_targets);
-  v_member.has_sizes := v_found.has_sizes;
+  v_member.is_paced := v_member.pace_mode is not null and (v_member.pace_mode = 'even' or not v_member.has_targets);
   return v_member;
 end $$;
 

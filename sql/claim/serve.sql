@@ -136,8 +136,11 @@ end $$;
 -- The turn with what it must know about the lanes that it has locked.
 create function fn.with_lanes(p_turn fn.turn, p_lanes sluice.lanes[]) returns fn.turn language plpgsql as $$
 declare
-  v_ids bigint[] := array(select l.id from unnest(p_lanes) l);
+  v_ids bigint[] := '{}';
 begin
+  for nth in 1 .. cardinality(p_lanes) loop
+    v_ids := v_ids || p_lanes[nth].id;
+  end loop;
   if not (p_turn.member).has_lane_gates and exists (select from sluice.stops s where s.lane_id = any (v_ids)) then
     p_turn.member.has_lane_gates := true;
   end if;

@@ -8,7 +8,8 @@ create function fn.offer_slots(p_claim fn.claim_state, p_due int[]) returns fn.c
 declare
   contending int[] := p_due;
   is_first boolean := true;
-  offer record;
+  offer fn.offer;
+  v_group int;
   free_before int;
   groups_before int;
   starts int;
@@ -17,7 +18,7 @@ begin
   loop
     free_before := p_claim.free;
     groups_before := cardinality(contending);
-    for offer in select * from fn.slot_offers(p_claim, contending) loop
+    foreach offer in array fn.slot_offers(p_claim, contending) loop
       continue when offer.id = any (p_claim.finished);
       exit when p_claim.bytes <= 0 or p_claim.lanes_left <= 0;
       if not (is_first and offer.may_prefetch) then p_claim.prefetch := p_claim.prefetch - offer.id::text; end if;
@@ -33,9 +34,9 @@ begin
       end if;
     end loop;
     -- A rival can finish again in each contest, so only fewer contending groups are progress.
-    if contending && p_claim.finished then
-      contending := array(select x from unnest(contending) x where x <> all (p_claim.finished));
-    end if;
+    foreach v_group in array p_claim.finished loop
+      contending := array_remove(contending, v_group);
+    end loop;
     exit when contending = '{}' or p_claim.free = 0;
     exit when p_claim.free = free_before and cardinality(contending) = groups_before;
     is_first := false;
@@ -48,15 +49,10 @@ end $$;
 -- How many calls each of these groups may start. First each gets the whole slots of its share. A slot that remains goes
 -- to the group that has had the fewest calls for its weight, so that shares such as 4.5 and 1.5 hold over time. A group
 -- above its share gets no prefetched jobs, because they would keep its slots from becoming free.
-create function fn.slot_offers(c fn.claim_state, p_groups int[])
-returns table (id int, starts int, weight float8, may_prefetch boolean) language plpgsql as $$
-#variable_conflict use_column
+create function fn.slot_offers(c fn.claim_state, p_groups int[]) returns fn.offer[] language plpgsql as $$
 begin
-  if cardinality(p_groups) = 1 then
-    return query select p_groups[1], c.free, 1::float8, true;
-    return;
-  end if;
-  return query
+  if cardinality(p_groups) = 1 then return array[row(p_groups[1], c.free, 1, true)::fn.offer]; end if;
+  return array(
     with open as (  -- groups of one queue share what it has
       select g.id, o.nth, fn.count_of(c.used, g.id) as used,
              coalesce((q.definition->>'reserved_slots')::float8, 0) / count(*) over (partition by g.queue) as own,
@@ -68,11 +64,11 @@ begin
         from (select x.*, x.weight / sum(x.weight) over () as part,
                      (select fn.shared_slots(c)) + sum(greatest(0, x.used - x.own)) over () as pool
                 from open x) o)
-    select f.id,
-           greatest(0, case when bool_or(f.used < floor(f.share)) over () then floor(f.share)
-                            else ceil(f.share) end - f.used)::int,
-           f.weight, f.used <= f.share or f.used < f.share + 1 and f.share >= 8
-      from fair f order by fn.virtual_time(c.memory -> 'slots', f.id::text), f.nth;
+    select row(f.id,
+               greatest(0, case when bool_or(f.used < floor(f.share)) over () then floor(f.share)
+                                else ceil(f.share) end - f.used)::int,
+               f.weight, f.used <= f.share or f.used < f.share + 1 and f.share >= 8)::fn.offer
+      from fair f order by fn.virtual_time(c.memory -> 'slots', f.id::text), f.nth);
 end $$;
 
 -- The most calls that a group may start now, whatever its share is.

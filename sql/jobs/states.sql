@@ -43,15 +43,16 @@ end $$;
 
 create function fn.end_jobs(p_jobs fn.done_job[], p_now timestamptz) returns void language plpgsql strict as $$
 declare
-  v_note bigint := (select fn.note_results(array_agg(j.job_id), p_now) from unnest(p_jobs) j);
+  ids uuid[] := (select array_agg(j.job_id) from unnest(p_jobs) j);
+  v_note bigint := fn.note_results(ids, p_now);
 begin
-  perform fn.note_change('jobs_ended', array_agg(j.job_id)) from unnest(p_jobs) j;
+  perform fn.note_change('jobs_ended', ids);
   insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
                                 first_sent_at, outcome_unknown, message, cause, answer_missing, suspect, note_id)
   select j.job_id, j.state, j.reason, j.evidence, j.status, p_now, j.epoch, j.calls, j.attempts_used, j.throttles,
          j.first_sent_at, j.outcome_unknown is true, j.message, j.cause, j.answer_missing, j.suspect, v_note
     from unnest(p_jobs) j;
-  perform fn.leave_order(array(select j.job_id from unnest(p_jobs) j));
+  perform fn.leave_order(ids);
 end $$;
 
 -- Gives ended jobs another result. They keep their time, status and counters. The rows stay, so that a retry that waits for

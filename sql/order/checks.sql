@@ -30,6 +30,8 @@ begin
   if v_next <= v_now then
     c.has_more := (fn.advance_checked_orders(v_next, v_now)).has_more or c.has_more;
     v_next := fn.next_check_at(v_next);
+    -- A job that was released can be scheduled.
+    c.retry_at := fn.next_job_time(v_now);
   end if;
   c.retry_at := least(c.retry_at, v_until, case when v_next <= v_now then v_now + k_pause else v_next end);
   c.memory := c.memory - 'recentChecks';
@@ -55,8 +57,7 @@ begin
 end $$;
 
 -- The last step of a settle that began at p_since. Returns whether a claim must follow.
-create function fn.check_new_orders(p_since timestamptz) returns boolean language plpgsql
-set sluice.plan = 'no_bitmaps' as $$
+create function fn.check_new_orders(p_since timestamptz) returns boolean language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
 begin
@@ -68,7 +69,7 @@ end $$;
 -- Skips locked keys. `has_more`: there is more to do at once.
 create function fn.advance_checked_orders(
   p_from timestamptz, p_until timestamptz, out has_released boolean, out has_more boolean
-) language plpgsql as $$
+) language plpgsql set sluice.plan = 'no_bitmaps' as $$
 declare
   k_max constant int := 500;
   v_orders uuid[] := array(

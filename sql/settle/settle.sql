@@ -112,7 +112,7 @@ begin
          array_agg(distinct x.lane_id) filter (where x.charges is not null and (x.unused or x.costs is not null)),
          count(x.charges) > 0
     into returned, tracked, corrected, has_charges from unnest(p_ended) x;
-  if has_charges then perform fn.correct_charges(p_ended, p_now); end if;
+  if has_charges then perform fn.correct_charges(p_ended, corrected is not null, p_now); end if;
   -- In one call, so that it locks the lanes in their order.
   if coalesce(tracked, corrected) is not null then
     perform fn.wake_rivals(returned || tracked || corrected);

@@ -70,8 +70,14 @@ $$;
 -- p_quota: more slots than this can overrun a quota that they report. p_has_tokens: a call had an OAuth token.
 create function fn.has_state(p_lanes bigint[], p_quota int, p_has_tokens boolean) returns boolean language plpgsql stable as $$
 begin
-  if exists (select from fn.targets_over(p_lanes)) or exists (select from sluice.stops s where s.lane_id = any (p_lanes)) then return true; end if;
-  if p_quota is not null and p_quota < (select sum(w.concurrency) from sluice.workers w) then return true; end if;
+  if exists (select from sluice.stops s where s.lane_id = any (p_lanes)) then return true; end if;
+  -- To begin the search of the rows takes longer than to find that the table is empty.
+  if (select t.name from sluice.targets t order by t.name limit 1) is not null then
+    if exists (select from fn.targets_over(p_lanes)) then return true; end if;
+  end if;
+  if p_quota is not null then
+    if p_quota < (select sum(w.concurrency) from sluice.workers w) then return true; end if;
+  end if;
   if not p_has_tokens then return false; end if;
   return exists (select from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
                    join sluice.tokens t on t.upstream = fn.called_upstream(g.upstream, l.tenant) and t.partition_key = any (array['', l.partition_key])

@@ -3,8 +3,10 @@
 --
 -- Each lease ends once, so each charge changes once at most. A settle that is repeated, or that follows a takeover, finds no lease.
 
--- Updates the windows of these leases, in the order of their names.
-create function fn.correct_charges(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
+-- Updates the windows of these leases, in the order of their names. p_has_corrections: a call has not left, or its
+-- response says what it has cost.
+create function fn.correct_charges(p_ended fn.ended[], p_has_corrections boolean, p_now timestamptz) returns void
+language plpgsql as $$
 declare
   v_has_margins boolean := fn.has_margins(p_ended, p_now);
   charged record;
@@ -12,6 +14,7 @@ declare
   corrected sluice.rate_windows;
   released sluice.rate_windows;
 begin
+  if not (v_has_margins or p_has_corrections) then return; end if;
   for charged in
     select x.name, x.partition_key, array_agg(row(x.us, x.cost, x.actual, x.lease)::fn.ended_charge) as charges
       from (select c.*, e as lease, case when c.of_partition then l.partition_key else '' end as partition_key,

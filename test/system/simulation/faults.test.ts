@@ -34,7 +34,7 @@ const faults: readonly Fault[] = [
   },
   {
     name: 'workers are not told of scheduled jobs',
-    of: 'next_claim_us',
+    of: 'next_job_time',
     right: 'p.due_at is not null',
     wrong: 'false',
   },

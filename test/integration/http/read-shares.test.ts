@@ -159,5 +159,5 @@ t.test('a poll that ends empty has passed the results that its filter leaves out
   const [end, ticks] = [await read('cursor=now'), count('read-result-news')];
   await eventually('a whole tick', () => count('read-result-news') >= ticks + 2);
   await app.app.close();
-  t.strictSame(await poll, end);
+  t.strictSame(await poll, { ...end, warnings: ['there is no queue rare'] });
 });

@@ -35,9 +35,9 @@ t.test('paths and methods that do not exist', async (t) => {
   const { app } = await setup(t);
   isProblem(t, await app.inject({ url: '/nothing' }), 404, 'not_found');
   isProblem(t, await app.inject({ url: '/admin/queues/a/b' }), 404, 'not_found');
-  const wrong = await app.inject({ method: 'PATCH', url: '/admin/queues/a?x=1' });
+  const wrong = await app.inject({ method: 'POST', url: '/admin/queues/a?x=1' });
   isProblem(t, wrong, 405, 'method_not_allowed');
-  t.equal(wrong.headers.allow, 'DELETE, GET, HEAD, PUT');
+  t.equal(wrong.headers.allow, 'DELETE, GET, HEAD, PATCH, PUT');
   isProblem(t, await app.inject({ method: 'POST', url: '/livez' }), 405, 'method_not_allowed');
   isProblem(t, await app.inject({ url: '/%zz' }), 400, 'invalid_request');
   isProblem(t, await app.inject({ url: `/admin/queues/${'x'.repeat(5000)}` }), 404, 'not_found');

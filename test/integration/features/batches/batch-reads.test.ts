@@ -283,6 +283,8 @@ t.test(
       ordering_key: null,
       supersede: false,
       superseded_by: null,
+      overtaken: false,
+      overtaken_by: null,
       last_call: null,
       previous_job_id: null,
       next_job_id: null,

@@ -118,7 +118,7 @@ t.test('a restart undoes no pause, no resume and no deletion, but a higher revis
     t.same([kept.length, warnings.length], [3, 3]);
   }
   await t.rejects(stored('rate_limits'), { code: 'not_found' });
-  t.same((await start({ ...json, revision: 1 })).warnings, []);
+  t.match((await start({ ...json, revision: 1 })).warnings, strictly([{ msg: 'a new definition has ended a pause' }]));
   t.match([await stored('upstreams'), await stored('queues', 'off')], strictly([{ paused: false }, { paused: true }]));
   t.match(await stored('rate_limits'), strictly({ limit: 100 }));
 });

@@ -28,7 +28,7 @@ import { type GroupLoad, nextClaim } from './next-claim.ts';
 import type { Valve } from './outcomes.ts';
 import { Permit } from './permit.ts';
 import { targetOf } from './seen-responses.ts';
-import type { Settler } from './settler.ts';
+import { manyRows, type Settler } from './settler.ts';
 import type { SlotShares } from './slot-shares.ts';
 import { isUnsafeToRepeat } from './unsafe-to-repeat.ts';
 
@@ -111,7 +111,8 @@ export class Dispatcher {
   dispatch(claim: TimedClaim): void {
     const { calls, closures, settler, jobRunner, logger } = this.#parts;
     this.#learnFrom(claim);
-    settler.flush();
+    // Where claims follow a rhythm, a write directly after one does not meet the next at the same window.
+    if (claim.jobs.length >= manyRows || claim.nextIsBeat) settler.flush();
     // If a job was claimed again, its earlier call has lost its lease.
     const ids = new Set(claim.jobs.map(({ jobId }) => jobId));
     for (const { job, permit } of calls) if (ids.has(job.jobId)) permit.abort();

@@ -15,7 +15,7 @@ import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts
 import { type Closures, stopsOthers } from './closures.ts';
 import { maxUnwritten } from './next-claim.ts';
 import { SeenResponses } from './seen-responses.ts';
-import type { Settler } from './settler.ts';
+import { manyRows, type Settler } from './settler.ts';
 
 /** Holds calls back until the outcomes of earlier ones are known. */
 export interface Valve {
@@ -41,6 +41,8 @@ export interface OutcomesParts {
 
 /** While so many calls are unfinished, an outcome waits this long for theirs. */
 const gather = { calls: 2, ms: 12 };
+/** A write costs as much as dozens of outcomes. So while there are few, one write follows the other after this time. */
+const fewWritesMs = 100;
 
 export class Outcomes {
   readonly #parts: OutcomesParts;
@@ -69,7 +71,8 @@ export class Outcomes {
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
     const keepsSlot = call.isUnsafe || stopsOthers(row);
     const isUrgent = keepsSlot || job.counted || job.isOrdered === true;
-    if (!isUrgent && this.#mayWait(call, row)) settler.defer(row, permit.isBooked ? beatMs : gather.ms);
+    const waitMs = isUrgent ? 0 : this.#mayWaitMs(call, row);
+    if (waitMs > 0) settler.defer(row, waitMs);
     else settler.add(row, isUrgent);
     if (logger.isLevelEnabled('debug')) this.#logAttempt(call, row);
     if (keepsSlot) calls.keepUntilWritten(call);
@@ -118,10 +121,13 @@ export class Outcomes {
   }
 
   /** Outcomes are written together if more will follow soon, unless other calls may depend on them. */
-  #mayWait({ kind, permit }: ClaimedCall, { next, costs, outage }: SettleRow): boolean {
-    const isOpen = (this.#parts.valve?.maxJobs ?? Infinity) === Infinity;
-    const moreFollow = permit.isBooked || this.#parts.calls.unfinished >= gather.calls;
-    return moreFollow && kind === 'job' && next.kind === 'done' && costs === null && outage === null && isOpen;
+  #mayWaitMs({ kind, permit }: ClaimedCall, { next, costs, outage }: SettleRow): number {
+    const { valve, calls, settler } = this.#parts;
+    const isOpen = (valve?.maxJobs ?? Infinity) === Infinity;
+    if (kind !== 'job' || next.kind !== 'done' || costs !== null || outage !== null || !isOpen) return 0;
+    if (permit.isBooked) return beatMs;
+    const gatherMs = calls.unfinished >= gather.calls ? gather.ms : 0;
+    return settler.unwritten < manyRows ? Math.max(gatherMs, fewWritesMs - settler.sinceWriteMs) : gatherMs;
   }
 
   #closureWritten(row: SettleRow, reaction: Reaction | undefined): void {

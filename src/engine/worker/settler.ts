@@ -24,7 +24,7 @@ const maxBodyBytes = 8_388_608;
  * database is, the larger they become.
  */
 const paceMs = 12;
-const manyRows = 8;
+export const manyRows = 8;
 /**
  * The pause after a failure that is not the fault of a row. It doubles with each failure while PostgreSQL can be reached.
  */
@@ -75,7 +75,7 @@ export class Settler {
   readonly #stopping = new AbortController();
   /** The last write failed. */
   #failing = false;
-  #writeBeganMs = 0;
+  #writeBeganMs = -Infinity;
   /** When the oldest write began that has not succeeded yet. */
   #behindSinceMs: number | null = null;
   #stopped = false;
@@ -103,6 +103,11 @@ export class Settler {
   /** For how long some outcome could not be written. The write in progress counts too. */
   get stuckForMs(): number {
     return this.#behindSinceMs === null ? 0 : this.#options.clock.monotonicMs() - this.#behindSinceMs;
+  }
+
+  /** How long ago the last write began. */
+  get sinceWriteMs(): number {
+    return this.#options.clock.monotonicMs() - this.#writeBeganMs;
   }
 
   /** The outcomes that are not written yet. */

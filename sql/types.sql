@@ -262,7 +262,7 @@ create type fn.claim_state as (
   has_more boolean,       -- another claim would get more jobs at once
   needs_slots boolean,    -- jobs are left that have no slot
   busy boolean,
-  retry_at timestamptz    -- when a job becomes due, or a group that stays open may have one
+  retry_at timestamptz    -- when an ordering key, or a group that stays open, may have a job
 );
 
 -- A claimed job, with the names of ClaimedJob (src/engine/jobs/job.ts). The last row has only `about`, which describes

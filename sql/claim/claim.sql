@@ -14,6 +14,7 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   v_claim fn.claim_state := fn.new_claim(p_request, v_now);
   began_ms float8 := date_part('epoch', v_now) * 1000;
+  job_time timestamptz;
   due int[];
   next_us bigint;
 begin
@@ -25,11 +26,8 @@ begin
     return next fn.about_claim(json_build_object('memory', v_claim.memory));
     return;
   end if;
-  v_claim.retry_at := fn.next_job_time('-infinity');
-  if v_claim.retry_at <= v_now then
-    v_claim.has_more := fn.move_due_jobs(v_now);
-    v_claim.retry_at := fn.next_job_time(v_now);
-  end if;
+  job_time := fn.next_job_time('-infinity');
+  if job_time <= v_now then v_claim.has_more := fn.move_due_jobs(v_now); end if;
   v_claim := fn.check_orders(v_claim);
   v_now := fn.at_us(fn.clock_us());
   due := array(
@@ -44,7 +42,8 @@ begin
     insert into sluice.claims_ahead (id, worker_id) values (v_claim.claim_id, v_claim.worker_id);
   end if;
   if v_claim.leases <> '{}' then return query select * from fn.leased_jobs(v_claim.leases, v_claim.used); end if;
-  next_us := fn.next_claim_us(v_claim.retry_at, v_now);
+  if job_time is not null then job_time := fn.next_job_time(v_now); end if;
+  next_us := fn.next_claim_us(least(v_claim.retry_at, job_time), v_now);
   return next fn.about_claim(json_build_object(
     'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy,
     'nextInMs', case when next_us is not null then greatest(0, next_us - fn.clock_us()) / 1000::float8 end,

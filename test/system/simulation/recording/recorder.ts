@@ -51,7 +51,15 @@ export class ClaimRecorder implements Recorder {
       ...(settleFrom && { settleFrom }),
       ...(routedFrom && { routedFrom }),
     }));
-    const about = { more, short, busy, nextInMs, nextIsBeat, wantsToken: wantsToken === true, partitioned };
+    const about = {
+      more,
+      short,
+      busy,
+      nextInMs,
+      nextIsBeat,
+      wantsToken: wantsToken === true,
+      partitioned: partitioned.toSorted((a, b) => a - b),
+    };
     this.#lines.push(`${fleet.nowMs} ms: worker ${worker.id.slice(-3)} ${JSON.stringify({ jobs, ...about })}`);
   }
 

@@ -100,3 +100,11 @@ begin
   having count(l.old_id) + (select count(*) from made) = count(*);
   return ids;
 end $$;
+
+-- The last step of an intake, for the lanes that have gained jobs.
+create function fn.open_lanes(p_lanes bigint[]) returns void language plpgsql strict as $$
+begin
+  perform fn.wake_lanes(p_lanes);
+  -- Healthy targets have no row.
+  perform fn.invite_probes(p_lanes) from (select from sluice.targets t order by t.name limit 1) t;
+end $$;

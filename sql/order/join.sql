@@ -25,7 +25,7 @@ begin
   perform fn.return_to_order(moved);
   perform fn.supersede_jobs(fn.outdated_by(p_jobs));
   p_lanes := p_lanes || fn.advance_orders(p_orders);
-  perform fn.wake_lanes(p_lanes), fn.invite_probes(p_lanes);
+  perform fn.open_lanes(p_lanes);
 end $$;
 
 create function fn.jobs_with_keys(p_tenant text, p_keys text[]) returns uuid[] language plpgsql stable as $$

@@ -2,8 +2,7 @@
 -- Retry-After is in force, so the pause may be shortened.
 
 -- Bad jobs can look like an outage. So a job that is accepted in one of these lanes is the next probe, and need not wait.
-create function fn.invite_probes(p_lanes bigint[]) returns void language plpgsql
-set sluice.plan = 'lookups generic' as $$
+create function fn.invite_probes(p_lanes bigint[]) returns void language plpgsql as $$
 declare
   -- In a real outage, a steady stream of jobs must not become a stream of calls.
   k_max_probes constant int := 3;

@@ -13,8 +13,3 @@ export function column(values: readonly ColumnValue[]): string | readonly Column
   const json = JSON.stringify(values);
   return /\\[bfnrtu]/.test(json) ? values : `{${json.slice(1, -1)}}`;
 }
-
-/** Like `column`, but sends only the first value if all are equal. The statement must use that value in place of null. */
-export function shortColumn(values: readonly ColumnValue[]): string | readonly ColumnValue[] {
-  return column(values.every((value) => value === values[0]) ? values.slice(0, 1) : values);
-}

@@ -441,7 +441,8 @@ export async function queryAlone<R>(
 export function writeTogether(client: pg.ClientBase): void {
   const socket = (client as Client).connection.stream;
   socket.cork();
-  queueMicrotask(() => socket.uncork());
+  // After all promises that are ready, because their callers may send more.
+  process.nextTick(() => socket.uncork());
 }
 
 const int8 = 20;

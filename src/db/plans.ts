@@ -50,7 +50,7 @@ export function expandPlans(sql: string): string {
 /** A statement that makes these settings for the rest of its transaction. */
 export function selectPlan(...names: readonly Plan[]): string {
   const calls = settingsOf(names).map(([name, value]) => `set_config('${name}', '${value}', true)`);
-  return `select ${calls.join(', ')}`;
+  return `select concat(${calls.join(', ')})`;
 }
 
 function settingsOf(names: readonly string[]): Array<[name: string, value: string]> {

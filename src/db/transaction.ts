@@ -4,15 +4,15 @@
  * promise cannot run outside the transaction. Never make an outbound call within a transaction.
  */
 
+import type pg from 'pg';
 import { systemClock } from '../system/clock.ts';
 import { codeOf, hasCode } from '../system/error-code.ts';
-import type { FaultPointsAround } from '../system/fault-points.ts';
+import { type FaultPointsAround, noFaultPoints } from '../system/fault-points.ts';
 import {
   asUnavailable,
   begin,
   type Database,
   DatabaseUnavailableError,
-  queryRows,
   type RowsOptions,
   withClient,
   writeTogether,
@@ -35,6 +35,22 @@ export interface TransactionClient {
   query<R>(text: string, values?: readonly unknown[], name?: string, options?: RowsOptions): Promise<R[]>;
 }
 
+/** For work that saves round trips. */
+export interface PipelinedClient extends TransactionClient {
+  /**
+   * Goes on without waiting for `check`. If the check rejects, each statement that was sent after this call rejects with its
+   * error, and the transaction is rolled back. The check must not wait for such a statement.
+   */
+  assume(check: Promise<unknown>): void;
+  /** Resolves when all assumptions have proved true. */
+  confirm(): Promise<unknown>;
+  /**
+   * Sends COMMIT behind the statements so far, unless an assumption is open. The work must send no further statement. From now on,
+   * only a failed statement prevents the commit, and an error of the work does not.
+   */
+  commitAhead(): void;
+}
+
 /** Thrown by the work of a transaction, so that `inTransaction` runs it again. */
 export class RepeatTransactionError extends Error {
   override readonly name = 'RepeatTransactionError';
@@ -45,6 +61,8 @@ export class RepeatTransactionError extends Error {
 export interface TransactionOptions extends FaultPointsAround {
   /** Default: READ COMMITTED. */
   readonly isolation?: 'REPEATABLE READ, READ ONLY';
+  /** BEGIN is the first assumption. If it fails, statements behind it run alone, so the work must guard its writes until then. */
+  readonly assumesBegin?: boolean;
 }
 
 /**
@@ -55,7 +73,7 @@ export interface TransactionOptions extends FaultPointsAround {
  */
 export async function inTransaction<T>(
   database: Database,
-  work: (client: TransactionClient) => Promise<T>,
+  work: (client: PipelinedClient) => Promise<T>,
   options: TransactionOptions = {},
 ): Promise<T> {
   for (let repeats = 0; ; repeats++) {
@@ -71,42 +89,23 @@ export async function inTransaction<T>(
 
 function runOnce<T>(
   database: Database,
-  work: (client: TransactionClient) => Promise<T>,
-  { before, after, isolation }: TransactionOptions,
+  work: (client: PipelinedClient) => Promise<T>,
+  { before, after, isolation, assumesBegin = false }: TransactionOptions,
 ): Promise<T> {
   return withClient(database, async (client) => {
-    let over = false;
-    let failed: unknown;
-    const query: TransactionClient['query'] = (text, values, name, options) => {
-      if (over) return Promise.reject(new Error('this transaction is over; the statement was not sent'));
-      writeTogether(client);
-      const prepared = database.pooled ? undefined : name;
-      return queryRows<never>(client, text, values, prepared, options).catch((error: unknown) => {
-        // Statements that were sent after a failed one fail too, and the caller may see their errors first. Keep the
-        // original error.
-        failed ??= error;
-        throw codeOf(error) === abortedState ? failed : error;
-      });
-    };
-    await begin(database, client, isolation);
+    const transaction = new Transaction(database, client);
     let result: T;
     try {
-      result = await work({ query });
+      writeTogether(client);
+      transaction.assume(begin(database, client, isolation));
+      if (!assumesBegin) await transaction.confirm();
+      result = await work(transaction);
+      await transaction.confirm();
       if (before !== undefined) await database.faultPoints.pass(before);
     } catch (error) {
-      over = true;
-      // The client is destroyed, which rolls back. Over a dead connection, a ROLLBACK would only wait for its time limit.
-      if (asUnavailable(error) !== undefined) throw error;
-      await client.query('ROLLBACK').catch((cause: unknown) => {
-        // The work's own error says more, but only this one makes sure that the client is destroyed.
-        throw new DatabaseUnavailableError(
-          new AggregateError([error, cause], 'a transaction could not be rolled back'),
-        );
-      });
-      throw error;
+      throw await transaction.rollBack(error);
     }
-    over = true;
-    const { command } = await client.query('COMMIT');
+    const { command } = await transaction.end('COMMIT');
     // PostgreSQL answers the COMMIT of a failed transaction with ROLLBACK and no error. `work` has ignored an error then.
     if (command !== 'COMMIT')
       throw new Error('the transaction had failed and was rolled back, though its work went on');
@@ -114,3 +113,92 @@ function runOnce<T>(
     return result;
   });
 }
+
+class Transaction implements PipelinedClient {
+  readonly #database: Database;
+  readonly #client: pg.PoolClient;
+  #assumed: Promise<unknown> = Promise.resolve();
+  #openAssumptions = 0;
+  #isOver = false;
+  #ended: Promise<pg.QueryResult> | undefined;
+  /** The error of the first statement that has failed. */
+  #failed: Error | undefined;
+
+  constructor(database: Database, client: pg.PoolClient) {
+    this.#database = database;
+    this.#client = client;
+  }
+
+  readonly query: TransactionClient['query'] = (text, values = [], name, { rowMode } = {}) => {
+    if (this.#isOver) return Promise.reject(new Error('this transaction is over; the statement was not sent'));
+    writeTogether(this.#client);
+    const config = {
+      text,
+      values: [...values],
+      name: this.#database.pooled ? undefined : name,
+      rowMode,
+    } as pg.QueryConfig;
+    const rows = new Promise<never[]>((resolve, reject) => {
+      // With a callback, `commitAhead` knows at once if the driver could not send the statement.
+      this.#client.query(config, (error, result) => {
+        if (!error) return resolve(result.rows as never[]);
+        // Statements that were sent after a failed one fail too, and the caller may see their errors first. Keep the
+        // original error.
+        this.#failed ??= error;
+        reject(codeOf(error) === abortedState ? this.#failed : error);
+      });
+    });
+    rows.catch(ignore);
+    if (this.#openAssumptions === 0) return rows;
+    const confirmed = this.#assumed.then(() => rows);
+    confirmed.catch(ignore);
+    return confirmed;
+  };
+
+  assume(check: Promise<unknown>): void {
+    check.catch(ignore);
+    this.#openAssumptions += 1;
+    this.#assumed = this.#assumed
+      .then(() => check)
+      .then(() => {
+        this.#openAssumptions -= 1;
+      });
+    this.#assumed.catch(ignore);
+  }
+
+  confirm(): Promise<unknown> {
+    return this.#assumed;
+  }
+
+  commitAhead(): void {
+    // A fault point must find the statements done and not committed.
+    if (this.#database.faultPoints !== noFaultPoints) return;
+    if (this.#openAssumptions === 0 && this.#failed === undefined) this.end('COMMIT').catch(ignore);
+  }
+
+  /** Only the first call sends its command. */
+  end(command: 'COMMIT' | 'ROLLBACK'): Promise<pg.QueryResult> {
+    this.#isOver = true;
+    this.#ended ??= this.#client.query(command);
+    return this.#ended;
+  }
+
+  /** Returns the error to throw. A wrong assumption is the cause of whatever followed. */
+  async rollBack(thrown: unknown): Promise<unknown> {
+    this.#isOver = true;
+    const error = await this.#assumed.then(
+      () => thrown,
+      (cause: unknown) => cause,
+    );
+    // The client is destroyed, which rolls back. Over a dead connection, a ROLLBACK would only wait for its time limit.
+    if (asUnavailable(error) !== undefined) return error;
+    return this.end('ROLLBACK').then(
+      () => error,
+      // The work's own error says more, but only this one makes sure that the client is destroyed.
+      (cause: unknown) =>
+        new DatabaseUnavailableError(new AggregateError([error, cause], 'a transaction could not be rolled back')),
+    );
+  }
+}
+
+function ignore(): void {}

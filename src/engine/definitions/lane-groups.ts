@@ -1,13 +1,17 @@
 /**
- * Lane groups. A lane group is a queue at an upstream, with the definitions that apply to it (sql/definitions/definitions.sql).
+ * Lane groups. A lane group is a queue at an upstream, with the definitions that apply to it (sql/definitions/lane-groups.sql).
  * Finding a group locks its queue and its upstream FOR KEY SHARE, so they cannot be deleted before the transaction
  * ends.
  */
 
 import type { Database, Queryable } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import type { FaultPointsAround } from '../../system/fault-points.ts';
+import {
+  inTransaction,
+  type PipelinedClient,
+  type TransactionClient,
+  type TransactionOptions,
+} from '../../db/transaction.ts';
 import type { ItemRules } from '../items/item-issues.ts';
 import { definitionNamePattern, type Upstream } from './definitions.ts';
 
@@ -37,40 +41,27 @@ export async function findLaneGroups(
   { locks = true } = {},
 ): Promise<LaneGroup[]> {
   if (keys.length === 0) return [];
-  const lock = locks ? 'for key share' : '';
-  const rows = await client.query<
-    Omit<LaneGroup, keyof LaneGroupKey | 'limits'> & { limits: ItemRules['limits'] | null }
-  >(
-    `select g.id, u.name is not null as "upstreamExists", u.header as "idempotencyHeader", q.name is not null as "queueExists",
-            (select h.value from jsonb_each_text(u.headers) h where lower(h.key) = 'content-type') as "contentType",
-            coalesce(q.fifo, false) as fifo, coalesce(g.process_limits, '{}') as "processLimits",
-            coalesce(u.requires_account, false) as "requiresAccount", coalesce(u.is_gateway, false) as "isGateway",
-            coalesce(u.routes, '[]') as routes, r.counts_routed as "countsRoutedAccounts",
-            coalesce(u.requires_account or r.counts_routed
-              or (select true from sluice.accounts a where a.upstream = u.name and a.partition_key > '' order by a.partition_key limit 1)
-              or g.partition_limits <> '{}'
-                 and (select true from sluice.accounts a where a.limits is not null order by a.partition_key limit 1),
-              false) as "dependsOnAccounts",
-            (select jsonb_agg(jsonb_build_object('name', l.name, 'limit', l."limit", 'algorithm', l.algorithm,
-                                                 'per', l.per_seconds, 'burst', l.burst,
-                                                 'slack_ms', l.slack_ms, 'cost_from', l.cost_from) order by l.name)
-               from sluice.rate_limits l
-              where l.name = any (g.shared_limits || g.partition_limits) and not ${fn}.is_job_limit(l.name)) as limits
-       from unnest($1::text[], $2::text[]) with ordinality k (queue, upstream, ordinal)
-       left join sluice.lane_groups g on g.queue = k.queue and g.upstream = k.upstream
-       left join lateral (select x.name, x.definition->>'ordering' = 'fifo' as fifo
-                            from sluice.queues x where x.name = k.queue ${lock}) q on true
-       left join lateral (select x.name, x.definition->>'idempotency_header' as header, x.definition->'headers' as headers,
-                                 x.definition->>'accounts' = 'required' as requires_account, x.definition->>'gateway' = 'true' as is_gateway,
-                                 x.definition->'routes' as routes
-                            from sluice.upstreams x where x.name = k.upstream ${lock}) u on true
-      cross join lateral (select case when g.partition_limits <> '{}' then ${fn}.route_sources(k.upstream) <> '{}' else false end
-                          offset 0) r (counts_routed)
-      order by k.ordinal`,
-    [keys.map(({ queue }) => legal(queue)), keys.map(({ upstream }) => legal(upstream))],
-    locks ? 'find-lane-groups' : 'read-lane-groups',
+  const [row] = await client.query<{ groups: object[] }>(
+    `select ${fn}.find_lane_groups($1, $2, $3) as groups`,
+    [...namesOfGroups(keys), locks],
+    'find-lane-groups',
   );
-  return rows.map((row, at) => ({ ...row, ...keys[at]!, limits: row.limits ?? [] }));
+  return readLaneGroups(keys, row!.groups);
+}
+
+/** The first two arguments of `fn.find_lane_groups`. */
+export function namesOfGroups(keys: readonly LaneGroupKey[]): [queues: string[], upstreams: string[]] {
+  return [keys.map(({ queue }) => legal(queue)), keys.map(({ upstream }) => legal(upstream))];
+}
+
+/** @param found the result of `fn.find_lane_groups` */
+export function readLaneGroups(keys: readonly LaneGroupKey[], found: readonly object[]): LaneGroup[] {
+  return keys.map(({ queue, upstream }, at) => ({ ...found[at], queue, upstream }) as LaneGroup);
+}
+
+/** Names have no slash. */
+export function groupName({ queue, upstream }: LaneGroupKey): string {
+  return `${queue}/${upstream}`;
 }
 
 /** No definition has an empty name. Some illegal names (with NUL) cannot be sent to PostgreSQL. */
@@ -91,12 +82,12 @@ export class LaneGroupsMissing extends Error {
  */
 export async function withLaneGroups<T>(
   database: Database,
-  work: (client: TransactionClient) => Promise<T>,
-  points?: FaultPointsAround,
+  work: (client: PipelinedClient) => Promise<T>,
+  options?: TransactionOptions,
 ): Promise<T> {
   while (true) {
     try {
-      return await inTransaction(database, work, points);
+      return await inTransaction(database, work, options);
     } catch (error) {
       if (!(error instanceof LaneGroupsMissing)) throw error;
       await makeLaneGroups(database, error.keys);

@@ -19,6 +19,24 @@ export async function holdLanes(
   tenant: string,
   lanes: ReadonlyArray<LaneKey | null>,
 ): Promise<Array<number | null>> {
+  const { values, idsOf } = askForLanes(lanes);
+  if (lanes.every((lane) => lane === null)) return idsOf([]);
+  const [row] = await client.query<{ ids: number[] }>(
+    `select to_json(${fn}.hold_lanes($1, $2::int[], $3::text[])) as ids`,
+    [tenant, ...values],
+    'hold-lanes',
+  );
+  return idsOf(row!.ids);
+}
+
+export interface LanesRequest {
+  /** The last two arguments of `fn.hold_lanes`. They name each lane once. */
+  readonly values: readonly [groups: unknown, partitions: unknown];
+  /** Turns the result of that function into an id for each lane that was asked for. */
+  idsOf(found: readonly number[]): Array<number | null>;
+}
+
+export function askForLanes(lanes: ReadonlyArray<LaneKey | null>): LanesRequest {
   const indexByName = new Map<string, number>();
   const keys: LaneKey[] = [];
   const indexes = lanes.map((lane) => {
@@ -28,11 +46,8 @@ export async function holdLanes(
     indexByName.set(name, index);
     return index;
   });
-  if (keys.length === 0) return indexes;
-  const [row] = await client.query<{ ids: number[] }>(
-    `select to_json(${fn}.hold_lanes($1, $2::int[], $3::text[])) as ids`,
-    [tenant, column(keys.map(({ groupId }) => groupId)), column(keys.map(({ partitionKey }) => partitionKey))],
-    'hold-lanes',
-  );
-  return indexes.map((index) => (index === null ? null : row!.ids[index]!));
+  return {
+    values: [column(keys.map(({ groupId }) => groupId)), column(keys.map(({ partitionKey }) => partitionKey))],
+    idsOf: (found) => indexes.map((index) => (index === null ? null : found[index]!)),
+  };
 }

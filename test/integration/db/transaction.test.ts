@@ -182,3 +182,28 @@ t.test('a session that is ended in mid-transaction leaves nothing behind, and th
   );
   t.same(await names(), []);
 });
+
+t.test('a COMMIT that is sent ahead commits all statements or none', async (t) => {
+  const { database, names } = await setup(t, { max: 1 });
+  const store = (first: string, second: unknown, check?: () => Promise<void>) =>
+    inTransaction(database, (client) => {
+      if (check !== undefined) client.assume(check());
+      const sent = [first, second].map((name) => client.query('INSERT INTO things VALUES ($1)', [name]));
+      client.commitAhead();
+      return Promise.all(sent);
+    });
+  await store('a', 'b');
+  await t.rejects(store('refused', 'a'), { code: '23505' });
+  const wrong = new Error('a wrong assumption');
+  await t.rejects(
+    store('assumed', 'c', () => Promise.reject(wrong)),
+    wrong,
+  );
+  const unsendable = {
+    toPostgres() {
+      throw new Error('no memory');
+    },
+  };
+  await t.rejects(store('unsent', unsendable), { message: 'no memory' });
+  t.same(await names(), ['a', 'b']);
+});

@@ -6,8 +6,9 @@
 
 import type { Database } from '../../../db/database.ts';
 import type { ItemVerdict, SubmittedItem } from '../../../engine/items/submission.ts';
+import { inIntake } from './begin-intake.ts';
 import { examineAhead } from './examine-ahead.ts';
-import { inIntake, storeItems } from './store-items.ts';
+import { storeItems } from './store-items.ts';
 
 export interface ChunkToAppend {
   readonly batchId: string;
@@ -40,10 +41,10 @@ export async function appendToBatch(database: Database, chunk: ChunkToAppend): P
   const items = await examineAhead(database, tenant, chunk.items);
   const position = { tenant, batches: [{ batchId, correlationId, first, items }], lines };
   try {
-    const [stored] = await inIntake(database, (client) =>
-      storeItems(client, position, async ([summary]) => {
-        const { total, accepted, duplicate, conflict, rejected, upstreams } = summary!;
-        const [row] = await client.query<{ cancelled: boolean; grown: boolean }>(
+    const { verdicts } = await inIntake(database, (intake) =>
+      storeItems(intake, position, async (summary) => {
+        const { total, accepted, duplicate, conflict, rejected, upstreams } = summary;
+        const [row] = await intake.client.query<{ cancelled: boolean; grown: boolean }>(
           growText,
           [batchId, chunk.holder, chunk.holdSeconds, first, total, accepted, duplicate, conflict, rejected, upstreams],
           'grow-batch',
@@ -52,7 +53,7 @@ export async function appendToBatch(database: Database, chunk: ChunkToAppend): P
         if (!row?.grown) throw new NothingStored('not_held');
       }),
     );
-    return { kind: 'appended', items: stored! };
+    return { kind: 'appended', items: verdicts[0]! };
   } catch (error) {
     if (error instanceof NothingStored) return { kind: error.kind };
     throw error;

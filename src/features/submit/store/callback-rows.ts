@@ -28,12 +28,12 @@ export interface BatchEnd extends PendingCallback, Pick<Callback, 'events'> {
   readonly version: number;
 }
 
-export async function insertCallback(
+export function insertCallback(
   client: TransactionClient,
   batchId: string,
   { upstream, path, events }: Callback,
-): Promise<void> {
-  await client.query(`select ${fn}.watch_batch($1, $2, $3, $4)`, [batchId, upstream, path, events], 'watch-batch');
+): Promise<unknown> {
+  return client.query(`select ${fn}.watch_batch($1, $2, $3, $4)`, [batchId, upstream, path, events], 'watch-batch');
 }
 
 /** Checks the batches that have changed. Returns whether more are left. */

@@ -4,6 +4,7 @@ import type { Queryable } from '../../../db/database.ts';
 import { withAccountRules } from '../../../engine/accounts/rules-of-accounts.ts';
 import {
   findLaneGroups,
+  groupName,
   isMissing,
   type LaneGroup,
   type LaneGroupKey,
@@ -25,29 +26,39 @@ export interface CheckedItems {
 /** How many unknown names of a batch get a suggestion. */
 const maxSuggestions = 10;
 
-/** Runs under `withLaneGroups`. @param indexes of the items in their batches, for pointers */
+/** The groups that the items name, each once. */
+export function groupKeysOf(items: readonly SubmittedItem[]): LaneGroupKey[] {
+  const keys = new Map<string, LaneGroupKey>();
+  for (const item of items) {
+    const terms = item.job ?? item.terms;
+    if (terms !== undefined) keys.set(groupName(terms), terms);
+  }
+  return [...keys.values()];
+}
+
+/**
+ * Runs under `withLaneGroups`.
+ * @param indexes of the items in their batches, for pointers
+ * @param found the groups of `groupKeysOf`, if the caller has them
+ */
 export async function checkItems(
   client: Queryable,
   tenant: string,
   submitted: readonly SubmittedItem[],
   indexes: readonly number[],
+  found?: readonly LaneGroup[],
 ): Promise<CheckedItems> {
+  const groups = found ?? (await findLaneGroups(client, groupKeysOf(submitted)));
   const items = await refuseLateStarts(client, await withInheritedOrder(client, tenant, submitted), indexes);
-  const keys = new Map<string, LaneGroupKey>();
-  const names = items.map((item) => {
-    const terms = item.job ?? item.terms;
-    if (terms === undefined) return '';
-    const name = groupName(terms);
-    keys.set(name, terms);
-    return name;
-  });
-  const groups = await findLaneGroups(client, [...keys.values()]);
   const missing = groups.filter(isMissing);
   if (missing.length > 0) throw new LaneGroupsMissing(missing);
   const unknown = groups.filter(({ queueExists, upstreamExists }) => !queueExists || !upstreamExists);
   const suggestions = await suggest(client, unknown.slice(0, maxSuggestions));
   const byName = new Map(groups.map((group) => [groupName(group), group]));
-  const groupOf = names.map((name) => byName.get(name));
+  const groupOf = items.map((item) => {
+    const terms = item.job ?? item.terms;
+    return terms && byName.get(groupName(terms));
+  });
   const rulesOf = await rulesOfItems(client, tenant, items, groupOf);
   const checking = new Map<LaneGroup | undefined, CheckingGroup>();
   for (const rules of new Set(rulesOf)) {
@@ -96,9 +107,4 @@ async function suggest(client: Queryable, unknown: readonly LaneGroup[]) {
     queues: await readNamesNear(client, 'queues', queues),
     upstreams: await readNamesNear(client, 'upstreams', upstreams),
   };
-}
-
-/** Names have no slash. */
-export function groupName({ queue, upstream }: LaneGroupKey): string {
-  return `${queue}/${upstream}`;
 }

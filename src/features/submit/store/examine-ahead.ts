@@ -5,11 +5,11 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import { findOrMakeLaneGroups, type LaneGroup } from '../../../engine/definitions/lane-groups.ts';
+import { findOrMakeLaneGroups, groupName, type LaneGroup } from '../../../engine/definitions/lane-groups.ts';
 import { examineBody, readsBody } from '../../../engine/items/examine-body.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
 import { LongWork } from '../../../system/clock.ts';
-import { groupName, rulesOfItems } from './check-items.ts';
+import { rulesOfItems } from './check-items.ts';
 
 /** The length of all bodies together that `checkItems` reads in 25 ms at most. */
 const maxAtOnce = 128 * 1024;

@@ -3,7 +3,6 @@
  * A batch waits only while an earlier transaction is in progress, so a single sender is never delayed.
  */
 import { type Database, DatabaseUnavailableError } from '../../../db/database.ts';
-import type { TransactionClient } from '../../../db/transaction.ts';
 import type { BatchVerdict } from '../../../engine/items/submission.ts';
 import { endOfTurn, systemClock } from '../../../system/clock.ts';
 import { hasCode } from '../../../system/error-code.ts';
@@ -68,11 +67,6 @@ function canShare({ items }: BatchToInsert): boolean {
   );
 }
 
-/** Does not wait for the answer, which saves a round trip. If the statement fails, the next one fails too. */
-async function limitLockWaits(client: TransactionClient): Promise<void> {
-  client.query(`set local lock_timeout = ${lockWaitMs}`).catch(() => undefined);
-}
-
 /** Never rejects. If the database refuses the batches, each is tried alone, so that only the faulty one fails. */
 async function insertTogether(database: Database, group: readonly Waiting[]): Promise<void> {
   const isShared = group.length > 1;
@@ -80,7 +74,8 @@ async function insertTogether(database: Database, group: readonly Waiting[]): Pr
     const verdicts = await insertBatches(
       database,
       group.map(({ batch }) => batch),
-      isShared ? limitLockWaits : undefined,
+      undefined,
+      isShared ? { lockWaitMs } : {},
     );
     for (const [nth, { resolve }] of group.entries()) resolve(verdicts[nth]!);
   } catch (error) {

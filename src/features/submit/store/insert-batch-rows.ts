@@ -1,17 +1,17 @@
 /**
- * Inserts the rows of batches with one statement: jobs, their state rows, and items with their verdicts. An accepted item
+ * Inserts the rows of batches with one statement: new batches, jobs, their state rows, and items with their verdicts. An accepted item
  * of a JSON batch needs no row, because its job has all its data (the view `batch_items`). Jobs with a `run_at` in the
  * future are parked; the database's clock decides. Jobs with an ordering key are parked as blocked (order-jobs.ts).
  * The others are ready; `opensLanes` opens their lanes. `job_seq` numbers the
  * accepted items in their order. The caller holds the lanes FOR KEY SHARE.
  */
 
-import { textArray, uuidArray } from '../../../db/binary-array.ts';
-import { type ColumnValue, column, shortColumn } from '../../../db/column.ts';
+import type { ColumnValue } from '../../../db/column.ts';
 import { fn } from '../../../db/functions.ts';
+import { RowSource, type SourceColumn } from '../../../db/row-source.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { IgnoredField } from '../../../engine/items/placement.ts';
-import type { RequestedJob } from '../../../engine/items/submission.ts';
+import type { RequestedJob, RequestKey } from '../../../engine/items/submission.ts';
 import type { KeySource, Verdict } from '../../../engine/jobs/job.ts';
 import type { StoredState } from '../../../engine/jobs/job-state.ts';
 import type { Issue } from '../../../system/errors.ts';
@@ -42,175 +42,198 @@ export interface BatchRow {
   readonly ignored?: readonly IgnoredField[] | undefined;
 }
 
+/** What the row of a batch records of its request. The chunks of a stream have only the first two members. */
+export interface BatchHead {
+  readonly batchId: string;
+  readonly correlationId: string | null;
+  readonly requestKey?: RequestKey | null;
+  readonly traceparent?: string | undefined;
+  readonly name?: string | null | undefined;
+}
+
+/** What the row of a batch records of its items. */
+export interface PartSummary extends Record<Verdict | 'total', number> {
+  /** Of the items that have a job, in the order of their first use. */
+  readonly upstreams: string[];
+}
+
 /** The batches of the rows. They have the same creation time. */
 export interface RowsPosition {
   readonly tenant: string;
-  readonly batches: ReadonlyArray<{ readonly batchId: string; readonly correlationId: string | null }>;
-  /** For a stream: the hex SHA-256 of each line. null: a JSON batch. */
+  readonly batches: readonly BatchHead[];
+  /** For a stream, whose batch exists: the hex SHA-256 of each line. null: new JSON batches. */
   readonly lines: readonly string[] | null;
 }
 
-/** Inserts them in this order. Returns the ids of new jobs that are scheduled. */
-export async function insertBatchRows(
-  client: TransactionClient,
-  position: RowsPosition,
-  rows: readonly BatchRow[],
-  { opensLanes }: { readonly opensLanes: boolean },
-): Promise<ReadonlySet<string>> {
-  const jobs = rows.map(({ verdict, behind }) =>
-    verdict === 'accepted' && behind?.kind === 'new' ? behind.job : null,
-  );
-  const insert = { position, rows, jobs, opensLanes };
-  const values = parameters.map((value) => value(insert));
-  const [result] = await client.query<{ readonly parked: string[] | null }>(insertText, values, 'insert-batch-rows');
-  return new Set(result!.parked);
-}
-
-/** What the values of the statement are read from. */
-interface Insert {
-  readonly position: RowsPosition;
+export interface RowsToInsert extends RowsPosition {
+  /** Of each batch. */
+  readonly summaries: readonly PartSummary[];
   readonly rows: readonly BatchRow[];
-  /** For each row, the job that it creates; null: none. */
-  readonly jobs: ReadonlyArray<RequestedJob | null>;
   readonly opensLanes: boolean;
 }
 
-/** How the values of a column travel. */
-const forms = {
-  plain: column,
-  /** Only one value is sent if all are equal. No job may have null. */
-  usuallyEqual: shortColumn,
-  /** Texts that may be long. */
-  long: (values: readonly ColumnValue[]) => textArray(values as ReadonlyArray<string | null>),
+export interface InsertedRows {
+  readonly createdAt: Date;
+  /** The ids of new jobs that are scheduled; null: none is. */
+  readonly scheduled: readonly string[] | null;
+}
+
+/** Inserts the rows in their order, and returns one row. The statement is sent when this returns; otherwise it throws. */
+export function insertBatchRows(client: TransactionClient, insert: RowsToInsert): Promise<InsertedRows[]> {
+  const { tenant, batches, summaries, rows, lines, opensLanes } = insert;
+  const items = itemSource.send(rows.map((row, at) => ({ row, head: batches[row.batch]!, line: lines?.[at] ?? null })));
+  const heads =
+    lines === null ? batchSource.send(batches.map((head, nth) => ({ head, summary: summaries[nth]! }))) : null;
+  const storesItems = lines !== null || rows.some(({ verdict }) => verdict !== 'accepted');
+  const { text, name } = statementFor({ items: items.shape, batches: heads?.shape ?? null, storesItems });
+  return client.query<InsertedRows>(text, [tenant, opensLanes, ...items.values, ...(heads?.values ?? [])], name);
+}
+
+interface Batch {
+  readonly head: BatchHead;
+  readonly summary: PartSummary;
+}
+
+const batchColumns: Readonly<Record<string, SourceColumn<Batch>>> = {
+  id: ['uuid', ({ head }) => head.batchId],
+  correlation_id: ['text', ({ head }) => head.correlationId],
+  request_key: ['text', ({ head }) => head.requestKey?.key ?? null],
+  request_fingerprint: ['bytea', ({ head }) => (head.requestKey ? `\\x${head.requestKey.fingerprint}` : null)],
+  traceparent: ['text', ({ head }) => head.traceparent ?? null],
+  name: ['text', ({ head }) => head.name ?? null],
+  total: ['int', ({ summary }) => summary.total],
+  accepted: ['int', ({ summary }) => summary.accepted],
+  duplicate: ['int', ({ summary }) => summary.duplicate],
+  conflict: ['int', ({ summary }) => summary.conflict],
+  rejected: ['int', ({ summary }) => summary.rejected],
 };
 
-type JobColumn = readonly [
-  sqlType: string,
-  value: (job: RequestedJob, row: BatchRow) => ColumnValue,
-  form?: keyof typeof forms,
-];
+const batchSource = new RowSource<Batch>({
+  ...batchColumns,
+  upstreams: ['text', ({ summary }) => `{${summary.upstreams.map((name) => `"${name.replace(/["\\]/g, '\\$&')}"`)}}`],
+});
 
-/** The columns of `sluice.jobs` that come from the job of an item. The statement and its values are made from this table. */
-const jobColumns: Readonly<Record<string, JobColumn>> = {
-  lane_id: ['bigint', (_, row) => row.laneId, 'usuallyEqual'],
-  rank: ['int', (job) => -job.priority, 'usuallyEqual'],
-  queue: ['text', (job) => job.queue, 'usuallyEqual'],
-  upstream: ['text', (job) => job.upstream, 'usuallyEqual'],
-  partition_key: ['text', (job) => job.partitionKey ?? '', 'usuallyEqual'],
-  ordering_key: ['text', (job) => job.orderingKey ?? null],
-  supersede: ['boolean', (job) => job.supersede ?? false, 'usuallyEqual'],
-  method: ['text', (job) => job.method, 'usuallyEqual'],
-  path: ['text', (job) => job.path, 'usuallyEqual'],
-  headers: ['text', (job) => (job.headers ? JSON.stringify(job.headers) : null), 'long'],
-  body: ['text', (job) => job.body, 'long'],
-  metadata: ['text', (job) => job.metadata ?? null, 'long'],
-  body_is_text: ['boolean', (job) => job.bodyIsText, 'usuallyEqual'],
-  body_is_base64: ['boolean', (job) => job.bodyIsBase64 ?? false, 'usuallyEqual'],
-  cost: ['int', (job) => job.cost, 'usuallyEqual'],
-  costs: ['jsonb', (job) => (job.costs ? JSON.stringify(job.costs) : null), 'long'],
-  max_attempts: ['int', (job) => job.maxAttempts],
-  payload_version: ['text', (job) => job.payloadVersion],
-  expires_at: ['timestamptz', (job) => job.expiresAt],
-  timeout_ms: ['int', (job) => job.timeoutMs],
+interface Item {
+  readonly row: BatchRow;
+  readonly head: BatchHead;
+  readonly line: string | null;
+}
+
+/** A column that is read only for accepted items. */
+function ofJob(sqlType: string, value: (job: RequestedJob) => ColumnValue, form?: 'long'): SourceColumn<Item> {
+  const read = ({ row: { verdict, behind } }: Item) =>
+    verdict === 'accepted' && behind?.kind === 'new' ? value(behind.job) : undefined;
+  return [sqlType, read, form ?? 'plain'];
+}
+
+/** The columns of `sluice.jobs` that are stored as they are sent. The statement and its values are made from these tables. */
+const jobColumns: Readonly<Record<string, SourceColumn<Item>>> = {
+  batch_id: ['uuid', ({ head }) => head.batchId, 'uuid'],
+  correlation_id: ['text', ({ head }) => head.correlationId],
+  idempotency_key: ['text', ({ row }) => row.key],
+  key_source: ['text', ({ row }) => row.keySource],
+  label: ['text', ({ row }) => row.label],
+  run_at: ['timestamptz', ({ row: { behind } }) => (behind?.kind === 'new' ? behind.job.runAt : null)],
+  lane_id: ['bigint', ({ row }) => row.laneId ?? undefined],
+  rank: ofJob('int', (job) => -job.priority),
+  queue: ofJob('text', (job) => job.queue),
+  upstream: ofJob('text', (job) => job.upstream),
+  partition_key: ofJob('text', (job) => job.partitionKey ?? ''),
+  ordering_key: ofJob('text', (job) => job.orderingKey ?? null),
+  supersede: ofJob('boolean', (job) => job.supersede ?? false),
+  method: ofJob('text', (job) => job.method),
+  path: ofJob('text', (job) => job.path),
+  headers: ofJob('text', (job) => (job.headers ? JSON.stringify(job.headers) : null), 'long'),
+  body: ofJob('text', (job) => job.body, 'long'),
+  metadata: ofJob('text', (job) => job.metadata ?? null, 'long'),
+  body_is_text: ofJob('boolean', (job) => job.bodyIsText),
+  body_is_base64: ofJob('boolean', (job) => job.bodyIsBase64 ?? false),
+  cost: ofJob('int', (job) => job.cost),
+  max_attempts: ofJob('int', (job) => job.maxAttempts),
+  payload_version: ofJob('text', (job) => job.payloadVersion),
+  expires_at: ofJob('timestamptz', (job) => job.expiresAt),
+  timeout_ms: ofJob('int', (job) => job.timeoutMs),
 };
 
 /** Represents the state of a job whose rows are deleted, because null represents a new job. */
 const gone = 'gone';
 
-/** In the order of their numbers. Complete when the module has loaded. */
-const parameters: Array<(insert: Insert) => unknown> = [];
-
-/** Adds a parameter to the statement, and returns the SQL that reads it. */
-function parameter(sqlType: string, value: (insert: Insert) => unknown): string {
-  return `($${parameters.push(value)}::${sqlType})`;
-}
-
-function ofRows(sqlType: string, value: (row: BatchRow) => ColumnValue, form: keyof typeof forms = 'plain'): string {
-  return parameter(`${sqlType}[]`, ({ rows }) => forms[form](rows.map(value)));
-}
-
-const tenant = parameter('text', ({ position }) => position.tenant);
-const batchIds = parameter('uuid[]', ({ position }) => uuidArray(position.batches.map((batch) => batch.batchId)));
-const correlationIds = parameter('text[]', ({ position }) =>
-  column(position.batches.map((batch) => batch.correlationId)),
-);
-const ofBatch = '[coalesce(i.batch, 0) + 1]';
-const isStream = parameter('boolean', ({ position }) => position.lines !== null);
-const opensLanes = parameter('boolean', (insert) => insert.opensLanes);
-/** Here, in `batch` and in `derived`, null stands for the usual value, because a column of nulls is not sent. */
-const verdict = ofRows('text', (row) => (row.verdict === 'accepted' ? null : row.verdict));
-
-/** Arrays with an element for each row, by the name of their column. These are read for jobs and for stored items. */
-const rowArrays = {
-  batch: ofRows('int', (row) => row.batch || null),
-  index: ofRows('int', (row) => row.index),
-  key: ofRows('text', (row) => row.key),
-  derived: ofRows('boolean', (row) => row.keySource === 'derived' || null),
-  label: ofRows('text', (row) => row.label),
-  verdict,
-  job_id: parameter('uuid[]', ({ rows }) => uuidArray(rows.map((row) => row.jobId))),
-  run_at: ofRows('timestamptz', ({ behind }) => (behind?.kind === 'new' ? behind.job.runAt : null)),
-};
-
-const keySource = `case when i.derived then 'derived' when i.key is not null then 'given' end`;
-
-const itemArrays = {
-  job_state: ofRows('text', ({ behind }) => (behind?.kind === 'stored' ? (behind.state ?? gone) : null)),
-  errors: ofRows('text', ({ issues }) => (issues.length === 0 ? null : JSON.stringify(issues)), 'long'),
-  ignored: ofRows('text', ({ ignored }) => ignored?.join() ?? null),
-  line: parameter('text[]', ({ position }) => position.lines ?? []),
-};
-
-const ofJobs = Object.entries(jobColumns).map(([name, [sqlType, value, form = 'plain']]) => {
-  const array = parameter(form === 'long' ? 'text[]' : `${sqlType}[]`, ({ jobs, rows }) =>
-    forms[form](jobs.map((job, position) => job && value(job, rows[position]!))),
-  );
-  return { name, array, read: form === 'usuallyEqual' ? `coalesce(i.${name}, ${array}[1])` : `i.${name}::${sqlType}` };
+const itemSource = new RowSource<Item>({
+  ...jobColumns,
+  costs: ofJob('text', (job) => (job.costs ? JSON.stringify(job.costs) : null), 'long'),
+  index: ['int', ({ row }) => row.index],
+  verdict: ['text', ({ row }) => row.verdict],
+  job_id: ['uuid', ({ row }) => row.jobId, 'uuid'],
+  job_state: ['text', ({ row: { behind } }) => (behind?.kind === 'stored' ? (behind.state ?? gone) : null)],
+  errors: ['text', ({ row: { issues } }) => (issues.length === 0 ? null : JSON.stringify(issues)), 'long'],
+  ignored: ['text', ({ row }) => row.ignored?.join() ?? null],
+  line: ['text', ({ line }) => line],
 });
 
-/** The table `i`, with a column for each array. In FROM, `unnest` would first copy each array into a table. */
-function unnest(arrays: Readonly<Record<string, string>>): string {
-  const columns = Object.entries(arrays).map(([name, array]) => `unnest(${array}) as ${name}`);
-  return `(select ${columns.join(', ')}) i`;
+/** What the text of the statement depends on. */
+interface Shape {
+  readonly items: string;
+  /** null: a stream. */
+  readonly batches: string | null;
+  readonly storesItems: boolean;
 }
 
-/**
- * All rows of a JSON batch have the creation time of the batch. `unnest` returns rows in the order of the arrays, so
- * `job_seq` follows the order of the items.
- */
-const insertText = `
-  with batch as materialized (
-    select case when ${isStream} then clock_timestamp() else b.created_at end as now
-      from sluice.batches b where b.id = ${batchIds}[1]),
+/** Each connection keeps the plans of these statements. */
+const prepared = new Map<string, { readonly text: string; readonly name: string }>();
+/** A plan takes a few hundred kB of the session's memory. A further shape is planned each time, unless it has only one item. */
+const maxPrepared = 24;
+
+function statementFor(shape: Shape): { readonly text: string; readonly name?: string } {
+  const key = `${shape.items} ${shape.batches} ${shape.storesItems}`;
+  if (!prepared.has(key) && (prepared.size < maxPrepared || !shape.items.includes('a'))) {
+    prepared.set(key, { text: insertText(shape), name: `insert-batch-rows-${prepared.size}` });
+  }
+  return prepared.get(key) ?? { text: insertText(shape) };
+}
+
+/** `unnest` returns rows in the order of the arrays, so `job_seq` follows the order of the items. */
+function insertText({ items, batches, storesItems }: Shape): string {
+  const item = `batch b cross join ${itemSource.select(items, 3)} i`;
+  const columns = Object.keys(jobColumns);
+  return `
+  with ${batches === null ? 'batch as materialized (select clock_timestamp() as now)' : insertBatchesText(batches)},
   job as (
-    insert into sluice.jobs (id, tenant, batch_id, correlation_id, seq, idempotency_key, key_source, run_at, created_at,
-                             item_index, label, ${ofJobs.map(({ name }) => name).join(', ')})
-    select i.job_id, ${tenant}, ${batchIds}${ofBatch}, ${correlationIds}${ofBatch}, nextval('sluice.job_seq'),
-           i.key, ${keySource}, i.run_at, b.now,
-           case when ${isStream} then -1 else i.index end, i.label, ${ofJobs.map(({ read }) => read).join(', ')}
-      from batch b
-     cross join ${unnest({ ...rowArrays, ...Object.fromEntries(ofJobs.map(({ name, array }) => [name, array])) })}
-     where i.verdict is null
+    insert into sluice.jobs (id, tenant, seq, created_at, item_index, costs, ${columns.join(', ')})
+    select i.job_id, $1::text, nextval('sluice.job_seq'), b.now, ${batches === null ? '-1' : 'i.index'}, i.costs::jsonb,
+           ${columns.map((name) => `i.${name}`).join(', ')}
+      from ${item} where i.verdict = 'accepted'
     returning id, run_at > created_at as later, run_at > created_at or ordering_key is not null as parks,
               ${fn}.new_waiting_job(job_id => id, lane_id => lane_id, rank => rank, seq => seq, cost => cost,
                                     is_blocked => ordering_key is not null,
                                     expires_at => expires_at, eligible_at => greatest(run_at, created_at)) as waiting),
-  stored_item as (
+  ${storesItems ? `stored_item as (${insertItemsText(item)}),` : ''}
+  written as (
+    select ${fn}.make_ready(array_agg(j.waiting) filter (where j.parks is not true)) as lanes,
+           ${fn}.park(array_agg(j.waiting) filter (where j.parks)), array_agg(j.id) filter (where j.later) as scheduled
+      from job j)
+  select b.now as "createdAt", w.scheduled, case when $2::boolean then ${fn}.open_lanes(w.lanes) end
+    from written w cross join batch b`;
+}
+
+/** All rows have the time of their batches. Request keys are inserted in sorted order, so that two intakes never wait for each other. */
+function insertBatchesText(shape: string): string {
+  const columns = Object.keys(batchColumns).join(', ');
+  return `new_batch as (
+    insert into sluice.batches (tenant, created_at, upstreams, ${columns})
+    select $1::text, (select clock_timestamp()), upstreams::text[], ${columns}
+      from ${batchSource.select(shape, 3 + itemSource.names.length)} h ${shape.includes('a') ? 'order by request_key' : ''}
+    returning created_at),
+  batch as materialized (select max(created_at) as now from new_batch)`;
+}
+
+function insertItemsText(item: string): string {
+  return `
     insert into sluice.stored_items (batch_id, index, idempotency_key, key_source, verdict, job_id, job_state, errors, line, label,
                                      ignored)
-    select ${batchIds}${ofBatch}, i.index, i.key, ${keySource}, coalesce(i.verdict, 'accepted'), i.job_id,
+    select i.batch_id, i.index, i.idempotency_key, i.key_source, i.verdict, i.job_id,
            case when i.job_id is null or i.verdict = 'conflict' then null
                 else nullif(coalesce(i.job_state, case when i.run_at > b.now then 'scheduled' else 'ready' end),
                             '${gone}') end,
            i.errors, decode(i.line, 'hex'), i.label, string_to_array(i.ignored, ',')
-      from batch b cross join ${unnest({ ...rowArrays, ...itemArrays })}
-     -- With the first condition, PostgreSQL reads no item of a JSON batch that was accepted completely.
-     where (select ${isStream} or ${verdict} <> '{}') and (${isStream} or i.verdict is not null)),
-  written as materialized (
-    select ${fn}.make_ready(array_agg(j.waiting) filter (where j.parks is not true)) as lanes,
-           ${fn}.park(array_agg(j.waiting) filter (where j.parks)), array_agg(j.id) filter (where j.later) as parked
-      from job j)
-  select w.parked,
-         case when ${opensLanes} and w.lanes is not null then ${fn}.wake_lanes(w.lanes) end,
-         case when ${opensLanes} and w.lanes is not null then ${fn}.invite_probes(w.lanes) end
-    from written w`;
+      from ${item} where i.line is not null or i.verdict <> 'accepted'`;
+}

@@ -8,7 +8,7 @@ import { column } from '../../../db/column.ts';
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { release1_1, takeOverFor, whyNotYet } from '../../../db/take-over.ts';
-import type { TransactionClient } from '../../../db/transaction.ts';
+import type { PipelinedClient, TransactionClient } from '../../../db/transaction.ts';
 import type { RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
 import type { BatchRow } from './insert-batch-rows.ts';
 
@@ -76,7 +76,7 @@ export type OrderIds = ReadonlyArray<string | null>;
 
 /** Locks the ordering keys of the items, and of the jobs that they replace. null: no item has an ordering key. */
 export async function lockOrders(
-  client: TransactionClient,
+  client: PipelinedClient,
   tenant: string,
   items: readonly SubmittedItem[],
 ): Promise<OrderIds | null> {
@@ -84,21 +84,23 @@ export async function lockOrders(
   const valid = items.filter(({ issues }) => issues.length === 0);
   if ((await findLateStarts(client, valid)).size > 0) await takeOverFor(client, scheduledOrder, release1_1);
   const ids = items.map(({ job, issues }) => (job?.orderingKey && issues.length === 0 ? orderId(tenant, job) : null));
-  await client.query(
-    `select ${fn}.lock_orders($2::uuid[] || ${fn}.orders_of(${fn}.jobs_with_keys($1, $3::text[])))`,
-    [tenant, column(ids.filter((id) => id !== null)), replacedKeys(items)],
-    'lock-orders',
+  client.assume(
+    client.query(
+      `select ${fn}.lock_orders($2::uuid[] || case when $3::text[] <> '{}' then ${fn}.orders_of(${fn}.jobs_with_keys($1, $3)) end)`,
+      [tenant, column(ids.filter((id) => id !== null)), replacedKeys(items)],
+      'lock-orders',
+    ),
   );
   return ids;
 }
 
 /** The last step of the intake. It also opens the lanes of all rows. */
-export async function joinOrders(
+export function joinOrders(
   client: TransactionClient,
   tenant: string,
   ids: OrderIds,
   rows: readonly BatchRow[],
-): Promise<void> {
+): Promise<unknown> {
   const joining = rows.flatMap(({ verdict, jobId, behind }, at) =>
     verdict === 'accepted' && behind?.kind === 'new' && ids[at]
       ? [{ jobId, orderId: ids[at], replaces: behind.job.replaces }]
@@ -106,7 +108,7 @@ export async function joinOrders(
   );
   const all = (field: keyof (typeof joining)[number]) => column(joining.map((job) => job[field]));
   const lanes = new Set(rows.flatMap(({ laneId }) => laneId ?? []));
-  await client.query(
+  return client.query(
     `select ${fn}.join_orders($1, $2::uuid[], $3::uuid[], $4::text[], $5::bigint[])`,
     [tenant, all('jobId'), all('orderId'), all('replaces'), [...lanes]],
     'join-orders',

@@ -1,7 +1,7 @@
 /**
  * Stores items in one transaction, with the same number of statements however many there are. The order of the steps is the
  * lock order of all intakes: queues and upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes, the row of the
- * batch, jobs that are superseded.
+ * batch, jobs that are superseded. A usual intake has two round trips: up to the lanes, and from the batch to the commit.
  *
  * Invariants:
  * - A key is taken in the same commit that stores its job.
@@ -11,63 +11,57 @@
  * - `job_seq` numbers the accepted items in their order.
  */
 
-import type { Database } from '../../../db/database.ts';
-import { selectPlan } from '../../../db/plans.ts';
-import type { TransactionClient } from '../../../db/transaction.ts';
-import { type LaneGroup, withLaneGroups } from '../../../engine/definitions/lane-groups.ts';
-import { holdLanes, type LaneKey } from '../../../engine/definitions/lanes.ts';
+import type { LaneGroup } from '../../../engine/definitions/lane-groups.ts';
+import type { LaneKey } from '../../../engine/definitions/lanes.ts';
+import { needsRetry } from '../../../engine/items/idempotency.ts';
 import type { ItemVerdict, RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
-import type { Verdict } from '../../../engine/jobs/job.ts';
+import type { Callback } from '../../../engine/jobs/callback.ts';
 import type { Issue } from '../../../system/errors.ts';
-import { checkItems } from './check-items.ts';
+import type { Intake } from './begin-intake.ts';
+import { insertCallback } from './callback-rows.ts';
+import { checkItems, groupKeysOf } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
 import { findIgnored, type IgnoredByItem } from './find-ignored.ts';
-import { type BatchRow, insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
+import {
+  type BatchHead,
+  type BatchRow,
+  insertBatchRows,
+  type PartSummary,
+  type RowsPosition,
+} from './insert-batch-rows.ts';
 import { markUnretryable } from './mark-unretryable.ts';
 import { withNamedJobs } from './named-jobs.ts';
 import { joinOrders, lockOrders } from './order-jobs.ts';
 import { lockReplaced, replaceJobs } from './replace-jobs.ts';
 import { type TakenKeys, takeKeys } from './take-keys.ts';
 
-/** For a small batch, a generic plan saves a third of the time. */
-const planSettings = selectPlan('lookups', 'generic', 'no_bitmaps');
-
-/** Runs `work` with `storeItems` in a transaction. */
-export function inIntake<T>(database: Database, work: (client: TransactionClient) => Promise<T>): Promise<T> {
-  const settled = async (client: TransactionClient) => {
-    const [, result] = await Promise.all([client.query(planSettings, [], 'set-plans'), work(client)]);
-    return result;
-  };
-  return withLaneGroups(database, settled, { before: 'intake.before_commit', after: 'intake.after_commit' });
-}
-
 /** The items that one batch gains. */
-export interface BatchPart {
-  readonly batchId: string;
-  readonly correlationId: string | null;
+export interface BatchPart extends BatchHead {
   /** The index of its first item. */
   readonly first: number;
   readonly items: readonly SubmittedItem[];
+  readonly callback?: Callback | null;
 }
 
-/** What the row of a batch records of these items. */
-export interface PartSummary extends Record<Verdict | 'total', number> {
-  /** Of the items that have a job, in the order of their first use. */
-  readonly upstreams: string[];
+export interface StoredItems {
+  /** Of each batch. */
+  readonly verdicts: ItemVerdict[][];
+  /** Of the new rows. */
+  readonly createdAt: Date;
 }
 
 /**
  * Checks the items, takes their keys, makes their jobs and stores their rows: everything that is the same for a new batch
- * and for one that grows. Runs under `inIntake`.
- * Several batches get the verdicts that they would get one after the other. The result has the verdicts of each batch.
- * @param writeBatchRows creates the rows of the batches, or adds the summaries to them. It must send that
- * statement before its first `await`, because the statement that needs the rows is sent behind it
+ * and for one that grows. It is the last work of its `inIntake`, because it may commit.
+ * Several batches get the verdicts that they would get one after the other.
+ * @param growStream adds the summary to the row of a stream's batch. It must send that statement before its first `await`,
+ * because the rows of the items are sent behind it
  */
 export async function storeItems(
-  client: TransactionClient,
+  { client, begin }: Intake,
   position: Omit<RowsPosition, 'batches'> & { readonly batches: readonly BatchPart[] },
-  writeBatchRows: (summaries: readonly PartSummary[]) => Promise<void>,
-): Promise<ItemVerdict[][]> {
+  growStream?: (summary: PartSummary) => Promise<void>,
+): Promise<StoredItems> {
   const { tenant, batches } = position;
   const submitted = ([] as SubmittedItem[]).concat(...batches.map((part) => part.items));
   const places: Place[] = [];
@@ -75,11 +69,14 @@ export async function storeItems(
     for (const nth of items.keys()) places.push({ at: places.length, batch, index: first + nth });
   });
   const indexes = places.map(({ index }) => index);
+  const requestKeys = batches.flatMap(({ requestKey }) => requestKey?.key ?? []);
+  const found = await begin({ tenant, groups: groupKeysOf(submitted), requestKeys });
   const { items: checked, groups } = await checkItems(
     client,
     tenant,
     await withEarlierKeys(client, tenant, submitted),
     indexes,
+    found,
   );
   const orders = await lockOrders(client, tenant, checked);
   const replacing = await lockReplaced(client, tenant, checked, indexes);
@@ -87,22 +84,31 @@ export async function storeItems(
   const lanes = items.map(({ job, issues }, at) =>
     job === null || issues.length > 0 ? null : laneOf(job, groups[at]!),
   );
-  const [keys, laneIds] = await Promise.all([takeKeys(client, tenant, items), holdLanes(client, tenant, lanes)]);
+  const keys = await takeKeys(client, tenant, items, lanes);
+  await client.confirm();
   const decided = await withNamedJobs(client, tenant, items, keys.verdicts);
   const taken = { ...keys, verdicts: decided, ignored: await findIgnored(client, items, decided) };
-  const rows = items.map((item, at) => toRow(item, places[at]!, items, taken, laneIds[at]!));
-  // If both fail, the error of the first statement arrives first.
-  const [, scheduled] = await Promise.all([
-    writeBatchRows(summarize(batches, items, rows)),
-    insertBatchRows(client, position, rows, { opensLanes: !replaces && orders === null }),
-  ]);
+  const rows = items.map((item, at) => toRow(item, places[at]!, items, taken));
+  const summaries = summarize(batches, items, rows);
+  if (growStream !== undefined) client.assume(growStream(summaries[0]!));
+  const opensLanes = !replaces && orders === null;
+  const inserting = insertBatchRows(client, { ...position, summaries, rows, opensLanes });
+  const sent = batches.map(({ batchId, callback }) => callback && insertCallback(client, batchId, callback));
   const held = replaces ? await replaceJobs(client, replacing, rows) : none;
-  if (orders !== null) await joinOrders(client, tenant, orders, rows);
+  if (orders !== null) sent.push(joinOrders(client, tenant, orders, rows));
+  // Otherwise, `markUnretryable` may have to read.
+  if (!replaces && !rows.some(hasFailedJob)) client.commitAhead();
+  const [[inserted]] = await Promise.all([inserting, ...sent]);
+  const scheduled = new Set(inserted!.scheduled);
   const verdicts = await markUnretryable(
     client,
     rows.map((row) => toVerdict(row, { scheduled, held })),
   );
-  return batches.map((part) => verdicts.splice(0, part.items.length));
+  return { verdicts: batches.map((part) => verdicts.splice(0, part.items.length)), createdAt: inserted!.createdAt };
+}
+
+function hasFailedJob({ verdict, behind }: BatchRow): boolean {
+  return behind?.kind === 'stored' && needsRetry(verdict, behind.state);
 }
 
 /** `at` counts the items of all batches. */
@@ -139,8 +145,7 @@ function toRow(
   { key, keySource, label = null, issues }: SubmittedItem,
   { at, batch, index }: Place,
   items: readonly SubmittedItem[],
-  { verdicts, jobIds, ignored }: TakenKeys & { readonly ignored: IgnoredByItem },
-  laneId: number | null,
+  { verdicts, jobIds, laneIds, ignored }: TakenKeys & { readonly ignored: IgnoredByItem },
 ): BatchRow {
   const decided = verdicts[at]!;
   const { verdict } = decided;
@@ -152,7 +157,7 @@ function toRow(
       keySource,
       label,
       verdict,
-      laneId,
+      laneId: laneIds[at]!,
       jobId: jobIds[at]!,
       behind: { kind: 'new', job: items[at]!.job! },
       issues,

@@ -2,28 +2,38 @@
  * Finds the new keys of a batch, and the known jobs of the others. The first transaction that inserts a key owns it. A
  * concurrent batch with the same key waits for that commit, so exactly one of several equal requests is accepted. Keys are
  * inserted in sorted order, which prevents deadlocks. Index used: idempotency_keys_pkey. At most two statements.
+ * The first one also holds the lanes of the items, which come next in the lock order.
  */
 
 import { textArray, uuidArray } from '../../../db/binary-array.ts';
+import { fn } from '../../../db/functions.ts';
 import { keyRow } from '../../../db/key-row.ts';
 import { RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
+import { askForLanes, type LaneKey, type LanesRequest } from '../../../engine/definitions/lanes.ts';
 import { firstOfEachKey, type KeyVerdict, type KnownKey, keyVerdicts } from '../../../engine/items/idempotency.ts';
 import type { SubmittedItem } from '../../../engine/items/submission.ts';
 import { jobRows, stateOfRows } from '../../../engine/jobs/job-state.ts';
 import { ascendingIds } from './ascending-ids.ts';
+import { isInIntake } from './begin-intake.ts';
 import { placementOfRows } from './find-ignored.ts';
 
 /** A verdict per item, and the ids of the jobs to create. null: the item creates no job. */
 export interface TakenKeys {
   readonly verdicts: readonly KeyVerdict[];
   readonly jobIds: ReadonlyArray<string | null>;
+  /** null: the item is not acceptable. */
+  readonly laneIds: ReadonlyArray<number | null>;
 }
 
-/** Takes the keys of all acceptable items for new jobs. No other transaction can take them before this one ends. */
+/**
+ * Takes the keys of all acceptable items for new jobs. No other transaction can take them before this one ends.
+ * @param lanes of the items, as for `holdLanes`
+ */
 export async function takeKeys(
   client: TransactionClient,
   tenant: string,
   items: readonly SubmittedItem[],
+  lanes: ReadonlyArray<LaneKey | null>,
 ): Promise<TakenKeys> {
   const keyed = items.map(({ job, issues }) =>
     job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: issues.length === 0 },
@@ -36,14 +46,14 @@ export async function takeKeys(
   });
   const keys = [...firstOf.keys()].sort();
   const positions = keys.map((key) => firstOf.get(key)!);
-  const taken = await insertNewKeys(client, tenant, {
+  const { taken, laneIds } = await insertNewKeys(client, tenant, askForLanes(lanes), {
     keys,
     fingerprints: positions.map((position) => keyed[position]!.fingerprint),
     jobIds: positions.map((position) => jobIds[position]!),
   });
   const onlyAsked = keyed.filter((item) => item !== null && !firstOf.has(item.key)).map((item) => item!.key);
   if (taken === keys.length && onlyAsked.length === 0) {
-    return { verdicts: keyVerdicts(keyed, new Map(), firstOf), jobIds };
+    return { verdicts: keyVerdicts(keyed, new Map(), firstOf), jobIds, laneIds };
   }
 
   const known = await readKnownKeys(client, tenant, [
@@ -52,27 +62,29 @@ export async function takeKeys(
   ]);
   const knownFirsts = keys.filter((key) => known.has(key)).length;
   if (taken + knownFirsts < keys.length) throw new RepeatTransactionError('a key has expired meanwhile');
-  return { verdicts: keyVerdicts(keyed, known, firstOf), jobIds };
+  return { verdicts: keyVerdicts(keyed, known, firstOf), jobIds, laneIds };
 }
 
 /** Returns how many keys were new. Waits for other transactions that take the same keys. */
 async function insertNewKeys(
   client: TransactionClient,
   tenant: string,
+  lanes: LanesRequest,
   { keys, fingerprints, jobIds }: Readonly<Record<'keys' | 'fingerprints' | 'jobIds', readonly string[]>>,
-): Promise<number> {
-  if (keys.length === 0) return 0;
-  const [row] = await client.query<{ taken: number }>(
+): Promise<{ readonly taken: number; readonly laneIds: TakenKeys['laneIds'] }> {
+  if (keys.length === 0) return { taken: 0, laneIds: lanes.idsOf([]) };
+  const [row] = await client.query<{ taken: number; lanes: number[] }>(
     `with taken as (
        insert into sluice.idempotency_keys (tenant, key, fingerprint, job_id, exact_numbers)
        select $1, u.key, substr($3::bytea, 32 * u.nth::int - 31, 32), u.job_id, true
          from unnest($2::text[], $4::uuid[]) with ordinality u (key, job_id, nth)
+        where ${isInIntake}
            on conflict (tenant, key) do nothing returning 1)
-     select count(*)::int as taken from taken`,
-    [tenant, textArray(keys), Buffer.from(fingerprints.join(''), 'hex'), uuidArray(jobIds)],
+     select count(*)::int as taken, to_json(${fn}.hold_lanes($1, $5::int[], $6::text[])) as lanes from taken`,
+    [tenant, textArray(keys), Buffer.from(fingerprints.join(''), 'hex'), uuidArray(jobIds), ...lanes.values],
     'take-keys',
   );
-  return row!.taken;
+  return { taken: row!.taken, laneIds: lanes.idsOf(row!.lanes) };
 }
 
 /** Returns the keys that belong to another job than the given one (null: to any job). */

@@ -1,0 +1,62 @@
+-- What the definitions say about the items for a queue at an upstream (src/engine/definitions/lane-groups.ts).
+
+-- A JSON array, in the order of the names. With p_locks, no queue or upstream that it finds can be deleted before the
+-- transaction ends.
+create function fn.find_lane_groups(p_queues text[], p_upstreams text[], p_locks boolean) returns json
+language plpgsql as $$
+declare
+  q jsonb;
+  u jsonb;
+  rules json[];
+begin
+  for i in 1 .. cardinality(p_queues) loop
+    if p_locks then
+      select x.definition into q from sluice.queues x where x.name = p_queues[i] for key share;
+      select x.definition into u from sluice.upstreams x where x.name = p_upstreams[i] for key share;
+    else
+      select x.definition into q from sluice.queues x where x.name = p_queues[i];
+      select x.definition into u from sluice.upstreams x where x.name = p_upstreams[i];
+    end if;
+    rules[i] := fn.lane_group_rules(p_queues[i], p_upstreams[i], q, u);
+  end loop;
+  return coalesce(to_json(rules), '[]');
+end $$;
+
+-- q and u: the definitions of the queue and the upstream; null: there is none.
+create function fn.lane_group_rules(p_queue text, p_upstream text, q jsonb, u jsonb) returns json
+language plpgsql as $$
+declare
+  g record;
+  requires_account boolean := u ->> 'accounts' = 'required' is true;
+  counts_routed boolean := false;
+  depends_on_accounts boolean;
+  v_content_type text;
+  v_limits json;
+begin
+  select x.id, x.process_limits, x.partition_limits, x.shared_limits || x.partition_limits as limits,
+         (select true from sluice.accounts a where a.upstream = p_upstream and a.partition_key > ''
+           order by a.partition_key limit 1) is not null as has_accounts
+    into g from sluice.lane_groups x where x.queue = p_queue and x.upstream = p_upstream;
+  depends_on_accounts := requires_account or g.has_accounts is true;
+  if g.partition_limits <> '{}' then
+    counts_routed := fn.route_sources(p_upstream) <> '{}';
+    depends_on_accounts := depends_on_accounts or counts_routed
+      or (select true from sluice.accounts a where a.limits is not null order by a.partition_key limit 1) is not null;
+  end if;
+  if u -> 'headers' <> '{}' then
+    select h.value into v_content_type from jsonb_each_text(u -> 'headers') h where lower(h.key) = 'content-type';
+  end if;
+  if g.limits <> '{}' then
+    select json_agg(json_build_object('name', l.name, 'limit', l."limit", 'algorithm', l.algorithm,
+                                      'per', l.per_seconds, 'burst', l.burst, 'slack_ms', l.slack_ms,
+                                      'cost_from', l.cost_from) order by l.name)
+      into v_limits from sluice.rate_limits l where l.name = any (g.limits) and not fn.is_job_limit(l.name);
+  end if;
+  return json_build_object(
+    'id', g.id, 'queueExists', q is not null, 'upstreamExists', u is not null,
+    'idempotencyHeader', u ->> 'idempotency_header', 'contentType', v_content_type,
+    'fifo', q ->> 'ordering' = 'fifo' is true, 'processLimits', coalesce(g.process_limits, '{}'),
+    'requiresAccount', requires_account, 'isGateway', u ->> 'gateway' = 'true' is true,
+    'routes', coalesce(u -> 'routes', '[]'), 'countsRoutedAccounts', counts_routed,
+    'dependsOnAccounts', depends_on_accounts, 'limits', coalesce(v_limits, '[]'));
+end $$;

@@ -1,0 +1,64 @@
+/**
+ * Sends rows to a statement column by column. A column whose values are all equal is one plain parameter, and any other is an
+ * array for `unnest`. So a single row needs no array, and a large batch sends its common values once.
+ */
+import { textArray, uuidArray } from './binary-array.ts';
+import { type ColumnValue, column } from './column.ts';
+
+/** How the values of a column travel, if they differ. */
+const forms = {
+  plain: column,
+  /** Texts that may be long. */
+  long: (values: readonly ColumnValue[]) => textArray(values as ReadonlyArray<string | null>),
+  uuid: (values: readonly ColumnValue[]) => uuidArray(values as ReadonlyArray<string | null>),
+};
+
+/** The value is undefined if the statement does not use it in this row. */
+export type SourceColumn<Row> = readonly [
+  sqlType: string,
+  value: (row: Row, at: number) => ColumnValue | undefined,
+  form?: keyof typeof forms,
+];
+
+export interface SentRows {
+  /** One parameter for each column. */
+  readonly values: unknown[];
+  /** A letter for each column: `a` for an array, `v` for a single value. */
+  readonly shape: string;
+}
+
+export class RowSource<Row> {
+  readonly names: readonly string[];
+  readonly #columns: ReadonlyArray<SourceColumn<Row>>;
+
+  /** Any two rows must differ in a column. */
+  constructor(columns: Readonly<Record<string, SourceColumn<Row>>>) {
+    this.names = Object.keys(columns);
+    this.#columns = Object.values(columns);
+  }
+
+  /** @param rows at least one */
+  send(rows: readonly Row[]): SentRows {
+    let shape = '';
+    const values = this.#columns.map(([, value, form = 'plain']) => {
+      const all = rows.map(value);
+      const first = all.find((each) => each !== undefined) ?? null;
+      const isEqual = all.every((each) => each === first || each === undefined);
+      shape += isEqual ? 'v' : 'a';
+      return isEqual ? first : forms[form](all.map((each) => each ?? null));
+    });
+    return { values, shape };
+  }
+
+  /**
+   * A subquery with the rows in their order. In FROM, `unnest` would first copy each array into a table.
+   * @param first the number of the first parameter
+   */
+  select(shape: string, first: number): string {
+    const columns = this.#columns.map(([sqlType], at) => {
+      const parameter = `$${first + at}::${sqlType}`;
+      return `${shape[at] === 'a' ? `unnest(${parameter}[])` : parameter} as ${this.names[at]}`;
+    });
+    return `(select ${columns.join(', ')})`;
+  }
+}

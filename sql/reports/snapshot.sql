@@ -14,7 +14,7 @@ begin
               where s.version = p_version and s.taken_at > v_started - p_max_age_ms * interval '1 millisecond')
      or not fn.try_lock_snapshot() then return false; end if;
   v_before := (select s.body from sluice.snapshots s where s.version = p_version);
-  v_body := fn.take_snapshot(v_now, case when p_max_age_ms is not null then v_before->'sample' end);
+  v_body := fn.take_snapshot(v_now, case when p_max_age_ms is not null then v_before end);
   v_body := v_body || jsonb_build_object('slot_waits', fn.slot_waits(v_body, v_before->'slot_waits', v_now));
   insert into sluice.snapshots as s (version, taken_at, took_ms, body)
   values (p_version, v_started, extract(epoch from clock_timestamp() - v_started) * 1000, v_body)
@@ -23,23 +23,24 @@ begin
   return true;
 end $$;
 
--- The fields match `Snapshot` (src/features/overview/read-snapshot.ts). `sample` is only for the next snapshot.
-create function fn.take_snapshot(p_now timestamptz, p_last_sample jsonb default null) returns jsonb language plpgsql stable as $$
+-- The fields match `Snapshot` (src/features/overview/read-snapshot.ts). `sample` and `writes` are only for the next
+-- snapshot. p_last: the snapshot before, whose expensive parts are used again if no job has changed since.
+create function fn.take_snapshot(p_now timestamptz, p_last jsonb default null) returns jsonb
+language plpgsql stable as $$
 declare
-  v_sample jsonb := fn.sample_states(p_last_sample);
+  v_writes jsonb := fn.job_writes();
+  v_same jsonb := case when v_writes = p_last->'writes' then p_last end;
+  v_sample jsonb := fn.sample_states(v_same->'sample');
 begin
-  return jsonb_build_object(
+  return fn.jobs_at_rest(p_now, v_sample, v_same) || jsonb_build_object(
     'obstacles', fn.service_obstacles(p_now),
     'sampled', fn.sample_percent('sluice.done_jobs') < 100,
     'sample', v_sample,
-    'jobs', fn.count_ended_and_parked(v_sample->'states'),
+    'writes', v_writes,
     'waiting', (select coalesce(jsonb_agg(w), '[]') from fn.waiting_work(p_now, v_sample->'ready') w),
     'running', (select coalesce(jsonb_agg(r), '[]') from fn.running_work() r),
     'workers', (select jsonb_build_object('live', count(*), 'slots', coalesce(sum(w.concurrency), 0))
                   from sluice.workers w where w.lease_expires_at > p_now),
-    'failures', (select coalesce(jsonb_agg(f), '[]') from fn.recent_failures(p_now) f),
-    'held', (select coalesce(jsonb_agg(h), '[]') from fn.held_work() h),
-    'blocking', (select coalesce(jsonb_agg(b), '[]') from fn.blocking_work() b),
     'failing', fn.failing_work(p_now),
     'callbacks', (select coalesce(jsonb_agg(c), '[]') from fn.failing_callbacks() c),
     'live_refusals', (select coalesce(jsonb_agg(r), '[]') from fn.live_refusals(p_now) r),
@@ -47,6 +48,38 @@ begin
     'windows', (select coalesce(jsonb_agg(w), '[]') from fn.window_levels(p_now) w),
     'names', jsonb_build_object('upstreams', array(select u.name::text from sluice.upstreams u order by u.name limit 1000),
                                 'queues', array(select q.name::text from sluice.queues q order by q.name limit 1000)));
+end $$;
+
+-- Changes when jobs or definitions change; null: unknown. The two sequences show new and ended jobs at once, and
+-- PostgreSQL's statistics show every write within seconds. Because of that delay, small amounts are always read again.
+create function fn.job_writes() returns jsonb language sql stable as $$
+  select jsonb_build_array(
+           pg_sequence_last_value('sluice.job_seq'), pg_sequence_last_value('sluice.new_results_id_seq'),
+           (select to_jsonb(v) from sluice.definition_version v),
+           sum(pg_stat_get_tuples_inserted(t) + pg_stat_get_tuples_updated(t) + pg_stat_get_tuples_deleted(t)))
+    from unnest('{sluice.done_jobs, sluice.parked_jobs, sluice.ready_jobs}'::regclass[]) t
+  having current_setting('track_counts')::boolean
+$$;
+
+-- The parts about ended and parked jobs. p_same: a snapshot since which no job has changed, or null.
+-- Of these parts, only the failures of the last hour depend on the time.
+create function fn.jobs_at_rest(p_now timestamptz, p_sample jsonb, p_same jsonb) returns jsonb
+language plpgsql stable as $$
+declare
+  k_many constant int := 1000;
+  v_same jsonb := case when (select sum(j.value::bigint) from jsonb_each_text(p_same->'jobs') j
+                              where j.key <> 'succeeded') >= k_many then p_same end;
+  v_failures jsonb := v_same->'failures';
+begin
+  if exists (select from jsonb_to_recordset(v_failures) f (first_at timestamptz)
+              where f.first_at <= p_now - interval '1 hour') then
+    v_failures := null;
+  end if;
+  return jsonb_build_object(
+    'jobs', coalesce(v_same->'jobs', fn.count_ended_and_parked(p_sample->'states')),
+    'failures', coalesce(v_failures, (select jsonb_agg(f) from fn.recent_failures(p_now) f), '[]'),
+    'held', coalesce(v_same->'held', (select jsonb_agg(h) from fn.held_work() h), '[]'),
+    'blocking', coalesce(v_same->'blocking', (select jsonb_agg(b) from fn.blocking_work() b), '[]'));
 end $$;
 
 -- Since when eligible jobs lack worker slots. Each cooldown restarts `eligible_since`, so a snapshot takes the start over from the
@@ -72,27 +105,25 @@ create function fn.sample_percent(p_table regclass) returns float8 language sql 
   select least(100, 100 * 33554432.0 / greatest(1, pg_relation_size(p_table)))::float8
 $$;
 
--- `states`: ended and parked jobs by state. `ready`: ready jobs by queue and upstream. Large tables are read again only after a
--- write. The two sequences show new and ended jobs at once, and PostgreSQL's statistics show every write within seconds.
-create function fn.sample_states(p_last jsonb) returns jsonb language plpgsql stable as $$
+-- `states`: ended and parked jobs by state. `ready`: ready jobs by queue and upstream.
+-- p_same: a sample since which no job has changed, or null. It is used again if the tables are large.
+create function fn.sample_states(p_same jsonb) returns jsonb language plpgsql stable as $$
 declare
   k_large_bytes constant int := 4194304;
   v_done float8 := fn.sample_percent('sluice.done_jobs');
   v_parked float8 := fn.sample_percent('sluice.parked_jobs');
   v_ready float8 := fn.sample_percent('sluice.ready_jobs');
-  v_writes jsonb;
   v_states jsonb;
 begin
-  select jsonb_build_array(pg_sequence_last_value('sluice.job_seq'), pg_sequence_last_value('sluice.new_results_id_seq'),
-                           sum(pg_stat_get_tuples_inserted(t) + pg_stat_get_tuples_updated(t) + pg_stat_get_tuples_deleted(t)))
-    into v_writes from unnest('{sluice.done_jobs, sluice.parked_jobs, sluice.ready_jobs}'::regclass[]) t
-  having sum(pg_relation_size(t)) > k_large_bytes and current_setting('track_counts')::boolean;
-  if v_writes = p_last->'writes' then return p_last; end if;
+  if p_same is not null and pg_relation_size('sluice.done_jobs') + pg_relation_size('sluice.parked_jobs')
+                          + pg_relation_size('sluice.ready_jobs') > k_large_bytes then
+    return p_same;
+  end if;
   select coalesce(jsonb_object_agg(x.state, x.n), '{}') into v_states from (
     select d.state, (count(*) * 100 / v_done)::bigint as n from sluice.done_jobs d tablesample system (v_done) repeatable (1) group by d.state
     union all
     select p.state, (count(*) * 100 / v_parked)::bigint from sluice.parked_jobs p tablesample system (v_parked) repeatable (1) group by p.state) x;
-  return jsonb_build_object('writes', v_writes, 'states', v_states, 'ready', array(
+  return jsonb_build_object('states', v_states, 'ready', array(
     select jsonb_build_object('queue', g.queue, 'upstream', g.upstream, 'jobs', (sum(s.n) * 100 / v_ready)::bigint)
       from (select r.lane_id, count(*) as n from sluice.ready_jobs r tablesample system (v_ready) repeatable (1) group by r.lane_id) s
       join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id

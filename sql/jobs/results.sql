@@ -92,6 +92,17 @@ begin
     'end', json_build_object('position', feed.last_position, 'mark', fn.mark_at(feed, feed.last_position)));
 end $$;
 
+-- Whether a result waits for its position, or one of these points is not the end of its tenant's feed.
+create function fn.has_result_news(p_tenants text[], p_positions bigint[], p_marks bigint[]) returns boolean
+language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
+begin
+  return (select n.id from sluice.new_results n order by n.id limit 1) is not null or exists (
+    select from unnest(p_tenants, p_positions, p_marks) p (tenant, position, mark)
+     cross join lateral (select coalesce((select f from sluice.result_feeds f where f.tenant = p.tenant collate "C"),
+                                         fn.empty_feed(p.tenant)) as feed offset 0) x
+     where (x.feed).last_position <> p.position or fn.mark_at(x.feed, p.position) is distinct from p.mark);
+end $$;
+
 create function fn.empty_feed(p_tenant text) returns sluice.result_feeds language sql immutable as $$
   select row(p_tenant, 0, 0, 0)::sluice.result_feeds
 $$;

@@ -38,6 +38,7 @@ import { dashboardRoutes } from '../features/pages/dashboard-routes.ts';
 import { referenceRoutes } from '../features/pages/reference-routes.ts';
 import { adminRateWindowRoutes } from '../features/rate-windows/routes.ts';
 import { receiptRoutes } from '../features/receipts/routes.ts';
+import type { PollDependencies } from '../features/results/polls.ts';
 import { resultRoutes } from '../features/results/routes.ts';
 import { runRoutes } from '../features/runs/routes.ts';
 import { addBodyMemory } from '../features/submit/body-memory.ts';
@@ -69,7 +70,7 @@ const longestParameter = 4_096;
 /** Above the idle time of the usual load balancers (60 s), so that they close first and never meet a closed socket. */
 const keepAliveMs = 72_000;
 
-export interface AppDependencies extends WorkHints, MetricsDependencies {
+export interface AppDependencies extends WorkHints, MetricsDependencies, PollDependencies {
   readonly logger: Logger;
   readonly clock: Clock;
   readonly database: Database;

@@ -2,10 +2,9 @@
  * Pages of the feed of results. A page leaves out only entries that are outdated or do not match the filter; any other gap is an
  * error. A reader that waits holds no connection to the database.
  */
-import type { Database } from '../../db/database.ts';
 import { readNamesNear } from '../../engine/definitions/stored-definitions.ts';
 import type { Reading } from '../../http/reading.ts';
-import { type Clock, LongWork } from '../../system/clock.ts';
+import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { jointReads } from '../../system/joint-reads.ts';
 import { didYouMean } from '../../system/near-name.ts';
@@ -13,13 +12,11 @@ import { type ResultAnswer, readResultAnswers } from '../answers/export-answers.
 import { textOfAnswer } from '../answers/text-of-answer.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';
 import { type FeedPoint, readCursor, writeCursor } from './cursor.ts';
-import { Polls } from './polls.ts';
+import { type PollDependencies, Polls } from './polls.ts';
 import { type Entry, type FeedFilter, numberResults, readPiece } from './queries.ts';
 import { explainResult } from './result-message.ts';
 
-export interface FeedDependencies {
-  readonly database: Database;
-  readonly clock: Clock;
+export interface FeedDependencies extends PollDependencies {
   readonly threads: ReadingThreads;
 }
 

@@ -52,6 +52,16 @@ export async function readPiece(
   return row!.piece;
 }
 
+/** Whether any of these feeds may have changed after its point. The answer has no columns, because an idle reader asks all day. */
+export async function hasNews(
+  database: Database,
+  points: ReadonlyArray<FeedPoint & Pick<FeedFilter, 'tenant'>>,
+): Promise<boolean> {
+  const columns = (['tenant', 'position', 'mark'] as const).map((name) => points.map((point) => point[name]));
+  const rows = await database.query(`select where ${fn}.has_result_news($1, $2, $3)`, columns, 'has-result-news');
+  return rows.length > 0;
+}
+
 export interface FeedNews {
   /** The mark at each position that was asked for; null: the feed has no such position. */
   readonly marks: Readonly<Record<number, number | null>>;

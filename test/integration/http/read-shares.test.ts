@@ -138,8 +138,8 @@ t.test(
     const { next_cursor } = await read('cursor=now');
     const polls = Array.from({ length: 1_000 }, () => read(`cursor=${next_cursor}&upstream=rare&wait=30`));
     const afterTwoTicks = async () => {
-      const ticks = count('number-results');
-      await eventually('two ticks', () => count('number-results') >= ticks + 4);
+      const ticks = count('has-result-news');
+      await eventually('two ticks', () => count('has-result-news') >= ticks + 2);
       return count('read-results');
     };
     const before = await afterTwoTicks();
@@ -154,10 +154,10 @@ t.test(
 t.test('a poll that ends empty has passed the results that its filter leaves out', async (t) => {
   const { app, read, succeed, count } = await setup(t);
   const poll = read('cursor=now&queue=rare&wait=30');
-  await eventually('the poll waits', () => count('read-result-news') > 0);
+  await eventually('the poll waits', () => count('has-result-news') > 0);
   await succeed(['common']);
-  const [end, ticks] = [await read('cursor=now'), count('read-result-news')];
-  await eventually('a whole tick', () => count('read-result-news') >= ticks + 2);
+  const [end, ticks] = [await read('cursor=now'), count('has-result-news')];
+  await eventually('a whole tick', () => count('has-result-news') >= ticks + 2);
   await app.app.close();
   t.strictSame(await poll, { ...end, warnings: ['there is no queue rare'] });
 });

@@ -11,7 +11,6 @@ import { OpenParts } from './compose/open-parts.ts';
 import type { Embedding, StartContext } from './compose/start-context.ts';
 import { createWorker } from './compose/worker.ts';
 import type { Config } from './config.ts';
-import { keepCheckingCommits } from './db/check-writable.ts';
 import { openDatabase } from './db/database.ts';
 import { keepFunctions } from './db/functions.ts';
 import { waitUntilReachable } from './db/wait-until-reachable.ts';
@@ -78,7 +77,7 @@ async function start(context: StartContext): Promise<ComposedService | undefined
   const prepared = await prepareDatabase(context);
   if (signal.aborted) return undefined;
   const store = await openStore(context, prepared);
-  const { database, notices, journal } = store;
+  const { database, notices, journal, duties } = store;
   void keepFunctions({ database, clock, logger }, running.signal);
   await checkDatabase(context, store, prepared.reachable);
   await applyDefinitions(context, store, prepared.reachable);
@@ -102,12 +101,12 @@ async function start(context: StartContext): Promise<ComposedService | undefined
   parts.add('work', drainWorker);
   await prepared.embedded?.announce(address);
 
-  void snapshots.keepFresh(running.signal);
-  void keepCheckingCommits(database, clock, running.signal);
   void journal.run(running.signal);
   const history = new HistoryWriter({ database, clock, logger, calls: journal.calls });
   history.start();
   parts.add('history', () => history.stop());
+  const takeSnapshot = () => snapshots.refreshIfOld().finally(() => history.noteBacklogAndPrune());
+  void duties.keep([{ name: 'snapshot', when: 'snapshot', run: takeSnapshot }], running.signal);
   void secretWatch?.run(running.signal);
   return { address, workerId: worker?.workerId ?? null, drainWorker, stop: () => parts.close() };
 }

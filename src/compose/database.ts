@@ -16,6 +16,7 @@ import { type WaitOptions, waitUntilReachable } from '../db/wait-until-reachable
 import { withKeyFile } from '../engine/credentials/keys.ts';
 import { Vault } from '../engine/credentials/vault.ts';
 import { noticeRestore } from '../engine/definitions/restored.ts';
+import { DutyLoop } from '../engine/duties/duty-loop.ts';
 import { WorkJournal } from '../engine/journal/work-journal.ts';
 import type { Clock } from '../system/clock.ts';
 import { armFaultPoints, type FaultPoints, noFaultPoints } from '../system/fault-points.ts';
@@ -45,6 +46,7 @@ export interface PreparedDatabase {
 export interface Store {
   readonly database: Database;
   readonly notices: Notices;
+  readonly duties: DutyLoop;
   readonly vault: Vault;
   readonly journal: WorkJournal;
   readonly metrics: Metrics;
@@ -101,7 +103,8 @@ export async function openStore(
   parts.add('pool', () => closePool(database, logger, clock));
   const notices = new Notices({ database, connectionString: directUrl, logger, clock });
   parts.add('notices', () => notices.stop());
-  return { database, notices, vault, journal, metrics, faultPoints };
+  const duties = new DutyLoop({ database, clock, logger });
+  return { database, notices, duties, vault, journal, metrics, faultPoints };
 }
 
 /** Refuses a database that the service cannot use, and warns of a risky one. */

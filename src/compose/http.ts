@@ -22,7 +22,7 @@ export async function startHttp(
   { memory, worker, live }: WorkerSide,
 ): Promise<{ address: string; snapshots: Snapshots }> {
   const forRequests = shareOf(database, maxOfRequests(config.poolMax));
-  const snapshots = new Snapshots({ database: forRequests, clock, logger });
+  const snapshots = new Snapshots({ database: forRequests, clock });
   const app = buildApp({
     logger,
     clock,
@@ -36,6 +36,7 @@ export async function startHttp(
       unwritten: worker?.unwritten ?? 0,
     }),
     notifyWorkers: notices.notifyWorkers,
+    onWork: (callback) => notices.onWork(callback),
     memory,
     secrets: config.secrets,
     vault,

@@ -31,7 +31,7 @@ export interface WorkerSide {
 
 export async function createWorker(context: StartContext, store: Store): Promise<WorkerSide> {
   const { config, logger, clock, embedding } = context;
-  const { database, notices, vault, journal, faultPoints } = store;
+  const { database, notices, duties, vault, journal, faultPoints } = store;
   const heapBytes = getHeapStatistics().heap_size_limit;
   const memory = new MemoryBudget(heapBytes * bodiesShare, clock);
   const { sender, tokenSender, liveSender } = openSenders(context, faultPoints);
@@ -55,6 +55,7 @@ export async function createWorker(context: StartContext, store: Store): Promise
     tokenSender,
     concurrency: config.concurrency,
     leaseSeconds: config.leaseSeconds,
+    duties,
     chores: createChores(config),
     journal,
     memory,

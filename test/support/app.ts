@@ -36,7 +36,7 @@ export async function createTestApp(
     logger,
     clock: systemClock,
     database,
-    snapshots: new Snapshots({ database, clock: systemClock, logger }),
+    snapshots: new Snapshots({ database, clock: systemClock }),
     metrics,
     journal: new WorkJournal({ metrics, logger, clock: systemClock }),
     processLevels: () => ({ slots: 0, slotsUsed: 0, unwritten: 0 }),

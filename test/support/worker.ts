@@ -5,6 +5,7 @@ import type { Recalls } from '../../src/db/notices.ts';
 import type { CallTracer } from '../../src/engine/attempt/run-attempt.ts';
 import type { SecretWatch } from '../../src/engine/credentials/secret-watch.ts';
 import type { Vault } from '../../src/engine/credentials/vault.ts';
+import { DutyLoop } from '../../src/engine/duties/duty-loop.ts';
 import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { createSender, type Sender } from '../../src/engine/outbound/send-request.ts';
 import { WorkerPool } from '../../src/engine/worker/worker-pool.ts';
@@ -17,7 +18,7 @@ import { Metrics } from '../../src/system/metrics.ts';
 import { testLogger } from './log.ts';
 import type { Scope } from './scope.ts';
 
-export const chores = createChores({ retentionDays: 30, keyRetentionDays: 7 });
+const chores = createChores({ retentionDays: 30, keyRetentionDays: 7 });
 
 export interface WorkerOptions {
   readonly connectionString: string;
@@ -61,9 +62,11 @@ export async function startWorker(t: Scope, options: WorkerOptions): Promise<Wor
   });
   journal.readFrom(database);
   const sender = createSender({ clock: systemClock, connectionsPerOrigin: concurrency, faultPoints });
+  const { clock = systemClock } = options;
   const pool = new WorkerPool({
     database,
-    clock: options.clock ?? systemClock,
+    clock,
+    duties: new DutyLoop({ database, clock, logger }),
     logger,
     sender: around(sender),
     concurrency,

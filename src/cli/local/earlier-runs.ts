@@ -17,7 +17,7 @@ export async function takeOver({ database, clock }: DefinitionDependencies): Pro
   await orm(database)
     .update(batchStreams)
     .set({ heldUntil: inSeconds(-1) });
-  while ((await reap({ database, clock, mayIgnoreKeys: true }, true)) > 0);
+  while ((await reap({ database, clock, mayIgnoreKeys: true })) > 0);
 }
 
 /** This process may have other certificates or proxies, so the errors of earlier ones are no reason why its calls wait. */

@@ -53,11 +53,7 @@ export interface Local {
 /** The variables that apply without a service. The others may be meant for a service or another application. */
 const applies = /^(SLUICE_DATA_DIR|PG[A-Z_]+|(https?|no)_proxy)$/i;
 
-const noChores: Chores = {
-  storeCallbacks: async () => 0,
-  closeSilentStreams: async () => 0,
-  retain: async () => undefined,
-};
+const noChores: Chores = () => [];
 
 /** Throws a UsageError or a ConfigError, or the reason of `signal`. */
 export async function startLocal(

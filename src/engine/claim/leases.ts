@@ -85,11 +85,8 @@ export type OrphanedJob = SettledJob &
     readonly stored: StoredUpstream;
   };
 
-/**
- * Jobs whose worker has lost its lease. This reads all running jobs, so it only runs if some lease has expired.
- * @param whole runs in any case, to find jobs whose worker has no row any more
- */
-export async function findOrphanedJobs(database: Database, limit: number, whole = true): Promise<OrphanedJob[]> {
+/** Jobs whose worker has lost its lease, or has no row any more. This reads all running jobs. */
+export async function findOrphanedJobs(database: Database, limit: number): Promise<OrphanedJob[]> {
   return database.query<OrphanedJob>(
     `select r.job_id as "jobId", r.epoch, r.worker_id as "workerId", j.upstream, j.method, r.calls,
             r.attempts_used as "attemptsUsed", r.throttles, j.max_attempts as "maxAttempts",
@@ -102,10 +99,9 @@ export async function findOrphanedJobs(database: Database, limit: number, whole 
             ${fn}.stored_upstream(u) as "stored"
        from sluice.running_jobs r join sluice.jobs j on j.id = r.job_id join sluice.upstreams u on u.name = j.upstream
        left join sluice.workers w on w.id = r.worker_id
-      where (w.id is null or w.lease_expires_at < clock_timestamp())
-        and ($2::boolean or (select exists (select 1 from sluice.workers e where e.lease_expires_at < clock_timestamp())))
+      where w.id is null or w.lease_expires_at < clock_timestamp()
       limit $1::int`,
-    [limit, whole],
+    [limit],
   );
 }
 

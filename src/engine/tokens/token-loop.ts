@@ -1,6 +1,6 @@
 /**
- * Fetches the tokens that claims have asked for, several at once. A claim of this worker wakes the loop. It also polls, for
- * tokens that a dead worker has asked for or leased.
+ * Fetches the tokens that claims have asked for, several at once. A claim of this worker wakes the loop. The duty loop
+ * wakes it for tokens that a dead worker has asked for or leased.
  */
 import type { Database } from '../../db/database.ts';
 import type { Logger } from '../../system/logger.ts';
@@ -12,7 +12,6 @@ import { type FetchDependencies, failed, fetchToken } from './fetch-token.ts';
 import { delayed } from './token-response.ts';
 import { endFetch, type FetchEnd, leaseTokens, type TokenLease } from './token-store.ts';
 
-const pollMs = 5_000;
 /** The pause if another transaction holds a wanted token. */
 const busyMs = 20;
 const maxFetches = 64;
@@ -69,7 +68,7 @@ export class TokenLoop {
   async #startWanted(): Promise<number> {
     const { database, clock, logger } = this.#options;
     const max = maxFetches - this.#fetches.size;
-    if (max === 0) return pollMs;
+    if (max === 0) return Infinity;
     const busy: Record<string, number> = Object.create(null);
     for (const upstream of this.#fetches.values()) busy[upstream] = (busy[upstream] ?? 0) + 1;
     const [startedAtMs, startedWallMs] = [clock.monotonicMs(), clock.wallMs()];
@@ -85,7 +84,7 @@ export class TokenLoop {
         });
         this.#fetches.set(fetch, lease.upstream.name);
       }
-      return Math.min(pollMs, Math.max(busyMs, nextInMs ?? pollMs));
+      return Math.max(busyMs, nextInMs ?? Infinity);
     } catch (err) {
       logger.debug({ err }, 'wanted tokens could not be read');
       return 1_000;

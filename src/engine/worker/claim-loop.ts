@@ -1,6 +1,6 @@
 /**
  * Claims jobs, one claim at a time, whenever slots are free. A claim follows when a call has ended, when a lane opens (the
- * last claim says when), after a notification, and at intervals, because notifications can be lost.
+ * last claim says when), after a notification, and when the duty loop finds jobs whose notification was lost.
  *
  * If the result of a claim is lost, the database may have leased jobs that this worker does not know. For a while, the
  * worker compares its jobs with its leases before each claim, and returns the unknown ones.
@@ -16,8 +16,10 @@ import { isTicket } from '../live/ticket.ts';
 import { noTurn, turnAfter } from './beat.ts';
 import { nextWakeUpMs } from './next-wake-up.ts';
 
-/** The longest pause. A lost notification delays a job by this time at most. */
-const pollMs = 5_000;
+/** The longest pause. No job depends on it, but it shows an idle process that its claims fail. */
+const pollMs = 60_000;
+/** A loop that has claimed within this time knows when to claim next. */
+const recentMs = 900;
 const longestPauseMs = 1_000;
 /** A claim that takes longer counts as failing, for example behind a lock. */
 const slowClaimMs = 5_000;
@@ -60,6 +62,7 @@ export class ClaimLoop {
   /** Free slots that the last claim did not use although jobs wait. They are for jobs of other groups. */
   #kept = 0;
   #turn = noTurn;
+  #claimedAtMs = -Infinity;
   /** When the claim in progress began. */
   #claimingSinceMs: number | null = null;
   /** When to compare leases next, and until when a lost claim may still lease jobs; null: no claim was lost. */
@@ -86,6 +89,11 @@ export class ClaimLoop {
   wake(): void {
     this.#wantsMore = true;
     this.#wake.set();
+  }
+
+  /** The database has work for a claim. */
+  poll(): void {
+    if (this.#options.clock.monotonicMs() - this.#claimedAtMs >= recentMs) this.wake();
   }
 
   /** A slot or its memory became free. This needs a claim only if jobs wait for a slot. */
@@ -140,6 +148,7 @@ export class ClaimLoop {
     const started = this.#now();
     this.#wantsMore = false;
     this.#freed = false;
+    this.#claimedAtMs = started.startedAtMs;
     this.#claimingSinceMs = clock.monotonicMs();
     const claim = await claimJobs(database, request).finally(() => {
       this.#claimingSinceMs = null;

@@ -1,43 +1,36 @@
 /**
- * Keeps the database in order: returns jobs of dead workers, and stores the callbacks of batches. Each round does a limited amount of
- * work. All replicas may run rounds at once, because a settle writes only while the lease is over. Callbacks and the sweep of
- * idle rows (sweep-loop.ts) have loops of their own, so that they do not delay the return of jobs.
+ * The duties with which a worker keeps the database in order: it returns jobs of dead workers, wakes stalled lanes and
+ * deletes idle rows (sweep-duty.ts). Each run does a limited amount of work. All replicas may run them at once, because
+ * a settle writes only while the lease is over.
  */
 
 import type { Database } from '../../db/database.ts';
-import { noteSynchronous } from '../../db/standbys.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { findOrphanedJobs, sweepWorkers } from '../claim/leases.ts';
-import { newSweepCursor, type SweepCursor, sweepStalls } from '../claim/sweep.ts';
+import { newSweepCursor, sweepStalls } from '../claim/sweep.ts';
+import type { Duty } from '../duties/duty-loop.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
 import { decideReconciliation } from '../outcome/reconcile.ts';
 import { asksFirst, decideSettlement } from '../outcome/settle.ts';
 import { settleJobs } from '../settle/settle-jobs.ts';
 import { noResponse, returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
-import { keepSweeping } from './sweep-loop.ts';
+import { sweepDuty } from './sweep-duty.ts';
 
 const maxOrphans = 500;
 const maxWorkers = 50;
-/** A job of a dead worker waits for the rest of the lease and for this time. */
-const intervalMs = 1_000;
-/** Every this many rounds, look for jobs whose worker has no row any more. This reads all running jobs. */
-const roundsPerWholeLook = 20;
-/** Every this many rounds, look for lost wake-ups. The sweep locks windows as a claim does, so it checks few lanes at once. */
-const roundsPerStallSweep = 5;
+/** The sweep locks windows as a claim does, so it checks few lanes at once. */
 const maxCheckedForStalls = 100;
 
-/** What features do beside the calls (src/features/chores.ts). The first two return how many batches they have handled. */
-export interface Chores {
-  storeCallbacks(database: Database, logger: Logger): Promise<number>;
-  closeSilentStreams(database: Database, max: number): Promise<number>;
-  /** Runs until `signal` aborts. */
-  retain(options: MaintenanceOptions & { readonly workerId: string }, signal: AbortSignal): Promise<void>;
+/** The duties of features (src/features/chores.ts). */
+export type Chores = (tools: ChoreTools) => readonly Duty[];
+
+export interface ChoreTools extends MaintenanceOptions {
+  readonly workerId: string;
 }
 
 export interface MaintenanceOptions {
-  readonly chores: Chores;
   readonly database: Database;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -48,68 +41,52 @@ export interface MaintenanceOptions {
   readonly mayIgnoreKeys?: boolean | undefined;
 }
 
-/** Runs rounds and sweeps until `signal` aborts. */
-export async function maintain(options: MaintenanceOptions, signal: AbortSignal): Promise<void> {
-  await Promise.all([runRounds(options, signal), keepReporting(options, signal), keepSweeping(options, signal)]);
+export function maintenanceDuties(options: MaintenanceOptions): Duty[] {
+  return [reapDuty(options), stallDuty(options), sweepDuty(options)];
 }
 
-async function runRounds(options: MaintenanceOptions, signal: AbortSignal): Promise<void> {
-  const { database, clock, logger, notifyWorkers } = options;
-  const cursor = newSweepCursor();
-  for (let round = 1; !signal.aborted; round += 1) {
-    try {
-      await noteSynchronous(database);
-      const reaped = await reap(options, round % roundsPerWholeLook === 1);
+function reapDuty(options: MaintenanceOptions): Duty {
+  const { database, logger, notifyWorkers } = options;
+  return {
+    name: 'dead workers',
+    when: 'leases',
+    // For jobs whose worker has no row any more.
+    repeats: { everyMs: 20_000, atRestMs: 60_000 },
+    async run() {
+      const reaped = await reap(options);
       const workers = await sweepWorkers(database, maxWorkers);
       if (reaped > 0) {
         logger.info({ reaped, workers }, 'jobs of workers that died were taken back');
         notifyWorkers?.();
       }
-      if (round % roundsPerStallSweep === 0) await wakeStalled(options, cursor);
-    } catch (err) {
-      logger.warn({ err }, 'a round of maintenance failed; the next one tries again');
-    }
-    // Random pauses, so that replicas do not stay in step.
-    await clock.sleep(intervalMs * (0.8 + 0.4 * Math.random()), signal);
-  }
+      return { pauseMs: 0, hasMore: reaped === maxOrphans };
+    },
+  };
 }
 
-/** It pauses for at least as long as it has worked, so it uses at most half of one database connection. */
-async function keepReporting(options: MaintenanceOptions, signal: AbortSignal): Promise<void> {
-  const { chores, database, clock, logger, notifyWorkers } = options;
-  for (let tookMs = 0; ; ) {
-    await clock.sleep(Math.max(tookMs, intervalMs * (0.8 + 0.4 * Math.random())), signal);
-    if (signal.aborted) return;
-    const sinceMs = clock.monotonicMs();
-    try {
-      if ((await chores.storeCallbacks(database, logger)) > 0) notifyWorkers?.();
-    } catch (err) {
-      logger.warn({ err }, 'a round of maintenance failed; the next one tries again');
-    }
-    tookMs = clock.monotonicMs() - sinceMs;
-  }
+function stallDuty({ database, logger, journal, notifyWorkers }: MaintenanceOptions): Duty {
+  const cursor = newSweepCursor();
+  return {
+    name: 'stalls',
+    repeats: { everyMs: 5_000, atRestMs: 60_000, firstAfterMs: 4_000 },
+    async run() {
+      const stalls = await sweepStalls(database, cursor, maxCheckedForStalls);
+      if (stalls === 0) return;
+      logger.warn({ stalls }, 'jobs waited although they could start; they were woken');
+      journal?.stallsFound(stalls);
+      notifyWorkers?.();
+    },
+  };
 }
 
-async function wakeStalled(
-  { database, logger, journal, notifyWorkers }: MaintenanceOptions,
-  cursor: SweepCursor,
-): Promise<void> {
-  const stalls = await sweepStalls(database, cursor, maxCheckedForStalls);
-  if (stalls === 0) return;
-  logger.warn({ stalls }, 'jobs waited although they could start; they were woken');
-  journal?.stallsFound(stalls);
-  notifyWorkers?.();
-}
-
-/**
- * Returns or ends jobs whose worker has lost its lease. Returns how many.
- * @param whole also jobs whose worker has no row any more
- */
-export async function reap(
-  { database, clock, journal, mayIgnoreKeys }: Omit<MaintenanceOptions, 'chores' | 'logger'>,
-  whole: boolean,
-): Promise<number> {
-  const orphans = await findOrphanedJobs(database, maxOrphans, whole);
+/** Returns or ends jobs whose worker has lost its lease. Returns how many. */
+export async function reap({
+  database,
+  clock,
+  journal,
+  mayIgnoreKeys,
+}: Omit<MaintenanceOptions, 'logger'>): Promise<number> {
+  const orphans = await findOrphanedJobs(database, maxOrphans);
   const upstreams = new KnownUpstreams(mayIgnoreKeys).read(orphans.map(({ stored }) => stored));
   const byWorker = new Map<string, SettleRow[]>();
   for (const job of orphans) {

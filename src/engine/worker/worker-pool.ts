@@ -14,6 +14,7 @@ import type { RunAttemptDependencies } from '../attempt/run-attempt.ts';
 import { deregisterWorker } from '../claim/leases.ts';
 import { Vault } from '../credentials/vault.ts';
 import type { TermsByUpstream } from '../definitions/run-terms.ts';
+import type { Duty, DutyLoop } from '../duties/duty-loop.ts';
 import type { WorkJournal } from '../journal/work-journal.ts';
 import type { LiveCalls } from '../live/ticket.ts';
 import { Tickets } from '../live/tickets.ts';
@@ -30,7 +31,7 @@ import { Heartbeat } from './heartbeat.ts';
 import { JobRunner } from './job-runner.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
 import { LiveRunner } from './live-runner.ts';
-import { type Chores, maintain } from './maintenance.ts';
+import { type Chores, maintenanceDuties } from './maintenance.ts';
 import { Outcomes, type Valve } from './outcomes.ts';
 import { bucketLevels } from './process-buckets.ts';
 import { Settler, slowWriteMs } from './settler.ts';
@@ -49,6 +50,7 @@ export interface WorkerPoolOptions extends RunAttemptDependencies {
   readonly tokenSender?: Sender;
   readonly concurrency: number;
   readonly leaseSeconds: number;
+  readonly duties: DutyLoop;
   readonly chores: Chores;
   readonly journal: WorkJournal;
   /** For the bodies of claimed jobs and of their responses. */
@@ -76,14 +78,14 @@ export class WorkerPool {
   readonly #tokens: TokenLoop;
   readonly #tickets: Tickets;
   #fetchingTokens: Promise<void> = Promise.resolve();
-  /** Ends maintenance, retention, and the loops of tokens and of spare connections. */
+  /** Ends the duties, and the loops of tokens and of spare connections. */
   readonly #stopping = new AbortController();
   #housekeeping: Promise<unknown> = Promise.resolve();
   #outdated = false;
 
   constructor(options: WorkerPoolOptions) {
     this.#options = options;
-    const { database, clock, logger, leaseSeconds, concurrency } = options;
+    const { database, clock, logger, leaseSeconds, concurrency, duties } = options;
     const { workerId } = this;
     const identity = { workerId, host: hostname(), pid: process.pid, concurrency };
     const upstreams = new KnownUpstreams(options.mayIgnoreKeys, options.runTerms);
@@ -111,7 +113,10 @@ export class WorkerPool {
       logger,
       workerId,
       memory: answers,
-      onSettled: (rows, stale, reaction) => outcomes.written(rows, stale, reaction),
+      onSettled: (rows, stale, reaction) => {
+        duties.noteWork();
+        outcomes.written(rows, stale, reaction);
+      },
       onNextInOrder: () => this.#claims.wake(),
       onRefused: (row) => outcomes.refused(row),
     });
@@ -166,10 +171,18 @@ export class WorkerPool {
     const { signal } = this.#stopping;
     this.#fetchingTokens = this.#tokens.run(signal);
     this.#housekeeping = Promise.all([
-      maintain(this.#options, signal),
+      this.#options.duties.keep(this.#duties(), signal),
       this.#connectAhead.run(signal),
-      this.#options.chores.retain({ ...this.#options, workerId: this.workerId }, signal),
     ]);
+  }
+
+  #duties(): Duty[] {
+    return [
+      { name: 'claim', when: 'claim', run: async () => this.#claims.poll() },
+      { name: 'tokens', when: 'tokens', run: async () => this.#tokens.wake() },
+      ...maintenanceDuties(this.#options),
+      ...this.#options.chores({ ...this.#options, workerId: this.workerId }),
+    ];
   }
 
   get live(): LiveCalls {
@@ -179,6 +192,7 @@ export class WorkerPool {
   /** New jobs may be ready. */
   wake(): void {
     this.#claims.wake();
+    this.#options.duties.noteWork();
   }
 
   /** Calls in progress, and ended calls that keep their slot. */

@@ -1,5 +1,5 @@
 /**
- * Keeps the history (sql/reports/history.sql) up to date. Every process runs this loop, and adds its counts of calls in one statement.
+ * Keeps the history (sql/reports/history.sql) up to date. Every process runs this loop, and adds its counts of calls, if any, in one statement.
  * No call waits for it. A process that crashes loses the counts of its last seconds.
  */
 import { randomUUID } from 'node:crypto';
@@ -67,7 +67,6 @@ export class HistoryWriter {
     while (!signal.aborted) {
       await clock.sleep(writeEveryMs, signal);
       if (!signal.aborted) await this.writeCalls().catch(report);
-      if (!signal.aborted) await this.noteBacklogAndPrune().catch(report);
     }
     await this.writeCalls().catch(report);
   }

@@ -1,13 +1,13 @@
 /**
- * Keeps the snapshot of the service fresh. Every process runs this loop, and the database lets one process take each snapshot.
+ * Keeps the snapshot of the service fresh. Every process has this duty, and the database lets one process take each snapshot.
  * Readers get the stored one. If it is older than a second, they may trigger a new one. These snapshots use at most a
  * fiftieth of one processor, whatever the number of readers. No reader waits long for a write, because commits can hang.
  */
 import { commitsHangSince, type Database, DatabaseUnavailableError } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
-import type { Logger } from '../../system/logger.ts';
 import { readSnapshot, refreshSnapshot, type Snapshot, takeSnapshot } from './read-snapshot.ts';
 
+/** As in `fn.is_snapshot_due`. */
 const refreshEveryMs = 10_000;
 /** Readers do not trigger a new snapshot before this age. */
 const youngestMs = 1_000;
@@ -21,7 +21,6 @@ const patienceMs = 2_000;
 export interface SnapshotDependencies {
   readonly database: Database;
   readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** Whether three refreshes in a row have not happened. */
@@ -41,16 +40,9 @@ export class Snapshots {
     this.#deps = deps;
   }
 
-  /** Refreshes the snapshot at intervals until `signal` aborts. */
-  async keepFresh(signal: AbortSignal): Promise<void> {
-    const { clock, logger } = this.#deps;
-    while (!signal.aborted) {
-      await this.#refresh(refreshEveryMs).catch((err: unknown) =>
-        logger.warn({ err }, 'the snapshot could not be refreshed; the next round tries again'),
-      );
-      // Random pauses, so that processes that started together do not stay in step.
-      await clock.sleep(refreshEveryMs * (0.4 + 0.2 * Math.random()), signal);
-    }
+  /** Takes a new snapshot, unless the stored one is young. */
+  refreshIfOld(): Promise<void> {
+    return this.#refresh(refreshEveryMs);
   }
 
   /** An operator has changed something, and should see the effect in the next read. */

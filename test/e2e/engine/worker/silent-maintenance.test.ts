@@ -2,13 +2,13 @@
 
 import t from 'tap';
 import { openDatabase } from '../../../../src/db/database.ts';
-import { maintain } from '../../../../src/engine/worker/maintenance.ts';
+import { DutyLoop } from '../../../../src/engine/duties/duty-loop.ts';
+import { maintenanceDuties } from '../../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { testLogger } from '../../../support/log.ts';
 import { startTcpProxy } from '../../../support/tcp-proxy.ts';
-import { chores } from '../../../support/worker.ts';
 
 /** Less than the 35 s that a statement may take. */
 const withinMs = 25_000;
@@ -25,7 +25,8 @@ t.test("a dead worker's job is taken back within seconds, though the connection 
   });
   t.teardown(() => database.close());
   const stopping = new AbortController();
-  const maintenance = maintain({ chores, database, clock: systemClock, logger: testLogger() }, stopping.signal);
+  const options = { database, clock: systemClock, logger: testLogger() };
+  const maintenance = new DutyLoop(options).keep(maintenanceDuties(options), stopping.signal);
   t.teardown(() => {
     stopping.abort();
     return maintenance;

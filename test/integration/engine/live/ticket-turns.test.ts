@@ -166,7 +166,7 @@ t.test('the running ticket of a dead worker vanishes, and is not counted as a fa
   const journal = new WorkJournal({ metrics: new Metrics(), logger: testLogger(), clock: systemClock });
   const ended: string[] = [];
   journal.jobsEnded = ({ state, jobs }) => void ended.push(...Array(jobs).fill(state));
-  t.equal(await reap({ database, clock: systemClock, journal }, true), 1);
+  t.equal(await reap({ database, clock: systemClock, journal }), 1);
   t.strictSame(ended, []);
   for (const table of ['running_jobs', 'ready_jobs', 'parked_jobs', 'done_jobs'])
     t.strictSame(await database.query(`select from sluice.${table}`), [], table);

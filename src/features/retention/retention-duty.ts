@@ -4,15 +4,15 @@
  * A round that has deleted for a minute is behind, and no longer pauses after a deletion.
  */
 import type { Database } from '../../db/database.ts';
+import type { Duty, NextRun } from '../../engine/duties/duty-loop.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { isFirstWorker, type RetentionPolicy, retentionRound } from './retention.ts';
 
 /** The items of one step, which takes some tens of milliseconds. */
 const maxItems = 2_000;
-/** The pauses between rounds, after a round that had work and after one that had none. */
+/** The pause after a round that had work. */
 const busyPauseMs = 5_000;
-const idlePauseMs = 60_000;
 const behindAfterMs = 60_000;
 /** Each round checks old batches that have not ended. If there are many, this takes at most this share of the time. */
 const searchShare = 0.1;
@@ -25,22 +25,16 @@ export interface RetentionOptions {
   readonly policy: RetentionPolicy;
 }
 
-/** Runs rounds until `signal` aborts. */
-export async function retain(options: RetentionOptions, signal: AbortSignal): Promise<void> {
-  const { database, clock, logger, workerId } = options;
-  while (!signal.aborted) {
-    let pauseMs = idlePauseMs;
-    try {
-      if (await isFirstWorker(database, workerId)) pauseMs = await runRound(options, signal);
-    } catch (err) {
-      logger.warn({ err }, 'a round of retention failed; the next one tries again');
-    }
-    await clock.sleep(pauseMs * (0.8 + 0.4 * Math.random()), signal);
-  }
+export function retentionDuty(options: RetentionOptions): Duty {
+  return {
+    name: 'retention',
+    repeats: { everyMs: 60_000, atRestMs: 300_000 },
+    run: async (signal) =>
+      (await isFirstWorker(options.database, options.workerId)) ? runRound(options, signal) : undefined,
+  };
 }
 
-/** Returns how long to pause. */
-async function runRound({ database, clock, logger, policy }: RetentionOptions, signal: AbortSignal): Promise<number> {
+async function runRound({ database, clock, logger, policy }: RetentionOptions, signal: AbortSignal): Promise<NextRun> {
   const deleted = { keys: 0, batches: 0, jobs: 0 };
   let searchMs = 0;
   let deleteMs = 0;
@@ -61,5 +55,5 @@ async function runRound({ database, clock, logger, policy }: RetentionOptions, s
   }
   const isBusy = deleted.keys + deleted.batches + deleted.jobs > 0;
   if (isBusy) logger.info(deleted, 'past their retention: deleted');
-  return Math.max(isBusy || hasResults ? busyPauseMs : idlePauseMs, searchMs / searchShare);
+  return { pauseMs: Math.max(busyPauseMs, searchMs / searchShare), hasMore: isBusy || hasResults };
 }

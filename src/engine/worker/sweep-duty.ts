@@ -9,10 +9,10 @@ import type { Logger } from '../../system/logger.ts';
 import { sweepClaimsAhead } from '../claim/leases.ts';
 import { newSweepCursor, sweepLanes, sweepOrders, sweepStops, sweepTargets, sweepWindows } from '../claim/sweep.ts';
 import { repairJobLimits } from '../definitions/repair-job-limits.ts';
+import type { Duty } from '../duties/duty-loop.ts';
 
 /** The rows of one step, which takes some tens of milliseconds. */
 const max = 1_000;
-const usualPauseMs = 30_000;
 /** A sweep also reads the rows that are in use. If there are many, this takes at most this share of the time. */
 const searchShare = 0.02;
 /** An idle lane is kept for this time, so that it need not be created again for each job. */
@@ -22,7 +22,6 @@ export interface SweepOptions {
   readonly database: Database;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly chores: { closeSilentStreams(database: Database, maxRows: number): Promise<number> };
 }
 
 interface Task {
@@ -32,14 +31,12 @@ interface Task {
   hasMore?(): boolean;
 }
 
-/** Sweeps until `signal` aborts. */
-export async function keepSweeping(options: SweepOptions, signal: AbortSignal): Promise<void> {
-  for (let pauseMs = usualPauseMs; ; ) {
-    // Random pauses, so that replicas do not stay in step.
-    await options.clock.sleep(pauseMs * (0.8 + 0.4 * Math.random()), signal);
-    if (signal.aborted) return;
-    pauseMs = Math.max(usualPauseMs, (await sweep(options, signal)) / searchShare);
-  }
+export function sweepDuty(options: SweepOptions): Duty {
+  return {
+    name: 'sweep',
+    repeats: { everyMs: 30_000, atRestMs: 300_000, firstAfterMs: 25_000 },
+    run: async (signal) => ({ pauseMs: (await sweep(options, signal)) / searchShare }),
+  };
 }
 
 /** Runs each task to its end. Returns how long the steps took that deleted nothing, in milliseconds. */
@@ -67,7 +64,7 @@ async function sweep(options: SweepOptions, signal: AbortSignal): Promise<number
   return searchMs;
 }
 
-function tasksOf({ database, chores }: SweepOptions): Record<string, Task> {
+function tasksOf({ database }: SweepOptions): Record<string, Task> {
   const cursor = newSweepCursor();
   return {
     lanes: {
@@ -83,6 +80,5 @@ function tasksOf({ database, chores }: SweepOptions): Record<string, Task> {
     claims_ahead: { step: () => sweepClaimsAhead(database, max) },
     targets: { step: () => sweepTargets(database, max) },
     ordering_keys: { step: () => sweepOrders(database, cursor, max), hasMore: () => cursor.orderId !== null },
-    streams: { step: () => chores.closeSilentStreams(database, max) },
   };
 }

@@ -1,9 +1,9 @@
-/** Which worker deletes what is past its retention, and how long it pauses, by a clock of the test's own. */
+/** Which worker deletes what is past its retention, and whether it soon goes on. */
 import { deepStrictEqual } from 'node:assert';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { newSweepCursor, sweepLanes, sweepWindows } from '../../../../src/engine/claim/sweep.ts';
-import { retain } from '../../../../src/features/retention/retention-loop.ts';
-import { type Clock, systemClock } from '../../../../src/system/clock.ts';
+import { retentionDuty } from '../../../../src/features/retention/retention-duty.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
 import { newWorker } from '../../../support/claims.ts';
 import type { BatchAnswer } from '../../../support/client.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -13,8 +13,6 @@ import { ageBatch, endJob } from '../../../support/old-rows.ts';
 import { useUpstream } from '../../../support/upstream.ts';
 import { startWorker } from '../../../support/worker.ts';
 
-const minuteMs = 60_000;
-
 /** A batch with one job that ended 60 days ago. */
 async function oldBatch(intake: Intake, key: string): Promise<void> {
   const { body } = await intake.post<BatchAnswer>({ defaults, items: [{ idempotency_key: key }] });
@@ -22,38 +20,12 @@ async function oldBatch(intake: Intake, key: string): Promise<void> {
   await endJob(intake.database, key, '60 days');
 }
 
-/** The retention of a worker; the clock stands still in the pauses between rounds. */
-function startRetention(t: Test, { database }: Intake, workerId: string) {
-  const pauses: number[] = [];
-  let goOn = () => {};
-  const clock: Clock = {
-    ...systemClock,
-    // Slow steps would lengthen the pauses.
-    monotonicMs: () => 0,
-    async sleep(ms, signal) {
-      if (ms < 2_000 || signal?.aborted) return;
-      await new Promise<void>((resolve) => {
-        goOn = resolve;
-        signal?.addEventListener('abort', () => resolve());
-        pauses.push(ms);
-      });
-    },
-  };
+/** One round of a worker's retention. */
+function retain({ database }: Intake, workerId: string) {
   const policy = { retentionDays: 30, keyRetentionDays: 7 };
-  const stopping = new AbortController();
-  const retention = retain({ database, clock, logger: testLogger(), workerId, policy }, stopping.signal);
-  t.teardown(() => {
-    stopping.abort();
-    return retention;
-  });
-  return {
-    /** Waits for the end of a round; gives the pause after it. */
-    async pauseAfter(round: number) {
-      await eventually(`round ${round}`, () => pauses.length === round);
-      return pauses[round - 1]!;
-    },
-    goOn: () => goOn(),
-  };
+  // Slow steps would lengthen the pauses.
+  const clock = { ...systemClock, monotonicMs: () => 0 };
+  return retentionDuty({ database, clock, logger: testLogger(), workerId, policy }).run(new AbortController().signal);
 }
 
 t.test('the first worker does it, with short pauses while there is something to delete', async (t) => {
@@ -62,20 +34,16 @@ t.test('the first worker does it, with short pauses while there is something to 
   const second = await newWorker(intake.database);
   const [one, other] = [first, second].sort();
   await oldBatch(intake, 'a');
-  const idle = startRetention(t, intake, other!);
-  t.ok((await idle.pauseAfter(1)) >= 0.8 * minuteMs);
+  t.equal(await retain(intake, other!), undefined);
   t.equal(await intake.count('batches'), 1, 'another worker comes before this one');
 
-  const busy = startRetention(t, intake, one!);
-  t.ok((await busy.pauseAfter(1)) < 0.2 * minuteMs);
+  t.strictSame(await retain(intake, one!), { pauseMs: 5_000, hasMore: true });
   t.equal(await intake.count('batches'), 0);
-  busy.goOn();
-  t.ok((await busy.pauseAfter(2)) >= 0.8 * minuteMs);
+  t.strictSame(await retain(intake, one!), { pauseMs: 5_000, hasMore: false });
 
   await oldBatch(intake, 'b');
   await intake.database.query('delete from sluice.workers where id = $1', [one]);
-  idle.goOn();
-  await idle.pauseAfter(2);
+  await retain(intake, other!);
   t.equal(await intake.count('batches'), 0, 'the other worker is the first now');
 });
 
@@ -110,11 +78,7 @@ t.test('after retention and the sweep, no table keeps a row for each job, batch 
   for (const table of ['new_results', 'results'])
     await database.query(`update sluice.${table} set at = now() - interval '60 days'`);
   await database.query(`update sluice.done_jobs set ended_at = now() - interval '60 days'`);
-  await startRetention(
-    t,
-    intake,
-    (await database.query<{ id: string }>('select id from sluice.workers'))[0]!.id,
-  ).pauseAfter(1);
+  await retain(intake, (await database.query<{ id: string }>('select id from sluice.workers'))[0]!.id);
   await eventually('every table to shrink', async () => {
     await sweepLanes(database, newSweepCursor(), { idleSeconds: 0, maxRows: 100 });
     await sweepWindows(database, newSweepCursor(), { maxRows: 100 });

@@ -1,0 +1,69 @@
+-- When the background work of a process is due (src/engine/duties/duty-loop.ts). An idle process sends little else, so
+-- each look-up reads only the first entry of an index. The tables decide, so it also sees the work of older versions.
+
+-- Returns `Agenda` (src/engine/duties/read-agenda.ts). p_version: the row of the snapshot.
+-- p_commits: also writes to the log, as `commitNothing` does, so that an idle process notices commits that hang.
+create function fn.check_duties(p_version text, p_commits boolean) returns json language plpgsql
+set sluice.plan = 'lookups generic no_bitmaps' as $$
+declare
+  v_now timestamptz := clock_timestamp();
+  v_recheck_at timestamptz := interval '1 minute' + (
+    select e.checked_at from sluice.batch_ends e where e.state = 'waiting' order by e.checked_at limit 1);
+  v_watch_at timestamptz := (select c.check_at from sluice.action_callbacks c order by c.check_at limit 1);
+begin
+  if p_commits then perform from sluice.definition_version for key share skip locked; end if;
+  perform fn.note_synchronous();
+  return json_strip_nulls(json_build_object(
+    'claim', fn.due_in_ms(fn.claim_due_at(), v_now),
+    'leases', fn.due_in_ms((select min(w.lease_expires_at) from sluice.workers w), v_now),
+    'tokens', fn.due_in_ms((select min(t.first_at) from fn.wanted_tokens() t), v_now),
+    'ends', fn.due_in_ms(fn.ends_due_at(v_recheck_at), v_now),
+    'watched', fn.due_in_ms(least(v_recheck_at, v_watch_at), v_now),
+    'snapshot', case when fn.is_snapshot_due(p_version, v_now) then 0 end,
+    'mark', coalesce(pg_sequence_last_value('sluice.job_seq'), 0)
+          + coalesce(pg_sequence_last_value('sluice.new_results_id_seq'), 0)));
+end $$;
+
+-- 0: overdue. null: never, or so late that the process asks again before.
+create function fn.due_in_ms(p_at timestamptz, p_now timestamptz) returns int language sql immutable as $$
+  select case when p_at <= p_now then 0
+              when p_at - interval '10 seconds' < p_now then ceil(date_part('epoch', p_at - p_now) * 1000)::int end
+$$;
+
+-- When a claim has something to do, in the order of its steps (claim.sql). After a restore, it waits for an operator.
+create function fn.claim_due_at() returns timestamptz language plpgsql as $$
+begin
+  if fn.has_new_origin() then
+    return (select '-infinity'::timestamptz from sluice.origin o where o.written_by is not null);
+  end if;
+  return least(
+    (select p.due_at from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1),
+    (select r.expires_at from sluice.ready_jobs r where r.expires_at is not null order by r.expires_at limit 1),
+    (select p.expires_at from sluice.parked_jobs p where p.expires_at is not null and p.state <> 'held'
+      order by p.expires_at limit 1),
+    fn.next_check_at(null),
+    (select g.opens_at from sluice.lane_groups g order by g.opens_at limit 1));
+end $$;
+
+-- When the end of a batch is to be checked or reported (batch-ends.sql). p_recheck_at counts only during an upgrade.
+create function fn.ends_due_at(p_recheck_at timestamptz) returns timestamptz language plpgsql as $$
+begin
+  if (select c.id from sluice.batch_changes c order by c.id limit 1) is not null
+     or (select c.batch_id from sluice.batch_callbacks c order by c.batch_id limit 1) is not null
+     or (select e.batch_id from sluice.batch_ends e where e.state = 'due' order by e.checked_at limit 1) is not null
+  then
+    return '-infinity';
+  end if;
+  return least(
+    (select e.checked_at from sluice.batch_ends e where e.state = 'ended' order by e.checked_at limit 1),
+    case when p_recheck_at is not null and fn.is_upgrading() then p_recheck_at end);
+end $$;
+
+-- Whether the snapshot or its note in the history is 10 seconds old. Readers renew only the snapshot.
+create function fn.is_snapshot_due(p_version text, p_now timestamptz) returns boolean language plpgsql as $$
+declare
+  v_since timestamptz := p_now - interval '10 seconds';
+begin
+  return not exists (select from sluice.snapshots s where s.version = p_version and s.taken_at > v_since)
+      or not exists (select from sluice.history_writers w where w.writer = 'backlog' and w.at > v_since);
+end $$;

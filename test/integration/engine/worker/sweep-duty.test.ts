@@ -1,0 +1,44 @@
+/** One sweep deletes all idle rows, however many there are. */
+import t from 'tap';
+import { fn } from '../../../../src/db/functions.ts';
+import { sweepDuty } from '../../../../src/engine/worker/sweep-duty.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import type { Logger } from '../../../../src/system/logger.ts';
+import { useClaims } from '../../../support/claims.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { testLogger } from '../../../support/log.ts';
+import { strictly } from '../../../support/patterns.ts';
+
+t.test('one sweep deletes thousands of idle lanes and windows behind more than a step of lanes in use', async (t) => {
+  const store = await useClaims(t);
+  const { database } = store;
+  await store.putUpstream('api');
+  await store.putLimit('each', { limit: 5, per: 1, by_partition: true, upstreams: ['api'] });
+  await store.addJobs({ count: 1, partitionKey: 'first' });
+  await store.settle(await store.claimAll(1));
+  await database.query(
+    `insert into sluice.lanes (group_id, tenant, partition_key, opens_at, closed_by, emptied_at)
+     select l.group_id, l.tenant, 'key-' || n, 'infinity', 'empty', now() + case when n > 1100 then interval '-2 minutes' else '1 hour' end
+       from sluice.lanes l, generate_series(1, 3600) n order by n`,
+  );
+  await database.query(
+    `insert into sluice.rate_windows select (jsonb_populate_record(w, jsonb_build_object('partition_key', 'key-' || n))).*
+       from sluice.rate_windows w, generate_series(1, 2500) n`,
+  );
+  await database.query(
+    `insert into sluice.stops (lane_id, state, job_id, status, at)
+     select max(id), 'asking', gen_random_uuid(), 401, now() from sluice.lanes`,
+  );
+  await eventually('the windows to be empty', async () => {
+    const counting = await database.query(
+      `select from sluice.rate_windows x join sluice.rate_limits r on r.name = x.limit_name
+        where (${fn}.window_roll(x, r, ${fn}.clock_us())).used > 0 limit 1`,
+    );
+    return counting.length === 0;
+  });
+  const sweeps: object[] = [];
+  const logger = Object.assign(testLogger(), { debug: (fields: object) => sweeps.push(fields) }) as Logger;
+  await sweepDuty({ database, clock: systemClock, logger }).run(new AbortController().signal);
+  t.match(sweeps[0], strictly({ lanes: 2500, windows: 2501, stops: 1 }));
+  t.same(await database.query('select count(*) from sluice.lanes'), [{ count: 1101 }]);
+});

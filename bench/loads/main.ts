@@ -14,6 +14,7 @@ import { callRate } from './call-rate.ts';
 import { distantDatabase } from './distant-database.ts';
 import { everydayRates } from './everyday-rates.ts';
 import { failingCalls } from './failing-calls.ts';
+import { idle } from './idle.ts';
 import { intake } from './intake.ts';
 import { interruptions } from './interruptions.ts';
 import { jobSearch } from './job-search.ts';
@@ -39,6 +40,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   intake: [intake, 'items per second with each kind of key, beside the previous release'],
   'call-rate': [callRate, 'calls with and without idempotency keys, beside the previous release'],
   'everyday-rates': [everydayRates, 'table: quota used and cost to PostgreSQL at 60 calls a second'],
+  idle: [idle, 'table: statements and bytes of an idle replica, beside the previous release; needs pgbouncer'],
   interruptions: [interruptions, 'table: calls after a 429, and jobs in doubt after a kill'],
   'long-outage': [longOutage, 'a quiet application through an outage; needs nginx'],
   'failing-calls': [failingCalls, 'calls a second beside random 502s, and beside an API that is down'],
@@ -76,7 +78,7 @@ const command = new Command('npm run bench -- load')
   .option('--rows <names>', 'rows of a table, with commas between them')
   .option(
     '--seconds <number>',
-    'length of a round of everyday-rates (default: 12), lane-speed (1), readers (20) or large-redrive (10)',
+    'length of a round of everyday-rates (default: 12), lane-speed (1), readers (20), idle (300) or large-redrive (10)',
     wholeNumber(1),
   )
   .option('--replicas <number>', 'replicas of a table (default: 3; lane-speed: 1)', wholeNumber(1))

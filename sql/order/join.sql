@@ -6,7 +6,7 @@
 create function fn.join_orders(p_tenant text, p_jobs uuid[], p_orders uuid[], p_replaces text[], p_lanes bigint[])
 returns void language plpgsql as $$
 declare
-  pair record;
+  replaced uuid;
   moved uuid[];
 begin
   insert into sluice.ordered_jobs (job_id, order_id, position, is_open)
@@ -14,15 +14,14 @@ begin
          (select true from sluice.parked_jobs p where p.job_id = u.job_id) is not null
     from unnest(p_jobs, p_orders) u (job_id, order_id);
   -- One by one, because an item can replace an earlier item of its batch.
-  for pair in
-    select u.job_id, (fn.jobs_with_keys(p_tenant, array[u.key]))[1] as replaced
-      from unnest(p_jobs, p_replaces) u (job_id, key) where u.key is not null
-  loop
-    update sluice.ordered_jobs o set position = r.position from fn.ordered_job(pair.replaced) r
-     where o.job_id = pair.job_id and (o.order_id = r.order_id) is true;
-    if found then moved := moved || pair.job_id; end if;
+  for i in 1 .. cardinality(p_replaces) loop
+    continue when p_replaces[i] is null;
+    replaced := (fn.jobs_with_keys(p_tenant, array[p_replaces[i]]))[1];
+    update sluice.ordered_jobs o set position = r.position from fn.ordered_job(replaced) r
+     where o.job_id = p_jobs[i] and (o.order_id = r.order_id) is true;
+    if found then moved := moved || p_jobs[i]; end if;
   end loop;
-  perform fn.return_to_order(moved);
+  if moved is not null then perform fn.return_to_order(moved); end if;
   perform fn.supersede_jobs(fn.outdated_by(p_jobs));
   p_lanes := p_lanes || fn.advance_orders(p_orders);
   perform fn.open_lanes(p_lanes);

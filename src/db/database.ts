@@ -396,21 +396,30 @@ export interface RowsOptions {
   readonly rowMode?: 'array' | undefined;
 }
 
+interface SendOptions extends RowsOptions {
+  /** Called before the result rejects, and at once if the driver cannot send the statement. Returns the error to throw. */
+  readonly onError?: (error: Error) => Error;
+}
+
 /** Runs one statement on this connection and returns its rows. */
-export async function queryRows<R>(
+export function queryRows<R>(
   client: pg.ClientBase,
   text: string,
   values: readonly unknown[] | undefined,
   name: string | undefined,
-  { rowMode }: RowsOptions = {},
+  { rowMode, onError }: SendOptions = {},
 ): Promise<R[]> {
-  const result = await client.query({
-    text,
-    ...(values === undefined ? {} : { values: [...values] }),
-    ...(name === undefined ? {} : { name }),
-    ...(rowMode === undefined ? {} : { rowMode }),
+  return new Promise<R[]>((resolve, reject) => {
+    // The driver would copy an object with these members, which is slow.
+    const query = new pg.Query(rowMode === undefined ? text : ({ text, rowMode } as pg.QueryArrayConfig));
+    const callback = (error: Error | null, result: pg.QueryResult) =>
+      error ? reject(onError?.(error) ?? error) : resolve(result.rows);
+    client.query(Object.assign(query, { values, name, callback }));
+  }).catch((error: Error) => {
+    // The stack leads to the caller then, and not to the socket.
+    Error.captureStackTrace(error);
+    throw error;
   });
-  return result.rows as R[];
 }
 
 /** Does the same for a statement outside a transaction. */

@@ -13,6 +13,7 @@ import {
   begin,
   type Database,
   DatabaseUnavailableError,
+  queryRows,
   type RowsOptions,
   withClient,
   writeTogether,
@@ -129,30 +130,22 @@ class Transaction implements PipelinedClient {
     this.#client = client;
   }
 
-  readonly query: TransactionClient['query'] = (text, values = [], name, { rowMode } = {}) => {
+  readonly query: TransactionClient['query'] = (text, values, name, { rowMode } = {}) => {
     if (this.#isOver) return Promise.reject(new Error('this transaction is over; the statement was not sent'));
     writeTogether(this.#client);
-    const config = {
-      text,
-      values: [...values],
-      name: this.#database.pooled ? undefined : name,
-      rowMode,
-    } as pg.QueryConfig;
-    const rows = new Promise<never[]>((resolve, reject) => {
-      // With a callback, `commitAhead` knows at once if the driver could not send the statement.
-      this.#client.query(config, (error, result) => {
-        if (!error) return resolve(result.rows as never[]);
-        // Statements that were sent after a failed one fail too, and the caller may see their errors first. Keep the
-        // original error.
-        this.#failed ??= error;
-        reject(codeOf(error) === abortedState ? this.#failed : error);
-      });
-    });
+    const prepared = this.#database.pooled ? undefined : name;
+    const rows = queryRows<never>(this.#client, text, values, prepared, { rowMode, onError: this.#noteFailure });
     rows.catch(ignore);
     if (this.#openAssumptions === 0) return rows;
     const confirmed = this.#assumed.then(() => rows);
     confirmed.catch(ignore);
     return confirmed;
+  };
+
+  /** Statements that were sent after a failed one fail too, and the caller may see their errors first. Keeps the original error. */
+  readonly #noteFailure = (error: Error): Error => {
+    this.#failed ??= error;
+    return codeOf(error) === abortedState ? this.#failed : error;
   };
 
   assume(check: Promise<unknown>): void {

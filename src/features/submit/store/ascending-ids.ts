@@ -23,7 +23,7 @@ export function newId(): string {
 /** UUIDs of version 7 (RFC 9562, section 5.7), each above all earlier ones of this process. */
 export function ascendingIds(count: number): string[] {
   if (count === 0) return [];
-  const random = randomFillSync(Buffer.allocUnsafe(16 * count));
+  const random = takeRandomBytes(16 * count);
   const now = systemClock.wallMs();
   // In each millisecond, the counter starts at a random number of 31 bits, so that it cannot overflow its 32 bits.
   const { msecs, seq } = now > latest.msecs ? { msecs: now, seq: random.readUInt32BE() >>> 1 } : latest;
@@ -33,4 +33,15 @@ export function ascendingIds(count: number): string[] {
     own[15] = cell;
     return v7({ msecs, seq: seq + nth, random: own });
   });
+}
+
+/** One call for 4 kB costs hardly more than one for 16 bytes. */
+const minDrawnBytes = 4_096;
+let unused = Buffer.alloc(0);
+
+function takeRandomBytes(length: number): Buffer {
+  if (unused.length < length) unused = randomFillSync(Buffer.allocUnsafe(Math.max(length, minDrawnBytes)));
+  const taken = unused.subarray(0, length);
+  unused = unused.subarray(length);
+  return taken;
 }

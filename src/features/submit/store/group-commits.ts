@@ -23,17 +23,25 @@ interface Waiting {
   readonly resolve: (verdict: BatchVerdict | null | Promise<BatchVerdict | null>) => void;
 }
 
+interface Line {
+  readonly waiting: Waiting[];
+  /** The number of batches in the latest transaction. */
+  storing: number;
+  onWaiting?: () => void;
+}
+
 export class GroupCommits {
   /** A tenant has an entry while one of its transactions is in progress. */
-  readonly #lines = new Map<string, { readonly waiting: Waiting[]; storing: number }>();
+  readonly #lines = new Map<string, Line>();
 
   /** Like `insertBatch`. */
   insert(database: Database, batch: BatchToInsert): Promise<BatchVerdict | null> {
     if (!canShare(batch)) return insertBatch(database, batch);
     return new Promise((resolve) => {
-      const waiting = this.#lines.get(batch.tenant)?.waiting;
-      if (waiting === undefined) void this.#work(database, batch.tenant, [{ batch, resolve }]);
-      else waiting.push({ batch, resolve });
+      const line = this.#lines.get(batch.tenant);
+      if (line === undefined) return void this.#work(database, batch.tenant, [{ batch, resolve }]);
+      line.waiting.push({ batch, resolve });
+      line.onWaiting?.();
     });
   }
 
@@ -44,15 +52,23 @@ export class GroupCommits {
   }
 
   async #work(database: Database, tenant: string, waiting: Waiting[]): Promise<void> {
-    const line = { waiting, storing: 0 };
+    const line: Line = { waiting, storing: 0 };
     this.#lines.set(tenant, line);
     while (waiting.length > 0) {
       // Requests that have arrived together are read first.
       await endOfTurn();
       line.storing = waiting.length;
       const ended = new WakeSignal(systemClock);
-      void insertTogether(database, waiting.splice(0)).then(() => ended.set());
-      await ended.wait(patienceMs);
+      const untilMs = systemClock.monotonicMs() + patienceMs;
+      // A single sender needs no timer.
+      await new Promise<void>((resolve) => {
+        line.onWaiting = resolve;
+        void insertTogether(database, waiting.splice(0)).then(() => {
+          ended.set();
+          resolve();
+        });
+      });
+      await ended.wait(Math.max(0, untilMs - systemClock.monotonicMs()));
     }
     this.#lines.delete(tenant);
   }

@@ -19,6 +19,8 @@ import type { DatabaseUrl } from './database-url.ts';
 const channel = 'sluice_work';
 const recallChannel = 'sluice_recall';
 const mergeMs = 50;
+/** About the time of a claim. A hint would compete with the claim of this process, which usually takes the job anyway. */
+const ownClaimMs = 5;
 /** A firewall can drop a connection without an error, so the connection is tested at this interval. */
 const usualHeartbeatMs = 10_000;
 const firstPauseMs = 100;
@@ -114,6 +116,7 @@ export class Notices implements Recalls {
 
   async #send(): Promise<void> {
     const { database, clock, logger } = this.#options;
+    if (this.#onWork.length > 0 && !this.#wakesSelf) await clock.sleep(ownClaimMs, this.#stopping.signal);
     while (this.#unsent) {
       this.#unsent = false;
       if (this.#wakesSelf) this.#call(this.#onWork);

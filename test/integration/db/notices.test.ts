@@ -55,17 +55,20 @@ t.test('work wakes its own process at once and the others by a hint', async (t) 
   t.same([one.seen, other.seen], [{ work: 3 }, { work: 3 }], 'nobody hears its own hint');
 });
 
-t.test('the first hint is sent at once, those of the pause after it are merged, and none is lost', async (t) => {
+t.test('the first hint follows the own claim, those of the pause after it are merged, and none is lost', async (t) => {
   const { process, connectionString } = await setup(t);
   const hints = await listenForWork(t, connectionString);
-  const pause = new Gate();
+  const [claimed, pause] = [new Gate(), new Gate()];
   const clock: Clock = {
     ...systemClock,
-    sleep: (_ms, signal) => (signal?.aborted ? Promise.resolve() : pause.pass()),
+    sleep: (ms, signal) => (signal?.aborted ? Promise.resolve() : (ms < 50 ? claimed : pause).pass()),
   };
   const { notices } = await process({ clock });
   const sent = async () => (await hints.take()).length;
   notices.notifyWorkers();
+  await eventually('the time for the claim', () => claimed.waiting === 1);
+  t.equal(await sent(), 0);
+  claimed.open();
   await eventually('the first hint', async () => (await sent()) === 1);
   for (let i = 0; i < 20; i += 1) notices.notifyWorkers();
   await eventually('the pause', () => pause.waiting === 1);

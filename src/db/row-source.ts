@@ -16,7 +16,7 @@ const forms = {
 /** The value is undefined if the statement does not use it in this row. */
 export type SourceColumn<Row> = readonly [
   sqlType: string,
-  value: (row: Row, at: number) => ColumnValue | undefined,
+  value: (row: Row) => ColumnValue | undefined,
   form?: keyof typeof forms,
 ];
 
@@ -41,11 +41,14 @@ export class RowSource<Row> {
   send(rows: readonly Row[]): SentRows {
     let shape = '';
     const values = this.#columns.map(([, value, form = 'plain']) => {
-      const all = rows.map(value);
-      const first = all.find((each) => each !== undefined) ?? null;
-      const isEqual = all.every((each) => each === first || each === undefined);
+      let first: ColumnValue | undefined;
+      const isEqual = rows.every((row) => {
+        const each = value(row);
+        if (first === undefined) first = each;
+        return each === first || each === undefined;
+      });
       shape += isEqual ? 'v' : 'a';
-      return isEqual ? first : forms[form](all.map((each) => each ?? null));
+      return isEqual ? (first ?? null) : forms[form](rows.map((row) => value(row) ?? null));
     });
     return { values, shape };
   }

@@ -37,10 +37,7 @@ begin
     return (select '-infinity'::timestamptz from sluice.origin o where o.written_by is not null);
   end if;
   return least(
-    (select p.due_at from sluice.parked_jobs p where p.due_at is not null order by p.due_at limit 1),
-    (select r.expires_at from sluice.ready_jobs r where r.expires_at is not null order by r.expires_at limit 1),
-    (select p.expires_at from sluice.parked_jobs p where p.expires_at is not null and p.state <> 'held'
-      order by p.expires_at limit 1),
+    fn.next_job_time('-infinity'),
     fn.next_check_at(null),
     (select g.opens_at from sluice.lane_groups g order by g.opens_at limit 1));
 end $$;

@@ -54,7 +54,7 @@ end $$;
 -- PostgreSQL's statistics show every write within seconds. Because of that delay, small amounts are always read again.
 create function fn.job_writes() returns jsonb language sql stable as $$
   select jsonb_build_array(
-           pg_sequence_last_value('sluice.job_seq'), pg_sequence_last_value('sluice.new_results_id_seq'),
+           fn.last_number('sluice.job_seq'), fn.last_number('sluice.new_results_id_seq'),
            (select to_jsonb(v) from sluice.definition_version v),
            sum(pg_stat_get_tuples_inserted(t) + pg_stat_get_tuples_updated(t) + pg_stat_get_tuples_deleted(t)))
     from unnest('{sluice.done_jobs, sluice.parked_jobs, sluice.ready_jobs}'::regclass[]) t

@@ -9,6 +9,8 @@ import { DatabaseUnavailableError, openDatabase } from '../../../src/db/database
 import { fn, keepFunctions } from '../../../src/db/functions.ts';
 import { grantsFor } from '../../../src/db/grants.ts';
 import { dropUnusedFunctions, migrate } from '../../../src/db/migrate.ts';
+import { readAgenda } from '../../../src/engine/duties/read-agenda.ts';
+import { takeSnapshot } from '../../../src/features/overview/read-snapshot.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import type { Logger } from '../../../src/system/logger.ts';
 import { version } from '../../../src/system/version.ts';
@@ -292,6 +294,16 @@ t.test('a role without CREATE, where PUBLIC gets no privilege by default', async
     const unreadable = `SELECT relname FROM pg_class WHERE CASE WHEN relkind = 'S'
                           THEN NOT has_sequence_privilege(${pg.escapeLiteral(role)}, oid, 'SELECT') END`;
     t.strictSame(await rows(unreadable), []);
+  });
+
+  t.test('finds its duties and takes snapshots without a privilege on the sequences of identity columns', async (t) => {
+    const database = openDatabase({ connectionString: url.href, max: 1, logger });
+    t.teardown(() => database.close());
+    await rows(`REVOKE ALL ON ALL SEQUENCES IN SCHEMA sluice FROM ${pg.escapeIdentifier(role)}`);
+    await rows(`GRANT USAGE ON SEQUENCE sluice.job_seq TO ${pg.escapeIdentifier(role)}`);
+    await checkPrivileges(database);
+    await t.resolves(readAgenda(database, true));
+    await t.resolves(takeSnapshot(database));
   });
 
   t.test('is granted what the next version adds', async () => {

@@ -36,7 +36,7 @@ export async function startHttp(
       unwritten: worker?.unwritten ?? 0,
     }),
     notifyWorkers: notices.notifyWorkers,
-    onWork: (callback) => notices.onWork(callback),
+    onWork: (callback) => notices.onWork(callback, { claims: false }),
     memory,
     secrets: config.secrets,
     vault,

@@ -60,6 +60,8 @@ export class Notices implements Recalls {
   readonly #payload = `by ${randomUUID()}`;
   readonly #onWork: Array<() => void> = [];
   readonly #onRecall: Array<(recall: Recall) => void> = [];
+  /** This process has a worker. */
+  #claims = false;
   #isListening = false;
   readonly #stopping = new AbortController();
   #listening: Promise<void> | undefined;
@@ -81,8 +83,9 @@ export class Notices implements Recalls {
     this.#onRecall.push(callback);
   }
 
-  /** Called when there may be work, from this process or another one. */
-  onWork(callback: () => void): void {
+  /** Called when there may be work, from this process or another one. `claims` false: the callback only watches. */
+  onWork(callback: () => void, { claims = true } = {}): void {
+    this.#claims ||= claims;
     this.#onWork.push(callback);
   }
 
@@ -116,7 +119,7 @@ export class Notices implements Recalls {
 
   async #send(): Promise<void> {
     const { database, clock, logger } = this.#options;
-    if (this.#onWork.length > 0 && !this.#wakesSelf) await clock.sleep(ownClaimMs, this.#stopping.signal);
+    if (this.#claims && !this.#wakesSelf) await clock.sleep(ownClaimMs, this.#stopping.signal);
     while (this.#unsent) {
       this.#unsent = false;
       if (this.#wakesSelf) this.#call(this.#onWork);

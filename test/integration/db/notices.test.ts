@@ -55,6 +55,16 @@ t.test('work wakes its own process at once and the others by a hint', async (t) 
   t.same([one.seen, other.seen], [{ work: 3 }, { work: 3 }], 'nobody hears its own hint');
 });
 
+t.test('a process that only watches for work sends its hint at once', async (t) => {
+  const { database, connectionString } = await setup(t);
+  const query = t.capture(database, 'query', database.query);
+  const notices = new Notices({ database, connectionString, logger: testLogger(), clock: systemClock });
+  t.teardown(() => notices.stop());
+  notices.onWork(() => undefined, { claims: false });
+  notices.notifyWorkers();
+  t.equal(query.calls.length, 1);
+});
+
 t.test('the first hint follows the own claim, those of the pause after it are merged, and none is lost', async (t) => {
   const { process, connectionString } = await setup(t);
   const hints = await listenForWork(t, connectionString);

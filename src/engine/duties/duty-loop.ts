@@ -120,11 +120,13 @@ export class DutyLoop {
     this.#askedAtMs = clock.monotonicMs();
     // Random pauses, so that replicas do not stay in step.
     this.#nextAtMs = this.#askedAtMs + longestPauseMs * (0.8 + 0.2 * Math.random());
+    const answered = new AbortController();
+    void this.#claimUntil(answered.signal);
     const agenda = await this.#read();
+    answered.abort('answered');
     const nowMs = clock.monotonicMs();
     if (agenda === undefined) {
-      // Jobs must not wait for this statement, and failing claims make the process unready.
-      for (const entry of this.#entries) if (entry.duty.when === 'claim') this.#start(entry);
+      this.#claim();
       this.#askBy(nowMs + shortestPauseMs);
       return;
     }
@@ -136,6 +138,20 @@ export class DutyLoop {
       if (dueAtMs <= nowMs || this.#repeatsNow(entry, agenda, nowMs)) this.#start(entry);
       // One run may not do all that is due. But one snapshot is enough, and a slow one stays due while it is taken.
       if (entry.duty.when !== 'snapshot') this.#askBy(dueAtMs);
+    }
+  }
+
+  /** Jobs must not wait for a statement that fails or is slow. Failing claims also make the process unready. */
+  #claim(): void {
+    for (const entry of this.#entries) if (entry.duty.when === 'claim') this.#start(entry);
+  }
+
+  /** The statement can wait for a lock on a table that no claim needs. */
+  async #claimUntil(answered: AbortSignal): Promise<void> {
+    while (this.#entries.size > 0) {
+      await this.#options.clock.sleep(shortestPauseMs, answered);
+      if (answered.aborted) return;
+      this.#claim();
     }
   }
 

@@ -7,11 +7,11 @@ import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 function setup(t: Test, ...duties: Array<Partial<Duty>>) {
   const clock = new SteppedClock();
-  const world = { agenda: (): Agenda => ({ mark: 0 }) };
+  const world = { agenda: (): Agenda | Promise<Agenda> => ({ mark: 0 }) };
   const asked: Array<{ atMs: number; commits: unknown }> = [];
   const query = async (_text: string, values: readonly unknown[] = []) => {
     asked.push({ atMs: clock.monotonicMs(), commits: values[1] });
-    return [{ agenda: world.agenda() }] as never[];
+    return [{ agenda: await world.agenda() }] as never[];
   };
   const loop = new DutyLoop({ database: { query }, clock, logger: testLogger() });
   const runs = duties.map((): number[] => []);
@@ -84,4 +84,13 @@ t.test('while the statement fails, only claims go on', async (t) => {
   await pass(10);
   t.ok(runs[0]!.length >= 5);
   t.strictSame(runs[1], []);
+});
+
+t.test('while the statement waits for a lock, claims go on', async (t) => {
+  const { world, asked, runs, pass } = setup(t, { when: 'claim' });
+  await pass(1);
+  world.agenda = () => new Promise(() => undefined);
+  await pass(10);
+  t.equal(asked.length, 2);
+  t.ok(runs[0]!.length >= 5);
 });

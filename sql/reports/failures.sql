@@ -9,9 +9,17 @@ create function fn.failures() returns setof fn.failure language sql stable as $$
    where p.state = 'held' and p.dismissed_at is null
 $$;
 
+-- The jobs of which items of this batch are duplicates. The subquery hides the verdict, because its index has the
+-- duplicates of all batches.
+create function fn.duplicated_jobs(p_batch uuid) returns table (job_id uuid) language sql stable as $$
+  select distinct i.job_id
+    from (select x.job_id, x.verdict from sluice.stored_items x where x.batch_id = p_batch offset 0) i
+   where i.verdict = 'duplicate' and (select b.duplicate from sluice.batches b where b.id = p_batch) > 0
+$$;
+
 -- Failed jobs of other batches, of which items of this batch are duplicates.
 create function fn.duplicate_failures(p_batch uuid) returns setof fn.failure language sql stable as $$
-  select f.* from (select distinct i.job_id from sluice.stored_items i where i.batch_id = p_batch and i.verdict = 'duplicate') behind
+  select f.* from fn.duplicated_jobs(p_batch) behind
    cross join lateral (select * from fn.failures() x where x.job_id = behind.job_id offset 0) f
    where (select j.batch_id from sluice.jobs j where j.id = f.job_id) is distinct from p_batch
 $$;

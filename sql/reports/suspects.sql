@@ -18,7 +18,7 @@ begin
      where d.suspect is not null and d.job_id between ends.first_id and ends.last_id
        and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch
     union all
-    select d.* from (select distinct i.job_id from sluice.stored_items i where i.batch_id = p_batch and i.verdict = 'duplicate') behind
+    select d.* from fn.duplicated_jobs(p_batch) behind
      cross join lateral (select * from sluice.done_jobs x where x.job_id = behind.job_id and x.suspect is not null offset 0) d
      where (select j.batch_id from sluice.jobs j where j.id = d.job_id) is distinct from p_batch;
 end $$;

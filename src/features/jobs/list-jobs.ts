@@ -95,7 +95,8 @@ function chooseBounds({ shortId, lastCallStatus, partitionKey, orderingKey, sinc
   return (lastCallStatus ?? partitionKey ?? orderingKey ?? since ?? until) === undefined ? usualBounds : searchBounds;
 }
 
-const listedView: View = {
+/** The columns of a listed job. `joins` includes the joins of `jobRows`, over `candidate.id`. */
+const listedView = {
   columns: `job.id, ${summaryColumns}, attempt.truncated, encode(attempt.sha256, 'hex') as sha256`,
   joins: `${summaryJoins('candidate.id')}
     left join lateral (
@@ -109,7 +110,7 @@ export async function listJobs(
   walk: JobWalk,
   bounds = chooseBounds(walk.filter),
 ): Promise<JobPage<ListedJob>> {
-  const { items, next } = await walkJobs<ListedRow>(database, walk, bounds, listedView);
+  const { items, next } = await walkJobs(database, walk, bounds);
   return { items: items.map(toListedJob), next };
 }
 
@@ -123,29 +124,19 @@ export async function readListedJobs(database: Database, jobIds: readonly string
   return rows.map(toListedJob);
 }
 
-interface Found {
-  readonly id: string;
-}
-
-type ListedRow = Found & JobSummary & Pick<StoredAttempt, 'sha256'> & { readonly truncated: boolean | null };
+type ListedRow = JobSummary &
+  Pick<StoredAttempt, 'sha256'> & { readonly id: string; readonly truncated: boolean | null };
 
 function toListedJob({ id, truncated, sha256, ...job }: ListedRow): ListedJob {
   return { ...job, response: truncated === null ? null : { truncated, sha256 } };
 }
 
-/** The columns that a walk returns for a job. `joins` includes the joins of `jobRows`, over `candidate.id`. */
-interface View {
-  readonly columns: string;
-  readonly joins: string;
-}
-
-async function walkJobs<T extends Found>(
+async function walkJobs(
   database: Database,
   { tenant, filter, before, limit }: JobWalk,
   { maxLookedAt, largestLook, looksForReady, maxForeign }: WalkBounds,
-  view: View,
-): Promise<JobPage<T>> {
-  const found: T[] = [];
+): Promise<JobPage<ListedRow>> {
+  const found: ListedRow[] = [];
   let lead = leadOf(filter);
   const { above, below } = await findIdRange(database, filter);
   let from = before !== null && before < below ? before : below;
@@ -154,11 +145,13 @@ async function walkJobs<T extends Found>(
   // One extra row shows whether there is a next page.
   for (let look = limit + 1; ; look = Math.min(largestLook, look * 4)) {
     const values = new Values([tenant, from, look, limit + 1 - found.length, above]);
-    const text = lookText(lead, filter, view, values);
-    const rows = await database.query<T & { candidates: number; own: number; last: string | null }>(text, values.all);
+    const text = lookText(lead, filter, values);
+    const rows = await database.query<ListedRow & { candidates: number; own: number; last: string | null }>(
+      text,
+      values.all,
+    );
     const { candidates, own, last } = rows[0]!;
-    for (const { candidates: _, own: __, last: ___, ...job } of rows)
-      if (job.id !== null) found.push(job as unknown as T);
+    for (const { candidates: _, own: __, last: ___, ...job } of rows) if (job.id !== null) found.push(job);
     if (found.length > limit) {
       found.length = limit;
       return { items: found, next: found.at(-1)!.id };
@@ -191,7 +184,8 @@ const statusOfLastCall = `(select a.status from ${lastAttempt})`;
 const lastStatus = `coalesce(done.status, ${statusOfLastCall})`;
 
 /** $1 tenant, $2 the id to come before, $3 how many candidates, $4 how many are wanted of them, $5 the id at which the walk ends. */
-function lookText(lead: Lead, filter: JobFilter, { columns, joins }: View, values: Values): string {
+function lookText(lead: Lead, filter: JobFilter, values: Values): string {
+  const { columns, joins } = listedView;
   const { states, reason, queue, upstream, batchId, key, correlationId, shortId, status, notDismissed } = filter;
   const conditions = ['job.tenant = $1', `${stateOfRows} is not null`];
   const equal = (column: string, value: string | number | null = null) => {

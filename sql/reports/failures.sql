@@ -9,12 +9,16 @@ create function fn.failures() returns setof fn.failure language sql stable as $$
    where p.state = 'held' and p.dismissed_at is null
 $$;
 
--- The jobs of which items of this batch are duplicates. The subquery hides the verdict, because its index has the
--- duplicates of all batches.
+-- The jobs of which items of this batch are duplicates. The index of that verdict has the duplicates of all batches, so
+-- the subquery hides it from the planner. Only a long stream has too many items to read them all.
 create function fn.duplicated_jobs(p_batch uuid) returns table (job_id uuid) language sql stable as $$
-  select distinct i.job_id
-    from (select x.job_id, x.verdict from sluice.stored_items x where x.batch_id = p_batch offset 0) i
-   where i.verdict = 'duplicate' and (select b.duplicate from sluice.batches b where b.id = p_batch) > 0
+  with batch as materialized (
+    select b.total > 10000 as is_long from sluice.batches b where b.id = p_batch and b.duplicate > 0)
+  select i.job_id from (select x.job_id, x.verdict from sluice.stored_items x where x.batch_id = p_batch offset 0) i
+   where i.verdict = 'duplicate' and not (select b.is_long from batch b)
+  union
+  select i.job_id from sluice.stored_items i
+   where i.batch_id = p_batch and i.verdict = 'duplicate' and (select b.is_long from batch b)
 $$;
 
 -- Failed jobs of other batches, of which items of this batch are duplicates.

@@ -109,3 +109,14 @@ t.test('a duplicate needs no retry if its job is overtaken or replaced', async (
   await add(update('c2', { replaces: 'c1' }));
   t.strictSame(await needRetry(), [undefined, undefined, undefined]);
 });
+
+t.test('the failures of a batch include the job of a duplicate, also in a long stream', async (t) => {
+  const { add, work, post, get, database } = await useOrderedJobs(t);
+  await add(update('a1'));
+  await work(refused);
+  const { batch_id } = (await post({ items: [update('a1', { upstream: 'api', path: '/charges' })] })).body;
+  for (const total of [20_000, 1]) {
+    await database.query('update sluice.batches set total = $2 where id = $1', [batch_id, total]);
+    t.equal((await get<{ items: Array<{ jobs: number }> }>(`/v1/batches/${batch_id}/failures`)).body.items[0]?.jobs, 1);
+  }
+});

@@ -271,6 +271,11 @@ export function loadClientConfig(env: Environment = process.env): {
   return { url: parsed.data.SLUICE_URL, apiKey: parsed.data.SLUICE_API_KEY };
 }
 
+/** Whether a test has started this process, and wants its deadlines lengthened. */
+export function wantsLongDeadlines(env: Environment = process.env): boolean {
+  return env.TEST_LONG_DEADLINES === '1';
+}
+
 /** The whole environment, for child processes. */
 export function inheritedEnvironment(): Environment {
   return process.env;

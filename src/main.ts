@@ -5,11 +5,13 @@
  */
 import { createProgram } from './cli/program.ts';
 import { StartError } from './cli/start-error.ts';
-import { ConfigError } from './config.ts';
+import { ConfigError, wantsLongDeadlines } from './config.ts';
 import { EmbeddedError } from './db/embedded/embedded-error.ts';
+import { lengthenDeadlines } from './system/deadlines.ts';
 import { print } from './system/terminal.ts';
 import { version } from './system/version.ts';
 
+if (wantsLongDeadlines()) lengthenDeadlines();
 try {
   await createProgram({
     version,

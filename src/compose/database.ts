@@ -19,13 +19,12 @@ import { noticeRestore } from '../engine/definitions/restored.ts';
 import { DutyLoop } from '../engine/duties/duty-loop.ts';
 import { WorkJournal } from '../engine/journal/work-journal.ts';
 import type { Clock } from '../system/clock.ts';
+import { deadlines } from '../system/deadlines.ts';
 import { armFaultPoints, type FaultPoints, noFaultPoints } from '../system/fault-points.ts';
 import type { Logger } from '../system/logger.ts';
 import { Metrics } from '../system/metrics.ts';
 import type { StartContext } from './start-context.ts';
 
-/** How long to wait for PostgreSQL at the start. */
-const databaseWaitMs = 60_000;
 /** The duration of a failover with the default settings of Patroni. */
 const failoverSeconds = 30;
 /** How long to wait for borrowed connections when the pool closes. */
@@ -65,7 +64,7 @@ export async function prepareDatabase({
     config.databaseUrl === undefined ? await startEmbedded({ dataDir: config.dataDir, logger, clock }) : undefined;
   if (embedded !== undefined) parts.add('embedded PostgreSQL', () => embedded.stop());
   const connectionString = embedded?.connectionString ?? config.databaseUrl ?? '';
-  const reachable: WaitOptions = { connectionString, logger, clock, withinMs: databaseWaitMs, signal };
+  const reachable: WaitOptions = { connectionString, logger, clock, withinMs: deadlines.startMs, signal };
   const route = await reach('DATABASE_URL', () => waitUntilReachable(reachable, () => findRoute(connectionString)));
   const directUrl = config.directUrl ?? (route === 'pooler' ? undefined : connectionString);
   if (directUrl === undefined) {

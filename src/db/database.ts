@@ -8,6 +8,7 @@
 
 import pg from 'pg';
 import { systemClock } from '../system/clock.ts';
+import { type Deadlines, deadlines } from '../system/deadlines.ts';
 import { hasCode } from '../system/error-code.ts';
 import { type FaultPoints, type FaultPointsAround, noFaultPoints } from '../system/fault-points.ts';
 import type { Logger } from '../system/logger.ts';
@@ -22,35 +23,6 @@ import { asUnavailable, DatabaseUnavailableError } from './unavailable.ts';
 
 export { asUnavailable, DatabaseUnavailableError };
 
-/** How long things may take, in milliseconds. */
-export interface DatabaseLimits {
-  /** Opening one connection. */
-  readonly connectMs: number;
-  /**
-   * A caller's wait for a connection. Longer than `connectMs`, because with a pool of 1 all callers wait in one line.
-   */
-  readonly turnMs: number;
-  /** After this time without an answer, the server is asked whether the session still works. */
-  readonly silentMs: number;
-  /** The server cancels a statement after this time … */
-  readonly statementMs: number;
-  /** … and if it does not answer until this time, the connection is closed. */
-  readonly queryMs: number;
-}
-
-const usualLimits: DatabaseLimits = {
-  connectMs: 5_000,
-  turnMs: 15_000,
-  silentMs: 2_000,
-  statementMs: 30_000,
-  queryMs: 35_000,
-};
-
-/**
- * The server ends a session that is idle in a transaction for this time. Sluice never pauses in a transaction, so the
- * client was lost. Its locks stop a lane, and work has to continue within 10 s.
- */
-const idleInTransactionMs = 8_000;
 /** The system checks a connection that is idle for this time. Without an answer, the connection is lost 10 s later. */
 const keepAliveMs = 5_000;
 
@@ -89,7 +61,7 @@ export interface DatabaseOptions {
   /** Whether there is a connection pooler, such as PgBouncer, in front of the server. */
   readonly pooled?: boolean;
   readonly applicationName?: string;
-  readonly limits?: Partial<DatabaseLimits>;
+  readonly limits?: Partial<Deadlines>;
   readonly faultPoints?: FaultPoints;
   /** Jobs that a statement has ended without the outcome of a call. */
   readonly onEndedJobs?: (ended: EndedJobs) => void;
@@ -106,7 +78,7 @@ export function openDatabase({
   faultPoints = noFaultPoints,
   onEndedJobs,
 }: DatabaseOptions): Database {
-  const limits = { ...usualLimits, ...changed };
+  const limits = { ...deadlines, ...changed };
   // The pool has one time limit for a turn and for a connect; a connect gets its own, shorter one.
   class PromptClient extends Client {
     constructor(poolOptions: ClientConfig) {
@@ -200,7 +172,7 @@ function withQuery(parts: Omit<Database, 'query'>): Database {
 export function clientConfig(
   connectionString: DatabaseUrl,
   applicationName: string,
-  { limits = usualLimits, pooled = false }: { readonly limits?: DatabaseLimits; readonly pooled?: boolean } = {},
+  { limits = deadlines, pooled = false }: { readonly limits?: Deadlines; readonly pooled?: boolean } = {},
 ): ClientConfig {
   return {
     connectionString,
@@ -210,7 +182,7 @@ export function clientConfig(
     keepAlive: true,
     keepAliveInitialDelayMillis: keepAliveMs,
     types: { getTypeParser },
-    settings: pooled ? {} : sessionSettings({ ...limits, idleInTransactionMs }),
+    settings: pooled ? {} : sessionSettings(limits),
   };
 }
 
@@ -228,7 +200,7 @@ export async function withOwnClient<T>(
   client.on('error', (err) => logger?.debug({ err }, 'a PostgreSQL connection was lost'));
   const watch = new SilenceWatch({
     config: clientConfig(connectionString, 'sluice check', { pooled: true }),
-    silentMs: usualLimits.silentMs,
+    silentMs: deadlines.silentMs,
     logger,
     // A second try of a commit that hangs would leave a second session behind.
     patient: true,
@@ -250,8 +222,6 @@ const refuseWrites = 'SET TRANSACTION READ ONLY; SET LOCAL lock_timeout = 100';
 /** SQLSTATE read_only_sql_transaction and lock_not_available. */
 const refusedStates = /^(25006|55P03)$/;
 
-const pooledSettings = selectSettings({ ...usualLimits, idleInTransactionMs });
-
 /** Begins a transaction in which all settings are those that Sluice relies on. */
 export async function begin(
   { pooled, watch }: Pick<Database, 'pooled'> & Partial<Pick<Database, 'watch'>>,
@@ -265,7 +235,7 @@ export async function begin(
     return;
   }
   client.pooledPid = 'awaited';
-  const results = await client.query(`BEGIN ISOLATION LEVEL ${isolation}; ${pooledSettings}${refusal}`);
+  const results = await client.query(`BEGIN ISOLATION LEVEL ${isolation}; ${selectSettings(deadlines)}${refusal}`);
   client.pooledPid = (results as unknown as pg.QueryResult<{ pid: number }>[])[1]!.rows[0]!.pid;
 }
 
@@ -282,7 +252,7 @@ export async function withClient<T>(
   work: (client: pg.PoolClient) => Promise<T>,
 ): Promise<T> {
   if (turns === undefined) return lend({ pool, watch }, await borrow(pool, connect), work);
-  if (!(await turns.take(usualLimits.turnMs))) {
+  if (!(await turns.take(deadlines.turnMs))) {
     throw new DatabaseUnavailableError(new Error('timed out while waiting for a free connection'));
   }
   try {
@@ -351,7 +321,7 @@ async function borrow(pool: pg.Pool, connect: Database['connect']): Promise<pg.P
  * If the server has no connection left, the pool keeps its current size for a while, and callers wait for a connection.
  */
 async function connectPatiently(pool: pg.Pool): Promise<pg.PoolClient> {
-  const endMs = systemClock.monotonicMs() + usualLimits.turnMs;
+  const endMs = systemClock.monotonicMs() + deadlines.turnMs;
   for (;;) {
     const shrunk = shrunkPools.get(pool);
     if (shrunk !== undefined && systemClock.monotonicMs() > shrunk.untilMs) {

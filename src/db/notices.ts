@@ -11,6 +11,7 @@ import { randomUUID } from 'node:crypto';
 import type pg from 'pg';
 import { z } from 'zod';
 import type { Clock } from '../system/clock.ts';
+import { deadlines } from '../system/deadlines.ts';
 import type { Logger } from '../system/logger.ts';
 import { Client } from './client.ts';
 import { clientConfig, type Database } from './database.ts';
@@ -21,8 +22,6 @@ const recallChannel = 'sluice_recall';
 const mergeMs = 50;
 /** About the time of a claim. A hint would compete with the claim of this process, which usually takes the job anyway. */
 const ownClaimMs = 5;
-/** A firewall can drop a connection without an error, so the connection is tested at this interval. */
-const usualHeartbeatMs = 10_000;
 const firstPauseMs = 100;
 const longestPauseMs = 5_000;
 
@@ -50,7 +49,7 @@ export interface NoticesOptions {
   readonly connectionString: DatabaseUrl | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Half of this time is the time limit for the test of the connection. */
+  /** A firewall can drop a connection in silence, so it is tested at this interval. A test may take half of it. */
   readonly heartbeatMs?: number;
 }
 
@@ -155,7 +154,7 @@ export class Notices implements Recalls {
 
   /** Uses one connection from its start to its end. Returns when stopped, throws when the connection fails. */
   async #listenOnce(connectionString: DatabaseUrl, onListening: () => void): Promise<void> {
-    const { clock, heartbeatMs = usualHeartbeatMs } = this.#options;
+    const { clock, heartbeatMs = 2 * deadlines.pingMs } = this.#options;
     const client = new Client({
       // A pooler in session mode can listen, but refuses settings at the start.
       ...clientConfig(connectionString, 'sluice listen', { pooled: true }),

@@ -5,6 +5,8 @@
  * - `proxy`: each connection has its own session, but the proxy sends its own process id or drops the settings of the start.
  * - `pooler`: connections may share sessions, as with PgBouncer. Session locks and LISTEN do not work.
  */
+
+import { deadlines } from '../system/deadlines.ts';
 import type { Client } from './client.ts';
 import { clientConfig, withOwnClient } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
@@ -12,8 +14,6 @@ import type { DatabaseUrl } from './database-url.ts';
 export type Route = 'direct' | 'proxy' | 'pooler';
 
 const applicationName = 'sluice start';
-/** The second connection may wait for a pooler that has no other session. */
-const secondSessionMs = 5_000;
 
 export function findRoute(connectionString: DatabaseUrl): Promise<Route> {
   return withOwnClient(connectionString, applicationName, async (first) => {
@@ -30,7 +30,7 @@ export function findRoute(connectionString: DatabaseUrl): Promise<Route> {
       }
       return true;
     };
-    const config = { ...clientConfig(connectionString, applicationName), query_timeout: secondSessionMs };
+    const config = { ...clientConfig(connectionString, applicationName), query_timeout: deadlines.pingMs };
     const ownSessions = await withOwnClient(connectionString, applicationName, compare, config).catch(() => false);
     return ownSessions ? 'proxy' : 'pooler';
   });

@@ -9,6 +9,7 @@ import { mkdir, mkdtemp, readFile, readlink, realpath, rm, stat, writeFile } fro
 import { join, resolve } from 'node:path';
 import pg from 'pg';
 import { type Clock, systemClock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import { codeOf } from '../../system/error-code.ts';
 import type { Logger } from '../../system/logger.ts';
 import { asUnavailable } from '../database.ts';
@@ -24,7 +25,6 @@ const ownerLock = 7305002;
 /** An owner that was killed a moment ago may still seem to hold the lock. */
 const lockTries = 10;
 const lockPauseMs = 100;
-const lockTimeoutMs = 5_000;
 /** Between attempts to bring back a server that went away under us. */
 const recoveryPauseMs = 1_000;
 const copyName = 'sluice_copy';
@@ -159,8 +159,8 @@ async function tryLock(server: RunningServer): Promise<pg.Client | undefined> {
     connectionString: server.connectionString,
     ssl: false,
     application_name: 'sluice owner',
-    connectionTimeoutMillis: lockTimeoutMs,
-    query_timeout: lockTimeoutMs,
+    connectionTimeoutMillis: deadlines.connectMs,
+    query_timeout: deadlines.pingMs,
   });
   client.on('error', () => undefined);
   try {

@@ -9,6 +9,7 @@ import { v7 as newId } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import { DatabaseUnavailableError } from '../../db/unavailable.ts';
 import type { Clock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { AttemptTerms } from '../attempt/run-attempt.ts';
@@ -32,8 +33,6 @@ const longestCheckPauseMs = 1_000;
 const maxChecked = 50;
 /** A call that may not wait still needs the time of a claim, unless an obstacle is known. */
 const shortestWaitMs = 1_000;
-/** If a post takes this long, PostgreSQL counts as unavailable. */
-const longestPostMs = 5_000;
 
 const shuttingDown: Refusal = {
   kind: 'unavailable',
@@ -283,7 +282,7 @@ export class Tickets implements LiveCalls {
       ticket.posts += 1;
       this.#posted.add(ticket.id);
     }
-    this.#unavailableAtMs = Math.min(this.#unavailableAtMs, clock.monotonicMs() + longestPostMs);
+    this.#unavailableAtMs = Math.min(this.#unavailableAtMs, clock.monotonicMs() + deadlines.ticketsMs);
     try {
       const lost = await postTickets(database, { added: added.map(newTicket), renewed, withdrawn }, validMs);
       this.#unavailableAtMs = Infinity;

@@ -7,6 +7,7 @@ import { v7 as uuidv7 } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { Recalls } from '../../db/notices.ts';
 import type { Clock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import type { Issue } from '../../system/errors.ts';
 import { noFaultPoints } from '../../system/fault-points.ts';
 import type { MemoryBudget } from '../../system/memory-budget.ts';
@@ -37,8 +38,6 @@ import { bucketLevels } from './process-buckets.ts';
 import { Settler, slowWriteMs } from './settler.ts';
 import { SlotShares } from './slot-shares.ts';
 
-/** How long the worker tries to write outcomes at the end of a shutdown. */
-const lastWritesMs = 5_000;
 /** A shutdown waits at least this time for a claim in progress, so that its jobs can be returned. */
 const lastClaimMs = 1_000;
 /** If claims fail for longer, the process is not ready. */
@@ -235,7 +234,7 @@ export class WorkerPool {
     // Also beyond the grace, because a rotated refresh token that is not stored can cost its grant.
     const tokens = endsWithin(
       this.#fetchingTokens,
-      Math.max(graceMs, this.#tokens.longestCallMs + lastWritesMs),
+      Math.max(graceMs, this.#tokens.longestCallMs + deadlines.lastWritesMs),
       clock,
     );
     this.#dispatcher.close();
@@ -246,10 +245,10 @@ export class WorkerPool {
     if (!idle) {
       logger.warn({ calls: this.#calls.unfinished }, 'the grace is over: calls in flight are handed back');
       for (const { permit } of this.#calls) permit.abort();
-      await this.#calls.idleWithin(lastWritesMs);
+      await this.#calls.idleWithin(deadlines.lastWritesMs);
     }
     const late = new AbortController();
-    const written = await endsWithin(this.#settler.drain(late.signal), lastWritesMs, clock);
+    const written = await endsWithin(this.#settler.drain(late.signal), deadlines.lastWritesMs, clock);
     late.abort();
     await tokens;
     this.#tokens.abandon();
@@ -261,7 +260,7 @@ export class WorkerPool {
         logger.warn({ err }, 'the worker could not be deregistered; its lease runs out by itself');
       });
     // If the outcomes could not be written, the database is unreachable.
-    if (written) await endsWithin(left, lastWritesMs, clock);
+    if (written) await endsWithin(left, deadlines.lastWritesMs, clock);
   }
 
   /** A newer version has taken over the database. Calls in progress end as usual. */

@@ -6,6 +6,7 @@
 import { setMaxListeners } from 'node:events';
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { FairTurns } from '../../system/fair-turns.ts';
 import { type BatchProgress, getBatch } from './batches.ts';
@@ -14,8 +15,6 @@ import { type BatchProgress, getBatch } from './batches.ts';
 const maxAtOnce = 2;
 /** The pause between two counts of a batch is as long as a count takes, up to this time. Readers then use half a processor. */
 const longestPauseMs = 250;
-/** How long a caller waits for its count to begin. */
-const patienceMs = 5_000;
 const retryAfterSeconds = 2;
 
 interface Count {
@@ -47,7 +46,7 @@ export class BatchCounts {
    * Returns the batch at some moment after this call. Throws ProblemError `not_found`, also for a batch of another tenant, and
    * `overloaded` if its count has not started within `ms` milliseconds.
    */
-  async read(tenant: string, batchId: string, ms = patienceMs): Promise<BatchProgress> {
+  async read(tenant: string, batchId: string, ms = deadlines.countMs): Promise<BatchProgress> {
     // If two tenants ask for the same batch, one of them gets `not_found`.
     const key = `${batchId} ${tenant}`;
     const line = this.#lines.get(key) ?? { next: undefined, free: undefined };

@@ -7,12 +7,11 @@ import { checkWritable } from '../../db/check-writable.ts';
 import { commitsHangSince, type Database } from '../../db/database.ts';
 import { commitsHangMessage } from '../../db/silence-watch.ts';
 import type { Clock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import type { Issue } from '../../system/errors.ts';
 
 /** How long a response of PostgreSQL stays valid. */
 const believedMs = 1_000;
-/** How long to wait for a response. The sum of both times stays under 5 s. */
-const patienceMs = 3_500;
 
 export interface ReadinessOptions {
   readonly database: Database;
@@ -50,8 +49,10 @@ async function databaseIssues(database: Database, clock: Clock): Promise<Issue[]
     () => [{ code: 'database_unavailable', message: 'PostgreSQL cannot be used' }],
   );
   const silence = clock
-    .sleep(patienceMs, decided.signal)
-    .then(() => [{ code: 'database_unavailable', message: `PostgreSQL has not answered for ${patienceMs} ms` }]);
+    .sleep(deadlines.readinessMs, decided.signal)
+    .then(() => [
+      { code: 'database_unavailable', message: `PostgreSQL has not answered for ${deadlines.readinessMs} ms` },
+    ]);
   try {
     return await Promise.race([answer, silence]);
   } finally {

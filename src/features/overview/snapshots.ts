@@ -5,6 +5,7 @@
  */
 import { commitsHangSince, type Database, DatabaseUnavailableError } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import { readSnapshot, refreshSnapshot, type Snapshot, takeSnapshot } from './read-snapshot.ts';
 
 /** As in `fn.is_snapshot_due`. */
@@ -15,8 +16,6 @@ const leastShare = 50;
 /** A reader waits for a new snapshot if the last one took no longer than this. After a change, it accepts the second time. */
 const quickMs = 20;
 const quickAfterChangeMs = 500;
-/** Shorter than the 10 s after which Prometheus gives up by default. */
-const patienceMs = 2_000;
 
 export interface SnapshotDependencies {
   readonly database: Database;
@@ -53,9 +52,9 @@ export class Snapshots {
   /** The latest snapshot. With an `error`, it is the last one that this process has read, if any. */
   async latest(): Promise<{ readonly snapshot: Snapshot | undefined; readonly error: unknown }> {
     try {
-      const snapshot = await this.#within(patienceMs, this.read());
+      const snapshot = await this.#within(deadlines.snapshotMs, this.read());
       if (snapshot !== undefined) return { snapshot, error: null };
-      throw new DatabaseUnavailableError(new Error(`it has not answered for ${patienceMs / 1000} s`));
+      throw new DatabaseUnavailableError(new Error(`it has not answered for ${deadlines.snapshotMs / 1000} s`));
     } catch (error) {
       return { snapshot: this.#last, error };
     }
@@ -68,7 +67,7 @@ export class Snapshots {
     this.#last = stored ?? this.#last;
     const renewal = commitsHangSince(database) === undefined ? this.#renewal(stored) : undefined;
     if (renewal !== undefined) {
-      await this.#within(patienceMs / 2, renewal);
+      await this.#within(deadlines.snapshotMs / 2, renewal);
       stored = await readSnapshot(database);
     }
     this.#last = stored ?? (await takeSnapshot(database));

@@ -1,0 +1,45 @@
+/**
+ * How long Sluice waits for its database or for its own parts before it gives up, in milliseconds. A slow machine can miss each
+ * of these deadlines, so `npm test` lengthens them all. Read a deadline when you use it, and do not copy it into a constant.
+ */
+
+const usual = {
+  /** Opening one connection. */
+  connectMs: 5_000,
+  /** A caller's wait for a connection. Longer than `connectMs`, because with a pool of 1 all callers wait in one line. */
+  turnMs: 15_000,
+  /** After this time without an answer, the server is asked whether the session still works. */
+  silentMs: 2_000,
+  /** The server cancels a statement after this time … */
+  statementMs: 30_000,
+  /** … and if it does not answer until this time, the connection is closed. */
+  queryMs: 35_000,
+  /**
+   * The server ends a session that is idle in a transaction for this time. Sluice never pauses in a transaction, so the
+   * client was lost. Its locks stop a lane, and work has to continue within 10 s.
+   */
+  idleInTransactionMs: 8_000,
+  /** A statement that only tests a connection. It may wait for a pooler that has no free session. */
+  pingMs: 5_000,
+  /** The wait for PostgreSQL at the start. */
+  startMs: 60_000,
+  /** The query of `/readyz`. Together with the second for which its result is reused, this stays under 5 s. */
+  readinessMs: 3_500,
+  /** Reading the overview. Shorter than the 10 s after which Prometheus gives up by default. */
+  snapshotMs: 2_000,
+  /** A caller's wait for the count of its batch to begin. */
+  countMs: 5_000,
+  /** If storing the tickets of live calls takes this long, PostgreSQL counts as unavailable. */
+  ticketsMs: 5_000,
+  /** How long the worker tries to write outcomes at the end of a shutdown. */
+  lastWritesMs: 5_000,
+};
+
+export type Deadlines = Readonly<typeof usual>;
+
+export let deadlines: Deadlines = usual;
+
+/** For tests: each second becomes a minute, so the deadlines keep their order. */
+export function lengthenDeadlines(): void {
+  deadlines = Object.fromEntries(Object.entries(usual).map(([name, ms]) => [name, ms * 60])) as Deadlines;
+}

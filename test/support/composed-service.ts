@@ -1,5 +1,5 @@
 /** The whole service, with both roles, in the process of the test. It listens on loopback, and has a database of its own. */
-import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { startService } from '../../src/compose.ts';
 import { loadConfig } from '../../src/config.ts';
@@ -34,7 +34,7 @@ export async function useComposedService(
     PORT: '0',
     SLUICE_ADMIN_KEY: adminKey,
     // Otherwise the service would read a developer's own file.
-    SLUICE_CONFIG: join(t.testdir({ 'sluice.json': '{}' }), 'sluice.json'),
+    SLUICE_CONFIG: fileURLToPath(new URL('no-definitions.json', import.meta.url)),
     SLUICE_POOL_MAX: '4',
     // Other tests block this event loop.
     SLUICE_SHED_DELAY_MS: '0',

@@ -10,7 +10,7 @@ import { type FaultPoints, noFaultPoints } from '../../src/system/fault-points.t
 import { eventually } from './eventually.ts';
 import { assertInvariants, findBroken, type Invariant } from './invariants.ts';
 import { testLogger } from './log.ts';
-import { serverOfThisRun } from './test-server.ts';
+import { templateName, testServer } from './test-server.ts';
 
 export interface TestDatabase {
   readonly connectionString: string;
@@ -32,7 +32,7 @@ const spares = new Set<TestDatabase>();
 /** When `t` ends, it fails if the database is in a state that must not be (`invariants.ts`). */
 export async function createTestDatabase(t: Test, options: TestDatabaseOptions = {}): Promise<TestDatabase> {
   const { max = 10, breaks = [], faultPoints = noFaultPoints, fresh = false } = options;
-  const server = serverOfThisRun();
+  const server = await testServer();
   const own = [...spares].find(({ database }) => !fresh && database.max === max) ?? (await openCopy(server, max));
   const { connectionString, database } = own;
   spares.delete(own);
@@ -65,14 +65,14 @@ export async function createTestDatabase(t: Test, options: TestDatabaseOptions =
 
 /** A database with nothing in it, dropped when `t` ends. */
 export async function createEmptyDatabase(t: Test): Promise<{ connectionString: string }> {
-  const server = serverOfThisRun();
+  const server = await testServer();
   const connectionString = await copyDatabase(server, 'template0');
   t.teardown(() => dropDatabase(server, connectionString));
   return { connectionString };
 }
 
 async function openCopy(server: string, max: number): Promise<TestDatabase> {
-  const connectionString = await copyDatabase(server, 'sluice_template');
+  const connectionString = await copyDatabase(server, templateName);
   const database = openDatabase({ connectionString, max, logger: testLogger(), applicationName: 'test' });
   Object.assign(database.pool.options, { allowExitOnIdle: true, idleTimeoutMillis: 0 });
   return { connectionString, database };

@@ -3,6 +3,9 @@ import { systemClock } from '../../src/system/clock.ts';
 
 const pollMs = 20;
 
+/** A wait that lasts this long counts as hanging, even on a starved machine. */
+export const hangMs = 180_000;
+
 /**
  * Resolves with what `probe` gives as soon as that is neither undefined nor false; a probe that throws is asked again.
  * Rejects after `withinMs` (a bound for hanging, not a measure of speed), saying what was waited for.
@@ -10,7 +13,7 @@ const pollMs = 20;
 export async function eventually<T>(
   what: string,
   probe: () => Promise<T | undefined | false> | T | undefined | false,
-  withinMs = 30_000,
+  withinMs = hangMs,
 ): Promise<T> {
   const end = systemClock.monotonicMs() + withinMs;
   let last: unknown;

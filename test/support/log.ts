@@ -36,7 +36,7 @@ export function checkLogLine(text: string): void {
   // `sluice run` without a service writes its log as plain text.
   if (/^[^{]*(with an internal error|a request failed|a stream failed|the store refuses.*): /.test(text))
     report({ msg: text });
-  if (!/^\{"level":[4-6]0,.*\}\s*$/.test(text)) return;
+  if (!/^\{"level":[4-6]0,.*\}\s*$/s.test(text)) return;
   const line = JSON.parse(text);
   // A test that arms a fault point expects its error.
   if (line.err?.type === 'FaultPointError') return;

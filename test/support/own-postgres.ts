@@ -3,10 +3,12 @@
  * frozen, made read-only. Empty at first: a service migrates it at its start. Gone when the test ends.
  */
 import { execFile } from 'node:child_process';
-import { rm, writeFile } from 'node:fs/promises';
+import { rmSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
+import { onExit } from 'signal-exit';
 import { findAccount } from '../../src/db/embedded/embedded-account.ts';
 import { prepareBinaries } from '../../src/db/embedded/embedded-binaries.ts';
 import { createServerFolder } from '../../src/db/embedded/embedded-folder.ts';
@@ -49,7 +51,7 @@ export const fastSettings = { fsync: 'off', full_page_writes: 'off', max_wal_siz
 export async function useOwnPostgres(t: Scope, settings: Readonly<Record<string, string>> = {}): Promise<OwnPostgres> {
   const account = await findAccount('/nowhere');
   const home = await makeServerHome(account);
-  t.teardown(() => rm(home, { recursive: true, force: true }));
+  removeAtEnd(t, home);
   const binaries = await prepareBinaries(account, home, testLogger());
   const folder = join(home, 'postgres');
   await createServerFolder(folder, { account, binaries });
@@ -94,14 +96,14 @@ export async function startOwnPostgres(t: Scope, setup: ServerSetup, port?: numb
       frozen = [pid, ...rows.map((row) => row.pid)];
       for (const each of frozen) signal(each, 'SIGSTOP');
     });
-  // A test that runs out of time does not get to its teardown.
+  // A test that runs out of time or gets Ctrl-C does not get to its teardown.
   const atExit = () => {
     thaw();
     if (server !== undefined) signal(server.pid, 'SIGQUIT');
   };
-  process.once('exit', atExit);
+  const forget = onExit(atExit);
   t.teardown(async () => {
-    process.off('exit', atExit);
+    forget();
     thaw();
     if (server !== undefined) await stopServer(server, setup);
   });
@@ -155,7 +157,7 @@ export async function useStandby(
   const { setup } = primary;
   await primary.stop('fast');
   const home = await makeServerHome(setup.account);
-  t.teardown(() => rm(home, { recursive: true, force: true }));
+  removeAtEnd(t, home);
   const folder = join(home, 'postgres');
   // Owners too: the data is its user's alone.
   await promisify(execFile)('cp', ['-a', setup.folder, folder]);
@@ -183,6 +185,15 @@ export async function useStandby(
     return rows.length === 1;
   });
   return standby;
+}
+
+function removeAtEnd(t: Scope, folder: string): void {
+  const remove = () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  const forget = onExit(remove, { alwaysLast: true });
+  t.teardown(() => {
+    forget();
+    remove();
+  });
 }
 
 function signal(pid: number, name: NodeJS.Signals): void {

@@ -54,6 +54,6 @@ export function startNode(
 
 /** What a process needs to run and to be measured; nothing that would configure the service. */
 export function inherited(): Record<string, string | undefined> {
-  const names = ['PATH', 'HOME', 'TMPDIR', 'NODE_V8_COVERAGE'];
+  const names = ['PATH', 'HOME', 'TMPDIR', 'NODE_V8_COVERAGE', 'TEST_LONG_DEADLINES'];
   return Object.fromEntries(names.map((name) => [name, process.env[name]]));
 }

@@ -12,7 +12,7 @@ import { listen } from '../../support/listen.ts';
 import { expectError } from '../../support/log.ts';
 import { startProgram } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
-import { serverOfThisRun } from '../../support/test-server.ts';
+import { testServer } from '../../support/test-server.ts';
 
 expectError(t, /their lanes? stop/);
 
@@ -23,7 +23,7 @@ async function run(connectionString: string, text: string): Promise<void> {
 }
 
 async function createDatabase(t: Test, encoding: string): Promise<string> {
-  const server = serverOfThisRun();
+  const server = await testServer();
   const name = `encoding_${process.pid}_${encoding.toLowerCase()}`;
   await run(server, `create database ${name} encoding '${encoding}' locale 'C' template template0`);
   t.teardown(() => run(server, `drop database ${name} with (force)`));

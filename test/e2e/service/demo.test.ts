@@ -8,7 +8,7 @@ import { builtFile } from '../../support/built.ts';
 import { createEmptyDatabase } from '../../support/database.ts';
 import { containing } from '../../support/patterns.ts';
 import { inherited } from '../../support/program.ts';
-import { serverOfThisRun } from '../../support/test-server.ts';
+import { testServer } from '../../support/test-server.ts';
 
 /** `sluice demo` as a process group of its own, with a folder for temporary files of its own, to see what it leaves behind. */
 async function startDemo(t: Test, args: readonly string[], env: Record<string, string> = {}) {
@@ -96,7 +96,7 @@ t.test('Ctrl-C in the middle: exit 130, and no process and no folder stays', asy
 });
 
 t.test('a database that is not there: says so, exits 1 and keeps the logs', async (t) => {
-  const nowhere = new URL(serverOfThisRun());
+  const nowhere = new URL(await testServer());
   nowhere.pathname = '/not_there';
   const demo = await startDemo(t, ['--items', '1'], { DATABASE_URL: nowhere.href });
   t.same(await demo.exited, { code: 1, signal: null });

@@ -16,7 +16,7 @@ import { type Item, TestClient, waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { listen } from '../../support/listen.ts';
 import { startService } from '../../support/service.ts';
-import { startTestServer } from '../../support/test-server.ts';
+import { stopTestServer } from '../../support/test-server.ts';
 
 export const adminKey = 'key-of-the-person-on-call';
 
@@ -166,7 +166,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   buildIfStale();
   const { default: t } = await import('tap');
   t.setTimeout((minutes + 5) * 60_000);
-  process.env.TEST_SERVER_URL ||= await startTestServer(t);
+  t.teardown(stopTestServer);
   const { url, api, keys } = await produceIncident(t, { staysDown: values.down === true });
   console.log(`Dashboard: ${url}
 Admin key: ${adminKey}

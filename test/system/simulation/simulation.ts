@@ -3,7 +3,7 @@ import type { Test } from 'tap';
 import { type Claims, useClaims } from '../../support/claims.ts';
 import { emptyTables } from '../../support/empty-tables.ts';
 import { inScope } from '../../support/scope.ts';
-import { startTestServer } from '../../support/test-server.ts';
+import { stopTestServer } from '../../support/test-server.ts';
 import { Violation } from './invariants.ts';
 import { ClaimRecorder, type Recording } from './recording/recorder.ts';
 import type { Scenario } from './scenario.ts';
@@ -90,7 +90,7 @@ export function describe({ scenario, violation }: Failure): string {
 /** For programs that are not tests. */
 export async function withSimulation(work: (simulation: Simulation) => Promise<void>): Promise<void> {
   await inScope(async (scope) => {
-    process.env.TEST_SERVER_URL = await startTestServer(scope);
+    scope.teardown(stopTestServer);
     await work(await Simulation.open({ teardown: (step) => void scope.teardown(step), passing: () => true }));
   });
 }

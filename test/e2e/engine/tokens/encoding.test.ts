@@ -7,7 +7,7 @@ import { encryptionEnv, submitFor } from '../../../support/oauth-accounts.ts';
 import { OAuthProvider } from '../../../support/oauth-provider.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { startService } from '../../../support/service.ts';
-import { serverOfThisRun } from '../../../support/test-server.ts';
+import { testServer } from '../../../support/test-server.ts';
 
 async function run(connectionString: string, text: string): Promise<void> {
   const client = new pg.Client({ connectionString });
@@ -16,7 +16,7 @@ async function run(connectionString: string, text: string): Promise<void> {
 }
 
 t.test('an error with a character that LATIN1 lacks is stored, and the next token is fetched', async (t) => {
-  const server = serverOfThisRun();
+  const server = await testServer();
   const name = `token_encoding_${process.pid}`;
   await run(server, `create database ${name} encoding 'LATIN1' locale 'C' template template0`);
   t.teardown(() => run(server, `drop database ${name} with (force)`));

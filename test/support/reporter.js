@@ -1,0 +1,49 @@
+/**
+ * A reporter for tap: a line for each suite, each failure, and the totals. Outside a terminal, tap's own reporters print every
+ * assertion, or a new frame for each. `.tap/test-results` has the whole output.
+ */
+import { Transform } from 'node:stream';
+import { Parser } from 'tap-parser';
+import { stringify } from 'yaml';
+
+/** One bug can fail thousands of assertions. */
+const maxFailuresShown = 30;
+
+export default class Reporter extends Transform {
+  #parser = new Parser();
+  #counts = { passed: 0, failed: 0, skipped: 0 };
+  #failedBeforeSuite = 0;
+  #seen = new WeakSet();
+
+  constructor() {
+    super();
+    this.#parser.on('result', (result) => this.#count(result));
+    this.#parser.on('assert', (suite) => {
+      // A process can fail although none of its assertions has.
+      if (!suite.ok && this.#counts.failed === this.#failedBeforeSuite) this.#count(suite);
+      this.#failedBeforeSuite = this.#counts.failed;
+      this.push(`${suite.ok ? 'ok' : 'FAILED'} ${suite.name} (${Math.round(suite.time / 1000)} s)\n`);
+    });
+  }
+
+  #count(result) {
+    if (this.#seen.has(result)) return;
+    this.#seen.add(result);
+    const { ok, skip, fullname, diag } = result;
+    if (ok) this.#counts[skip ? 'skipped' : 'passed'] += 1;
+    else this.#counts.failed += 1;
+    if (!ok && this.#counts.failed <= maxFailuresShown)
+      this.push(`\nnot ok ${fullname}\n${stringify(diag, { lineWidth: 0 }).slice(0, 4_000)}\n`);
+  }
+
+  _transform(chunk, _encoding, done) {
+    this.#parser.write(chunk);
+    done();
+  }
+
+  _flush(done) {
+    this.#parser.end();
+    const totals = Object.entries(this.#counts).map(([name, count]) => `${count} ${name}`);
+    done(null, `\nAssertions: ${totals.join(', ')}\nTime: ${Math.round(process.uptime())} s\n`);
+  }
+}

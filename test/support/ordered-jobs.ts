@@ -60,8 +60,13 @@ export async function useOrderedJobs(t: Test, options: TestDatabaseOptions = {})
       }
       return names.sort();
     },
-    settle: (name: string, fields: Partial<SettleRow> = {}, options: SettleOptions = {}) =>
-      settleJobs(database, workerId, [settleRow(running.get(name)!, fields)], options),
+    settle: (names: string | readonly string[], fields: Partial<SettleRow> = {}, options: SettleOptions = {}) =>
+      settleJobs(
+        database,
+        workerId,
+        [names].flat().map((name) => settleRow(running.get(name)!, fields)),
+        options,
+      ),
     /** Claims, and ends the calls like this. */
     async work(fields: Partial<SettleRow> = {}): Promise<string[]> {
       const names = await store.claim();

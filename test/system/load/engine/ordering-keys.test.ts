@@ -1,6 +1,7 @@
 /** The work for an ordering key does not grow with its backlog, or with the number of keys. The plans date from empty tables. */
 import pg from 'pg';
 import t from 'tap';
+import { fn } from '../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
@@ -57,4 +58,22 @@ t.test('while a snapshot is open, a claim does not read the checks of the jobs t
   });
   t.equal(reads.order_checks, undefined);
   await snapshot.end();
+});
+
+t.test('the wait for a redrive costs the same, however many superseded jobs a record has', async (t) => {
+  const { add, ids, database } = await useOrderedJobs(t);
+  const values = (key: string, length: number) =>
+    Array.from({ length }, (_, version) => update(`${key}${version}`, { supersede: true }));
+  await add(...values('a', 200), ...values('b', 1_000));
+  const blocks = async (name: string) => {
+    const [row] = await database.query(`
+      explain (analyze, buffers, format json)
+      select ${fn}.awaits_retry(k, o, array[row(j.id, j.tenant, now(), now())::sluice.bulk_retries])
+        from sluice.ordered_jobs o join sluice.ordering_keys k on k.id = o.order_id join sluice.jobs j on j.id = o.job_id
+       where o.job_id = '${ids.get(name)}'`);
+    return row['QUERY PLAN'][0].Plan['Shared Hit Blocks'];
+  };
+  // The first call also reads the catalog.
+  await blocks('a199');
+  t.ok((await blocks('b999')) < 2 * (await blocks('a199')));
 });

@@ -1,6 +1,5 @@
 /** The order of a record when a person repairs something: retries in bulk, new judgements and receipts. */
 import t from 'tap';
-import { fn } from '../../../../src/db/functions.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { heldUnknown, neverLeft } from '../../../support/claims.ts';
 import { faultPointsOf } from '../../../support/fault-points.ts';
@@ -15,9 +14,12 @@ const redrive = (store: Store, fields: object = {}) =>
   post(store, '/admin/dead-letter/redrive', { all: true, ...fields });
 
 /** The names of the jobs in the order of their calls. */
-async function workOff({ work }: Store, fields = {}): Promise<string[]> {
+async function workOff({ claim, settle }: Store, fields = {}): Promise<string[]> {
   const names: string[] = [];
-  for (let next = await work(fields); next.length > 0; next = await work(fields)) names.push(...next);
+  for (let next = await claim(); next.length > 0; next = await claim()) {
+    await settle(next, fields);
+    names.push(...next);
+  }
   return names;
 }
 
@@ -37,6 +39,8 @@ t.test('a redrive sends every job in its old order, while a worker runs and new 
   t.strictSame(await redrive(store, { dry_run: true }), counts);
   const sent: string[] = [];
   afterSteps.push(async () => {
+    // The redrive cannot renew its lease while it waits here.
+    await store.database.query(`update sluice.bulk_retries set until = 'infinity'`);
     await store.add(update('a11'), update('y00'));
     sent.push(...(await workOff(store)));
     t.ok(sent.includes('y00'), 'a record without failures is not delayed');
@@ -47,11 +51,7 @@ t.test('a redrive sends every job in its old order, while a worker runs and new 
 });
 
 t.test('if a redrive breaks off, the records that it held back go on by themselves', async (t) => {
-  const store = await useOrderedJobs(t, {
-    fresh: true,
-    max: 1,
-    faultPoints: faultPointsOf('decision.before_commit=XX000'),
-  });
+  const store = await useOrderedJobs(t, { max: 1, faultPoints: faultPointsOf('decision.before_commit=XX000') });
   const clock = await stopClock(store.database);
   await store.add(update('a1'), update('b1'));
   await store.work(refused);
@@ -63,7 +63,7 @@ t.test('if a redrive breaks off, the records that it held back go on by themselv
 });
 
 t.test('a redrive holds later jobs back also while it reads failures that it does not select', async (t) => {
-  const store = await useOrderedJobs(t, { fresh: true, max: 1 });
+  const store = await useOrderedJobs(t, { max: 1 });
   const { database } = store;
   const clock = await stopClock(database);
   await store.add(update('a1'));
@@ -92,24 +92,6 @@ t.test('a redrive holds later jobs back also while it reads failures that it doe
   await clock.pass(1_000);
   t.strictSame([pages, ...sent, ...(await workOff(store))], [6, 'a1', 'a2']);
   await database.query('delete from sluice.done_jobs where job_id not in (select id from sluice.jobs)');
-});
-
-t.test('the wait for a redrive costs the same, however many superseded jobs a record has', async (t) => {
-  const { add, ids, database } = await useOrderedJobs(t);
-  const values = (key: string, length: number) =>
-    Array.from({ length }, (_, version) => update(`${key}${version}`, { supersede: true }));
-  await add(...values('a', 200), ...values('b', 1_000));
-  const blocks = async (name: string) => {
-    const [row] = await database.query(`
-      explain (analyze, buffers, format json)
-      select ${fn}.awaits_retry(k, o, array[row(j.id, j.tenant, now(), now())::sluice.bulk_retries])
-        from sluice.ordered_jobs o join sluice.ordering_keys k on k.id = o.order_id join sluice.jobs j on j.id = o.job_id
-       where o.job_id = '${ids.get(name)}'`);
-    return row['QUERY PLAN'][0].Plan['Shared Hit Blocks'];
-  };
-  // The first call also reads the catalog.
-  await blocks('a199');
-  t.ok((await blocks('b999')) < 2 * (await blocks('a199')));
 });
 
 t.test('a dry run skips the jobs that the retry skips', async (t) => {
@@ -183,7 +165,7 @@ t.test('a new judgement does not forget the effect of a job that retention has d
 });
 
 t.test('after a receipt for a running job, the next job waits until that call has ended', async (t) => {
-  const { add, claim, settle, putReceipt, database } = await useOrderedJobs(t, { fresh: true, max: 1 });
+  const { add, claim, settle, putReceipt, database } = await useOrderedJobs(t, { max: 1 });
   const clock = await stopClock(database);
   await add(...['a', 'b', 'c', 'd'].flatMap((key) => [update(`${key}1`), update(`${key}2`)]));
   for (const name of await claim()) await putReceipt(name);

@@ -12,7 +12,7 @@ const timesOut = { ...after(1_000), outcome: 'timeout', status: null, outcomeUnk
 const answers = (status: number) => ({ ...after(1_000), outcome: 'error', status, outcomeUnknown: true }) as const;
 
 async function setup(t: Test) {
-  const store = await useOrderedJobs(t, { fresh: true, max: 1 });
+  const store = await useOrderedJobs(t, { max: 1 });
   const clock = await stopClock(store.database);
   return {
     ...store,

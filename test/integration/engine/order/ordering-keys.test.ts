@@ -11,6 +11,7 @@ import { heldUnknown } from '../../../support/claims.ts';
 import { defaults } from '../../../support/intake.ts';
 import { backsOff, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { stopClock } from '../../../support/stopped-clock.ts';
 import { stopLaneOf } from '../../../support/stops.ts';
 
 const supersede = true;
@@ -139,9 +140,14 @@ t.test('only the same kind of call is superseded', async (t) => {
 });
 
 t.test('a stop of a batch with supersede: a refused probe is settled, and other credentials pass', async (t) => {
-  const { add, claim, settle, work, count, database } = await useOrderedJobs(t);
+  const { add, claim, settle, work, count, database } = await useOrderedJobs(t, { max: 1 });
+  const clock = await stopClock(database);
+  await database.query('select setseed(0.5)');
   const stops = { ...refused, next: { kind: 'stopped', probeSeconds: 600 }, status: 401, charge: 'none' } as const;
-  const refuseOne = async () => settle((await claim(1))[0]!, stops);
+  const refuseOne = async () => {
+    await settle((await claim(1))[0]!, stops);
+    await clock.pass(10);
+  };
   await add(update('a1', { supersede }), update('b1', { supersede }));
   await refuseOne();
   await refuseOne();

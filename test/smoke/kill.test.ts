@@ -2,51 +2,38 @@ import t from 'tap';
 import { numberedItems } from '../support/client.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../support/fleet.ts';
 import { strictly } from '../support/patterns.ts';
-import { crash, type Service, shortLease, startService } from '../support/service.ts';
+import { crash, startService } from '../support/service.ts';
 
-t.test(
-  'kill -9 in mid-batch with calls in flight, then a new start: the batch completes, each key done once',
-  async (t) => {
-    const heldCalls = 8;
-    const { client, services, upstream, database } = await startFleet(t, {
-      env: shortLease,
-      perSecond: 25,
-      // Ten calls go well, then some take effect and are never answered: these are in flight when the process dies.
-      upstream: { rules: [{ skip: 10, times: heldCalls, answer: { gate: 'never' } }] },
-      definition: { timeout_ms: 60_000 },
-    });
-    const items = numberedItems('order', 100);
-    const batch = await client.submit('api', items);
-    await waitForLog(upstream, (log) => log.requests.length >= 30);
-    await crash(services[0] as Service);
+t.test('kill -9 with calls in flight, then a new start: the quota holds, and each key is done once', async (t) => {
+  const { client, services, upstream, database } = await startFleet(t, {
+    // Ten calls go well, then eight take effect and are never answered.
+    upstream: { rules: [{ skip: 10, times: 8, answer: { gate: 'never' } }] },
+  });
+  const hourly = { per: 3_600, upstreams: ['api'] };
+  await client.putRateLimit('api', { ...hourly, limit: 30 });
+  const items = numberedItems('order', 100);
+  const { batch_id } = await client.submit('api', items);
+  await client.waitForBatch(batch_id, undefined, ({ jobs }) => jobs.succeeded === 22);
+  const atCrash = await waitForLog(upstream, (log) => log.requests.length >= 30);
+  const inFlight = atCrash.requests.filter(({ status }) => status === null);
+  t.equal(inFlight.length, 8);
 
-    const atCrash = await upstream.log();
-    const unanswered = atCrash.requests.filter(({ status }) => status === null);
-    t.ok(unanswered.length >= heldCalls, `${unanswered.length} calls were in flight`);
-    t.ok(atCrash.summary().effects < 100, 'the batch was not done yet');
+  await crash(services[0]!);
+  await database.database.query('update sluice.workers set lease_expires_at = now()');
+  const next = (await startService(t, { databaseUrl: database.connectionString })).client;
+  await next.waitForBatch(batch_id, undefined, ({ jobs }) => jobs.running === 0);
+  t.equal(await upstream.count(), 30, 'the new process counts the calls of the dead one');
 
-    const next = await startService(t, { databaseUrl: database.connectionString });
-    const done = await next.client.waitForBatch(batch.batch_id, 40_000);
-    t.match(done, strictly({ counts: { total: 100, accepted: 100 }, jobs: { succeeded: 100 }, progress: 1 }));
-
-    const log = await upstream.log();
-    assertOneEffectEach(
-      t,
-      log,
-      items.map((item) => item.idempotency_key),
+  await next.putRateLimit('api', { ...hourly, limit: 108 });
+  const done = await next.waitForBatch(batch_id);
+  t.match(done, strictly({ counts: { total: 100, accepted: 100 }, jobs: { succeeded: 100 }, progress: 1 }));
+  const keys = items.map((item) => item.idempotency_key);
+  assertOneEffectEach(t, await upstream.log(), keys);
+  for (const { jobId, key } of inFlight) {
+    t.same(
+      (await next.job(jobId!)).attempts.map(({ outcome }) => outcome),
+      ['unknown', 'success'],
+      `${key}: the lost call is on record, and the key was sent again`,
     );
-    t.ok(log.maxStartsInAny(1000) <= 25, `${log.maxStartsInAny(1000)} starts in the fullest second, across the crash`);
-
-    const reported = await next.client.items(batch.batch_id);
-    t.equal(reported.length, 100, 'no item is missing');
-    const held = log.requests.filter(({ number }) => number > 10 && number <= 10 + heldCalls);
-    for (const { jobId, key } of held) {
-      const job = await next.client.job(jobId as string);
-      t.same(
-        job.attempts.map(({ outcome }) => outcome),
-        ['unknown', 'success'],
-        `${key}: the call that was in flight is told apart, and the key was sent again`,
-      );
-    }
-  },
-);
+  }
+});

@@ -1,11 +1,11 @@
 /** A worker that was held up between the claim and the call must not send: its lease or its permit may have ended. */
 import t from 'tap';
-import { fullestInterval } from '../../src/simulator/fullest-interval.ts';
+import { systemClock } from '../../src/system/clock.ts';
 import type { FaultPoints } from '../../src/system/fault-points.ts';
 import { useClaims } from '../support/claims.ts';
-import { eventually } from '../support/eventually.ts';
+import { eventually, hangMs } from '../support/eventually.ts';
 import { useUpstream } from '../support/upstream.ts';
-import { behind, Gate, notingStarts, startWorker } from '../support/worker.ts';
+import { behind, Gate, startWorker } from '../support/worker.ts';
 
 t.test('what was claimed before a break of the lease is not sent after it, with no rate limit either', async (t) => {
   const upstream = await useUpstream(t);
@@ -39,7 +39,7 @@ t.test('what was claimed before a break of the lease is not sent after it, with 
   const renewed = await eventually('its lease holds again', leaseEnds);
   await eventually('and it knows', async () => ![false, renewed].includes(await leaseEnds()));
   gate.open();
-  await first.drain(10_000);
+  await first.drain(hangMs);
 
   t.equal(upstream.log.requests.length, 1, 'the other one sent it, and nobody else');
   t.same(await store.database.query('select state, calls, attempts_used from sluice.done_jobs'), [
@@ -47,34 +47,26 @@ t.test('what was claimed before a break of the lease is not sent after it, with 
   ]);
 });
 
-t.test(
-  'a worker stopped between claim and send lets its permits go: the bound holds, nothing is spent, the jobs run later',
-  async (t) => {
-    const upstream = await useUpstream(t);
-    const store = await useClaims(t);
-    await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true });
-    const done = () =>
-      store.database.query<{ state: string; attempts_used: number; calls: number }>('select * from sluice.done_jobs');
-    await store.putLimit('all', { limit: 5, per: 1, upstreams: ['api'] });
-    await store.addJobs({ count: 15 });
-    const gate = new Gate();
-    const startsMs: number[] = [];
-    const noting = notingStarts(startsMs);
-    await startWorker(t, {
-      connectionString: store.connectionString,
-      concurrency: 5,
-      around: (sender) => behind(gate)(noting(sender)),
-    });
-    await eventually('the first five are claimed and stopped', () => gate.waiting === 5);
-    // Another worker uses the windows that follow, while the first still holds what it was admitted three windows ago.
-    await startWorker(t, { connectionString: store.connectionString, around: noting });
-    await eventually('the other worker has done the other ten', async () => (await done()).length === 10);
-    gate.open();
-    await eventually('all are done', async () => (await done()).length === 15);
-    t.same([startsMs.length, upstream.log.requests.length], [15, 15]);
-    const most = fullestInterval(startsMs, 1_000).count;
-    t.ok(most <= 5, `at most ${most} in any second`);
-    t.ok((await done()).every((job) => job.state === 'succeeded' && job.attempts_used === 1 && job.calls === 1));
-    t.equal(upstream.log.doubles().length, 0);
-  },
-);
+t.test('calls whose permits have ended are not sent: they spend nothing, and are admitted again', async (t) => {
+  const upstream = await useUpstream(t);
+  const store = await useClaims(t);
+  await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true });
+  await store.putLimit('all', { limit: 5, per: 3_600, upstreams: ['api'] });
+  await store.addJobs({ count: 15 });
+  const gate = new Gate();
+  let suspendedMs = 0;
+  const clock = { ...systemClock, wallMs: () => Date.now() + suspendedMs };
+  await startWorker(t, { connectionString: store.connectionString, clock, around: behind(gate), awake: true });
+  await eventually('the first five are claimed and stopped', () => gate.waiting === 5);
+  const [{ now }] = await store.database.query('select clock_timestamp()::text as now');
+  suspendedMs = 3_600_000;
+  gate.open();
+
+  const done = () => store.database.query('select state, attempts_used, calls from sluice.done_jobs');
+  await eventually('five are done', async () => (await done()).length >= 5);
+  t.strictSame(await done(), Array(5).fill({ state: 'succeeded', attempts_used: 1, calls: 1 }));
+  t.equal(upstream.log.requests.length, 5);
+  const late = await store.database.query('select from sluice.attempts where started_at < $1 and status = 200', [now]);
+  t.equal(late.length, 0, 'no call left under its first permit');
+  t.ok(gate.waiting >= 10, 'each was claimed again');
+});

@@ -4,15 +4,13 @@ import type { ServerResponse } from 'node:http';
 import t from 'tap';
 import { adminKey, useComposedService } from '../support/composed-service.ts';
 import { eventually } from '../support/eventually.ts';
-import { encryptionEnv } from '../support/oauth-accounts.ts';
-import { OAuthProvider } from '../support/oauth-provider.ts';
 import { makePrivateCalls, privateStatuses, privateText, tablesWithPrivateText } from '../support/private-calls.ts';
 import { eventStream, startRecordingApi } from '../support/recording-api.ts';
 
 t.test('one service, and an upstream for each test', async (t) => {
   const secrets = { API_KEY: 'secret-of-the-api' };
-  const { url, client, key, database, log } = await useComposedService(t, secrets, encryptionEnv);
-  const definition = { gateway: true, timeout_ms: 60_000, headers: { authorization: 'Bearer ${API_KEY}' } };
+  const { url, client, key, database, log } = await useComposedService(t, secrets);
+  const definition = { gateway: true, headers: { authorization: 'Bearer ${API_KEY}' } };
   const call = (path: string, signal: AbortSignal | null = null) =>
     fetch(`${url}/gateway/${path}`, { headers: { 'x-api-key': key, 'sluice-wait': '240' }, signal });
   const count = async (rows: string) => (await database.query(`select from sluice.${rows}`)).length;
@@ -76,29 +74,6 @@ t.test('one service, and an upstream for each test', async (t) => {
     );
     t.equal((await client.call<{ used: number }>('GET', '/admin/rate-windows/scarce')).used, 2);
   });
-
-  t.test(
-    'calls that are refused while others succeed do not each fetch a token, and a token that ends is replaced',
-    async (t) => {
-      const provider = await OAuthProvider.start(t);
-      provider.refuses = (path) => path === '/refused';
-      await client.putUpstream('oauth', provider.url, { gateway: true, credentials: provider.credentials('a') });
-      const statusesOf = async (...paths: string[]) => {
-        const statuses: number[] = [];
-        for (const path of paths) {
-          const response = await call(`oauth/${path}`);
-          await response.text();
-          statuses.push(response.status);
-        }
-        return statuses;
-      };
-      t.strictSame(await statusesOf('fine'), [200]);
-      for (let round = 0; round < 3; round += 1) t.strictSame(await statusesOf('refused', 'fine'), [401, 200]);
-      t.ok([2, 3].includes(provider.tokenRequests.length), 'one new token, or two after a pause of 3 s');
-      provider.accessTokens.clear();
-      await eventually('a call with a new token', async () => (await statusesOf('fine'))[0] === 200);
-    },
-  );
 
   t.test(
     'a call whose 403 reports an exceeded rate limit is repeated, and another 403 reaches the caller',

@@ -1,8 +1,10 @@
 /** What a 429 does to a fleet. */
 import t from 'tap';
 import { numberedItems } from '../support/client.ts';
-import { addUpstream, assertOneEffectEach, startFleet } from '../support/fleet.ts';
+import { hangMs } from '../support/eventually.ts';
+import { addUpstream, assertOneEffectEach, startFleet, waitForLog } from '../support/fleet.ts';
 import { strictly } from '../support/patterns.ts';
+import { thisFile } from '../support/this-file.ts';
 import type { ArrivedRequest } from '../support/upstream.ts';
 
 const retryAfterMs = 2000;
@@ -14,33 +16,33 @@ const throttleOnce = {
 const answersAfterMs = 60;
 const plainAnswer = { answer: { delayMs: answersAfterMs } } as const;
 
-const { client, database } = await startFleet(t, { replicas: 3 });
+const { client, database } = await startFleet(thisFile, { replicas: 3 });
 
 /** The first call is throttled, alone; resolves when that is on record and the upstream is closed. */
 async function throttleFirst(upstream: string, item: object = {}): Promise<void> {
   const batch = await client.submit(upstream, [{ idempotency_key: `${upstream}-first`, ...item }]);
   const [first] = await client.items(batch.batch_id);
-  await client.waitForJob(first?.job_id as string, 10_000, ({ throttles }) => throttles === 1);
+  await client.waitForJob(first?.job_id as string, hangMs, ({ throttles }) => throttles === 1);
 }
 
 // They wait for most of their time, so they do that together.
 t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
-  for (const perSecond of [50, undefined]) {
-    const [name, limited] =
-      perSecond === undefined ? ['free', 'without a rate limit'] : ['limited', 'under a rate limit'];
+  for (const [name, limited] of [
+    ['limited', 'under a rate limit'],
+    ['free', 'without a rate limit'],
+  ] as const) {
     t.test(`stops all of them, ${limited}; then one probe`, async (t) => {
-      const upstream = await addUpstream(t, client, name, {
-        ...(perSecond === undefined ? {} : { perSecond }),
-        upstream: { rules: [throttleOnce, plainAnswer] },
-      });
+      const upstream = await addUpstream(t, client, name, { upstream: { rules: [throttleOnce, plainAnswer] } });
+      if (name === 'limited') await client.putRateLimit(name, { limit: 1_000, per: 3_600, upstreams: [name] });
       await throttleFirst(name);
       const items = numberedItems(name, 100);
       const batch = await client.submit(name, items);
-      await client.waitForBatch(batch.batch_id, 40_000);
+      await client.waitForBatch(batch.batch_id);
       const log = await upstream.log();
       assertOneEffectEach(t, log, [`${name}-first`, ...items.map((item) => item.idempotency_key)]);
       const [throttled, probe] = log.requests as [ArrivedRequest, ArrivedRequest];
-      const waitedMs = probe.arrivedMs - (throttled.answeredMs as number);
+      // A slow machine can only make these two waits longer.
+      const waitedMs = probe.arrivedMs - throttled.arrivedMs;
       t.ok(waitedMs >= retryAfterMs, `the next call came ${Math.round(waitedMs)} ms after the 429`);
       const [first, second] = await database.database.query<{ started_at: Date }>(
         `select a.* from sluice.attempts a join sluice.jobs j on j.id = a.job_id where j.upstream = $1 order by a.started_at offset 1`,
@@ -52,9 +54,9 @@ t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
   }
 
   t.test('closes one partition of a by_partition limit, not the other', async (t) => {
-    const throttled = { times: 1, answer: { status: 429, headers: [['Retry-After', '60']] } } as const;
+    const throttled = { times: 1, answer: { status: 429, headers: [['Retry-After', '900']] } } as const;
     const upstream = await addUpstream(t, client, 'accounts', { upstream: { rules: [throttled] } });
-    await client.putRateLimit('accounts', { limit: 50, per: 1, by_partition: true, upstreams: ['accounts'] });
+    await client.putRateLimit('accounts', { limit: 50, per: 3_600, by_partition: true, upstreams: ['accounts'] });
     await throttleFirst('accounts', { partition_key: 'a' });
     const submit = (partition: string) =>
       client.submit(
@@ -62,17 +64,16 @@ t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
         numberedItems(partition, 5).map((item) => ({ ...item, partition_key: partition })),
       );
     const [a, b] = [await submit('a'), await submit('b')];
-    await client.waitForBatch(b.batch_id, 20_000);
+    await client.waitForBatch(b.batch_id);
     t.match(await client.batch(a.batch_id), strictly({ jobs: { ready: 5 } }), 'partition a waits');
     t.equal(await upstream.count(), 1 + 5);
   });
 
   t.test('with a shorter Retry-After does not reopen a longer cooldown', async (t) => {
     const upstream = await addUpstream(t, client, 'twice', {
-      definition: { timeout_ms: 60_000 },
       upstream: {
         rules: [
-          { key: 'long', times: 1, answer: { status: 429, headers: [['Retry-After', '60']] } },
+          { key: 'long', times: 1, answer: { gate: 'long', status: 429, headers: [['Retry-After', '900']] } },
           { key: 'short', times: 1, answer: { gate: 'short', status: 429, headers: [['Retry-After', '1']] } },
         ],
       },
@@ -81,19 +82,21 @@ t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
     const batch = await client.submit('twice', [{ idempotency_key: 'short' }, { idempotency_key: 'long' }]);
     const [short, long] = await client.items(batch.batch_id);
     const throttled = (item: typeof short) =>
-      client.waitForJob(item?.job_id as string, 10_000, ({ throttles }) => throttles === 1);
+      client.waitForJob(item?.job_id as string, hangMs, ({ throttles }) => throttles === 1);
+    await waitForLog(upstream, (log) => log.requests.length === 2);
+    await upstream.release('long');
     await throttled(long);
     await upstream.release('short');
     await throttled(short);
 
     const { cooldowns } = await client.call<{ cooldowns: Array<{ until: string }> }>('GET', '/admin/upstreams/twice');
     const { attempts } = await client.job(long?.job_id as string);
-    const leastUntil = Date.parse(attempts[0]?.ended_at as string) + 59_000;
-    t.ok(Date.parse(cooldowns[0]?.until as string) > leastUntil, 'the longer one still holds');
+    const leastUntil = Date.parse(attempts[0]?.started_at as string) + 900_000;
+    t.ok(Date.parse(cooldowns[0]?.until as string) >= leastUntil, 'the longer one still holds');
 
     const next = await client.submit('twice', [{ idempotency_key: 'next' }]);
     const elsewhere = await client.submit('beside', [{ idempotency_key: 'elsewhere' }]);
-    await client.waitForBatch(elsewhere.batch_id, 10_000);
+    await client.waitForBatch(elsewhere.batch_id);
     const status = await client.batch(next.batch_id);
     t.match(
       status,

@@ -2,7 +2,9 @@
  * The API as tests speak it: typed answers for what they look at, and waiting by polling for a condition.
  */
 import { SluiceClient } from '../../src/client/index.ts';
+import { wantsLongDeadlines } from '../../src/config.ts';
 import { systemClock } from '../../src/system/clock.ts';
+import { hangMs } from './eventually.ts';
 
 export interface VerdictItem {
   readonly index: number;
@@ -85,7 +87,7 @@ export class TestClient extends SluiceClient {
     const body = {
       base_url: url,
       idempotency_header: 'Idempotency-Key',
-      timeout_ms: 5000,
+      timeout_ms: wantsLongDeadlines() ? hangMs : 5000,
       retry,
       allow_private_addresses: true,
       ...more,
@@ -119,7 +121,7 @@ export class TestClient extends SluiceClient {
   }
 
   /** Resolves with the batch when it fulfils the condition (default: completed); rejects with what it was after `timeoutMs`. */
-  waitForBatch(id: string, timeoutMs: number, until = completed): Promise<BatchStatus> {
+  waitForBatch(id: string, timeoutMs = hangMs, until = completed): Promise<BatchStatus> {
     return waitFor(() => this.batch(id), until, timeoutMs);
   }
 

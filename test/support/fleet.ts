@@ -6,6 +6,7 @@ import type { Test } from 'tap';
 import type { RequestLog } from '../../src/simulator/request-log.ts';
 import { type TestClient, waitFor } from './client.ts';
 import { createTestDatabase, type TestDatabase } from './database.ts';
+import { hangMs } from './eventually.ts';
 import { type Service, startReplicas } from './service.ts';
 import { type UpstreamOptions, type UpstreamProcess, useUpstreamProcess } from './upstream.ts';
 
@@ -64,7 +65,7 @@ export async function addUpstream(
 export function waitForLog(
   upstream: UpstreamProcess,
   until: (log: RequestLog) => boolean,
-  timeoutMs = 20_000,
+  timeoutMs = hangMs,
 ): Promise<RequestLog> {
   return waitFor(() => upstream.log(), until, timeoutMs);
 }

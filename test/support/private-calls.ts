@@ -39,7 +39,7 @@ export async function makePrivateCalls(t: Scope, client: TestClient, key: string
   for (const path of Object.keys(responses)) {
     const response = await fetch(`${client.baseUrl}/gateway/private/${path}?q=${privateText}`, {
       method: 'POST',
-      headers: { ...json, authorization: `Bearer ${key}` },
+      headers: { ...json, authorization: `Bearer ${key}`, 'sluice-wait': '240' },
       body: JSON.stringify({ prompt: privateText }),
     });
     statuses[path] = response.status;

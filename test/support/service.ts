@@ -9,9 +9,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { Exit, Replica } from '../../src/cli/demo/replica.ts';
+import { wantsLongDeadlines } from '../../src/config.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { startReplica } from './built.ts';
 import { TestClient } from './client.ts';
+import { hangMs } from './eventually.ts';
 import { serviceUrl } from './given-server.ts';
 import { checkLogLine } from './log.ts';
 import { inherited } from './program.ts';
@@ -39,13 +41,10 @@ export interface ServiceOptions {
 }
 
 /** The default of tests: a busy machine must not cost a service its lease, and its calls with it. */
-export const longLease = { SLUICE_LEASE_SECONDS: '60' } as const;
+export const longLease = { SLUICE_LEASE_SECONDS: wantsLongDeadlines() ? '3600' : '60' } as const;
 
 /** For a service that is killed, so that its jobs come back while the test waits. It outlasts a stall of the machine. */
 export const shortLease = { SLUICE_LEASE_SECONDS: '6' } as const;
-
-/** Five processes at once, on two processors that others use as well. */
-const readyWithinMs = 60_000;
 
 export async function startService(t: Test, options: ServiceOptions): Promise<Service> {
   const folder = await mkdtemp(join(tmpdir(), 'sluice-service-'));
@@ -59,12 +58,14 @@ export async function startService(t: Test, options: ServiceOptions): Promise<Se
       HOST: '127.0.0.1',
       PORT: '0',
       ...longLease,
+      // A stall of the machine looks like an overload, and would be answered with 503.
+      SLUICE_SHED_DELAY_MS: '0',
       ...options.env,
     },
     // The optimising compiler costs more than it saves in a process that lives for seconds.
     nodeFlags: ['--no-opt'],
     cwd: folder,
-    readyWithinMs,
+    readyWithinMs: 2 * hangMs,
     onLine(line) {
       checkLogLine(line);
       lines.push(parseLine(line));
@@ -77,7 +78,7 @@ export async function startService(t: Test, options: ServiceOptions): Promise<Se
     ...replica,
     client: new TestClient(replica.url, options.env?.SLUICE_ADMIN_KEY),
     lines,
-    async waitForLine(condition, timeoutMs = 10_000) {
+    async waitForLine(condition, timeoutMs = hangMs) {
       const found = new AbortController();
       const watch = () => {
         if (lines.some(condition)) found.abort();

@@ -1,5 +1,6 @@
 /** A worker pool in the test's own process, on a real store and with real calls to an upstream on loopback. */
 
+import { wantsLongDeadlines } from '../../src/config.ts';
 import { type Database, openDatabase } from '../../src/db/database.ts';
 import type { Recalls } from '../../src/db/notices.ts';
 import type { CallTracer } from '../../src/engine/attempt/run-attempt.ts';
@@ -49,7 +50,12 @@ export interface WorkerOptions {
 
 /** Started, with a pool of 2 connections of its own; drained when the test ends. */
 export async function startWorker(t: Scope, options: WorkerOptions): Promise<WorkerPool> {
-  const { connectionString, concurrency = 8, leaseSeconds = 30, around = (sender: Sender) => sender } = options;
+  const {
+    connectionString,
+    concurrency = 8,
+    leaseSeconds = wantsLongDeadlines() ? 3_600 : 30,
+    around = (sender: Sender) => sender,
+  } = options;
   const { faultPoints = noFaultPoints, readSecret = () => undefined } = options;
   const { memory = new MemoryBudget(256 * 1_048_576, systemClock) } = options;
   const { logger = testLogger(), metrics = new Metrics(), trace } = options;

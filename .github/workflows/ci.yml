@@ -61,7 +61,7 @@ jobs:
       - run: npm ci --no-audit --no-fund
       - run: psql "$TEST_DATABASE_URL" -c 'alter system set autovacuum = off' -c 'alter system set fsync = off' -c 'select pg_reload_conf()'
       - run: npm run test:upgrades
-      - run: node --import tsx test/run.ts --jobs=2 test/smoke test/integration
+      - run: npx tap --jobs=1 'test/{smoke,integration}/**/suite.ts'
 
   # What users install. The development packages never reach them.
   audit:

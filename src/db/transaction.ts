@@ -7,7 +7,7 @@
 import type pg from 'pg';
 import { systemClock } from '../system/clock.ts';
 import { codeOf, hasCode } from '../system/error-code.ts';
-import { type FaultPointsAround, noFaultPoints } from '../system/fault-points.ts';
+import type { FaultPoint, FaultPointsAround } from '../system/fault-points.ts';
 import {
   asUnavailable,
   begin,
@@ -94,7 +94,7 @@ function runOnce<T>(
   { before, after, isolation, assumesBegin = false }: TransactionOptions,
 ): Promise<T> {
   return withClient(database, async (client) => {
-    const transaction = new Transaction(database, client);
+    const transaction = new Transaction(database, client, before);
     let result: T;
     try {
       writeTogether(client);
@@ -102,7 +102,7 @@ function runOnce<T>(
       if (!assumesBegin) await transaction.confirm();
       result = await work(transaction);
       await transaction.confirm();
-      if (before !== undefined) await database.faultPoints.pass(before);
+      await transaction.passFaultPoint();
     } catch (error) {
       throw await transaction.rollBack(error);
     }
@@ -124,10 +124,16 @@ class Transaction implements PipelinedClient {
   #ended: Promise<pg.QueryResult> | undefined;
   /** The error of the first statement that has failed. */
   #failed: Error | undefined;
+  /** Resolves when the last statement has ended. */
+  #answered: Promise<unknown> | undefined;
+  /** The point before the COMMIT, until it is passed. */
+  #faultPoint: FaultPoint | undefined;
+  #fault: Promise<void> | undefined;
 
-  constructor(database: Database, client: pg.PoolClient) {
+  constructor(database: Database, client: pg.PoolClient, faultPoint: FaultPoint | undefined) {
     this.#database = database;
     this.#client = client;
+    this.#faultPoint = faultPoint;
   }
 
   readonly query: TransactionClient['query'] = (text, values, name, { rowMode } = {}) => {
@@ -135,7 +141,7 @@ class Transaction implements PipelinedClient {
     writeTogether(this.#client);
     const prepared = this.#database.pooled ? undefined : name;
     const rows = queryRows<never>(this.#client, text, values, prepared, { rowMode, onError: this.#noteFailure });
-    rows.catch(ignore);
+    this.#answered = rows.catch(ignore);
     if (this.#openAssumptions === 0) return rows;
     const confirmed = this.#assumed.then(() => rows);
     confirmed.catch(ignore);
@@ -164,9 +170,19 @@ class Transaction implements PipelinedClient {
   }
 
   commitAhead(): void {
-    // A fault point must find the statements done and not committed.
-    if (this.#database.faultPoints !== noFaultPoints) return;
-    if (this.#openAssumptions === 0 && this.#failed === undefined) this.end('COMMIT').catch(ignore);
+    if (this.#openAssumptions > 0 || this.#failed !== undefined) return;
+    // To PostgreSQL, a fault here looks as if the network had delivered the statements, and not yet the COMMIT.
+    if (this.passFaultPoint() === undefined) this.end('COMMIT').catch(ignore);
+  }
+
+  /** Only the first call passes the point. Returns the fault, if one happens. */
+  passFaultPoint(): Promise<void> | undefined {
+    if (this.#faultPoint !== undefined) {
+      this.#fault = this.#database.faultPoints.pass(this.#faultPoint, this.#answered);
+      this.#fault?.catch(ignore);
+      this.#faultPoint = undefined;
+    }
+    return this.#fault;
   }
 
   /** Only the first call sends its command. */

@@ -69,10 +69,11 @@ export type FaultPlan = ReadonlyMap<FaultPoint, readonly FaultAction[]>;
 
 export interface FaultPoints {
   /**
-   * Await the result. It rejects with a FaultPointError if the plan says so. The action starts after the caller's synchronous
-   * code. So a point that is not awaited, right before a write, acts right after that write.
+   * Await the result. It rejects with a FaultPointError if the plan says so, and is undefined if nothing happens this time.
+   * The action starts after the caller's synchronous code, and after `ready`. So a point that is not awaited, right before a
+   * write, acts right after that write.
    */
-  pass(point: FaultPoint): Promise<void> | undefined;
+  pass(point: FaultPoint, ready?: Promise<unknown>): Promise<void> | undefined;
 }
 
 /** Points around one statement or transaction. */
@@ -100,14 +101,15 @@ export class FaultPointError extends Error {
 export function armFaultPoints(plan: FaultPlan, { clock, logger }: { clock: Clock; logger: Logger }): FaultPoints {
   const left = new Map([...plan].map(([point, actions]) => [point, [...actions]]));
   return {
-    async pass(point) {
+    pass(point, ready) {
       const action = left.get(point)?.shift();
-      if (action === undefined || action.kind === 'pass') return;
-      await undefined;
-      logger.warn({ fault_point: point, action }, 'a fault point was reached');
-      if (action.kind === 'pause') await clock.sleep(action.ms);
-      else if (action.kind === 'fail') throw new FaultPointError(point, action.sqlState);
-      else process.kill(process.pid, action.kind === 'kill' ? 'SIGKILL' : 'SIGSTOP');
+      if (action === undefined || action.kind === 'pass') return undefined;
+      return Promise.resolve(ready).then(async () => {
+        logger.warn({ fault_point: point, action }, 'a fault point was reached');
+        if (action.kind === 'pause') await clock.sleep(action.ms);
+        else if (action.kind === 'fail') throw new FaultPointError(point, action.sqlState);
+        else process.kill(process.pid, action.kind === 'kill' ? 'SIGKILL' : 'SIGSTOP');
+      });
     },
   };
 }

@@ -15,9 +15,9 @@ export function faultPointsOf(text: string): CountedFaultPoints {
   const armed = armFaultPoints(plan, { clock: systemClock, logger: testLogger() });
   const passed = new Map<FaultPoint, number>();
   return {
-    pass(point) {
+    pass(point, ready) {
       passed.set(point, (passed.get(point) ?? 0) + 1);
-      return armed.pass(point);
+      return armed.pass(point, ready);
     },
     passed: (point) => passed.get(point) ?? 0,
   };

@@ -2,6 +2,7 @@ import t, { type Test } from 'tap';
 import { DatabaseUnavailableError } from '../../../src/db/database.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { faultPointsOf } from '../../support/fault-points.ts';
 
 async function setup(t: Test, { max = 2 }: { max?: number } = {}) {
   const { database } = await createTestDatabase(t, { fresh: true, max });
@@ -206,4 +207,30 @@ t.test('a COMMIT that is sent ahead commits all statements or none', async (t) =
   };
   await t.rejects(store('unsent', unsendable), { message: 'no memory' });
   t.same(await names(), ['a', 'b']);
+});
+
+t.test('a fault point holds back the early COMMIT only when it acts', async (t) => {
+  const { database, names } = await setup(t, { max: 1 });
+  const faultPoints = faultPointsOf('intake.before_commit=pass,XX000');
+  const store = (name: string, afterwards: () => void) =>
+    inTransaction(
+      { ...database, faultPoints },
+      (client) => {
+        const sent = client.query('INSERT INTO things VALUES ($1)', [name]);
+        client.commitAhead();
+        return sent.then(afterwards);
+      },
+      { before: 'intake.before_commit' },
+    );
+  // This error rolls back unless the COMMIT has left.
+  const late = new Error('too late');
+  const fail = () => Promise.reject(late);
+  await t.rejects(store('passed', fail), late);
+  await t.rejects(
+    store('failed', () => {}),
+    { code: 'XX000' },
+  );
+  await t.rejects(store('spent', fail), late);
+  t.strictSame(await names(), ['passed', 'spent']);
+  t.equal(faultPoints.passed('intake.before_commit'), 3);
 });

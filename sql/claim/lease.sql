@@ -100,6 +100,8 @@ begin
     select json_strip_nulls(json_agg(json_build_object(
              'partitionKey', a.partition_key, 'tenant', a.tenant, 'baseUrl', a.base_url, 'headers', a.headers,
              'writtenBy', a.written_by,
+             'hasOwnOrigin', case when a.base_url is not null
+                                  then (select r.host <> '' from fn.route_of(p_upstream, '{}', k.partition_key) r) end,
              'credentials', encode(a.credentials, 'base64'), 'tokenVersion', t.version,
              'usableUntilMs', date_part('epoch', nullif(t.usable_until, 'infinity')) * 1000,
              'accessToken', encode(t.access_token, 'base64'), 'refreshToken', encode(t.refresh_token, 'base64'))))

@@ -69,6 +69,8 @@ export interface ClaimedAccount {
   readonly tenant: string;
   readonly writtenBy?: WrittenBy;
   readonly baseUrl?: string;
+  /** `baseUrl` has another origin than the upstream, so the account is a target. */
+  readonly hasOwnOrigin?: boolean;
   readonly headers?: Readonly<Record<string, string>>;
   readonly credentials?: string;
   readonly accessToken?: string;

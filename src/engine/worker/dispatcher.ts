@@ -198,7 +198,7 @@ export class Dispatcher {
         kind,
         job,
         lease: leaseOf(job),
-        target: targetOf(job, upstream, claim.partitioned),
+        target: targetOf(job, claim.partitioned),
         upstream,
         upstreamVersion: versions.get(job.upstream),
         permit,

@@ -1,18 +1,15 @@
 /** When each target last accepted a call of this worker. */
 import type { Clock } from '../../system/clock.ts';
-import type { Upstream } from '../definitions/definitions.ts';
 import type { ClaimedJob } from '../jobs/job.ts';
 import type { SettleRow } from '../settle/settle-row.ts';
 
 /** A success matters for some seconds, and few targets have one in that time. */
 const maxTargets = 10_000;
 
-/** Names the target of a job, as `fn.route_of` finds it. @param partitioned groups under a limit by partition */
-export function targetOf(job: ClaimedJob, upstream: Upstream | undefined, partitioned: readonly number[]): string {
-  const ownUrl = job.account?.baseUrl;
-  const hasOwnOrigin =
-    ownUrl !== undefined && upstream !== undefined && new URL(ownUrl).origin !== new URL(upstream.base_url).origin;
-  return hasOwnOrigin || partitioned.includes(job.groupId) ? `${job.upstream}/${job.partitionKey ?? ''}` : job.upstream;
+/** Names the target of a job, from what its claim says. @param partitioned groups under a limit by partition */
+export function targetOf(job: ClaimedJob, partitioned: readonly number[]): string {
+  const isOwnTarget = job.account?.hasOwnOrigin === true || partitioned.includes(job.groupId);
+  return isOwnTarget ? `${job.upstream}/${job.partitionKey ?? ''}` : job.upstream;
 }
 
 export class SeenResponses {

@@ -101,7 +101,7 @@ export class QuietWorld {
     if (claim.wantsToken) await this.#fetchTokens();
     for (const job of claim.jobs) {
       const startsMs = job.startsAtMs === null ? claimedMs : job.startsAtMs - this.beginMs;
-      this.#at(startsMs, () => this.#call(job, upstream, targetOf(job, upstream, claim.partitioned), claimedMs));
+      this.#at(startsMs, () => this.#call(job, upstream, targetOf(job, claim.partitioned), claimedMs));
     }
     return claim.jobs.length > 0;
   }

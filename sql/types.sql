@@ -132,7 +132,7 @@ create type fn.price as (
 create type fn.pack_element as (
   key text,               -- null: the entry has no `key`
   outside text,           -- the body without the array
-  bytes int               -- that it adds to a pack, at most
+  bytes int               -- that it adds to a pack, with its comma
 );
 
 -- The jobs of one call (packs.sql). Without an id, it is an ordinary call.

@@ -25,26 +25,26 @@ begin
 end $$;
 
 -- The only element in the array at p_items of a body. null: the body is that of an ordinary call.
-create function fn.pack_element_of(p_body text, p_items text[], p_key text[], p_is_escaped boolean default false)
+create function fn.pack_element_of(p_body text, p_items text[], p_key text[], p_is_masked boolean default false)
 returns fn.pack_element language plpgsql immutable as $$
 declare
   body jsonb;
   items jsonb;
+  v_key jsonb;
 begin
   body := p_body::jsonb;
-  items := body #> p_items;
+  items := fn.json_at(body, p_items);
+  v_key := fn.json_at(items -> 0, p_key);
   if jsonb_typeof(items) is distinct from 'array' or items -> 0 is null or items -> 1 is not null
-     or p_key is not null and (jsonb_typeof(items -> 0 #> p_key) in ('string', 'number')) is not true then
+     or p_key is not null and (jsonb_typeof(v_key) in ('string', 'number')) is not true then
     return null;
   end if;
   return row(
-    items -> 0 #>> p_key, case when p_items = '{}' then '' else (body #- p_items)::text end,
-    octet_length((p_body::json #> p_items)::text) - 1)::fn.pack_element;
+    v_key #>> '{}', case when p_items = '{}' then '' else (body #- p_items)::text end,
+    octet_length((p_body::json #> array_append(p_items, '0'))::text) + 1)::fn.pack_element;
 exception when data_exception or program_limit_exceeded or feature_not_supported then
-  -- PostgreSQL refuses some escapes: that of NUL, and those that its encoding lacks. As plain text, they still tell
-  -- bodies apart.
-  if p_is_escaped then return null; end if;
-  return fn.pack_element_of(replace(replace(p_body, '\\', '%5c'), '\u', '%u'), p_items, p_key, true);
+  if p_is_masked then return null; end if;
+  return fn.pack_element_of(fn.mask_refused_escapes(p_body), p_items, p_key, true);
 end $$;
 
 -- Whether a job must be an ordinary call: a reconcile call comes first, or the API may know the job's own key.

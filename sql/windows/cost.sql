@@ -50,53 +50,87 @@ begin
     r := p_windows[i].rule;
     v_cost := (j.costs ->> fn.parent_limit(r.name))::bigint;
     if v_cost is null and r.cost_from is not null then
-      v_cost := (select fn.estimate_cost(r.cost_from, x.body, x.body_is_text, fn.window_largest_cost(r)) from sluice.jobs x where x.id = j.job_id);
+      v_cost := (select fn.estimate_cost(r.cost_from, fn.body_bytes(x), fn.window_largest_cost(r))
+                   from sluice.jobs x where x.id = j.job_id);
     end if;
     costs := costs || least(coalesce(v_cost, j.cost), fn.highest_charge(r));
   end loop;
   return costs;
 end $$;
 
--- The length of the body divided by `bytes_per_unit`, plus `per_file` for each file, plus the members in `add`; at least 1.
--- Only the members can make a job too large for its limit, because the rest is a guess.
-create function fn.estimate_cost(p_from jsonb, p_body text, p_is_text boolean, p_capacity bigint default null) returns bigint
-language plpgsql immutable as $$
+-- The bytes of `body`, `body_text` or `body_base64`. The last two are stored as JSON strings.
+create function fn.body_bytes(j sluice.jobs) returns bytea language plpgsql stable as $$
 declare
-  pieces text[] := case when p_from ? 'per_file' then fn.split_at_files(p_body, p_is_text) end;
-  by_length numeric := coalesce(ceil(octet_length(coalesce(array_to_string(pieces, ''), p_body)) / (p_from ->> 'bytes_per_unit')::numeric), 0);
-  by_files numeric := coalesce((cardinality(pieces) - 1) * (p_from ->> 'per_file')::numeric, 0);
-  added numeric := case when p_from ? 'add' then fn.sum_of_members(p_body, p_is_text, p_from -> 'add') else 0 end;
+  v_text text := coalesce(j.body, '');
+begin
+  if j.body_is_base64 then
+    v_text := btrim(v_text, '"=');
+    return decode(v_text || repeat('=', (4 - octet_length(v_text) % 4) % 4), 'base64');
+  end if;
+  if j.body_is_text then
+    -- A text cannot have NUL. Another control character costs the same.
+    v_text := fn.mask_refused_escapes(replace(j.body, '\u0000', '\u0002'))::json #>> '{}';
+  end if;
+  return convert_to(v_text, 'UTF8');
+exception when data_exception then
+  -- A damaged row must not fail the claim of other jobs.
+  return '';
+end $$;
+
+-- The length of the body divided by `bytes_per_unit`, plus `per_file` for each file, plus the members in `add`; at
+-- least 1. Only the members can make a job too large for its limit, because the rest is a guess.
+create function fn.estimate_cost(p_from jsonb, p_body bytea, p_capacity bigint default null) returns bigint
+language plpgsql stable as $$
+declare
+  v_text text := case when p_from ?| '{per_file,add}' then fn.searchable_text(p_body) end;
+  pieces text[] := case when p_from ? 'per_file' then fn.split_at_files(v_text) end;
+  file_bytes int := coalesce(octet_length(v_text) - octet_length(array_to_string(pieces, '')), 0);
+  by_length float8 := coalesce(ceil((octet_length(p_body) - file_bytes) / (p_from ->> 'bytes_per_unit')::float8), 0);
+  by_files float8 := coalesce((cardinality(pieces) - 1) * (p_from ->> 'per_file')::float8, 0);
+  added float8 := case when p_from ? 'add' then fn.sum_of_members(v_text, p_from -> 'add') else 0 end;
 begin
   return least(greatest(least(by_length + by_files + added, p_capacity), added, 1), 2147483647);
 end $$;
 
+-- The bytes as a text. If they are not UTF-8, or have NUL, only their other ASCII characters keep their meaning.
+create function fn.searchable_text(p_bytes bytea) returns text language plpgsql stable as $$
+declare
+  k_backslash constant text := chr(1);
+  k_control constant text := chr(2);
+  v_text text;
+begin
+  return convert_from(p_bytes, 'UTF8');
+exception when data_exception then
+  -- This encoding doubles each backslash, and writes NUL and the bytes beyond ASCII as \ooo.
+  v_text := replace(encode(p_bytes, 'escape'), k_backslash, k_control);
+  v_text := replace(replace(v_text, '\\', k_backslash), '\000', k_control);
+  return replace(replace(v_text, '\', '?'), k_backslash, '\');
+end $$;
+
 -- The text around the base64 files of a body. src/engine/items/inline-files.ts explains the pattern.
 -- A look-behind would take seconds, so the names of text members lose their closing quote instead.
-create function fn.split_at_files(p_body text, p_is_text boolean) returns text[] language sql immutable as $$
+create function fn.split_at_files(p_body text) returns text[] language sql immutable as $$
   select regexp_split_to_array(
     regexp_replace(
-      case when p_is_text then regexp_replace(p_body, '\\(["\\])', '\1', 'g') else p_body end collate "C",
+      p_body collate "C",
       '("(?:(?:encrypted_)?content|text|prompt|input|instructions|system|output|signature))"(\s*:)', '\1?\2', 'g'),
     '(?:[:,[]\s*"data:[^",]{0,100};base64,|"(?:file_)?data"\s*:\s*"(?:[\w+/-]|\\[/u]){60}'
     || '|(?:[,[]|"\s*:)\s*"[a-z\d_+/\\-]{0,40}[A-Z](?:[\w+/-]|\\[/u]){254})[\w+/=\\-]*"')
 $$;
 
 -- The sum of the numbers at these JSON pointers, rounded up. 0: PostgreSQL cannot read the body as JSON.
-create function fn.sum_of_members(p_body text, p_is_text boolean, p_pointers jsonb) returns numeric language plpgsql immutable as $$
+create function fn.sum_of_members(p_body text, p_pointers jsonb) returns float8 language plpgsql immutable as $$
 declare
+  -- Numbers are rounded to doubles, as in TypeScript. The cast refuses a number that is out of their range.
+  k_smallest constant numeric := 2.5e-324;
+  k_largest constant numeric := 2147483647;
   body jsonb;
 begin
-  if p_is_text then p_body := p_body::jsonb #>> '{}'; end if;
-  -- PostgreSQL refuses some escapes in strings. Numbers have none.
-  body := regexp_replace(p_body, '\\(u[0-9a-fA-F]{4}|.)', '_', 'g')::jsonb;
-  return (select coalesce(sum(ceil(greatest((m.value #>> '{}')::numeric, 0))), 0)
+  body := fn.mask_refused_escapes(p_body)::jsonb;
+  return (select coalesce(sum(ceil(least(m.value::numeric, k_largest)::float8)), 0)
             from jsonb_array_elements_text(p_pointers) p (pointer)
-           cross join lateral (select body #> fn.path_of_pointer(p.pointer) as value offset 0) m
-           where jsonb_typeof(m.value) = 'number');
+           cross join lateral fn.json_at(body, fn.path_of_pointer(p.pointer)) m (value)
+           where jsonb_typeof(m.value) = 'number' and m.value >= to_jsonb(k_smallest));
 exception when data_exception or program_limit_exceeded then
   return 0;
 end $$;
-
-create function fn.path_of_pointer(p_pointer text) returns text[] language sql immutable as $$
-  select array(select replace(replace(x, '~1', '/'), '~0', '~') from unnest((string_to_array(p_pointer, '/'))[2:]) x)
-$$;

@@ -3,6 +3,7 @@
  * `fn.with_riders` in sql/claim/packs.sql, and assumes that each call finds its windows empty. A claim makes a pack smaller
  * if a window that counts items has less room, so there can be more calls.
  */
+import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
 import type { BodyRules } from '../items/examine-body.ts';
 import type { RequestedJob } from '../items/submission.ts';
 import { type WindowRule, windowCapacity } from '../windows/rate-window.ts';
@@ -123,7 +124,7 @@ function describeElement(job: CountedJob, packs: readonly PackEntry[] | undefine
   const element = onlyElementOf(body, entry);
   if (element === null) return null;
   const start = element.byteOffset - body.byteOffset;
-  const outside = body.toString('utf8', 0, start) + body.toString('utf8', start + element.length);
+  const outside = exactCanonicalJson(body.toString('utf8', 0, start) + body.toString('utf8', start + element.length));
   const headers = Object.entries(job.headers ?? {}).sort();
   const { method, path, timeoutMs, supersede = false, payloadVersion, orderingKey } = job;
   const key = packKeyOf(element, entry);

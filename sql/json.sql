@@ -1,0 +1,34 @@
+-- Reads the JSON of a job's body as src/system/json/json-spans.ts does, where PostgreSQL's own rules differ.
+
+create function fn.path_of_pointer(p_pointer text) returns text[] language sql immutable as $$
+  select array(select replace(replace(x, '~1', '/'), '~0', '~') from unnest((string_to_array(p_pointer, '/'))[2:]) x)
+$$;
+
+-- The value at this path, or null. The operator #> also takes -1 and 01 as indexes, which RFC 6901 does not.
+create function fn.json_at(p_json jsonb, p_path text[]) returns jsonb language plpgsql immutable strict as $$
+declare
+  v_name text;
+begin
+  foreach v_name in array p_path loop
+    if jsonb_typeof(p_json) = 'array' and v_name !~ '^(0|[1-9][0-9]*)$' then return null; end if;
+    p_json := p_json #> array[v_name];
+  end loop;
+  return p_json;
+end $$;
+
+-- PostgreSQL refuses the escapes of NUL and of lone surrogates, and may refuse any beyond ASCII unless its encoding is
+-- UTF8. This writes them with % for the backslash, so the text keeps its length and still differs from other texts.
+create function fn.mask_refused_escapes(p_json text) returns text language plpgsql immutable as $$
+declare
+  -- Stands for a backslash that stays. No JSON text has this character.
+  k_kept constant text := chr(1);
+  refused text := '\\(u0000|u(?!00[0-7])[0-9a-f]{4})';
+begin
+  if strpos(p_json, '\u') = 0 or strpos(p_json, k_kept) > 0 then return p_json; end if;
+  p_json := replace(p_json, '\\', k_kept || k_kept);
+  if current_setting('server_encoding') = 'UTF8' then
+    p_json := regexp_replace(p_json, '\\(ud[89ab]..)\\(ud[c-f]..)', k_kept || '\1' || k_kept || '\2', 'gi');
+    refused := '\\(u0000|ud[89a-f][0-9a-f]{2})';
+  end if;
+  return replace(regexp_replace(p_json, refused, '%\1', 'gi'), k_kept, '\');
+end $$;

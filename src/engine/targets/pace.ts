@@ -64,7 +64,7 @@ function eventOf(
 }
 
 /** Under today's definitions. `fn.pace_of` in sql/targets/pace.sql reads the same rate for a claim. */
-function paceOf(target: Target, isEven: boolean, statedRate: number, nowMs: number): Pace {
+export function paceOf(target: Target, isEven: boolean, statedRate: number, nowMs: number): Pace {
   const isKnown = (target.pace_until ?? 0) > nowMs;
   const status = isKnown ? target.pace_status : null;
   const evenRate = isEven && statedRate < Infinity ? statedRate : null;

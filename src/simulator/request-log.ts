@@ -30,6 +30,8 @@ export interface ArrivedRequest {
   /** When its head had been read: monotonic milliseconds of the simulator's process, and milliseconds since 1970. */
   readonly arrivedMs: number;
   readonly arrivedAt: number;
+  /** With `watchesBacklog`: it reached the machine between this monotonic time and `arrivedMs`. */
+  readonly earliestMs?: number;
   readonly method: string;
   /** With the query. */
   readonly path: string;

@@ -9,6 +9,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { type Clock, systemClock } from '../system/clock.ts';
 import { type ActiveRule, type Answer, type FaultMix, type Rule, randomAnswer, scriptedAnswer } from './answers.ts';
+import { BacklogWatch } from './backlog-watch.ts';
 import { BulkEndpoint, type BulkOptions } from './bulk.ts';
 import { type Quota, QuotaKeeper } from './quota.ts';
 import { type Content, resetConnection, sendReply } from './reply.ts';
@@ -35,6 +36,8 @@ export interface UpstreamOptions {
   readonly lean?: boolean;
   /** How long an idle connection stays open, in milliseconds; default 60,000. */
   readonly keepAliveMs?: number;
+  /** Records `earliestMs` for each call, at the cost of a frequent timer. */
+  readonly watchesBacklog?: boolean;
 }
 
 /** Starts listening; rejects where the port is taken. */
@@ -52,6 +55,7 @@ export class Upstream {
   readonly #server: Server;
   readonly #header: string | null;
   readonly #bulk: BulkEndpoint | undefined;
+  readonly #backlog: BacklogWatch | undefined;
   #rules: ActiveRule[] = [];
   #faults: FaultMix;
   #quota: QuotaKeeper | null = null;
@@ -75,6 +79,7 @@ export class Upstream {
     this.#server = createServer({ keepAliveTimeout: options.keepAliveMs ?? 60_000 }, (request, response) =>
       this.#receive(request, response),
     );
+    if (options.watchesBacklog) this.#backlog = new BacklogWatch(this.#server, clock, this.#closing.signal);
     this.#server.on('connection', (socket) => {
       this.#connectionCount += 1;
       this.#connections.set(socket, this.#connectionCount);
@@ -185,6 +190,7 @@ export class Upstream {
       number: this.log.requests.length + 1,
       arrivedMs: this.#clock.monotonicMs(),
       arrivedAt: this.#clock.wallMs(),
+      ...(this.#backlog && { earliestMs: this.#backlog.emptyAtMs }),
       method: request.method ?? '',
       path: request.url ?? '',
       key: this.#header === null ? null : header(this.#header.toLowerCase()),

@@ -5,7 +5,8 @@
 import type { Answer, BatchInput, UpstreamDefinitionInput } from '../../client/index.ts';
 import type { RequestLog } from '../../simulator/request-log.ts';
 import type { UpstreamOptions } from '../../simulator/upstream.ts';
-import { periodSeconds, type Scenario, seed } from './scenario.ts';
+import { type Scenario, seed } from './scenario.ts';
+import { type Check, checkStarts, type QuotaTerms } from './starts.ts';
 
 export const bulkPath = '/records';
 
@@ -46,21 +47,13 @@ export function recordBatch({ name, items, keyPrefix }: Scenario): BatchInput {
   };
 }
 
-export interface Check {
-  readonly holds: boolean;
-  readonly what: string;
-  readonly count: number;
-  readonly of: string;
-}
-
 /** Compares the answers that the service reports with the upstream's own records. */
 export function provePacks(
-  { items, limit }: Pick<Scenario, 'items' | 'limit'>,
+  items: number,
   answers: readonly Pick<Answer, 'index' | 'state' | 'body'>[],
   log: RequestLog,
+  terms: QuotaTerms,
 ): Check[] {
-  const periodMs = periodSeconds * 1000;
-  const maxStarts = log.maxStartsInAny(periodMs);
   const applied = log.requests.flatMap((call) => call.applied ?? []);
   const appliedIds = new Set(applied.map(({ id }) => id));
   const valid = Array.from({ length: items }, (_, index) => recordOf(index)).filter(({ value }) => value !== undefined);
@@ -72,12 +65,7 @@ export function provePacks(
   }).length;
   const ownOf = `of ${items}, including ${items - valid.length} errors for invalid records`;
   return [
-    {
-      holds: maxStarts <= limit,
-      what: `most starts in any ${periodMs} ms`,
-      count: maxStarts,
-      of: `of ${limit} allowed`,
-    },
+    checkStarts(log, terms),
     { holds: done === valid.length, what: 'records applied', count: done, of: `of ${valid.length} valid records` },
     { holds: twice === 0, what: 'applied twice', count: twice, of: '' },
     { holds: own === items, what: 'jobs with their own answer', count: own, of: ownOf },

@@ -24,6 +24,7 @@ import type { Scenario } from './scenario.ts';
 import * as scenes from './scenario.ts';
 import { callsByWorker } from './spread.ts';
 import type { Stage } from './stage.ts';
+import type { QuotaTerms } from './starts.ts';
 
 export interface PlayOptions {
   readonly stage: Stage;
@@ -38,6 +39,8 @@ interface Cast {
   readonly replicas: readonly Replica[];
   /** One client per replica. */
   readonly apis: readonly [SluiceClient, ...SluiceClient[]];
+  /** Call it after the last call, because it ends the watch for freezes. */
+  quotaTerms(): Promise<QuotaTerms>;
 }
 
 /** The simulated upstream. */
@@ -69,17 +72,16 @@ export async function play(scenario: Scenario, options: PlayOptions): Promise<bo
 
   const main = await submit(scenes.mainBatch(scenario));
   say(`The main batch: ${main.counts.accepted} of ${counted(scenario.items, 'item')} accepted`);
-  const longestMs = scenes.longestRunMs(scenario);
   const display = displayFor(scenario.items);
   const mainStartedMs = systemClock.monotonicMs();
-  const watch = { limit: scenario.name, longestMs, signal };
+  const watch = { limit: scenario.name, signal };
   const last = await watchBatch(api, { ...watch, batchId: main.batch_id, display });
   say(`  ${last.status} after ${secondsSince(mainStartedMs)}\n`);
   await watchBatch(api, { ...watch, batchId: verdicts.batch_id });
 
   const items = [...(await allItems(api, verdicts, signal)), ...(await allItems(api, main, signal))];
   const log = await cast.upstream.log();
-  const proof = prove(items, log, scenario.limit, scenes.periodSeconds * 1000);
+  const proof = prove(items, log, await cast.quotaTerms());
   say("According to the upstream's own records");
   say(proofTable(proof, log));
   if (scenario.replicas > 1) {
@@ -110,8 +112,7 @@ export async function playPacks(scenario: Scenario, options: PlayOptions): Promi
   const { batch_id: batchId, counts } = await api.submitBatch(recordBatch(scenario), { signal });
   say(`The batch: ${counts.accepted} of ${counted(items, 'item')} accepted, each with one record`);
   const batchStartedMs = systemClock.monotonicMs();
-  const longestMs = scenes.longestRunMs({ ...scenario, items: Math.ceil(items / packEntry.max_items) });
-  const last = await watchBatch(api, { batchId, limit: name, longestMs, signal, display: displayFor(items) });
+  const last = await watchBatch(api, { batchId, limit: name, signal, display: displayFor(items) });
   const single = `${((items / limit) * scenes.periodSeconds).toFixed(0)} s`;
   say(
     `  ${last.status} after ${secondsSince(batchStartedMs)}; with one call for each job, the limit needs ${single}\n`,
@@ -120,7 +121,7 @@ export async function playPacks(scenario: Scenario, options: PlayOptions): Promi
   const answers: Answer[] = [];
   for await (const answer of api.answers(batchId, { signal })) answers.push(answer);
   const log = await cast.upstream.log();
-  const checks = provePacks(scenario, answers, log);
+  const checks = provePacks(items, answers, log, await cast.quotaTerms());
   const passed = checks.every(({ holds }) => holds);
   say("According to the upstream's own records");
   say(packsTable(checks, items, log));
@@ -148,7 +149,13 @@ async function setUp(scenario: Scenario, options: PlayOptions, { behavior, inWor
     { signal },
   );
   await first.admin.rateLimits.put(name, scenes.rateLimitDefinition(scenario), { signal });
-  return { upstream, replicas, apis: [first, ...others] };
+  const endWatch = stage.watchReplicas(upstream);
+  const quotaTerms = async () => ({
+    limit: scenario.limit,
+    periodMs: scenes.periodSeconds * 1000,
+    freezes: await endWatch(),
+  });
+  return { upstream, replicas, apis: [first, ...others], quotaTerms };
 }
 
 async function allItems(api: SluiceClient, batch: BatchAnswer, signal: AbortSignal): Promise<BatchItem[]> {

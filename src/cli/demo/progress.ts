@@ -22,21 +22,22 @@ export interface WindowState {
 const endedStates = ['succeeded', 'failed', 'cancelled', 'expired'];
 const pollMs = 200;
 const plainLineMs = 2000;
+/** A batch is stuck if no job ends for this long. That is three leases. A slow machine only takes longer. */
+const stuckAfterMs = 90_000;
 
 export interface Watch {
   readonly batchId: string;
   /** The name of the rate limit. */
   readonly limit: string;
-  /** After this time, it returns the last known state. */
-  readonly longestMs: number;
   readonly signal: AbortSignal;
   readonly display?: Display;
 }
 
-/** Resolves with the completed batch, or with its last known state if the time is up. Rejects when aborted. */
+/** Resolves with the completed batch, or with its last known state if it is stuck. Rejects when aborted. */
 export async function watchBatch(api: SluiceClient, watch: Watch): Promise<BatchStatus> {
-  const { batchId, limit, signal, display, longestMs } = watch;
+  const { batchId, limit, signal, display } = watch;
   const startedMs = systemClock.monotonicMs();
+  let progress = { ended: 0, elapsedMs: 0 };
   try {
     for (;;) {
       const [batch, window] = await Promise.all([
@@ -45,7 +46,8 @@ export async function watchBatch(api: SluiceClient, watch: Watch): Promise<Batch
       ]);
       const elapsedMs = systemClock.monotonicMs() - startedMs;
       display?.show(batch, window, elapsedMs);
-      if (batch.status === 'completed' || elapsedMs > longestMs) return batch;
+      if (ended(batch) > progress.ended) progress = { ended: ended(batch), elapsedMs };
+      if (batch.status === 'completed' || elapsedMs - progress.elapsedMs > stuckAfterMs) return batch;
       await systemClock.sleep(pollMs, signal);
       signal.throwIfAborted();
     }

@@ -3,6 +3,7 @@
  * so that tests can also show a failed proof.
  */
 import type { RequestLog } from '../../simulator/request-log.ts';
+import { type Check, checkStarts, type QuotaTerms } from './starts.ts';
 
 /** An item of a batch, as the service reports it at the end. */
 export interface ReportedItem {
@@ -21,12 +22,10 @@ export interface Proof {
   readonly doubled: readonly string[];
   /** Effects without an accepted item. */
   readonly strange: readonly string[];
-  readonly maxStarts: number;
-  readonly limit: number;
-  readonly periodMs: number;
+  readonly starts: Check;
 }
 
-export function prove(items: readonly ReportedItem[], log: RequestLog, limit: number, periodMs: number): Proof {
+export function prove(items: readonly ReportedItem[], log: RequestLog, terms: QuotaTerms): Proof {
   const effects = log.effectsByKey();
   const accepted = new Map<string, boolean>();
   for (const { verdict, idempotency_key: key, job_state } of items) {
@@ -35,16 +34,14 @@ export function prove(items: readonly ReportedItem[], log: RequestLog, limit: nu
   const lost = [...accepted].filter(([key, succeeded]) => !succeeded || !effects.get(key)).map(([key]) => key);
   const strange = [...effects].filter(([key, count]) => count > 0 && !accepted.has(key)).map(([key]) => key);
   const doubled = log.doubles().map(({ by, id, effects }) => `${by} ${id} (${effects} effects)`);
-  const maxStarts = log.maxStartsInAny(periodMs);
+  const starts = checkStarts(log, terms);
   const nothingWrong = lost.length + strange.length + doubled.length === 0;
   return {
-    passed: nothingWrong && accepted.size > 0 && maxStarts <= limit,
+    passed: nothingWrong && accepted.size > 0 && starts.holds,
     keys: accepted.size,
     lost,
     doubled,
     strange,
-    maxStarts,
-    limit,
-    periodMs,
+    starts,
   };
 }

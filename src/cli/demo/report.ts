@@ -2,9 +2,9 @@
  * Formats the results of the demo: the table of verdicts and the proof.
  */
 import type { RequestLog } from '../../simulator/request-log.ts';
-import type { Check } from './packs.ts';
 import type { Proof } from './proof.ts';
 import type { Replica } from './replica.ts';
+import type { Check } from './starts.ts';
 import { table } from './table.ts';
 
 export interface BatchAnswer {
@@ -36,10 +36,10 @@ export function verdictTable(batch: BatchAnswer): string {
 }
 
 export function proofTable(proof: Proof, log: RequestLog): string {
-  const { maxStarts, limit, periodMs, keys, lost, doubled, strange } = proof;
+  const { starts, keys, lost, doubled, strange } = proof;
   const calls = log.summary();
   const rows = [
-    [ok(maxStarts <= limit), `most starts in any ${periodMs} ms`, maxStarts, `of ${limit} allowed`],
+    [ok(starts.holds), starts.what, starts.count, starts.of],
     [ok(calls.effects === keys && keys > 0), 'effects', calls.effects, `of ${keys} keys accepted`],
     [ok(lost.length === 0), 'lost', lost.length, named(lost)],
     [ok(doubled.length === 0), 'done twice', doubled.length, named(doubled)],

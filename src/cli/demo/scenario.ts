@@ -19,6 +19,12 @@ export interface Scenario {
 /** The period of the rate limit, in seconds. */
 export const periodSeconds = 1;
 
+/**
+ * On a busy machine, a call can arrive long after its start. This margin costs little quota, because most responses prove sooner
+ * that the call has arrived.
+ */
+export const slackMs = 1000;
+
 export const faults = {
   throttled: 0.01,
   retryAfterSeconds: 1,
@@ -32,15 +38,6 @@ export const faultsInWords = '1 % 429 with Retry-After 1, 10 % 500, 5 % slow';
 
 /** With the same seed and a new database, every run has the same random faults. */
 export const seed = 1;
-
-/**
- * The most time for the main batch, in milliseconds: twice the time that the limit and the cooldowns need, plus time for retries
- * and a busy machine.
- */
-export function longestRunMs(scenario: Scenario): number {
-  const secondsPerItem = periodSeconds / scenario.limit + faults.throttled * faults.retryAfterSeconds;
-  return 60_000 + 2000 * scenario.items * secondsPerItem;
-}
 
 /** The upstream's definition. 10 % of the calls fail, so it allows many short retries, and every job succeeds. */
 export function upstreamDefinition(url: string): UpstreamDefinitionInput {
@@ -59,9 +56,7 @@ export function rateLimitDefinition(scenario: Scenario): RateLimitDefinitionInpu
     limit: scenario.limit,
     per: periodSeconds,
     algorithm: 'sliding_window',
-    // On a busy machine, the upstream can read a call long after it was sent. This costs little quota, because most responses
-    // prove sooner that the call has arrived.
-    slack_ms: 1000,
+    slack_ms: slackMs,
     upstreams: [scenario.name],
   };
 }

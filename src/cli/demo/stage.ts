@@ -10,6 +10,8 @@ import { destination, pino } from 'pino';
 import { startEmbedded } from '../../db/embedded/embedded.ts';
 import type { UpstreamOptions } from '../../simulator/upstream.ts';
 import { startUpstreamProcess, type UpstreamProcess } from '../../simulator/upstream-process.ts';
+import { systemClock } from '../../system/clock.ts';
+import { type Freeze, watchFreezes } from './freezes.ts';
 import { type Environment, type Replica, startReplica } from './replica.ts';
 
 /** Only a bound for a hanging replica. Its start creates all tables, which can take half a minute on a busy machine. */
@@ -50,7 +52,7 @@ export class Stage {
   }
 
   async startUpstream(options: UpstreamOptions): Promise<UpstreamProcess> {
-    const upstream = await startUpstreamProcess(options);
+    const upstream = await startUpstreamProcess({ ...options, watchesBacklog: true });
     this.#tearDowns.push(() => upstream.close());
     return upstream;
   }
@@ -80,6 +82,22 @@ export class Stage {
     });
     void replica.exited.then(() => log.end());
     this.#replicas.push(replica);
+  }
+
+  /** Returns a function that ends the watch, and gives the freezes of all replicas on the upstream's clock. */
+  watchReplicas({ clockAheadMs }: UpstreamProcess): () => Promise<Freeze[]> {
+    const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() - clockAheadMs };
+    const watches = this.#replicas.map(({ url }) => {
+      const over = new AbortController();
+      const probe = async () => (await fetch(`${url}/livez`)).text();
+      return { over, freezes: watchFreezes(probe, clock, over.signal) };
+    });
+    const end = async () => {
+      for (const { over } of watches) over.abort();
+      return (await Promise.all(watches.map(({ freezes }) => freezes))).flat();
+    };
+    this.#tearDowns.push(end);
+    return end;
   }
 
   /** Stops every process and removes the folder. `keepLogs` keeps the logs. Never rejects; after an error, it continues. */

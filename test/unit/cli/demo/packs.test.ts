@@ -8,7 +8,8 @@ const right = [one, two].map((body, index) => ({ index, state: 'succeeded', body
 /** The checks that fail for two jobs under a limit of one call a second. A call is its arrival and its records. */
 function failedChecks(answers, ...calls) {
   const log = new RequestLog(calls.map(([arrivedMs, ...applied]) => ({ arrivedMs, applied })));
-  return provePacks({ items: 2, limit: 1 }, answers, log).flatMap(({ holds, what }) => (holds ? [] : [what]));
+  const terms = { limit: 1, periodMs: 1000, freezes: [] };
+  return provePacks(2, answers, log, terms).flatMap(({ holds, what }) => (holds ? [] : [what]));
 }
 
 t.test('each kind of fault fails its own check', async (t) => {

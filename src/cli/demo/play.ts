@@ -50,6 +50,9 @@ interface Api {
   readonly packs?: UpstreamDefinitionInput['packs'];
 }
 
+/** For each request to a replica, which responds with 503 while the machine is too busy. */
+const attempts = 15;
+
 /** Returns whether the proof holds. Rejects when aborted, or if a process does not start or respond. */
 export async function play(scenario: Scenario, options: PlayOptions): Promise<boolean> {
   const { signal } = options;
@@ -140,7 +143,7 @@ async function setUp(scenario: Scenario, options: PlayOptions, { behavior, inWor
   signal.throwIfAborted();
   say(`  service    ${replicas.map(({ url }) => url).join(', ')}`);
 
-  const [first, ...others] = replicas.map(({ url }) => new SluiceClient({ baseUrl: url }));
+  const [first, ...others] = replicas.map(({ url }) => new SluiceClient({ baseUrl: url, attempts }));
   if (first === undefined) throw new RangeError('a demo needs at least one replica');
   const { name } = scenario;
   await first.admin.upstreams.put(

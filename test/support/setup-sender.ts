@@ -1,5 +1,6 @@
 /** A sender that is closed when its test ends, and calls in which a test names only what matters to it. */
 import type { Test } from 'tap';
+import { SteppedClock } from './stepped-clock.ts';
 import {
   createSender,
   type OutboundRequest,
@@ -14,24 +15,28 @@ export type Call = Partial<OutboundRequest> & Partial<SendOptions> & { readonly 
 
 export interface TestSender {
   readonly sender: Sender;
+  /** The sender's clock, unless the test gave its own. */
+  readonly clock: SteppedClock;
   send(call: Call): Promise<CallResult>;
 }
 
 export function setupSender(t: Test, options: Partial<SenderOptions> = {}): TestSender {
-  const sender = createSender({ clock: systemClock, ...options });
+  const clock = senderClock();
+  const sender = createSender({ clock, ...options });
   t.teardown(() => sender.close());
   return {
     sender,
+    clock,
     send({ mayStillSend, startedAtMs, signal, onRoute, mayGrow = () => true, ...request }) {
       return sender.send(
         {
           method: 'POST',
           headers: {},
           body: null,
-          timeoutMs: 30_000,
+          timeoutMs: 600_000,
           idleTimeoutMs: null,
           keepBytes: 64 * 1024,
-          connectTimeoutMs: 30_000,
+          connectTimeoutMs: 600_000,
           allowPrivateAddresses: true,
           tls: null,
           proxy: true,
@@ -42,12 +47,20 @@ export function setupSender(t: Test, options: Partial<SenderOptions> = {}): Test
           mayStillSend: mayStillSend ?? (() => true),
           mayGrow,
           onRoute,
-          startedAtMs: startedAtMs ?? systemClock.monotonicMs(),
+          startedAtMs: startedAtMs ?? (options.clock ?? clock).monotonicMs(),
           signal: signal ?? new AbortController().signal,
         },
       );
     },
   };
+}
+
+/** Time stands still until the test moves it. Only the short sleeps of the watch over calls are real, so that it sees an abort. */
+function senderClock(): SteppedClock {
+  const clock = new SteppedClock();
+  const { sleep } = clock;
+  clock.sleep = (ms, signal) => (ms < 100 ? systemClock.sleep(1, signal) : sleep(ms, signal));
+  return clock;
 }
 
 /** The answer, or a test that fails with what came instead. */

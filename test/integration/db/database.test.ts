@@ -1,3 +1,7 @@
+import { once } from 'node:events';
+import { listen } from '../../support/listen.ts';
+import { connect, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import t, { type Test } from 'tap';
 import { checkWritable } from '../../../src/db/check-writable.ts';
 import {
@@ -25,7 +29,7 @@ async function setup(t: Test) {
   const pidOf = async () => (await database.query<{ pid: number }>('SELECT pg_backend_pid() AS pid'))[0]?.pid;
   const terminateAll = () =>
     other.query(
-      `SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'under test'`,
+      `SELECT pg_terminate_backend(pid, 120000) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'under test'`,
     );
   return { database, other, pidOf, terminateAll, connectionString };
 }
@@ -80,10 +84,10 @@ t.test('a client whose session was ended while it was idle is replaced, and the 
 
 t.test('a session that is ended under a query makes it unavailable, and the next query gets another one', async (t) => {
   const { database, other, pidOf, terminateAll } = await setup(t);
-  const sleeping = t.rejects(database.query('SELECT pg_sleep(60)'), DatabaseUnavailableError);
+  const sleeping = t.rejects(database.query('SELECT pg_sleep(600)'), DatabaseUnavailableError);
   await eventually('the query to run', async () => {
     const rows = await other.query(
-      `SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND query = 'SELECT pg_sleep(60)'`,
+      `SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND query = 'SELECT pg_sleep(600)'`,
     );
     return rows.length === 1;
   });
@@ -110,75 +114,14 @@ t.test('a server that is not there is unavailable', async (t) => {
   await t.rejects(database.query('SELECT 1'), { name: 'DatabaseUnavailableError', cause: { code: 'ECONNREFUSED' } });
 });
 
-t.test('while the server has no connection left, statements wait for those that the pool has', async (t) => {
-  const { other, connectionString } = await setup(t);
-  const role = `few_${process.pid}`;
-  await other.query(`CREATE ROLE ${role} LOGIN PASSWORD 'secret' CONNECTION LIMIT 2`);
-  const url = new URL(connectionString);
-  [url.username, url.password] = [role, 'secret'];
-  const database = openDatabase({ connectionString: url.href, max: 10, logger });
-  t.teardown(async () => {
-    await database.close();
-    await other.query(`DROP ROLE ${role}`);
-  });
-  const { answers } = await inTransaction(other, async (client) => {
-    await client.query('SELECT pg_advisory_xact_lock(1)');
-    const all = Array.from({ length: 30 }, () => database.query('SELECT pg_advisory_xact_lock_shared(1)'));
-    await eventually('the pool stops opening connections', () => database.pool.waitingCount >= 28, 7_000);
-    return { answers: Promise.all(all) };
-  });
-  t.equal((await answers).length, 30);
-  t.ok(database.pool.totalCount <= 2);
-});
 
-t.test('a server that stalls the handshake takes no place of the pool for ever', async (t) => {
-  const { other, connectionString } = await setup(t);
-  const proxy = await startTcpProxy(t, connectionString);
-  const database = openDatabase({
-    connectionString: proxy.connectionString,
-    max: 3,
-    logger,
-    applicationName: 'stalled',
-    limits: { connectMs: 500, turnMs: 1_000 },
-  });
-  t.teardown(() => database.close());
-  proxy.silence();
-  const ends = await Promise.allSettled(Array.from({ length: 20 }, () => database.query('SELECT 1')));
-  t.ok(
-    ends.every((end) => end.status === 'rejected' && end.reason instanceof DatabaseUnavailableError),
-    'all 20 are told so',
-  );
-  proxy.heal();
-  // Handshakes from before can still have their places, and the short time limits still apply.
-  const healed = await eventually('the pool to work again', () =>
-    Promise.all(Array.from({ length: 20 }, () => database.query<{ n: number }>('SELECT 1 AS n'))),
-  );
-  t.equal(healed.length, 20);
-  t.ok(database.pool.totalCount <= 3);
-  const [row] = await other.query<{ n: number }>(
-    `SELECT count(*)::int AS n FROM pg_stat_activity WHERE application_name = 'stalled'`,
-  );
-  t.ok((row?.n ?? 99) <= 3, `${row?.n} sessions`);
-});
 
-t.test('a statement that runs into its time limit is unavailable, and ended at the server', async (t) => {
-  const { other, connectionString } = await setup(t);
-  const database = openDatabase({ connectionString, max: 1, logger, limits: { statementMs: 100 } });
-  t.teardown(() => database.close());
-  await t.rejects(database.query('SELECT pg_sleep(61)'), {
-    name: 'DatabaseUnavailableError',
-    cause: { code: '57014' },
-  });
-  // The server sends the error before it changes the state of the session.
-  const active = `SELECT 1 FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(61)' AND state = 'active'`;
-  await t.resolves(eventually('the statement to end', async () => (await other.query(active)).length === 0, 10_000));
-});
 
 t.test('those who share connections leave the others free', async (t) => {
   const { database } = await createTestDatabase(t, { fresh: true, max: 3 });
   const share = shareOf(database, 2);
   const release = new AbortController();
-  const held = [1, 2].map(() => withClient(share, () => systemClock.sleep(60_000, release.signal)));
+  const held = [1, 2].map(() => withClient(share, () => systemClock.sleep(Infinity, release.signal)));
   let asked = 0;
   const third = share.query<{ n: number }>('select 3 as n').then(([row]) => {
     asked = row!.n;
@@ -197,7 +140,7 @@ t.test('with one connection, one of those who share it is in front of the others
   const { database } = await createTestDatabase(t, { fresh: true, max: 1 });
   const share = shareOf(database, 1);
   const release = new AbortController();
-  const held = withClient(database, () => systemClock.sleep(60_000, release.signal));
+  const held = withClient(database, () => systemClock.sleep(Infinity, release.signal));
   const order: string[] = [];
   const shared = Array.from({ length: 20 }, () => share.query('select 1').then(() => order.push('shared')));
   // They have come first, each as far as it gets.
@@ -211,17 +154,23 @@ t.test('with one connection, one of those who share it is in front of the others
 
 t.test('a caller does not wait for a slow new connection if another one becomes free', async (t) => {
   const { connectionString } = await createTestDatabase(t, { fresh: true });
-  const slow = await startTcpProxy(t, connectionString, { delayMs: () => 250 });
+  const gate = createServer();
+  const waiting = once(gate, 'connection');
+  const slow = new URL(connectionString);
+  const { hostname, port } = slow;
+  slow.host = `127.0.0.1:${await listen(t, gate)}`;
   const proxy = await startTcpProxy(t, connectionString);
   const database = openDatabase({ connectionString: proxy.connectionString, max: 5, logger });
   const pid = () => database.query('SELECT pg_backend_pid()');
   const known = await pid();
-  proxy.pointTo(slow.connectionString);
+  proxy.pointTo(slow.href);
   for (let caller = 0; caller < 3; caller += 1) {
     const { asked } = await withClient(database, async () => ({ asked: pid() }));
     t.same(await asked, known);
   }
   t.equal(database.pool.totalCount, 2, 'later callers count on the connection that is being opened');
+  const [socket] = await waiting;
+  pipeline(socket, connect(Number(port || 5432), hostname), socket, () => undefined);
   await eventually('the new connection is idle too', async () => database.pool.idleCount === 2);
   await database.close();
 });

@@ -1,4 +1,5 @@
 import t, { type Test } from 'tap';
+import { eventually } from '../../support/eventually.ts';
 import { DatabaseUnavailableError } from '../../../src/db/database.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { createTestDatabase } from '../../support/database.ts';
@@ -47,7 +48,8 @@ t.test('after many transactions of which a third fails, no session is left in on
     ),
     [],
   );
-  t.equal(database.pool.idleCount, database.pool.totalCount);
+  // The second connection may still be opening.
+  await eventually('all connections to be idle', () => database.pool.idleCount === database.pool.totalCount);
   t.equal(database.pool.waitingCount, 0);
 });
 
@@ -122,6 +124,8 @@ t.test('two transactions that deadlock both succeed in the end', async (t) => {
   const cross = (first: string, second: string) =>
     inTransaction(database, async (client) => {
       runs += 1;
+      // A repeat that overtakes the winner would deadlock again.
+      if (runs > 2) await Promise.race(both);
       await client.query('UPDATE things SET n = n + 1 WHERE name = $1', [first]);
       // The first time both hold their first row before they ask for the other's.
       waiting -= 1;
@@ -129,7 +133,8 @@ t.test('two transactions that deadlock both succeed in the end', async (t) => {
       await met;
       await client.query('UPDATE things SET n = n + 1 WHERE name = $1', [second]);
     });
-  await Promise.all([cross('a', 'b'), cross('b', 'a')]);
+  const both = [cross('a', 'b'), cross('b', 'a')];
+  await Promise.all(both);
   t.same(await database.query('SELECT name, n FROM things ORDER BY name'), [
     { name: 'a', n: 2 },
     { name: 'b', n: 2 },

@@ -14,7 +14,7 @@ async function setup(t: Test) {
   const options = (changed: Partial<WaitOptions> = {}): WaitOptions => ({
     connectionString: proxy.connectionString,
     logger: testLogger('info', { write: (line) => lines.push(line) }),
-    clock: systemClock,
+    clock: { ...systemClock, monotonicMs: () => 0, sleep: (_ms, signal) => systemClock.sleep(10, signal) },
     withinMs: 30_000,
     signal: new AbortController().signal,
     ...changed,

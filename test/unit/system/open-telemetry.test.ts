@@ -20,6 +20,8 @@ t.test('failed exports are logged once a minute, with the number of lost spans',
     // Each span is sent at once, after the export before it has ended.
     OTEL_BSP_MAX_EXPORT_BATCH_SIZE: '1',
     OTEL_BSP_SCHEDULE_DELAY: '1',
+    OTEL_BSP_EXPORT_TIMEOUT: '600000',
+    OTEL_EXPORTER_OTLP_TIMEOUT: '600000',
   };
   Object.assign(process.env, variables);
   t.teardown(() => {

@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
 import { brotliCompressSync, createGzip, gzipSync } from 'node:zlib';
 import t, { type Test } from 'tap';
@@ -13,7 +12,7 @@ const throttleRule = { rules: [{ status: 200, body: { '/error/type': 'busy' }, t
 const busy = { error: { type: 'busy' } };
 
 t.test("the request has the caller's bytes and headers, but not in place of secrets or the account's", async (t) => {
-  const body = randomBytes(1000);
+  const body = Buffer.from(Array.from({ length: 1000 }, (_, n) => n % 256));
   const own = { 'x-version': '2', 'idempotency-key': 'mine', 'user-agent': 'sdk' };
   const headers = { ...own, 'x-key': 'mine', 'x-plan': 'other', 'accept-encoding': 'gzip' };
   const account = { partitionKey: 'a', tenant: 'default', headers: { 'X-Plan': 'a' } };
@@ -149,8 +148,8 @@ for (const [type, start, end] of [
 t.test('a body that a rule could name waits for a second at most, and not at all if it is no JSON', async (t) => {
   const json = await setupExchange(t, { definition: throttleRule });
   (await json.start()).response.write('[1,');
-  await eventually('the start', () => {
-    json.clock.advance(json.clock.monotonicMs() < 14_000 ? 100 : 0);
+  await eventually('the start', async () => {
+    await json.clock.pass(json.clock.monotonicMs() < 14_000 ? 100 : 0);
     return json.caller.text === '[1,';
   });
   const sound = await setupExchange(t, { definition: throttleRule });
@@ -186,7 +185,7 @@ for (const [definition, gapMs, events, silenceMs, setting] of [
     for (let sent = 0; sent <= events; sent++) {
       response.write('.');
       await eventually('the byte', () => caller.bytes > sent || caller.end !== null);
-      clock.advance(sent < events ? gapMs : silenceMs);
+      await clock.pass(sent < events ? gapMs : silenceMs);
     }
     await ended;
     await exchange.finish();
@@ -207,7 +206,7 @@ async function startStream(t: Test, events: string) {
 t.test('a stream that breaks or times out is no success, and the caller sees it break', async (t) => {
   for (const outcome of ['unknown', 'timeout']) {
     const { response, ended, exchange, caller, clock } = await startStream(t, event({}));
-    if (outcome === 'timeout') clock.advance(15_000);
+    if (outcome === 'timeout') await clock.pass(15_000);
     else response.destroy();
     const { row, isWithheld } = await ended;
     await exchange.finish();
@@ -241,7 +240,7 @@ t.test('without a response, the failure says whether the request has left', asyn
   await reset.ended;
   const late = await setupExchange(t, { definition: { live_streams: true } });
   const silent = await late.start();
-  late.clock.advance(15_000);
+  await late.clock.pass(15_000);
   await silent.ended;
   const refused = await setupExchange(t, { definition: { allow_private_addresses: false } });
   await refused.attempt();
@@ -276,7 +275,8 @@ async function stall(t: Test, coding: 'identity' | 'gzip') {
   await eventually('the first piece', () => setup.caller.bytes > 0);
   await eventually('the server waits', async () => {
     const before = written;
-    await systemClock.sleep(100);
+    // A stall can use up one long sleep, but not many turns of the event loop.
+    for (let turn = 0; turn < 50; turn += 1) await systemClock.sleep(1);
     return written === before;
   });
   return { ...setup, ended, written };
@@ -295,7 +295,7 @@ for (const coding of ['identity', 'gzip'] as const) {
 
 t.test('a caller that reads nothing for timeout_ms ends its call, and the upstream is not blamed', async (t) => {
   const { caller, clock, ended, exchange } = await stall(t, 'identity');
-  clock.advance(15_000);
+  await clock.pass(15_000);
   const { row } = await ended;
   t.same([row.outcome, row.outage], ['unknown', null]);
   caller.reads = true;

@@ -1,13 +1,13 @@
 /** One live call between a real server and a caller that a test controls. It has no database. */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { setupSender } from '../../../support/setup-sender.ts';
 import { buffer } from 'node:stream/consumers';
 import type { Test } from 'tap';
 import type { AttemptTerms } from '../../../../src/engine/attempt/run-attempt.ts';
 import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
 import { openExchange } from '../../../../src/engine/live/attempt.ts';
 import type { LiveRequest, LiveResponse, ResponseCut } from '../../../../src/engine/live/exchange.ts';
-import { createSender } from '../../../../src/engine/outbound/send-request.ts';
-import { type Clock, systemClock } from '../../../../src/system/clock.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
 import type { Logger } from '../../../../src/system/logger.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -21,25 +21,8 @@ interface Options {
   readonly request?: Partial<LiveRequest>;
 }
 
-/** Time stands still, unless the test moves it. Only the sender's watch keeps running. */
-function steppedClock(): Clock & { advance(ms: number): void } {
-  let nowMs = 0;
-  return {
-    wallMs: systemClock.wallMs,
-    monotonicMs: () => nowMs,
-    advance(ms) {
-      nowMs += ms;
-    },
-    async sleep(ms, signal) {
-      const endMs = nowMs + ms;
-      do await systemClock.sleep(5, signal);
-      while (ms >= 1_000 && nowMs < endMs && !signal?.aborted);
-    },
-  };
-}
-
 export async function setupExchange(t: Test, { definition, job, request }: Options = {}) {
-  const clock = steppedClock();
+  const { sender, clock } = setupSender(t);
   const arrived: { request: IncomingMessage; body: Buffer; response: ServerResponse }[] = [];
   const server = createServer(async (request, response) =>
     arrived.push({ request, body: await buffer(request), response }),
@@ -50,8 +33,6 @@ export async function setupExchange(t: Test, { definition, job, request }: Optio
     headers: { authorization: 'Bearer ${KEY}', 'x-key': '${KEY}', 'x-version': '1', 'x-region': 'north' },
     ...definition,
   });
-  const sender = createSender({ clock });
-  t.teardown(() => sender.close());
   const caller = {
     aborted: false,
     /** False: it takes no further piece. */

@@ -1,9 +1,8 @@
 /** The cause that a caller gets when the wait of its live call is over. */
 import t from 'tap';
+import { SteppedClock } from '../../../support/stepped-clock.ts';
 import type { Database } from '../../../../src/db/database.ts';
 import { Tickets } from '../../../../src/engine/live/tickets.ts';
-import { type Clock, systemClock } from '../../../../src/system/clock.ts';
-import { eventually } from '../../../support/eventually.ts';
 import { expectError, testLogger } from '../../../support/log.ts';
 
 expectError(t, /tickets of live calls could not be written/);
@@ -13,14 +12,7 @@ const waitMs = 30_000;
 /** The ticket is stored, and its renewals end as `renew` does. */
 async function waitInVain(renew: () => Promise<unknown>): Promise<string> {
   let posts = 0;
-  let skippedMs = 0;
-  let endWait = () => {};
-  const clock: Clock = {
-    ...systemClock,
-    monotonicMs: () => systemClock.monotonicMs() + skippedMs,
-    sleep: (ms, signal) =>
-      ms === waitMs ? new Promise((resolve) => (endWait = resolve)) : systemClock.sleep(ms, signal),
-  };
+  const clock = new SteppedClock();
   const query = async (_text: string, _values: unknown, name: string) => {
     if (name !== 'post-tickets') return [];
     posts += 1;
@@ -38,13 +30,12 @@ async function waitInVain(renew: () => Promise<unknown>): Promise<string> {
     signal: new AbortController().signal,
     attempt: () => Promise.reject(new Error('no claim takes this ticket')),
   });
-  await eventually('a renewal', () => posts > 1);
-  skippedMs = waitMs;
-  endWait();
-  return end.then(
+  const cause = end.then(
     ({ kind }) => kind,
     ({ name }: Error) => name,
   );
+  await clock.pass(waitMs, 250);
+  return cause;
 }
 
 t.test('a wait that ends while PostgreSQL fails or hangs is not blamed on the quota', async (t) => {

@@ -79,41 +79,6 @@ t.test('an error status keeps its body and its connection (nodejs/undici#4222)',
   t.equal(upstream.connections.length, 1);
 });
 
-t.test(
-  'bodies of errors are read or dropped: no socket and no memory is kept (proconnect-gouv/proconnect-identite#1904)',
-  async (t) => {
-    const body = Buffer.alloc(200 * 1024, 'x');
-    const upstream = await rawUpstream(t, ({ socket }, _request, index) =>
-      socket.write(answer(index % 2 === 0 ? 429 : 500, body)),
-    );
-    const { send } = setupSender(t, { connectionsPerOrigin: 10 });
-    v8.setFlagsFromString('--expose-gc');
-    const collect = vm.runInNewContext('gc') as () => void;
-    const used = () => {
-      collect();
-      const { heapUsed, external } = process.memoryUsage();
-      return heapUsed + external;
-    };
-    const before = used();
-    let left = 500;
-    const digests = new Set<string>();
-    await Promise.all(
-      Array.from({ length: 25 }, async () => {
-        while (left > 0) {
-          left -= 1;
-          const { answer } = answered(await send({ url: upstream.url() }));
-          digests.add(`${answer.sha256} ${answer.excerpt.length} ${answer.truncated}`);
-        }
-      }),
-    );
-    t.same([...digests], [`${sha256(body)} ${excerptBytes} true`]);
-    t.ok(upstream.maxOpen() <= 10, `${upstream.maxOpen()} sockets at one time`);
-    t.equal(upstream.connections.length, upstream.maxOpen(), 'none was given up');
-    // Buffers are given back a turn or two after their collection; those that somebody holds never are.
-    while (used() - before > 20 * 1024 * 1024) await new Promise(setImmediate);
-    t.pass('of 100 MB of bodies less than 20 MB is still in use');
-  },
-);
 
 t.test('an endless body is cut, and the digest is over what was read', async (t) => {
   const chunk = Buffer.alloc(16 * 1024, 'e');

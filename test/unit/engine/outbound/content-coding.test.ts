@@ -1,6 +1,6 @@
 /** A call removes the content codings of its response, within the limits on size and memory. */
-import { randomBytes } from 'node:crypto';
-import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
+import { createHash } from 'node:crypto';
+import { brotliCompressSync, constants, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import t, { type Test } from 'tap';
 import { droppedBytes } from '../../../../src/engine/outbound/answer-body.ts';
 import { endOfTurn } from '../../../../src/system/clock.ts';
@@ -10,13 +10,15 @@ import { containing, strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, type Call, setupSender } from '../../../support/setup-sender.ts';
 
-const text = Buffer.from(randomBytes(200_000).toString('hex'));
+/** It compresses only to half of its size. */
+const text = Buffer.from(createHash('shake128', { outputLength: 200_000 }).digest('hex'));
+const quickly = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 const keepBytes = 1_000_000;
 
-async function call(t: Test, coding: string, body: Buffer, terms: Partial<Call> = {}) {
+async function call(t: Test, coding: string, body: Buffer, terms: Partial<Call> = {}, { send } = setupSender(t)) {
   const response = answer(200, body, [`content-encoding: ${coding}`, 'connection: close']);
   const upstream = await rawUpstream(t, ({ socket }) => socket.end(response));
-  return answered(await setupSender(t).send({ url: upstream.url(), keepBytes, ...terms }));
+  return answered(await send({ url: upstream.url(), keepBytes, ...terms }));
 }
 
 t.test('every coding is removed, also in a stack', async (t) => {
@@ -25,8 +27,8 @@ t.test('every coding is removed, also in a stack', async (t) => {
     ['X-GZIP', Buffer.concat([gzipSync(text.subarray(0, 9)), gzipSync(text.subarray(9)), Buffer.from('\0\0')])],
     ['deflate', deflateSync(text)],
     ['deflate', deflateRawSync(text)],
-    ['br', brotliCompressSync(text)],
-    ['deflate, identity,br', brotliCompressSync(deflateSync(text))],
+    ['br', brotliCompressSync(text, quickly)],
+    ['deflate, identity,br', brotliCompressSync(deflateSync(text), quickly)],
     ['gzip\r\ncontent-encoding: deflate', deflateSync(gzipSync(text))],
     ['utf-8', text],
   ];
@@ -121,7 +123,11 @@ t.test('decoding waits for memory, and goes on when there is room', async (t) =>
 });
 
 t.test('a call that waits for memory ends by its deadline', async (t) => {
-  t.has(await call(t, 'br', brotliCompressSync('a'), { mayGrow: () => false, timeoutMs: 1_000 }), {
-    bodyTimedOut: true,
+  const sender = setupSender(t);
+  const mayGrow = () => {
+    void sender.clock.pass(1_000);
+    return false;
+  };
+  t.has(await call(t, 'br', brotliCompressSync('a'), { mayGrow, timeoutMs: 1_000 }, sender), {    bodyTimedOut: true,
   });
 });

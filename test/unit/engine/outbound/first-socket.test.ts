@@ -36,14 +36,15 @@ t.test('a silent family does not hold up the other', async (t) => {
 
 t.test('a call reaches the address that listens, and names each address if none does', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
-  const sendTo = (...addresses: string[]) => {
+  const sendTo = (addresses: string[], connectTimeoutMs: number) => {
     const found = addresses.map((address) => ({ address, family: 4 }));
-    const { send } = setupSender(t, { lookup: (_name, _options, callback) => callback(null, found) });
-    return send({ url: upstream.url('/', 'both.test'), connectTimeoutMs: 5_000 });
+    const { send } = setupSender(t, { clock: systemClock, lookup: (_name, _options, callback) => callback(null, found) });
+    return send({ url: upstream.url('/', 'both.test'), connectTimeoutMs });
   };
-  answered(await sendTo('127.0.0.2', '127.0.0.1'));
+  answered(await sendTo(['127.0.0.2', '127.0.0.1'], 600_000));
+  // Some systems do not refuse these addresses, but stay silent.
   t.match(
-    await sendTo('127.0.0.2', '127.0.0.3'),
+    await sendTo(['127.0.0.2', '127.0.0.3'], 5_000),
     strictly({ kind: 'not_sent', error: /127\.0\.0\.2.*127\.0\.0\.3|within/ }),
   );
 });

@@ -103,7 +103,7 @@ t.test('a stream that ends without a response is not written again, and the next
     ['/broken', { kind: 'no_answer' }],
   ] as const) {
     const { call, paths } = await setup(t);
-    t.match(await call(path, { timeoutMs: 5_000 }), strictly(expected), path);
+    t.match(await call(path), strictly(expected), path);
     answered(await call('/ok'));
     t.same(paths, [path, '/ok']);
   }

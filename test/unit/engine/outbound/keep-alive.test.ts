@@ -91,17 +91,18 @@ t.test('after any mixture of ends every connection is of use again, and there ar
     else if (request.includes('/half')) socket.write('HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nab');
     else if (request.includes('/close')) socket.end(answer(200));
     else if (!request.includes('/silent')) socket.write(answer(200));
+    else if (clock.monotonicMs() === 0) void clock.pass(50_000);
   });
   const maxOpen = countOurSockets(t);
-  const { send } = setupSender(t, { connectionsPerOrigin: 4 });
+  const { send, clock } = setupSender(t, { connectionsPerOrigin: 4 });
   const calls = Array.from({ length: 240 }, (_, n) => {
     switch (n % 8) {
       case 0:
         return send({ url: upstream.url('/reset') });
       case 1:
-        return send({ url: upstream.url('/half'), timeoutMs: 60 });
+        return send({ url: upstream.url('/half'), timeoutMs: 50_000 });
       case 2:
-        return send({ url: upstream.url('/silent'), timeoutMs: 60 });
+        return send({ url: upstream.url('/silent'), timeoutMs: 50_000 });
       case 3:
         return send({ url: upstream.url('/close') });
       case 4:
@@ -109,7 +110,7 @@ t.test('after any mixture of ends every connection is of use again, and there ar
       case 5:
         return send({ url: upstream.url('/header'), headers: { 'x-bad': 'a\nb' } });
       case 6:
-        return send({ url: upstream.url('/impatient'), connectTimeoutMs: 20 });
+        return send({ url: upstream.url('/impatient'), connectTimeoutMs: 50_000 });
       default:
         return send({ url: upstream.url('/plain') });
     }

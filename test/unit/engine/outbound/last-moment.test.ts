@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import net from 'node:net';
 import t from 'tap';
 import type { Lookup } from '../../../../src/engine/outbound/address-guard.ts';
-import { systemClock } from '../../../../src/system/clock.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answer, type RawConnection, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../support/setup-sender.ts';
@@ -115,13 +114,13 @@ t.test('between the question and the write no other code runs', async (t) => {
 
 t.test('sentAfterMs is the time from the start given to that moment, waiting included', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
-  let nowMs = 1000;
-  const { send } = setupSender(t, { clock: { ...systemClock, monotonicMs: () => nowMs } });
+  const { send, clock } = setupSender(t);
+  await clock.pass(1000);
   const result = await send({
     url: upstream.url(),
     startedAtMs: 400,
     mayStillSend: () => {
-      nowMs = 1234;
+      void clock.pass(234);
       return true;
     },
   });
@@ -140,16 +139,17 @@ t.test('a call that is cancelled, or late, while its connection opens is not sen
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
   for (const [index, how] of (['cancelled', 'timeout', 'connect_timeout'] as const).entries()) {
     const opening = pausedLookup();
-    const { send } = setupSender(t, { lookup: opening.lookup, connectionsPerOrigin: 1 });
+    const { send, clock } = setupSender(t, { lookup: opening.lookup, connectionsPerOrigin: 1 });
     const controller = new AbortController();
     const call = send({
       url: upstream.url(`/${how}`, 'slow.test'),
       signal: controller.signal,
-      ...(how === 'timeout' ? { timeoutMs: 50 } : {}),
-      ...(how === 'connect_timeout' ? { connectTimeoutMs: 50 } : {}),
+      ...(how === 'timeout' ? { timeoutMs: 50_000 } : {}),
+      ...(how === 'connect_timeout' ? { connectTimeoutMs: 50_000 } : {}),
     });
     await opening.asked;
     if (how === 'cancelled') controller.abort();
+    else await clock.pass(50_000);
     t.match(await call, strictly({ kind: 'not_sent', code: how }));
     opening.release();
     const next = await send({ url: upstream.url('/control', 'slow.test') });

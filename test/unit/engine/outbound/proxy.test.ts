@@ -43,10 +43,10 @@ async function setup(t: Test, kind: (typeof kinds)[number], options: Options = {
   const proxy = await startHttpProxy(t, options);
   const scheme = kind === 'http' ? 'http' : 'https';
   const proxies = readProxies({ [`${scheme}_proxy`]: proxy.url.replace('//', `//${user}`), NO_PROXY }, []);
-  const { send } = setupSender(t, { proxies, lookup, connectionsPerOrigin: 1 });
+  const { send, clock } = setupSender(t, { proxies, lookup, connectionsPerOrigin: 1 });
   const call = (path: string, more: Partial<Call> = {}, host = 'api.test') =>
     send({ url: new URL(`${scheme}://${host}:${port}${path}`), tls: { ca: authority.ca }, ...more });
-  return { call, received, asked: proxy.asked, port };
+  return { call, received, asked: proxy.asked, port, clock };
 }
 
 for (const kind of kinds) {
@@ -95,11 +95,12 @@ t.test('a private address, or a name that leads to one, is refused before the pr
 });
 
 t.test('a resolver that never responds leaves the host to the proxy', async (t) => {
-  const { call, received } = await setup(t, 'http', { lookup: () => undefined });
-  await eventually('a call to arrive', async () => {
-    await call('/', { allowPrivateAddresses: false, connectTimeoutMs: 400 });
-    return received.length > 0;
-  });
+  let isAsked = false;
+  const { call, received, clock } = await setup(t, 'http', { lookup: () => (isAsked = true) });
+  const result = call('/', { allowPrivateAddresses: false, connectTimeoutMs: 400_000 });
+  await eventually('the resolver to be asked', () => isAsked);
+  await clock.pass(200_000);
+  answered(await result);
   t.equal(received[0], '/');
 });
 

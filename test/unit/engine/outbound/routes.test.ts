@@ -22,7 +22,7 @@ t.test('beyond the most routes, the oldest one without a call is closed', async 
 });
 
 t.test('after a minute, calls go to a new connection, and a running call ends on its old one', async (t) => {
-  const server = createServer((request, response) => {
+  const server = createServer({ keepAliveTimeout: 600_000 }, (request, response) => {
     const answer = () => response.end(String(request.socket.remotePort));
     if (request.url === '/slow') server.emit('slow', answer, request.socket);
     else answer();

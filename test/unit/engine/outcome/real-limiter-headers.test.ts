@@ -7,7 +7,6 @@ import fastify from 'fastify';
 import t, { type Test } from 'tap';
 import { runAttempt } from '../../../../src/engine/attempt/run-attempt.ts';
 import type { RateHeaderForm } from '../../../../src/engine/outcome/rate-headers.ts';
-import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { listen } from '../../../support/listen.ts';
 import { testLogger } from '../../../support/log.ts';
@@ -54,7 +53,7 @@ for (const [name, forms, start] of servers) {
   for (const form of [...forms, 'auto'] as const) {
     t.test(`"${form}" counts down the quota of ${name}`, async (t) => {
       const api = upstream({ base_url: await start(t), allow_private_addresses: true, rate_headers: form });
-      const { sender } = setupSender(t);
+      const { sender, clock } = setupSender(t);
       const deps = { sender, clock, logger: testLogger(), readSecret: () => undefined };
       const seen = [];
       for (let call = 0; call < 4; call += 1) {

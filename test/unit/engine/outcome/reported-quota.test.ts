@@ -2,7 +2,6 @@
 import t from 'tap';
 import { runAttempt } from '../../../../src/engine/attempt/run-attempt.ts';
 import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { testLogger } from '../../../support/log.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
@@ -16,8 +15,9 @@ t.test('remaining output tokens are not divided by the input cost', async (t) =>
     ]);
     const server = await rawUpstream(t, ({ socket }) => socket.write(answer(200, '{}', headers)));
     const api = upstream({ base_url: server.url().href, allow_private_addresses: true, rate_headers: 'anthropic' });
+    const { sender, clock } = setupSender(t);
     const terms = { mayStillSend: () => true, startedAtMs: clock.monotonicMs(), signal: { aborted: false } };
-    const deps = { sender: setupSender(t).sender, clock, logger: testLogger(), readSecret: () => undefined };
+    const deps = { sender, clock, logger: testLogger(), readSecret: () => undefined };
     return (await runAttempt(claimedJob(job), api, terms, deps)).quota?.calls;
   };
   const both = {

@@ -1,8 +1,7 @@
 /** A group has no more calls than its claim allows; prefetched jobs wait for their release and a slot, and are given back in time. */
 import t from 'tap';
 import { Slots } from '../../../../src/engine/worker/slots.ts';
-import { systemClock } from '../../../../src/system/clock.ts';
-import { eventually } from '../../../support/eventually.ts';
+import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 /** Jobs are texts; the first letter is their group. */
 function newSlots({
@@ -16,16 +15,16 @@ function newSlots({
 }) {
   const started: string[] = [];
   const back: string[] = [];
-  const bornMs = systemClock.monotonicMs();
+  const clock = new SteppedClock();
   const slots = new Slots<string>({
-    clock: systemClock,
+    clock,
     size,
     groupOf: (job) => ({ groupId: job.charCodeAt(0), groupSlots }),
     start: (job) => started.push(job),
-    goodUntilMs: () => bornMs + goodForMs,
+    goodUntilMs: () => goodForMs,
     giveBack: (jobs) => back.push(...jobs),
   });
-  return { slots, started, back };
+  return { slots, started, back, clock };
 }
 
 t.test('jobs start, and a slot is free when its call ends', async (t) => {
@@ -62,10 +61,12 @@ t.test('a group leaves the other slots free, however many jobs it has', async (t
 });
 
 t.test('what waits for too long goes back, and what runs stays', async (t) => {
-  const { slots, started, back } = newSlots({ size: 1, goodForMs: 30 });
+  const { slots, started, back, clock } = newSlots({ size: 1, goodForMs: 30 });
   slots.add(['a1'], ['a2', 'a3']);
   slots.release((job) => job === 'a2');
-  await eventually('the others to be given back', () => back.length > 0);
+  await clock.pass(29);
+  t.same(back, []);
+  await clock.pass(1);
   t.same(back, ['a2', 'a3']);
   slots.ended('a1');
   t.same(started, ['a1'], 'what was given back does not start');

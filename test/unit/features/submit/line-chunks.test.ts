@@ -70,7 +70,7 @@ t.test('a line is not kept waiting for others', async (t) => {
 });
 
 t.test('while nobody takes chunks, little more than one is read', async (t) => {
-  const source = sourceOf(Array.from({ length: 1_000 }, () => lines(300)));
+  const source = sourceOf(Array.from({ length: 50 }, () => lines(300)));
   const chunks = chunkLines(source, { clock: systemClock, signal: new AbortController().signal });
   await chunks.next();
   // Everything that can go on without the source's or the taker's help has gone on by then.

@@ -1,6 +1,5 @@
 /** A sender that is closed when its test ends, and calls in which a test names only what matters to it. */
 import type { Test } from 'tap';
-import { SteppedClock } from './stepped-clock.ts';
 import {
   createSender,
   type OutboundRequest,
@@ -10,6 +9,7 @@ import {
 } from '../../src/engine/outbound/send-request.ts';
 import type { CallResult } from '../../src/engine/outcome/outcome.ts';
 import { systemClock } from '../../src/system/clock.ts';
+import { SteppedClock } from './stepped-clock.ts';
 
 export type Call = Partial<OutboundRequest> & Partial<SendOptions> & { readonly url: URL };
 

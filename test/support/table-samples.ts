@@ -3,7 +3,8 @@ import type { Bytes } from '../../src/files/bytes.ts';
 import { openTable } from '../../src/files/table/open-table.ts';
 import type { TableOptions } from '../../src/files/table/table.ts';
 import { writeTable } from '../../src/files/table/write-table.ts';
-import { openArchive, writeArchive } from '../../src/files/table/xlsx/archive.ts';
+import { openArchive } from '../../src/files/table/xlsx/archive.ts';
+import { zipSync } from './zip.ts';
 
 export type File = string | Uint8Array;
 
@@ -52,8 +53,7 @@ export async function unzip(file: File): Promise<Record<string, string>> {
 }
 
 export async function zip(parts: Record<string, string>): Promise<Buffer> {
-  const list = Object.entries(parts).map(([name, text]) => ({ name, read: () => bytesOf(text).read() }));
-  return Buffer.concat(await all(writeArchive(list)));
+  return zipSync(parts);
 }
 
 interface Book {

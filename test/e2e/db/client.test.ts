@@ -1,13 +1,9 @@
 /** The settings of a session, including its real deadlines. */
 import t, { type Test } from 'tap';
-import { Client } from '../../../src/db/client.ts';
-import { clientConfig, DatabaseUnavailableError, openDatabase } from '../../../src/db/database.ts';
-import { findRoute } from '../../../src/db/route.ts';
+import { openDatabase } from '../../../src/db/database.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { testLogger } from '../../support/log.ts';
-import { strictly } from '../../support/patterns.ts';
-import { startTlsProxy } from '../../support/tls-proxy.ts';
 
 const logger = testLogger();
 
@@ -61,4 +57,3 @@ for (const pooled of [false, true]) {
     t.same(await inTransaction(database, (client) => client.query(question, [settings])), expected);
   });
 }
-

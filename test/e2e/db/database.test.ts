@@ -1,19 +1,10 @@
 /** The pool under real deadlines. */
-import t, { type Test } from 'tap';
-import { checkWritable } from '../../../src/db/check-writable.ts';
-import {
-  asUnavailable,
-  DatabaseUnavailableError,
-  openDatabase,
-  shareOf,
-  withClient,
-} from '../../../src/db/database.ts';
+import t from 'tap';
+import { DatabaseUnavailableError, openDatabase } from '../../../src/db/database.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { systemClock } from '../../../src/system/clock.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { testLogger } from '../../support/log.ts';
-import { strictly } from '../../support/patterns.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
 
 const logger = testLogger();
@@ -81,4 +72,3 @@ t.test('a statement that runs into its time limit is unavailable, and ended at t
   const active = `SELECT 1 FROM pg_stat_activity WHERE query = 'SELECT pg_sleep(61)' AND state = 'active'`;
   await t.resolves(eventually('the statement to end', async () => (await other.query(active)).length === 0, 10_000));
 });
-

@@ -1,18 +1,22 @@
 /** The heartbeat of the connection that listens, under a real deadline. */
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { Notices } from '../../../src/db/notices.ts';
-import { type Clock, systemClock } from '../../../src/system/clock.ts';
+import { systemClock } from '../../../src/system/clock.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { testLogger } from '../../support/log.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
-import { listenForWork } from '../../support/work-notices.ts';
-import { Gate } from '../../support/worker.ts';
 
 t.test('a connection that fell silent without an error is found out and replaced', async (t) => {
   const { database, connectionString } = await createTestDatabase(t);
   const proxy = await startTcpProxy(t, connectionString);
-  const notices = new Notices({ database, connectionString: proxy.connectionString, logger: testLogger(), clock: systemClock, heartbeatMs: 500 });
+  const notices = new Notices({
+    database,
+    connectionString: proxy.connectionString,
+    logger: testLogger(),
+    clock: systemClock,
+    heartbeatMs: 500,
+  });
   t.teardown(() => notices.stop());
   let calls = 0;
   notices.onWork(() => {

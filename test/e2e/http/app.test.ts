@@ -1,16 +1,7 @@
 /** Measures the memory that a refused request takes. */
 import { connect } from 'node:net';
-import Fastify, { type FastifyInstance } from 'fastify';
-import t, { type Test } from 'tap';
-import { z } from 'zod';
-import type { Database } from '../../../src/db/database.ts';
-import { addAuth } from '../../../src/http/auth.ts';
-import { problems } from '../../../src/http/problem-details.ts';
-import { refuseUnknownParameters, requestValidator } from '../../../src/http/request-validation.ts';
+import t from 'tap';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
-import { eventually } from '../../support/eventually.ts';
-import { expectError } from '../../support/log.ts';
-import { containing, strictly } from '../../support/patterns.ts';
 
 // valyala/fasthttp#1348, rybbit-io/rybbit#582: a peer that is still writing must see the 413, or a clean end.
 t.test('a body without a length that goes on and on is refused without being kept', async (t) => {
@@ -40,4 +31,3 @@ t.test('a body without a length that goes on and on is refused without being kep
   t.ok(process.memoryUsage().rss - before < 150 * 1_048_576, 'memory stays bounded');
   t.equal((await app.inject({ url: '/livez' })).statusCode, 200, 'the next request is served');
 });
-

@@ -1,4 +1,4 @@
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { Client } from '../../../src/db/client.ts';
 import { clientConfig, DatabaseUnavailableError, openDatabase } from '../../../src/db/database.ts';
 import { findRoute } from '../../../src/db/route.ts';

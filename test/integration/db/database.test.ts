@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { listen } from '../../support/listen.ts';
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import t, { type Test } from 'tap';
@@ -11,10 +10,10 @@ import {
   shareOf,
   withClient,
 } from '../../../src/db/database.ts';
-import { inTransaction } from '../../../src/db/transaction.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { listen } from '../../support/listen.ts';
 import { testLogger } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
@@ -113,9 +112,6 @@ t.test('a server that is not there is unavailable', async (t) => {
   t.teardown(() => database.close());
   await t.rejects(database.query('SELECT 1'), { name: 'DatabaseUnavailableError', cause: { code: 'ECONNREFUSED' } });
 });
-
-
-
 
 t.test('those who share connections leave the others free', async (t) => {
   const { database } = await createTestDatabase(t, { fresh: true, max: 3 });

@@ -102,7 +102,6 @@ t.test('a session that is ended is replaced, and hints come again', async (t) =>
   await eventually('the notification', () => seen.work === 3);
 });
 
-
 t.test('where PostgreSQL is away it does not throw, and listens as soon as it is back', async (t) => {
   const { process } = await setup(t);
   let proxy: Awaited<ReturnType<typeof startTcpProxy>> | undefined;

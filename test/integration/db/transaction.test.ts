@@ -1,8 +1,8 @@
 import t, { type Test } from 'tap';
-import { eventually } from '../../support/eventually.ts';
 import { DatabaseUnavailableError } from '../../../src/db/database.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { eventually } from '../../support/eventually.ts';
 import { faultPointsOf } from '../../support/fault-points.ts';
 
 async function setup(t: Test, { max = 2 }: { max?: number } = {}) {

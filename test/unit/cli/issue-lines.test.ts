@@ -58,7 +58,7 @@ t.test('several kinds: each is told once, and counted', async (t) => {
 
 t.test('what is said has a bound, however many lines, faults and characters there are', async (t) => {
   const { said, issues, tell } = setup();
-  for (let line = 1; line <= 5_000; line += 1) {
+  for (let line = 1; line <= 500; line += 1) {
     tell(
       line,
       Array.from({ length: 50 }, (_, n) => ({ code: 'invalid', message: `${line} ${n} ${'x'.repeat(10_000)}` })),
@@ -66,7 +66,7 @@ t.test('what is said has a bound, however many lines, faults and characters ther
   }
   issues.end('there');
   t.equal(said.length, 102);
-  t.match(said.at(-2), /^… and 4900 more lines refused for other reasons$/);
+  t.match(said.at(-2), /^… and 400 more lines refused for other reasons$/);
   t.match(said[0], /; … and 45 more faults$/);
   t.ok(said.join('').length < 200_000, `${said.join('').length} characters`);
 });

@@ -191,7 +191,6 @@ t.test('the body of a request: at the limit, above it, and far above it', async 
   }
 });
 
-
 t.test('what is not HTTP is answered as problem+json and closed', async (t) => {
   const { app } = await setup(t);
   await app.listen({ port: 0, host: '127.0.0.1' });

@@ -1,13 +1,8 @@
 /** Measures the memory that the sender keeps after its calls. */
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
-import net from 'node:net';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import t from 'tap';
-import { costsInAnswer } from '../../../../src/engine/outcome/costs-in-answer.ts';
-import { findRuling } from '../../../../src/engine/outcome/rules.ts';
-import { containing, strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../support/setup-sender.ts';
 
@@ -49,4 +44,3 @@ t.test(
     t.pass('of 100 MB of bodies less than 20 MB is still in use');
   },
 );
-

@@ -1,6 +1,5 @@
 /** One live call between a real server and a caller that a test controls. It has no database. */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { setupSender } from '../../../support/setup-sender.ts';
 import { buffer } from 'node:stream/consumers';
 import type { Test } from 'tap';
 import type { AttemptTerms } from '../../../../src/engine/attempt/run-attempt.ts';
@@ -12,6 +11,7 @@ import type { Logger } from '../../../../src/system/logger.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';
+import { setupSender } from '../../../support/setup-sender.ts';
 
 export const secret = 'test-secret-0123456789';
 

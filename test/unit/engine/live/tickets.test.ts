@@ -1,9 +1,9 @@
 /** The cause that a caller gets when the wait of its live call is over. */
 import t from 'tap';
-import { SteppedClock } from '../../../support/stepped-clock.ts';
 import type { Database } from '../../../../src/db/database.ts';
 import { Tickets } from '../../../../src/engine/live/tickets.ts';
 import { expectError, testLogger } from '../../../support/log.ts';
+import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 expectError(t, /tickets of live calls could not be written/);
 

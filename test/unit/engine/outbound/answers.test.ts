@@ -1,8 +1,6 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import net from 'node:net';
-import v8 from 'node:v8';
-import vm from 'node:vm';
 import t from 'tap';
 import { costsInAnswer } from '../../../../src/engine/outcome/costs-in-answer.ts';
 import { findRuling } from '../../../../src/engine/outcome/rules.ts';
@@ -78,7 +76,6 @@ t.test('an error status keeps its body and its connection (nodejs/undici#4222)',
   t.equal(answered(await send({ url: upstream.url() })).answer.status, 200);
   t.equal(upstream.connections.length, 1);
 });
-
 
 t.test('an endless body is cut, and the digest is over what was read', async (t) => {
   const chunk = Buffer.alloc(16 * 1024, 'e');

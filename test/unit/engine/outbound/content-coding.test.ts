@@ -128,6 +128,5 @@ t.test('a call that waits for memory ends by its deadline', async (t) => {
     void sender.clock.pass(1_000);
     return false;
   };
-  t.has(await call(t, 'br', brotliCompressSync('a'), { mayGrow, timeoutMs: 1_000 }, sender), {    bodyTimedOut: true,
-  });
+  t.has(await call(t, 'br', brotliCompressSync('a'), { mayGrow, timeoutMs: 1_000 }, sender), { bodyTimedOut: true });
 });

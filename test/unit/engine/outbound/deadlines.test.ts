@@ -38,7 +38,10 @@ async function callUntilDeadline(t: Test, start: string, drip = '') {
 }
 
 t.test('no answer at all: unanswered at the deadline, never before it, and the socket is gone', async (t) => {
-  t.match(await callUntilDeadline(t, ''), strictly({ kind: 'no_answer', reason: 'timeout', error: 'not finished within 150 ms' }));
+  t.match(
+    await callUntilDeadline(t, ''),
+    strictly({ kind: 'no_answer', reason: 'timeout', error: 'not finished within 150 ms' }),
+  );
 });
 
 t.test('a head that drips byte by byte does not put the deadline off (nodejs/undici#1987)', async (t) => {
@@ -106,7 +109,7 @@ t.test('a signal gives up a call that was sent', async (t) => {
 
 t.test('a signal gives up a call whose body is still coming, and its status stays known', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => {
-socket.write('HTTP/1.1 201 X\r\ncontent-length: 5\r\n\r\nab');
+    socket.write('HTTP/1.1 201 X\r\ncontent-length: 5\r\n\r\nab');
   });
   const { send } = setupSender(t);
   const controller = new AbortController();

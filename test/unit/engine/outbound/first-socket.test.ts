@@ -38,7 +38,10 @@ t.test('a call reaches the address that listens, and names each address if none 
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
   const sendTo = (addresses: string[], connectTimeoutMs: number) => {
     const found = addresses.map((address) => ({ address, family: 4 }));
-    const { send } = setupSender(t, { clock: systemClock, lookup: (_name, _options, callback) => callback(null, found) });
+    const { send } = setupSender(t, {
+      clock: systemClock,
+      lookup: (_name, _options, callback) => callback(null, found),
+    });
     return send({ url: upstream.url('/', 'both.test'), connectTimeoutMs });
   };
   answered(await sendTo(['127.0.0.2', '127.0.0.1'], 600_000));

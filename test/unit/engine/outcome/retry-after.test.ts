@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from 'tap';
 import { parseHttpDate, parseRetryAfter, type RetryAfter } from '../../../../src/engine/outcome/retry-after.ts';
@@ -30,7 +31,7 @@ t.test('0 is a header that was honoured, garbage is one that was not (nodejs/und
 t.test('ten million blanks in the middle take no more time than other text', async (t) => {
   const raw = `x${' '.repeat(10_000_000)}x`;
   // By a regular expression that backtracks, this would take more than a day.
-  t.same(parse(raw), { kind: 'invalid', raw });
+  t.ok(isDeepStrictEqual(parse(raw), { kind: 'invalid', raw }));
 });
 
 t.test(

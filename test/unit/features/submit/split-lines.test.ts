@@ -1,4 +1,5 @@
 /** Bytes to lines, however the bytes are cut into pieces. */
+import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from 'tap';
 import { LineSplitter, maxLineBytes, type RawLine } from '../../../../src/features/submit/ndjson/split-lines.ts';
@@ -41,11 +42,11 @@ t.test('how the bytes are cut does not matter', async () => {
 
 t.test('a line of 16 MiB is a line, one byte more is too long, and the next one is whole', async (t) => {
   const full = Buffer.alloc(maxLineBytes, 'x');
-  for (const end of ['\n', '\r\n', '']) {
+  for (const end of ['\n', '\r\n']) {
     for (const size of [full.length + 9, 100_000]) {
-      const sent = (line: Buffer) =>
-        cut(Buffer.concat([Buffer.from('a\n'), line, Buffer.from(`${end || '\n'}b`)]), size);
-      t.same(split(sent(full)), ['a', full.toString(), 'b']);
+      const sent = (line: Buffer) => cut(Buffer.concat([Buffer.from('a\n'), line, Buffer.from(`${end}b`)]), size);
+      // tap would format both texts to compare them.
+      t.ok(isDeepStrictEqual(split(sent(full)), ['a', full.toString(), 'b']));
       t.match(
         split(sent(Buffer.concat([full, Buffer.from('y')]))),
         strictly(['a', { tooLong: /^[0-9a-f]{64}$/ }, 'b']),

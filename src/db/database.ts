@@ -92,6 +92,7 @@ export function openDatabase({
     // A statement is sent at once, even if the result of the previous one has not arrived.
     pipeline: true,
     connectionTimeoutMillis: limits.turnMs,
+    idleTimeoutMillis: deadlines.idleSessionMs,
     Client: PromptClient as unknown as new () => pg.ClientBase,
   });
   // Without these listeners, a lost connection would end the process.

@@ -6,6 +6,7 @@
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify';
 import { DatabaseUnavailableError } from '../db/database.ts';
 import type { Clock } from '../system/clock.ts';
+import { deadlines } from '../system/deadlines.ts';
 import { type ProblemCode, ProblemError } from '../system/errors.ts';
 import type { Logger } from '../system/logger.ts';
 import { discardBody } from './discard-body.ts';
@@ -90,9 +91,6 @@ export function asProblem(error: unknown, bodyLimit: number): ProblemError {
   return new ProblemError('internal_error', 'internal error; search the log of the service for the request id');
 }
 
-/** The longest time to spend on discarding a body. */
-const discardMs = 10_000;
-
 /**
  * Reads the rest of a body that is refused. A socket that is closed while its peer still writes is reset, and the peer may
  * never see the answer that was on its way (valyala/fasthttp#1348); so the answer waits for the end of the body, within
@@ -101,5 +99,5 @@ const discardMs = 10_000;
 async function waitForBody(request: FastifyRequest, clock: Clock): Promise<void> {
   const done = new AbortController();
   void discardBody(request.raw).then(() => done.abort());
-  await clock.sleep(discardMs, done.signal);
+  await clock.sleep(deadlines.discardMs, done.signal);
 }

@@ -19,6 +19,15 @@ const usual = {
    * client was lost. Its locks stop a lane, and work has to continue within 10 s.
    */
   idleInTransactionMs: 8_000,
+  /** The pool closes a connection that is idle for this time. */
+  idleSessionMs: 10_000,
+  /**
+   * How long an idle socket to an upstream is kept. If the upstream sends Keep-Alive: timeout=n, the time is n minus 2 s. Many
+   * servers close idle sockets after 5 s. A request that crosses with the close would have an unknown outcome.
+   */
+  idleSocketMs: 4_000,
+  /** The refusal of a large body waits this long for the end of the body. */
+  discardMs: 10_000,
   /** A statement that only tests a connection. It may wait for a pooler that has no free session. */
   pingMs: 5_000,
   /** The wait for PostgreSQL at the start. */

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { Agent, type Dispatcher } from 'undici';
 import type { Clock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import { pemIssues, type Tls } from '../definitions/pem-issues.ts';
 import type { CallResult } from '../outcome/outcome.ts';
 import type { Lookup } from './address-guard.ts';
@@ -29,11 +30,6 @@ export interface RouteOptions {
   readonly proxies?: Proxies;
 }
 
-/**
- * How long an idle socket is kept, in milliseconds. If the upstream sends Keep-Alive: timeout=n, the time is n minus 2 s. Many
- * servers close idle sockets after 5 s. A request that crosses with the close would have an unknown outcome.
- */
-const keepAliveTimeoutMs = 4_000;
 /** After this time, calls go to new connections, so that they follow a changed DNS record. */
 const connectionLifetimeMs = 60_000;
 /** Routes of old certificates and definitions are closed after this time without a call. */
@@ -203,7 +199,7 @@ export class Route {
         ),
       ...(connectionsPerOrigin === undefined ? {} : { connections: connectionsPerOrigin }),
       pipelining: 1,
-      keepAliveTimeout: keepAliveTimeoutMs,
+      keepAliveTimeout: deadlines.idleSocketMs,
       // These two measure only idle time, with a precision of 0.5 s. The deadline of the call replaces them.
       headersTimeout: 0,
       bodyTimeout: 0,

@@ -2,12 +2,13 @@
 import t from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
 import { Tickets } from '../../../../src/engine/live/tickets.ts';
+import { deadlines } from '../../../../src/system/deadlines.ts';
 import { expectError, testLogger } from '../../../support/log.ts';
 import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 expectError(t, /tickets of live calls could not be written/);
 
-const waitMs = 30_000;
+const waitMs = 6 * deadlines.ticketsMs;
 
 /** The ticket is stored, and its renewals end as `renew` does. */
 async function waitInVain(renew: () => Promise<unknown>): Promise<string> {
@@ -34,7 +35,7 @@ async function waitInVain(renew: () => Promise<unknown>): Promise<string> {
     ({ kind }) => kind,
     ({ name }: Error) => name,
   );
-  await clock.pass(waitMs, 250);
+  await clock.pass(waitMs, waitMs / 100);
   return cause;
 }
 

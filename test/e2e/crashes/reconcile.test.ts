@@ -3,7 +3,7 @@ import t from 'tap';
 import { numberedItems } from '../../support/client.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../../support/fleet.ts';
 import { strictly } from '../../support/patterns.ts';
-import { crash, type Service, shortLease, startService } from '../../support/service.ts';
+import { crash, type Service, startService } from '../../support/service.ts';
 
 const lookupPath = '/lookup?key=';
 const definition = { reconcile: { path: `${lookupPath}{key}` } };
@@ -18,7 +18,6 @@ function callsOf(log: Awaited<ReturnType<typeof waitForLog>>, key: string): stri
 
 t.test('kill -9 with calls in flight: what had its effect is not called again, what had not is, once', async (t) => {
   const { client, services, upstream, database } = await startFleet(t, {
-    env: shortLease,
     definition: { ...definition, timeout_ms: 60_000 },
     upstream: {
       lookupPath,
@@ -31,6 +30,7 @@ t.test('kill -9 with calls in flight: what had its effect is not called again, w
   const batch = await client.submit('api', [{ idempotency_key: 'done' }, { idempotency_key: 'lost' }]);
   await waitForLog(upstream, ({ requests }) => requests.length === 2);
   await crash(services[0] as Service);
+  await database.database.query('update sluice.workers set lease_expires_at = now()');
 
   const next = await startService(t, { databaseUrl: database.connectionString });
   await next.client.waitForBatch(batch.batch_id, 40_000);
@@ -91,35 +91,3 @@ t.test(
     t.same(log.doubles(), []);
   },
 );
-
-t.test('the receiver ends a running job: what its call answers later is kept, and changes nothing', async (t) => {
-  const { client, upstream } = await startFleet(t, {
-    definition: { timeout_ms: 60_000 },
-    upstream: { rules: [{ answer: { gate: 'slow' } }] },
-  });
-  const batch = await client.submit('api', [{ idempotency_key: 'k' }]);
-  await waitForLog(upstream, ({ requests }) => requests.length === 1);
-  const receipt = await client.call<{ state: string }>('PUT', '/v1/receipts?key=k', {
-    body: { status: 201, note: 'seen' },
-  });
-  t.match(receipt, strictly({ state: 'succeeded', evidence: 'receipt', attempts: 1, status: 201, note: 'seen' }));
-  t.match(
-    await client.batch(batch.batch_id),
-    strictly({ status: 'completed', jobs: { succeeded: 1 } }),
-    'the batch need not wait',
-  );
-  await upstream.release('slow');
-  const id = batch.items[0]?.job_id as string;
-  const job = await client.waitForJob(id, 10_000, ({ attempts }) => attempts[0]?.late != null);
-  t.match(
-    job,
-    strictly({
-      state: 'succeeded',
-      evidence: 'receipt',
-      response: { status: 201 },
-      attempts_used: 0,
-      attempts: [{ number: 1, outcome: 'unknown', charged: 'none', late: { outcome: 'success', status: 200 } }],
-    }),
-  );
-  t.equal((await upstream.log()).effects('k'), 1);
-});

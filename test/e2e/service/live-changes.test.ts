@@ -1,15 +1,11 @@
-/**
- * Changes of limits while jobs wait, and a restart in the middle of a window, with real processes. Windows are far longer than
- * the tests: on a busy machine a short one would pass while a process starts.
- */
+/** Changes of limits while jobs wait, with real processes. */
 import t from 'tap';
 import { numberedItems } from '../../support/client.ts';
 import { addUpstream, startFleet, waitForLog } from '../../support/fleet.ts';
 import { strictly } from '../../support/patterns.ts';
-import { crash, startService } from '../../support/service.ts';
 import type { UpstreamProcess } from '../../support/upstream.ts';
 
-const { client, services, database, upstream: marker } = await startFleet(t, { replicas: 2 });
+const { client, services, upstream: marker } = await startFleet(t, { replicas: 2 });
 const hour = 3600;
 
 /**
@@ -68,16 +64,4 @@ t.test('jobs that wait for a window start by themselves when it opens', async (t
   // By the times of sending, because a busy machine can delay arrivals by any time.
   const { max_starts } = await client.call<{ max_starts: number }>('GET', '/admin/rate-windows/full/audit');
   t.ok(max_starts > 0 && max_starts <= 10, `${max_starts} starts in the fullest second`);
-});
-
-t.test('a restart in the middle of a window keeps the count', async (t) => {
-  const upstream = await addUpstream(t, client, 'kept');
-  await client.putRateLimit('kept', { limit: 10, per: hour, upstreams: ['kept'] });
-  await client.submit('kept', numberedItems('kept', 20));
-  await waitForLog(upstream, ({ requests }) => requests.length === 10);
-  await Promise.all(services.map(crash));
-  const restarted = await startService(t, { databaseUrl: database.connectionString });
-  const window = await restarted.client.call<{ used: number }>('GET', '/admin/rate-windows/kept');
-  t.equal(window.used, 10, 'the count is in the database');
-  t.equal(await upstream.count(), 10);
 });

@@ -1,6 +1,5 @@
 import t from 'tap';
 import { numberedItems, type VerdictItem } from '../../support/client.ts';
-import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach, startFleet } from '../../support/fleet.ts';
 import type { Service } from '../../support/service.ts';
 
@@ -20,17 +19,25 @@ t.test(
     const small = numberedItems('small', 40);
     const api = (i: number) => (services[i % services.length] as Service).client;
     // On a slow machine, a request that waits behind the others gets a 503, which asks to try again.
+    const untilServed = async <T>(what: string, request: () => Promise<T>): Promise<T> => {
+      for (let refusals = 1; ; refusals += 1) {
+        try {
+          return await request();
+        } catch (error) {
+          if (error.status !== 503 || refusals === 10) throw error;
+          console.error(`with one connection, ${what} got a 503 and is repeated`);
+        }
+      }
+    };
     const [batches] = await Promise.all([
-      Promise.all(small.map((item, i) => eventually('a post', () => api(i).submit('api', [item])))),
-      Promise.all(small.map((_, i) => eventually('the batch to be counted', () => api(i).batch(batch.batch_id)))),
+      Promise.all(small.map((item, i) => untilServed('a post', () => api(i).submit('api', [item])))),
+      Promise.all(small.map((_, i) => untilServed('a count', () => api(i).batch(batch.batch_id)))),
       Promise.all(
         small.map((_, i) =>
-          eventually('a page', () => api(i).call('GET', `/v1/batches/${batch.batch_id}/items?limit=10`)),
+          untilServed('a page', () => api(i).call('GET', `/v1/batches/${batch.batch_id}/items?limit=10`)),
         ),
       ),
-      eventually('the change', () =>
-        client.putRateLimit('api', { limit: 90, per: 1, upstreams: ['api'] }).then(() => true),
-      ),
+      untilServed('the change', () => client.putRateLimit('api', { limit: 90, per: 1, upstreams: ['api'] })),
     ]);
     t.same([...new Set(batches.map(({ items }) => (items[0] as VerdictItem).verdict))], ['accepted']);
 

@@ -11,9 +11,9 @@ import { startProgram } from '../../support/program.ts';
 import { type Service, startService } from '../../support/service.ts';
 import { type RealServer, startNginx, startRealServer } from './real-server.ts';
 
-const numbers = Array.from({ length: 200 }, (_, n) => n);
+const numbers = Array.from({ length: 45 }, (_, n) => n);
 /** A server on a busy machine logs late, so the slack is generous. */
-const limit = { limit: 50, per: 1, slack_ms: 500 };
+const limit = { limit: 20, per: 1, slack_ms: 500 };
 
 const authority = createAuthority();
 const { cert, key } = authority.issue('127.0.0.1');

@@ -38,6 +38,10 @@ const usual = {
   snapshotMs: 2_000,
   /** A caller's wait for the count of its batch to begin. */
   countMs: 5_000,
+  /** How long a page of batches may spend on the progress of the unfinished ones. */
+  listProgressMs: 250,
+  /** The wait for a lock of batches that share a transaction. Perhaps only one needs the lock, so each is then tried alone. */
+  sharedLockMs: 500,
   /** If storing the tickets of live calls takes this long, PostgreSQL counts as unavailable. */
   ticketsMs: 5_000,
   /** How long the worker tries to write outcomes at the end of a shutdown. */

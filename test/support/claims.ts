@@ -15,7 +15,8 @@ import { ensureLaneGroups } from '../../src/engine/definitions/lane-groups.ts';
 import type { ClaimedJob } from '../../src/engine/jobs/job.ts';
 import { type SettleOptions, type SettleRow, settleJobs } from '../../src/engine/settle/settle-jobs.ts';
 import { putDefinition } from '../../src/features/definitions/manage-definitions.ts';
-import { createTestDatabase, type TestDatabaseOptions } from './database.ts';
+import { createCountedDatabase } from './counted-clock.ts';
+import type { TestDatabaseOptions } from './database.ts';
 import { definitionDependencies } from './definitions.ts';
 import { eventually } from './eventually.ts';
 
@@ -63,7 +64,7 @@ export interface Claims {
 }
 
 export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Promise<Claims> {
-  const { database, connectionString } = await createTestDatabase(t, { max: 4, ...options });
+  const { database, connectionString } = await createCountedDatabase(t, { max: 4, ...options });
   const deps = definitionDependencies(database);
   const workerId = await newWorker(database);
   const memories = new Map<string, ClaimMemory>();

@@ -6,7 +6,8 @@ import { type ReadSubmission, readSubmission } from '../../src/features/submit/r
 import type { AppDependencies } from '../../src/http/app.ts';
 import { createTestApp, type TestApp } from './app.ts';
 import type { BatchAnswer, VerdictItem } from './client.ts';
-import { createTestDatabase, type TestDatabaseOptions } from './database.ts';
+import { createCountedDatabase } from './counted-clock.ts';
+import type { TestDatabaseOptions } from './database.ts';
 import { definitionDependencies } from './definitions.ts';
 
 export interface Answer<T> {
@@ -25,20 +26,23 @@ export interface Problem {
 
 export type Item = Readonly<Record<string, unknown>>;
 
-export interface Intake {
+export interface Store {
   readonly database: Database;
   readonly connectionString: string;
-  readonly app: TestApp;
   putUpstream(name: string, definition?: object): Promise<void>;
   putLimit(name: string, definition: object): Promise<void>;
   putQueue(name: string, definition: object): Promise<void>;
+  /** Rows of a table in `sluice`. */
+  count(table: string): Promise<number>;
+}
+
+export interface Intake extends Store {
+  readonly app: TestApp;
   /** POST /v1/batches; text and bytes go as they are. */
   post<T = BatchAnswer>(body: unknown, headers?: Readonly<Record<string, string>>): Promise<Answer<T>>;
   /** Items whose calls go to POST /charges of `api` unless they say otherwise; gives the verdicts. */
   submit(items: readonly unknown[], more?: object): Promise<readonly VerdictItem[]>;
   get<T>(path: string): Promise<Answer<T>>;
-  /** Rows of a table in `sluice`. */
-  count(table: string): Promise<number>;
 }
 
 export const defaults = { upstream: 'api', path: '/charges' } as const;
@@ -47,22 +51,11 @@ export async function useIntake(
   t: Test,
   options: TestDatabaseOptions & { readonly app?: Partial<AppDependencies> } = {},
 ): Promise<Intake> {
-  const { database, connectionString } = await createTestDatabase(t, { max: 4, ...options });
-  const deps = definitionDependencies(database);
-  const app = await createTestApp(t, database, options.app);
+  const store = await useStore(t, options);
+  const app = await createTestApp(t, store.database, options.app);
   const intake: Intake = {
-    database,
-    connectionString,
+    ...store,
     app,
-    async putUpstream(name, definition = {}) {
-      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...definition });
-    },
-    async putLimit(name, definition) {
-      await putDefinition(deps, 'rate_limits', name, definition);
-    },
-    async putQueue(name, definition) {
-      await putDefinition(deps, 'queues', name, definition);
-    },
     async post<T>(body: unknown, headers: Readonly<Record<string, string>> = {}) {
       const payload = typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);
       const answer = await app.app.inject({
@@ -82,13 +75,33 @@ export async function useIntake(
       const answer = await app.app.inject(path);
       return { status: answer.statusCode, headers: answer.headers, body: answer.json<T>() };
     },
+  };
+  return intake;
+}
+
+/** For tests that make no request. To build the app takes longer than most of them. */
+export async function useStore(t: Test, options: TestDatabaseOptions = {}): Promise<Store> {
+  const { database, connectionString } = await createCountedDatabase(t, { max: 4, ...options });
+  const deps = definitionDependencies(database);
+  const store: Store = {
+    database,
+    connectionString,
+    async putUpstream(name, definition = {}) {
+      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...definition });
+    },
+    async putLimit(name, definition) {
+      await putDefinition(deps, 'rate_limits', name, definition);
+    },
+    async putQueue(name, definition) {
+      await putDefinition(deps, 'queues', name, definition);
+    },
     async count(table) {
       const [row] = await database.query<{ count: number }>(`select count(*)::int as count from sluice.${table}`);
       return row!.count;
     },
   };
-  await intake.putUpstream('api');
-  return intake;
+  await store.putUpstream('api');
+  return store;
 }
 
 /** A submission as the HTTP side reads it, for tests of what is below. */

@@ -1,4 +1,5 @@
 /** Jobs for a bulk endpoint, by the names of their items: the API in this process, and a worker whose responses a test writes. */
+
 import type { Test } from 'tap';
 import { runAttempt } from '../../src/engine/attempt/run-attempt.ts';
 import { claimJobs } from '../../src/engine/claim/claim-jobs.ts';
@@ -7,11 +8,11 @@ import { AnswerBody } from '../../src/engine/outbound/answer-body.ts';
 import type { CallResult } from '../../src/engine/outcome/outcome.ts';
 import { settleJobs } from '../../src/engine/settle/settle-jobs.ts';
 import { KnownUpstreams } from '../../src/engine/worker/known-upstreams.ts';
-import { systemClock } from '../../src/system/clock.ts';
 import { newWorker } from './claims.ts';
 import type { TestDatabaseOptions } from './database.ts';
 import { type Item, useIntake } from './intake.ts';
 import { testLogger } from './log.ts';
+import { SteppedClock } from './stepped-clock.ts';
 
 export const entry = {
   method: 'POST',
@@ -118,8 +119,9 @@ export async function usePackedJobs(
             return typeof respond === 'function' ? respond(call) : respond;
           },
         };
-        const terms = { startedAtMs: systemClock.monotonicMs() };
-        const deps = { sender, clock: systemClock, logger: testLogger(), readSecret: () => undefined };
+        const clock = new SteppedClock();
+        const terms = { startedAtMs: clock.monotonicMs() };
+        const deps = { sender, clock, logger: testLogger(), readSecret: () => undefined };
         await settleJobs(database, workerId, [await runAttempt(job, upstream, terms, deps)]);
       }
       return sent;

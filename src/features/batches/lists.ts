@@ -4,6 +4,7 @@ import { type Condition, endedCondition, sampledCondition } from '../../engine/r
 import { readBatchObstacles } from '../../engine/reports/read-obstacles.ts';
 import { type HeldBy, heldByOf } from '../../engine/reports/states.ts';
 import type { Clock } from '../../system/clock.ts';
+import { deadlines } from '../../system/deadlines.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type ListedJob, summarizeJobs } from '../jobs/lists.ts';
 import { type BatchDependencies, type BatchProgress, type BatchStatus, batchStatus, getBatch } from './batches.ts';
@@ -24,8 +25,6 @@ export interface BatchSummary extends ListedBatch {
   readonly progress: Pick<BatchProgress, 'progress' | 'eta'> | null;
 }
 
-/** How long a page may spend on the progress of its unfinished batches. */
-const progressMs = 250;
 const finished = { progress: 1, eta: null } as const;
 
 /** The batches of a tenant. @param before null: start with the newest */
@@ -50,7 +49,7 @@ export async function listBatches(
     job: jobs.get(batch.onlyJobId ?? ''),
   }));
   const conditions = await readOneItemConditions(deps.database, batches);
-  const endMs = deps.clock.monotonicMs() + progressMs;
+  const endMs = deps.clock.monotonicMs() + deadlines.listProgressMs;
   const summaries: BatchSummary[] = [];
   for (const batch of batches) {
     const { status, failedJobs } = batch;

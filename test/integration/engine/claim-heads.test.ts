@@ -1,9 +1,11 @@
 /** What the head of a lane means to the jobs behind it, and to the lanes beside it. */
+
 import t from 'tap';
 import { cancelJobs } from '../../../src/engine/jobs/cancel-jobs.ts';
 import { setPaused } from '../../../src/features/definitions/manage-definitions.ts';
 import { putReceipt } from '../../../src/features/receipts/put-receipt.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
+import { passTime } from '../../support/counted-clock.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
 
 t.test('a head that expires while it waits for its time lets go of its order', async (t) => {
@@ -43,7 +45,11 @@ const headGoes: Readonly<Record<string, (store: Claims, head: { id: string; key:
   expires: ({ database }) =>
     database.query(`update sluice.ready_jobs set expires_at = clock_timestamp() - interval '1 second' where cost > 1`),
   'ends by a receipt': ({ database }, { key }) => putReceipt(database, 'default', key, evidence),
-  'has its queue paused': ({ database }) => setPaused(definitionDependencies(database), 'queues', 'dear', true),
+  async 'has its queue paused'(store) {
+    await setPaused(definitionDependencies(store.database), 'queues', 'dear', true);
+    // Other queues learn of a pause when they look again.
+    await passTime(store, 250);
+  },
 };
 for (const [what, go] of Object.entries(headGoes)) {
   t.test(`a dear head that ${what} is not saved up for any longer, in any queue`, async (t) => {

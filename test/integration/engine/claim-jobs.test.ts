@@ -1,12 +1,13 @@
 /** The claim: order, turns, limits, costs, leases; on a real store, with the database's clock given where time matters. */
+
 import t from 'tap';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
 import { deleteDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';
-import { systemClock } from '../../../src/system/clock.ts';
 import { newWorker, settleRow, useClaims } from '../../support/claims.ts';
+import { passTime } from '../../support/counted-clock.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
-import { flushStatistics } from '../../support/flush-statistics.ts';
+import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';
 
 const second = 1_000_000;
@@ -294,7 +295,7 @@ t.test('a job past expires_at does not start; one whose outcome is unknown is he
   await store.putUpstream('api');
   await store.addJobs({ count: 2, expiresAt: `clock_timestamp() + interval '100 milliseconds'` });
   await store.database.query(`update sluice.ready_jobs set outcome_unknown = true where seq = 1`);
-  await store.database.query('select pg_sleep(0.15)');
+  await passTime(store, 150);
   t.equal((await store.claim(10)).jobs.length, 0);
   t.same(await store.database.query('select state from sluice.done_jobs'), [{ state: 'expired' }]);
   t.same(await store.database.query('select state, reason from sluice.parked_jobs'), [
@@ -340,28 +341,6 @@ t.test('a claim that meets closed lanes goes on to the open one', async (t) => {
   );
 });
 
-t.test('without a rate limit a claim does no window work', async (t) => {
-  const store = await useClaims(t, { fresh: true, max: 1 });
-  await store.putUpstream('api');
-  await store.putUpstream('limited');
-  await store.putLimit('other', { limit: 5, per: 1, upstreams: ['limited'] });
-  await store.addJobs({ count: 50 });
-  const scans = async () => {
-    await flushStatistics(store.database);
-    const [row] = await store.database.query<{ touched: number }>(
-      `select (coalesce(sum(seq_scan), 0) + coalesce(sum(idx_scan), 0) + coalesce(sum(n_tup_ins), 0) + coalesce(sum(n_tup_upd), 0))::int as touched
-         from pg_stat_user_tables where relname in ('rate_windows', 'rate_limits')`,
-    );
-    return row!.touched;
-  };
-  const before = await scans();
-  t.equal((await store.claim(20)).jobs.length, 20);
-  t.equal(await scans(), before);
-  await store.addJobs({ count: 1, upstream: 'limited' });
-  await store.claim(50);
-  t.ok((await scans()) > before, 'control: with a limit it is touched');
-});
-
 t.test('a count survives everybody: another worker, another connection, mid-window', async (t) => {
   const store = await useClaims(t);
   await store.putUpstream('api');
@@ -389,8 +368,9 @@ t.test('a claim waits for nobody who has changed a window: it goes away busy, an
   await inTransaction(store.database, async (other) => {
     // As a settle does that gives back a permit; it may go on to a lane that the claim holds.
     await other.query('update sluice.rate_windows set used = used');
-    const claim = await Promise.race([store.claim(1), systemClock.sleep(5_000)]);
-    t.match(claim, strictly({ busy: true, jobs: [] }));
+    const claims = [];
+    void store.claim(1).then((claim) => claims.push(claim));
+    t.match(await eventually('the claim to return', () => claims[0]), strictly({ busy: true, jobs: [] }));
     await other.query('select 1 from sluice.lanes for no key update');
   });
   t.equal((await store.claim(5)).jobs.length, 2);

@@ -1,7 +1,9 @@
 /** What the settle does with a call that asked: verdicts on record, the ledger of the job, permits, cooldowns and ramps. */
+
 import t from 'tap';
 import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
+import { passTime } from '../../support/counted-clock.ts';
 import { strictly } from '../../support/patterns.ts';
 
 const unknown: Partial<SettleRow> = {
@@ -54,6 +56,7 @@ async function askingStore(t: Parameters<typeof useClaims>[0], definition: objec
   await store.putUpstream('api', definition);
   await store.addJobs({ count: 1 });
   await store.settle((await store.claim(1)).jobs, unknown);
+  await passTime(store, 10);
   return store;
 }
 

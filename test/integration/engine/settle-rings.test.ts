@@ -1,7 +1,9 @@
 /** Settles that write cooldowns at the same time wait for each other, but never in a ring (PostgreSQL would end one by 40P01). */
+
 import t, { type Test } from 'tap';
 import { type Database, openDatabase } from '../../../src/db/database.ts';
 import { type Claims, throttledFor, useClaims } from '../../support/claims.ts';
+import { passTime } from '../../support/counted-clock.ts';
 import { eventually } from '../../support/eventually.ts';
 import { testLogger } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
@@ -45,10 +47,8 @@ t.test('a probe succeeds while a call from before the cooldown is throttled', as
   await store.addJobs({ count: 10 });
   const { jobs: early } = await store.claim(2);
   await store.settle([early[0]!], throttledFor(1));
-  const probe = await eventually('the cooldown is over', async () => {
-    const { jobs } = await store.claim(2);
-    return jobs.length > 0 && jobs;
-  });
+  await passTime(store, 1_000);
+  const { jobs: probe } = await store.claim(2);
   t.equal(probe.length, 1);
   await store.claim(2);
   t.match(await store.database.query('select closed_by from sluice.lane_groups'), strictly([{ closed_by: 'probing' }]));

@@ -1,10 +1,11 @@
 /** Stopped lanes (sql/targets/stop.sql): which job asks after a 401, and what its answer means for the lane. */
+
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
 import { type Claims, duringClaim, stoppedLane, useClaims } from '../../support/claims.ts';
-import { eventually } from '../../support/eventually.ts';
+import { passTime } from '../../support/counted-clock.ts';
 import { strictly } from '../../support/patterns.ts';
 
 const second = 1_000_000;
@@ -57,7 +58,8 @@ t.test('the lane goes on if a claim closes it while the other job ends the stop'
   await store.settle((await store.claim(1)).jobs, stoppedLane);
   const { jobs } = await store.claim(10);
   await duringClaim(store, () => store.settle(jobs));
-  await t.resolves(eventually('the other jobs', async () => (await store.claimAll(10)).length === 2, 10_000));
+  await passTime(store, 100);
+  t.equal((await store.claimAll(10)).length, 2);
 });
 
 t.test('without another job the lane waits for one that comes', async (t) => {
@@ -98,11 +100,8 @@ t.test('a claim closes such a lane only for a moment while an intake is adding a
     await intake.query(`select ${fn}.wake_lanes(array(select id from sluice.lanes))`);
     t.same(await reasonAfterClaim(), [{ closed_by: 'stopped', for_good: false }]);
   });
-  const forGood = await eventually('a claim to look again', async () => {
-    const [lane] = await reasonAfterClaim();
-    return lane!.for_good && lane;
-  });
-  t.same(forGood, { closed_by: 'stopped', for_good: true });
+  await passTime(store, 100);
+  t.same(await reasonAfterClaim(), [{ closed_by: 'stopped', for_good: true }]);
 });
 
 t.test('calls that were in flight when the lane stopped decide nothing', async (t) => {

@@ -2,9 +2,11 @@
  * Lets the small batches of a tenant share a transaction, because a transaction costs as much as dozens of items.
  * A batch waits only while an earlier transaction is in progress, so a single sender is never delayed.
  */
+
 import { type Database, DatabaseUnavailableError } from '../../../db/database.ts';
 import type { BatchVerdict } from '../../../engine/items/submission.ts';
 import { endOfTurn, systemClock } from '../../../system/clock.ts';
+import { deadlines } from '../../../system/deadlines.ts';
 import { hasCode } from '../../../system/error-code.ts';
 import { WakeSignal } from '../../../system/wake-signal.ts';
 import { type BatchToInsert, insertBatch, insertBatches } from './insert-batch.ts';
@@ -13,8 +15,6 @@ import { type BatchToInsert, insertBatch, insertBatches } from './insert-batch.t
 const small = { items: 20, bodyLength: 8 * 1024 };
 /** A transaction that takes longer waits for a lock or for a distant database. The next one then begins beside it. */
 const patienceMs = 25;
-/** Perhaps only one of the batches needs the lock, so after this time each is tried alone. */
-const lockWaitMs = 500;
 /** SQLSTATEs that a batch may not meet alone: conflicts with other transactions, and a full disk, which still allows replays. */
 const avoidableStates = /^(40001|40P01|53100)$/;
 
@@ -91,7 +91,7 @@ async function insertTogether(database: Database, group: readonly Waiting[]): Pr
       database,
       group.map(({ batch }) => batch),
       undefined,
-      isShared ? { lockWaitMs } : {},
+      isShared ? { lockWaitMs: deadlines.sharedLockMs } : {},
     );
     for (const [nth, { resolve }] of group.entries()) resolve(verdicts[nth]!);
   } catch (error) {

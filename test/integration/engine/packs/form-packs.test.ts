@@ -199,7 +199,7 @@ t.test('a slow claim makes a pack smaller, so that its permit does not run out',
   await store.database.query(
     `alter function ${fn}.joined_costs rename to quickly_joined_costs;
      create function ${fn}.joined_costs(bigint[], bigint[], boolean[], bigint[]) returns bigint[] language sql
-         as 'select ${fn}.quickly_joined_costs($1, $2, $3, $4) from pg_sleep(0.13)'`,
+         as $$ select ${fn}.quickly_joined_costs($1, $2, $3, $4) from setval('counted.us', nextval('counted.us') + 130000) $$`,
   );
   await store.add(...elements('abcde'));
   t.strictSame(await store.names(accepting, 1), ['ab']);

@@ -1,8 +1,10 @@
 /** What the routes say about obstacles in a real database. */
+
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { listBatches } from '../../../../src/features/batches/list-batches.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
+import { deadlines } from '../../../../src/system/deadlines.ts';
 import { accountsOf } from '../../../support/accounts.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { heldUnknown, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
@@ -10,10 +12,10 @@ import { stopLaneOf } from '../../../support/stops.ts';
 
 async function setup(t: Test) {
   const store = await useClaims(t);
-  // Every look at this clock takes a second, as on a very busy machine.
+  // Every look at this clock uses up the time of a page, as on a very busy machine.
   let lateMs = 0;
   const monotonicMs = () => {
-    lateMs += 1_000;
+    lateMs += deadlines.listProgressMs;
     return lateMs;
   };
   const testApp = await createTestApp(t, store.database, { clock: { ...systemClock, monotonicMs } });

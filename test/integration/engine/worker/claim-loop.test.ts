@@ -1,16 +1,14 @@
 /** When a worker claims again. */
+
 import t from 'tap';
 import { ClaimLoop } from '../../../../src/engine/worker/claim-loop.ts';
-import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { testLogger } from '../../../support/log.ts';
+import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 /** No pause ends by itself. */
-const clock: Clock = {
-  ...systemClock,
-  sleep: (_ms, signal) => new Promise((end) => signal?.addEventListener('abort', () => end())),
-};
+const clock = new SteppedClock();
 
 t.test('calls that all end while a claim finds no slot for them are followed by another claim', async (t) => {
   const { database, workerId, putUpstream, addJobs } = await useClaims(t);
@@ -73,6 +71,6 @@ t.test('calls that all end during a claim without free slots are followed by ano
     loop.slotFreed();
   });
   loop.start();
-  await t.resolves(eventually('the jobs', () => claimed === 8, 10_000));
+  await t.resolves(eventually('the jobs', () => claimed === 8));
   await loop.stop();
 });

@@ -14,6 +14,10 @@ import { Gate } from '../../../support/worker.ts';
 
 const memory = new AnswerMemory(new MemoryBudget(1_048_576, systemClock));
 
+/** A refused row is tried again only after the test has moved this time. */
+const time = { ms: 0 };
+const clock = { ...systemClock, monotonicMs: () => time.ms };
+
 t.test('a drain that is out of time ends, also where a write is under way and fails afterwards', async (t) => {
   const gate = new Gate();
   const faultPoints: FaultPoints = {
@@ -74,7 +78,7 @@ t.test(
     let written = 0;
     const settler = new Settler({
       database: store.database,
-      clock: systemClock,
+      clock,
       logger: testLogger('info', { write: (line) => lines.push(JSON.parse(line)) }),
       workerId: store.workerId,
       memory,
@@ -123,6 +127,7 @@ t.test(
     );
 
     await store.database.query('drop trigger refuse on sluice.done_jobs');
+    time.ms += 100;
     await eventually('it to be written', async () => (await done()) === 60);
     t.equal(settler.unwritten, 0);
     await settler.drain(new AbortController().signal);
@@ -139,7 +144,7 @@ t.test('a drain gives a refused row one more try, and ends', async (t) => {
   const lines: string[] = [];
   const settler = new Settler({
     database: store.database,
-    clock: systemClock,
+    clock,
     logger: testLogger('info', { write: (line) => lines.push(line) }),
     workerId: store.workerId,
     memory,
@@ -148,10 +153,12 @@ t.test('a drain gives a refused row one more try, and ends', async (t) => {
   });
   settler.start();
   settler.add(settleRow(jobs[0]!));
-  await eventually('it to be refused some times', () => lines.length >= 3);
-  const before = lines.length;
+  for (const tries of [1, 2, 3]) {
+    time.ms += 1_000;
+    await eventually('a refusal', () => lines.length === tries);
+  }
   await settler.drain(new AbortController().signal);
-  t.equal(lines.length, before + 1);
+  t.equal(lines.length, 4);
 });
 
 t.test('an urgent outcome ends the pause after a large write', async (t) => {
@@ -174,7 +181,7 @@ t.test('an urgent outcome ends the pause after a large write', async (t) => {
   settler.start();
   await eventually('the large write', () => writes.length === 1);
   settler.add(settleRow(usual!));
-  await systemClock.sleep(50);
+  await endOfTurn();
   settler.add(settleRow(urgent!), true);
   await eventually('the next write', () => writes.length > 1);
   await settler.drain(new AbortController().signal);

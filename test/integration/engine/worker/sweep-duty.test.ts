@@ -1,13 +1,13 @@
 /** One sweep deletes all idle rows, however many there are. */
+
 import t from 'tap';
-import { fn } from '../../../../src/db/functions.ts';
 import { sweepDuty } from '../../../../src/engine/worker/sweep-duty.ts';
-import { systemClock } from '../../../../src/system/clock.ts';
 import type { Logger } from '../../../../src/system/logger.ts';
 import { useClaims } from '../../../support/claims.ts';
-import { eventually } from '../../../support/eventually.ts';
+import { passTime } from '../../../support/counted-clock.ts';
 import { testLogger } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 t.test('one sweep deletes thousands of idle lanes and windows behind more than a step of lanes in use', async (t) => {
   const store = await useClaims(t);
@@ -29,16 +29,10 @@ t.test('one sweep deletes thousands of idle lanes and windows behind more than a
     `insert into sluice.stops (lane_id, state, job_id, status, at)
      select max(id), 'asking', gen_random_uuid(), 401, now() from sluice.lanes`,
   );
-  await eventually('the windows to be empty', async () => {
-    const counting = await database.query(
-      `select from sluice.rate_windows x join sluice.rate_limits r on r.name = x.limit_name
-        where (${fn}.window_roll(x, r, ${fn}.clock_us())).used > 0 limit 1`,
-    );
-    return counting.length === 0;
-  });
+  await passTime(store, 2_000);
   const sweeps: object[] = [];
   const logger = Object.assign(testLogger(), { debug: (fields: object) => sweeps.push(fields) }) as Logger;
-  await sweepDuty({ database, clock: systemClock, logger }).run(new AbortController().signal);
+  await sweepDuty({ database, clock: new SteppedClock(), logger }).run(new AbortController().signal);
   t.match(sweeps[0], strictly({ lanes: 2500, windows: 2501, stops: 1 }));
   t.same(await database.query('select count(*) from sluice.lanes'), [{ count: 1101 }]);
 });

@@ -1,4 +1,5 @@
 /** The file of a batch: stored byte for byte, for its tenant alone, and as long as the batch. */
+
 import { createHash, randomBytes } from 'node:crypto';
 import t from 'tap';
 import { findFile, partsOf } from '../../../../src/features/batch-files/batch-files.ts';
@@ -8,9 +9,10 @@ import { createTestApp } from '../../../support/app.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { tenantClient } from '../../../support/tenants.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const { database } = await createTestDatabase(t);
-const app = await createTestApp(t, database, { adminKey: 'the-key-of-the-operator' });
+const { database } = await createTestDatabase(thisFile);
+const app = await createTestApp(thisFile, database, { adminKey: 'the-key-of-the-operator' });
 const owner = await tenantClient({ database, app }, 'owner');
 
 /** Its only item is rejected, so it has ended. */

@@ -1,10 +1,11 @@
 /** What readers of batches cost, and that none of them is shown what was before it asked. */
+
 import t from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
 import { BatchCounts } from '../../../../src/features/batches/batch-counts.ts';
 import { cancelBatch } from '../../../../src/features/batches/cancel.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
-import { waitFor } from '../../../support/client.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -39,7 +40,7 @@ t.test('all who ask while a batch is counted share the next count, and see what 
   const gate = gated(database);
   const counts = new BatchCounts({ database: gate.database, clock });
   const first = counts.read(tenant, batch_id);
-  await waitFor(gate.begun, (n) => n === 1, 5_000);
+  await eventually('the first count', async () => (await gate.begun()) === 1);
   // The first count has begun, so whoever asks after this must not get it.
   await cancelBatch({ database }, tenant, batch_id);
   const later = Array.from({ length: 20 }, () => counts.read(tenant, batch_id));
@@ -60,7 +61,7 @@ t.test('two batches are counted at once; who waits too long for a turn is told t
   const gate = gated(database);
   const counts = new BatchCounts({ database: gate.database, clock });
   const two = [counts.read(tenant, ids[0]!), counts.read(tenant, ids[1]!)];
-  await waitFor(gate.begun, (n) => n === 2, 5_000);
+  await eventually('two counts', async () => (await gate.begun()) === 2);
   const patient = counts.read(tenant, ids[3]!);
   await t.rejects(counts.read(tenant, ids[2]!, 10), { code: 'overloaded', retryAfterSeconds: 2 });
   t.equal(await gate.begun(), 2);

@@ -1,10 +1,12 @@
 /** Lists of batches and their cancel over HTTP. */
+
 import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
 import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
 import { listBatches } from '../../../../src/features/batches/list-batches.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
+import { passTime } from '../../../support/counted-clock.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -131,12 +133,13 @@ t.test('a cancelled job that is retried goes on, and its batch with it', async (
 });
 
 t.test('cancelled again after a retry: the retried job does not go on either', async (t) => {
-  const { batch, cancel, claim, settle, app, get, status } = await setup(t);
+  const { batch, cancel, claim, settle, app, get, status, database } = await setup(t);
   const id = await batch('a');
   const first = (await cancel(id)).body.cancelled_at;
   const [job] = (await get<Json>('/v1/jobs')).body.items;
   await app.app.inject({ method: 'POST', url: `/v1/jobs/${job.job_id}/retry` });
   const running = await claim(1);
+  await passTime({ database }, 1);
   const second = (await cancel(id)).body;
   t.equal(second.status, 'processing');
   t.ok(second.cancelled_at > first);

@@ -25,8 +25,8 @@ t.test(
       [batches],
     );
     // Most of the work is done, so that some lanes have none of a batch left.
-    await database.query('delete from sluice.ready_jobs where hashtext(job_id::text) % 5 <> 0');
-    await database.query('delete from sluice.parked_jobs where hashtext(job_id::text) % 3 <> 0');
+    await database.query('delete from sluice.ready_jobs where hashtext(seq::text) % 5 <> 0');
+    await database.query('delete from sluice.parked_jobs where hashtext(seq::text) % 3 <> 0');
     const lanes = await database.query<{ id: string }>(
       `select (array_agg(id))[1] as id from sluice.jobs where partition_key < 'p4' group by lane_id`,
     );

@@ -1,12 +1,14 @@
 /** GET /v1/batches/{batch_id} with `wait`, and with `Prefer: wait` (RFC 7240). */
+
 import { once } from 'node:events';
 import { request } from 'node:http';
 import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
-import { waitFor } from '../../../support/client.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { countStatements } from '../../../support/statement-counts.ts';
@@ -23,10 +25,17 @@ interface Waiting extends Intake {
   app2: Awaited<ReturnType<typeof createTestApp>>['app'];
 }
 
+/** A wait of over a second never times out. The watcher's short pauses pass five times as fast. */
+const clock: Clock = {
+  ...systemClock,
+  monotonicMs: () => 0,
+  sleep: (ms, signal) => systemClock.sleep(ms > 1_000 ? Infinity : ms / 5, signal),
+};
+
 async function useWaiting(t: Test, max = 4): Promise<Waiting> {
   const intake = await useIntake(t, { max });
   const counted = countStatements(intake.database);
-  const { app } = await createTestApp(t, counted.database);
+  const { app } = await createTestApp(t, counted.database, { clock });
   const workerId = await newWorker(intake.database);
   return {
     ...intake,
@@ -56,11 +65,7 @@ t.test('answers when the batch is done', async (t) => {
   const { batch_id } = (await post({ defaults, items: items(3) })).body;
   const waiting = wait(batch_id, '?wait=30');
   await finish(1);
-  await waitFor(
-    () => count('find-moved'),
-    (n) => n > 1,
-    30_000,
-  );
+  await eventually('a round of the watcher', async () => (await count('find-moved')) > 1);
   await finish(2);
   const answer = await waiting;
   t.match(answer, strictly({ status: 200, body: { status: 'completed', jobs: { succeeded: 3 } } }));
@@ -76,11 +81,7 @@ t.test('an id in upper case is the same id', async (t) => {
   const { post, wait, finish, count } = await useWaiting(t);
   const { batch_id } = (await post({ defaults, items: items(1) })).body;
   const waiting = wait(batch_id.toUpperCase(), '?wait=30');
-  await waitFor(
-    () => count('find-moved'),
-    (n) => n > 0,
-    30_000,
-  );
+  await eventually('a round of the watcher', async () => (await count('find-moved')) > 0);
   await finish();
   t.match(await waiting, strictly({ status: 200, body: { batch_id, status: 'completed' } }));
 });
@@ -113,11 +114,7 @@ t.test('a preference is applied, and says so; one that is not understood is pass
   );
   const asked = await count('find-moved');
   const waiting = wait(batch_id, '', { prefer: 'respond-async, Wait = "100"; x=y' });
-  await waitFor(
-    () => count('find-moved'),
-    (n) => n > asked,
-    30_000,
-  );
+  await eventually('a round of the watcher', async () => (await count('find-moved')) > asked);
   await finish();
   t.match(
     await waiting,
@@ -173,21 +170,13 @@ t.test('hundreds that wait, for one batch and for many, ask no more often than o
     ...Array.from({ length: 100 }, () => wait(ids[0]!, '?wait=60')),
     ...ids.map((id) => wait(id, '?wait=60')),
   ];
-  await waitFor(
-    () => count('find-unfinished'),
-    (n) => n >= 10,
-    20_000,
-  );
+  await eventually('the first reads', async () => (await count('find-unfinished')) >= 10);
   t.equal(await count('count-batch-jobs'), 0, 'a batch is not counted while its last job waits');
   const [asked, all] = [await count('find-moved'), await count()];
-  await waitFor(
-    () => count('find-moved'),
-    (n) => n >= asked + 4,
-    20_000,
-  );
+  await eventually('a round of the watcher', async () => (await count('find-moved')) >= asked + 4);
   t.ok((await count('find-unfinished')) <= 25, 'the clients of one batch share their first reads');
-  const more = (await count()) - all;
-  t.ok(more < 4 * 20, `${more} statements in 4 rounds, for 110 clients`);
+  const [more, rounds] = [(await count()) - all, (await count('find-moved')) - asked];
+  t.ok(more - rounds < 4 * 19, `${more} statements in ${rounds} rounds, for 110 clients`);
   await finish();
   const answers = await Promise.all(waiting);
   t.ok(answers.every(({ body }) => body.status === 'completed'));
@@ -212,21 +201,13 @@ t.test('who has gone is not waited for, and a process that stops answers at once
       sent.end(() => resolve({ cut: () => sent.destroy(), answer }));
     });
   const gone = await begin();
-  await waitFor(
-    () => count('find-moved'),
-    (n) => n > 0,
-    30_000,
-  );
+  await eventually('a round of the watcher', async () => (await count('find-moved')) > 0);
   gone.cut();
   const before = await count('find-moved');
   const arrived = once(app2.server, 'request');
   const stays = await begin();
   await arrived;
-  await waitFor(
-    () => count('find-moved'),
-    (n) => n > before,
-    30_000,
-  );
+  await eventually('a round of the watcher', async () => (await count('find-moved')) > before);
   const closed = app2.close();
   t.match(await stays.answer, strictly({ status: 200, body: { status: 'processing' } }));
   await closed;

@@ -17,7 +17,7 @@ t.test('both ways of counting, by merges and by look-ups, agree with a look at e
     [batches],
   );
   await database.query('update sluice.jobs set item_index = -1');
-  const jobs = `select j.id, j.lane_id, j.rank, j.seq, ($1::text[])[1 + (hashtext(j.id::text) & 7)] as state from sluice.jobs j`;
+  const jobs = `select j.id, j.lane_id, j.rank, j.seq, ($1::text[])[1 + (hashtext(j.seq::text) & 7)] as state from sluice.jobs j`;
   await database.query(`delete from sluice.ready_jobs`);
   for (const insert of [
     `insert into sluice.done_jobs (job_id, state, ended_at, status, answer_missing)

@@ -10,6 +10,7 @@ import { emptyTables } from '../../../support/empty-tables.ts';
 import { defaults, type Intake, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { type StoppedClock, stopClock } from '../../../support/stopped-clock.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
 interface Batch {
   readonly status: string;
@@ -29,7 +30,7 @@ interface Estimated extends Intake {
 }
 
 // The tests share a database and an app, because to start them takes longer than most tests.
-const intake = await useIntake(t, { max: 1 });
+const intake = await useIntake(thisFile, { max: 1 });
 const clock = await stopClock(intake.database);
 
 /** An empty database with a worker of 32 slots that does nothing by itself, and a clock that only the test moves. */

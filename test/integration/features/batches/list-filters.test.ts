@@ -1,4 +1,5 @@
 /** Names of batches, and the filters of the lists of batches, jobs and dead letters. */
+
 import t from 'tap';
 import { batchName } from '../../../../src/cli/submission-options.ts';
 import type { BatchSummary, JobSummary } from '../../../../src/client/api-types.ts';
@@ -11,6 +12,7 @@ import type { BatchFilter } from '../../../../src/features/batches/list-matches.
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
 const {
   app: { app },
@@ -18,7 +20,7 @@ const {
   get,
   post,
   putUpstream,
-} = await useIntake(t);
+} = await useIntake(thisFile);
 await putUpstream('crm');
 const baseUrl = await app.listen({ host: '127.0.0.1', port: 0 });
 const workerId = await newWorker(database);

@@ -1,12 +1,14 @@
 /** The `eta` of batches and dry runs whose jobs go in packs. No call has ended in these tests. */
+
 import t, { type Test } from 'tap';
 import { newWorker } from '../../../support/claims.ts';
 import { emptyTables } from '../../../support/empty-tables.ts';
 import { defaults, useIntake } from '../../../support/intake.ts';
 import { element, entry } from '../../../support/packed-jobs.ts';
 import { stopClock } from '../../../support/stopped-clock.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const intake = await useIntake(t, { max: 1 });
+const intake = await useIntake(thisFile, { max: 1 });
 const clock = await stopClock(intake.database);
 
 /** Packs of 20 jobs, and one call a minute. */

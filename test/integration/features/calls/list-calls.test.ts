@@ -1,11 +1,13 @@
 /** The list of calls by the start of their keys, and items that name the job of which they are a duplicate. */
+
 import t from 'tap';
 import { listCalls } from '../../../../src/features/calls/list-calls.ts';
 import type { CallFilter, Position } from '../../../../src/features/calls/schemas.ts';
 import { withNamedJobs } from '../../../../src/features/submit/store/named-jobs.ts';
 import { useIntake } from '../../../support/intake.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const intake = await useIntake(t);
+const intake = await useIntake(thisFile);
 await intake.putUpstream('second');
 const [first] = await intake.submit([
   ...['row-c', 'row-a', 'row-b', 'own'].map((idempotency_key) => ({ idempotency_key, body: 1 })),

@@ -1,7 +1,6 @@
 /** How a stored pace shows: on its upstream, in `explain`, the ETA, the overview and the metrics. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { createTestApp } from '../../../support/app.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { defaults, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
@@ -16,7 +15,7 @@ const now = `${fn}.at_us(${fn}.clock_us())`;
 async function setup(t: Test) {
   const intake = await useIntake(t, { max: 1 });
   const { database } = intake;
-  const { app } = await createTestApp(t, database);
+  const { app } = intake.app;
   const clock = await stopClock(database);
   await newWorker(database);
   const fresh = async (path: string) => {

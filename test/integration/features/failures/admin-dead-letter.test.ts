@@ -1,9 +1,11 @@
 /** Failures over HTTP: dead letters and failures of a batch, by cause, and what a person does about many of them. */
+
 import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
 import { actOnFailures } from '../../../../src/features/failures/failures.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
+import { passTime } from '../../../support/counted-clock.ts';
 import { type Answer, type Intake, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -170,10 +172,11 @@ t.test('either a filter or ids, and nothing else', async (t) => {
 const refusedWith = (message: string) => ({ ...refused, excerpt: JSON.stringify({ error: { message } }) });
 
 t.test('failures are grouped by cause, with the words of the upstream, the largest group first', async (t) => {
-  const { dead, get } = await setup(t);
+  const { dead, get, database } = await setup(t);
   await dead('fine', {});
   const first = await dead('a', refusedWith('Unknown country'));
   await dead('b', refusedWith('VAT id BAD3 is not valid'));
+  await passTime({ database }, 1);
   const last = await dead('c', refusedWith('VAT id BAD17 is not valid'));
   await dead('d', { ...heldUnknown, excerpt: null, error: 'no answer within 15000 ms' });
   await dead('e', refusedWith('Unknown country'), { upstream: 'mail' });

@@ -1,10 +1,12 @@
 /** A job waits behind a job of its ordering key that cannot run: its explanation and its batch name the cause. */
+
 import t from 'tap';
 import { heldUnknown } from '../../../support/claims.ts';
 import { backsOff, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { containing } from '../../../support/patterns.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const store = await useOrderedJobs(t);
+const store = await useOrderedJobs(thisFile);
 const { add, claim, settle, job, ids, putQueue, putLimit, putUpstream } = store;
 
 async function views(name: string) {

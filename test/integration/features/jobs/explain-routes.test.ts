@@ -1,9 +1,11 @@
 /** Explain over HTTP on a real store: the right cause for each thing that can be in a job's way, and nothing changed by asking. */
+
 import t, { type Test } from 'tap';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { closeWindow, setWindowPaused } from '../../../../src/engine/windows/steer-rate-windows.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, throttledFor, useClaims } from '../../../support/claims.ts';
+import { databaseNowMs } from '../../../support/counted-clock.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
@@ -18,6 +20,8 @@ interface Setup extends Claims {
   waits(number: number): Promise<string[]>;
   idOf(number: number): Promise<string>;
   status(path: string): Promise<number>;
+  /** Asserts a time between now and so many seconds from now. */
+  within(until: string, seconds: number): Promise<void>;
 }
 
 async function setup(t: Test): Promise<Setup> {
@@ -41,14 +45,12 @@ async function setup(t: Test): Promise<Setup> {
     explain,
     waits: async (number) => (await explain(number)).waiting_on.map(({ kind, name }: Json) => `${kind} ${name}`),
     status: async (path) => (await app.inject(path)).statusCode,
+    async within(until, seconds) {
+      t.match(until, strictly(instant));
+      const left = (Date.parse(until) - (await databaseNowMs(store))) / 1000;
+      t.ok(left > 0 && left < seconds + 1, `${left} s from now, ${seconds} s at most`);
+    },
   };
-}
-
-/** Between now and so many seconds from now, with a second to spare on both sides. */
-function within(t: Test, until: string, seconds: number): void {
-  t.match(until, strictly(instant));
-  const left = (Date.parse(until) - Date.now()) / 1000;
-  t.ok(left > -1 && left < seconds + 1, `${left} s from now, ${seconds} s at most`);
 }
 
 t.test('nothing is in its way: the next claim takes it', async (t) => {
@@ -68,7 +70,7 @@ t.test('nothing is in its way: the next claim takes it', async (t) => {
 t.test(
   'a window that is exhausted, until it has room; one of its partition; one that is paused; more than it has now',
   async (t) => {
-    const { addJobs, claim, claimAll, explain, waits, putLimit, putUpstream, database } = await setup(t);
+    const { addJobs, claim, claimAll, explain, waits, putLimit, putUpstream, database, within } = await setup(t);
     await putLimit('two', { limit: 2, per: 60, upstreams: ['api'] });
     await addJobs({ count: 3 });
     t.same(await waits(3), ['window two'], 'those before it take all there is');
@@ -81,7 +83,7 @@ t.test(
         { kind: 'window', name: 'two', partition_key: null, detail: containing('two (2 per 60 s) has 0 left') },
       ]),
     );
-    within(t, waiting_on[0].until, 62);
+    await within(waiting_on[0].until, 62);
 
     await putUpstream('bank');
     await putLimit('account', { limit: 1, per: 60, by_partition: true, upstreams: ['bank'] });
@@ -106,13 +108,13 @@ t.test(
 t.test(
   'an upstream that said 429 is cooling, or its rate is still coming back; a limit that was closed by hand',
   async (t) => {
-    const { addJobs, claim, settle, explain, putLimit, database } = await setup(t);
+    const { addJobs, claim, settle, explain, putLimit, database, within } = await setup(t);
     await addJobs({ count: 3 });
     await settle((await claim(1)).jobs, throttledFor(30_000));
     const { runnable, waiting_on } = await explain(2);
     t.equal(runnable, false);
     t.match(waiting_on, strictly([{ kind: 'cooldown', name: 'api', partition_key: null, detail: /429/ }]));
-    within(t, waiting_on[0].until, 30);
+    await within(waiting_on[0].until, 30);
 
     await database.query(`update sluice.targets set until = clock_timestamp()`);
     t.same((await explain(2)).waiting_on, [], 'over: whatever the lane was closed for, a probe may go');
@@ -146,7 +148,7 @@ t.test('a paused upstream, a paused queue, both', async (t) => {
 });
 
 t.test('a time that is to come: its run_at, or the backoff of a retry', async (t) => {
-  const { addJobs, claim, settle, explain } = await setup(t);
+  const { addJobs, claim, settle, explain, within } = await setup(t);
   await addJobs({ count: 1, runAt: `clock_timestamp() + interval '40 seconds'` });
   const first = await explain(1);
   t.match(
@@ -158,7 +160,7 @@ t.test('a time that is to come: its run_at, or the backoff of a retry', async (t
       waiting_on: [{ kind: 'scheduled', detail: /run_at/ }],
     }),
   );
-  within(t, first.waiting_on[0].until, 40);
+  await within(first.waiting_on[0].until, 40);
   await addJobs({ count: 1 });
   await settle((await claim(1)).jobs, {
     next: { kind: 'scheduled', delayMs: 30_000, reason: null },
@@ -167,11 +169,11 @@ t.test('a time that is to come: its run_at, or the backoff of a retry', async (t
   });
   const second = await explain(2);
   t.match(second.waiting_on, strictly([{ kind: 'scheduled', detail: /backoff/ }]));
-  within(t, second.waiting_on[0].until, 30);
+  await within(second.waiting_on[0].until, 30);
 });
 
 t.test('the head of its fifo lane: while it runs, while it waits for its retry, while it is held', async (t) => {
-  const { addJobs, claim, settle, explain, putQueue, idOf, database } = await setup(t);
+  const { addJobs, claim, settle, explain, putQueue, idOf, database, within } = await setup(t);
   await putQueue('line', { ordering: 'fifo' });
   await addJobs({ count: 3, queue: 'line' });
   await addJobs({ count: 1, queue: 'line', partitionKey: 'other' });
@@ -188,7 +190,7 @@ t.test('the head of its fifo lane: while it runs, while it waits for its retry, 
     }),
   );
   await settle(head, { next: { kind: 'scheduled', delayMs: 30_000, reason: null }, outcome: 'error', status: 500 });
-  within(t, (await behind())[0].until, 30);
+  await within((await behind())[0].until, 30);
   await database.query(`update sluice.parked_jobs set state = 'held', due_at = null`);
   t.match(await behind(), strictly([{ kind: 'fifo', until: null, detail: /held/ }]));
   t.match(await explain(1), strictly({ position: 1, waiting_on: [{ kind: 'held' }] }));

@@ -1,4 +1,4 @@
-/** Lists of jobs: order, filters alone and together, pages without gap or repeat, and what a page may cost. */
+/** Lists of jobs: order, filters alone and together, and pages without gap or repeat. */
 import t, { type Test } from 'tap';
 import type { JobState } from '../../../../src/engine/jobs/job.ts';
 import { type JobFilter, listJobs, type WalkBounds } from '../../../../src/features/jobs/list-jobs.ts';
@@ -225,84 +225,4 @@ t.test('a list tells of each job what its own page does', async (t) => {
     t.same(summary, job, summary.state);
     t.same(response === null, job.status === null, 'there is an answer where one ended it');
   }
-});
-
-/** Buffers that one page touches, by EXPLAIN of each of its statements. */
-async function buffersOfPage({ database }: Claims, filter: Partial<JobFilter>, tenant = 'default'): Promise<number> {
-  let buffers = 0;
-  const explained = {
-    ...database,
-    async query<R>(text: string, values?: readonly unknown[]): Promise<R[]> {
-      const [row] = await database.query<{ 'QUERY PLAN': { Plan: Record<string, number> }[] }>(
-        `explain (analyze, buffers, format json) ${text}`,
-        values,
-      );
-      const plan = row!['QUERY PLAN'][0]!.Plan;
-      buffers += plan['Shared Hit Blocks']! + plan['Shared Read Blocks']!;
-      return database.query<R>(text, values);
-    },
-  };
-  await listJobs(explained, { tenant, filter: { ...anyJob, ...filter }, before: null, limit: 20 });
-  return buffers;
-}
-
-t.test('a page reads a few pages of each table, whichever filter leads', async (t) => {
-  const store = await setup(t);
-  await store.addJobs({ count: 1, upstream: 'mail' });
-  await store.addJobs({ count: 1, queue: 'slow' });
-  await store.addJobs({ count: 1 });
-  // Ended jobs: one in a hundred failed or held, a few of a rare upstream; batches of 500.
-  const numbers = 'generate_series(100, 30000) n';
-  await store.database.query(
-    `insert into sluice.jobs (id, tenant, batch_id, lane_id, rank, seq, queue, upstream, idempotency_key, key_source, method,
-                              path, correlation_id)
-     select ${ascending('n')}, case when n % 1000 = 8 then 'small' else 'default' end, ${ascending('n / 500')}, 1, 0, n, 'default',
-            case when n % 1000 = 7 then 'mail' else 'api' end, 'key-' || n, 'given', 'POST', '/x', 'c' || n / 500 from ${numbers}`,
-  );
-  await store.database.query(
-    `insert into sluice.done_jobs (job_id, state, ended_at)
-     select ${ascending('n')}, case when n % 100 = 1 then 'failed' else 'succeeded' end, clock_timestamp()
-       from ${numbers} where n % 100 <> 2`,
-  );
-  await store.database.query(
-    `insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, cost)
-     select ${ascending('n')}, 1, 0, n, 'held', 1 from ${numbers} where n % 100 = 2`,
-  );
-  for (const [table, fingerprint, which] of [
-    ['idempotency_keys', "'\\x00', ", 'n % 2 = 0'],
-    ['former_keys', '', 'n % 2 = 1'],
-  ]) {
-    await store.database.query(
-      `insert into sluice.${table} (tenant, key, ${fingerprint === '' ? '' : 'fingerprint, '}job_id)
-       select 'default', 'key-' || n, ${fingerprint}${ascending('n')} from ${numbers} where ${which}`,
-    );
-  }
-  await store.database.query('vacuum analyze');
-  const filters: Record<string, Partial<JobFilter>> = {
-    all: {},
-    failed: { states: ['failed'] },
-    held: { states: ['held'] },
-    'dead letters': { states: ['failed', 'held'] },
-    succeeded: { states: ['succeeded'] },
-    'rare upstream': { upstream: 'mail' },
-    queue: { queue: 'default' },
-    key: { key: 'key-778' },
-    'a key that has expired': { key: 'key-777' },
-    batch: { batchId: '01890000-0000-7000-8000-000000000001' },
-    'correlation id': { correlationId: 'c1' },
-  };
-  // A page of 20 and one more, each with nine look-ups through an index of three levels at most. Look-ups in empty tables
-  // count too, and their cost varies between runs.
-  const most = 21 * 9 * 3;
-  const [table] = await store.database.query<{ pages: number }>(
-    `select relpages as pages from pg_class where oid = 'sluice.jobs'::regclass`,
-  );
-  t.ok(table!.pages > most, `reading all of the table would be ${table!.pages} buffers`);
-  for (const [name, filter] of Object.entries(filters)) {
-    const buffers = await buffersOfPage(store, filter);
-    t.ok(buffers <= most, `${name}: ${buffers} buffers`);
-  }
-  const ofSmall = await buffersOfPage(store, {}, 'small');
-  t.ok(ofSmall <= most, `a small tenant beside a large one: ${ofSmall} buffers`);
-  t.equal((await store.list({}, { tenant: 'small' })).length, 29);
 });

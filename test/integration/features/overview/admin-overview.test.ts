@@ -6,6 +6,7 @@ import { readSnapshot, refreshSnapshot } from '../../../../src/features/overview
 import { asProblem } from '../../../../src/http/error-handler.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, heldUnknown, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
+import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
@@ -205,11 +206,11 @@ t.test('the age of eligible jobs grows while nobody claims them, not while a lim
 t.test('a short cooldown does not restart the wait for slots, but a long one does', async (t) => {
   const { store } = await setup(t);
   await store.addJobs({ count: 20 });
-  const startUs = (Date.now() + 1000) * 1000;
+  const startMs = (await databaseNowMs(store)) + 1000;
   const adviceAt = async (seconds: number) => {
-    await store.setClock(startUs + seconds * 1e6);
+    const takenAt = new Date(startMs + seconds * 1000);
+    await passTime(store, takenAt.getTime() - (await databaseNowMs(store)));
     await refreshSnapshot(store.database, null);
-    const takenAt = new Date(startUs / 1000 + seconds * 1000);
     const problems = findProblems({ ...(await readSnapshot(store.database))!, takenAt }, takenAt);
     return problems.find(({ kind }) => kind === 'not_starting')?.advice;
   };

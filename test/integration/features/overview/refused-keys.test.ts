@@ -1,4 +1,5 @@
 /** Which live calls without a valid API key need a person, and so raise an alert. */
+
 import t, { type Test } from 'tap';
 import { WorkJournal } from '../../../../src/engine/journal/work-journal.ts';
 import { createApiKey, deleteApiKey } from '../../../../src/features/access/api-keys.ts';
@@ -9,10 +10,11 @@ import { apiKeyText, secretBytes } from '../../../../src/system/api-key.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { createTestDatabase } from '../../../support/database.ts';
+import { createCountedDatabase } from '../../../support/counted-clock.ts';
 import { testLogger } from '../../../support/log.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const { database } = await createTestDatabase(t);
+const { database } = await createCountedDatabase(thisFile);
 
 async function setup(t: Test, upstream: string, adminKey?: string) {
   const logger = testLogger();

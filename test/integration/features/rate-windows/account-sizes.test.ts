@@ -91,8 +91,8 @@ t.test('the ETA follows the size of the account', async (t) => {
   const hoursFor = async (partition_key: string) => {
     const items = Array.from({ length: 15 }, (_, nth) => ({ idempotency_key: `k${nth}` }));
     const payload = { defaults: { upstream: 'api', path: '/', partition_key }, items };
-    const { eta } = (await app.inject({ method: 'POST', url: '/v1/batches?dry_run=true', payload })).json();
-    return Math.round((Date.parse(eta.at) - Date.now()) / 3_600_000);
+    const { eta, created_at } = (await app.inject({ method: 'POST', url: '/v1/batches?dry_run=true', payload })).json();
+    return Math.round((Date.parse(eta.at) - Date.parse(created_at)) / 3_600_000);
   };
   t.same([await hoursFor('large'), await hoursFor('plain')], [1, 4]);
 });

@@ -1,8 +1,10 @@
 /** Rate windows over HTTP: what they show, that a read changes nothing, the audit, and the operator's levers. */
+
 import t, { type Test } from 'tap';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, throttledFor, useClaims } from '../../../support/claims.ts';
+import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const instant = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
@@ -87,7 +89,7 @@ t.test(
         body,
         strictly({ state: 'exhausted', used: 3, remaining: 0, in_flight: 2, waiting_jobs: 2, resets_at: instant }),
       );
-      t.ok(Date.parse(body.resets_at) > Date.now() + 50_000);
+      t.ok(Date.parse(body.resets_at) > (await databaseNowMs(store)) + 50_000);
     }
   },
 );
@@ -279,11 +281,11 @@ t.test('cooldown closes until a time, says why, and only extends', async (t) => 
   const { store, call } = await setup(t);
   await store.putLimit('all', { limit: 100, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 3 });
-  const askedMs = Date.now();
+  const askedMs = await databaseNowMs(store);
   const { body } = await call('POST', '/all/cooldown', { seconds: 60, reason: 'they are migrating' });
   t.match(body, strictly({ state: 'cooling', cooldown: { reason: 'they are migrating', status: null, job_id: null } }));
   const until = Date.parse(body.cooldown_until);
-  t.ok(until > askedMs + 59_000 && until <= Date.now() + 60_000);
+  t.ok(until > askedMs + 59_000 && until <= (await databaseNowMs(store)) + 60_000);
   t.equal((await store.claim(3)).jobs.length, 0);
   const shorter = await call('POST', '/all/cooldown', { seconds: 1, reason: 'no' });
   t.equal(Date.parse(shorter.body.cooldown_until), until);
@@ -339,6 +341,7 @@ t.test('the audit leaves out what was let through before the limit was as it is'
   const start = async (count: number) => {
     const { jobs } = await store.claim(count);
     t.equal(jobs.length, count);
+    await passTime(store, 10);
     return jobs;
   };
   const early = await start(4);
@@ -366,5 +369,5 @@ t.test('the audit leaves out what was let through before the limit was as it is'
   await store.database.query(`update sluice.rate_limits set updated_at = updated_at - interval '1 day'`);
   const { body } = await call('GET', '/all/audit');
   t.match(body, strictly({ max_starts: 7 }));
-  t.ok(Math.abs(Date.parse(body.since) - Date.parse(anHourAgo)) < 60_000, 'an hour, and no longer');
+  t.ok(body.since >= anHourAgo && Date.parse(body.since) <= Date.now() - 3_600_000, 'an hour, and no longer');
 });

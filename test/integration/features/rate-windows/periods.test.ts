@@ -1,4 +1,5 @@
 /** The starts of a limit by period: a limit that was kept is never above its bound, and one that was exceeded is. */
+
 import t from 'tap';
 import type { RateWindowPeriods } from '../../../../src/client/api-types.ts';
 import { findFixedWindows } from '../../../../src/features/rate-windows/find-fixed-windows.ts';
@@ -6,9 +7,10 @@ import { readLimitHistory } from '../../../../src/features/rate-windows/limit-hi
 import { createTestApp } from '../../../support/app.ts';
 import { type JobsToAdd, useClaims } from '../../../support/claims.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const store = await useClaims(t, { max: 1 });
-const { app } = await createTestApp(t, store.database);
+const store = await useClaims(thisFile, { max: 1 });
+const { app } = await createTestApp(thisFile, store.database);
 const nowMs = Date.parse('2030-03-31T12:00:30Z');
 
 /** A limit that has not changed for a year, on an upstream of the same name. */

@@ -270,12 +270,15 @@ t.test('receipts against claims and settles, all at once: each job ends once, no
         await store.settle(again, { next: { kind: 'ready' }, outcome: 'error', status: 500 }, worker);
     }
   };
-  const receive = async () => {
+  const receive = async (some: readonly string[]) => {
     let ended = 0;
-    for (const key of keys) if ((await put(store.database, key)).kind === 'ended') ended += 1;
+    for (const key of some) if ((await put(store.database, key)).kind === 'ended') ended += 1;
     return ended;
   };
-  const [received] = await Promise.all([receive(), work(), work(), work()]);
+  // One receipt comes first, because the workers might otherwise end all jobs.
+  const first = await receive(keys.slice(0, 1));
+  const [others] = await Promise.all([receive(keys.slice(1)), work(), work(), work()]);
+  const received = first + others;
   for (const { key, place } of await places(store)) t.match(place, /^succeeded/, key);
   t.equal(received + settled, 80, `${received} by receipt, ${settled} by response`);
   t.ok(received > 0);

@@ -11,7 +11,7 @@ import {
   renewStream,
 } from '../../../../src/features/submit/store/batch-streams.ts';
 import { readVerdicts } from '../../../../src/features/submit/store/read-replay.ts';
-import { type Intake, submissionOf, useIntake } from '../../../support/intake.ts';
+import { type Store, submissionOf, useIntake, useStore } from '../../../support/intake.ts';
 import { retain } from '../../../support/old-rows.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -19,12 +19,12 @@ const tenant = 'default';
 const requestKey = { key: 'K', fingerprint: 'ab'.repeat(32) };
 const hour = 3_600;
 
-function begin({ database }: Intake, holder: string, holdSeconds = hour) {
+function begin({ database }: Store, holder: string, holdSeconds = hour) {
   return beginStream(database, { tenant, correlationId: 'c', requestKey, holder, holdSeconds });
 }
 
 /** Adds items with these keys after the first `first` of the batch. */
-function append({ database }: Intake, batchId: string, holder: string, first: number, keys: readonly string[]) {
+function append({ database }: Store, batchId: string, holder: string, first: number, keys: readonly string[]) {
   const { items } = submissionOf(keys.map((key) => ({ idempotency_key: key })));
   const lines = keys.map((key) => Buffer.from(key.padEnd(32, '.')).toString('hex'));
   return appendToBatch(database, {
@@ -40,7 +40,7 @@ function append({ database }: Intake, batchId: string, holder: string, first: nu
 }
 
 t.test('of streams that begin under one key at the same time one has it', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const begun = await Promise.all(Array.from({ length: 8 }, () => begin(intake, randomUUID())));
   t.same(begun.map(({ kind }) => kind).sort(), [...Array(7).fill('busy'), 'held']);
   t.equal(new Set(begun.map(({ batchId }) => batchId)).size, 1);
@@ -57,7 +57,7 @@ t.test('of streams that begin under one key at the same time one has it', async 
 });
 
 t.test('a hold dies with its holder: another takes over, and the first one can add nothing more', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const { database } = intake;
   const [first, second] = [randomUUID(), randomUUID()];
   const { batchId } = await begin(intake, first);
@@ -84,7 +84,7 @@ t.test('a hold dies with its holder: another takes over, and the first one can a
 });
 
 t.test('a chunk goes right after what is stored, once', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const holder = randomUUID();
   const { batchId } = await begin(intake, holder);
   t.match(await append(intake, batchId, holder, 0, ['a']), strictly({ kind: 'appended' }));
@@ -111,7 +111,7 @@ t.test('a chunk goes right after what is stored, once', async (t) => {
 });
 
 t.test('jobs of a late chunk begin to wait when it came, not when the batch was made', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const holder = randomUUID();
   const { batchId } = await begin(intake, holder);
   await intake.database.query(`update sluice.batches set created_at = created_at - interval '1 hour'`);
@@ -124,7 +124,7 @@ t.test('jobs of a late chunk begin to wait when it came, not when the batch was 
 });
 
 t.test('an item of a chunk for an upstream that is gone is rejected', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const holder = randomUUID();
   const { batchId } = await begin(intake, holder);
   await intake.database.query(`delete from sluice.upstreams`);
@@ -154,7 +154,7 @@ t.test('streams that are silent for a day are ended by themselves', async (t) =>
 });
 
 t.test('retention leaves a batch alone for as long as it may grow', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const { database } = intake;
   const holder = randomUUID();
   const { batchId } = await begin(intake, holder);

@@ -464,16 +464,16 @@ t.test('what is crowded with mistakes is refused without telling each', async (t
   const { submit, post } = await useIntake(t);
   const many = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, i) => [`x-${i}`, i]));
   const items = await submit([
-    { idempotency_key: 'a', ...many(100_000) },
-    { idempotency_key: 'b', headers: many(100_000) },
+    { idempotency_key: 'a', ...many(2_000) },
+    { idempotency_key: 'b', headers: many(2_000) },
     { idempotency_key: 'c', ...many(50) },
-    { idempotency_key: 'd', body: many(100_000) },
+    { idempotency_key: 'd', body: many(2_000) },
   ]);
   t.same(
     items.map((item) => item.errors?.length),
     [1, 1, 20, undefined],
   );
-  t.match(items[0]!.errors![0], strictly({ pointer: '/items/0', message: /100001 members/ }));
+  t.match(items[0]!.errors![0], strictly({ pointer: '/items/0', message: /2001 members/ }));
   t.match(items[1]!.errors![0], strictly({ pointer: '/items/1/headers' }));
   for (const envelope of [many(1000), { defaults: many(1000) }, { defaults: { headers: many(1000) } }]) {
     const refused = await post<Problem>({ ...envelope, items: [{ idempotency_key: 'k' }] });

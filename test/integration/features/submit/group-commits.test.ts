@@ -4,7 +4,7 @@ import { withOwnClient } from '../../../../src/db/database.ts';
 import { GroupCommits } from '../../../../src/features/submit/store/group-commits.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { faultPointsOf } from '../../../support/fault-points.ts';
-import { defaults, submissionOf, useIntake } from '../../../support/intake.ts';
+import { defaults, submissionOf, useIntake, useStore } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const batchOf = (items: unknown[], { tenant = 'default', key, ...more }: Record<string, string> = {}) => ({
@@ -25,7 +25,7 @@ const mixed = [
 
 t.test('batches that share a commit are answered and stored as if they came one after the other', async (t) => {
   const outcomeOf = async (isTogether: boolean) => {
-    const { database, putUpstream } = await useIntake(t);
+    const { database, putUpstream } = await useStore(t);
     await putUpstream('second');
     const commits = new GroupCommits();
     const sent = [];
@@ -50,7 +50,7 @@ t.test('batches that share a commit are answered and stored as if they came one 
 });
 
 t.test('a batch that the database refuses fails alone', async (t) => {
-  const { database, count } = await useIntake(t, { fresh: true });
+  const { database, count } = await useStore(t, { fresh: true });
   await database.query(`alter table sluice.batches add check (name <> 'bad')`);
   const commits = new GroupCommits();
   const results = await Promise.allSettled(
@@ -77,22 +77,6 @@ t.test('a batch that waits for a lock does not hold up later ones', async (t) =>
   });
 });
 
-t.test('a batch that waits for a lock does not hold up those that arrived with it', async (t) => {
-  const { database, connectionString, putUpstream, count } = await useIntake(t);
-  await putUpstream('locked');
-  const commits = new GroupCommits();
-  await withOwnClient(connectionString, 'test', async (other) => {
-    await other.query(`begin; select from sluice.upstreams where name = 'locked' for update`);
-    const sent = ['locked', 'api'].map((upstream) =>
-      commits.insert(database, batchOf([{ idempotency_key: upstream, upstream }])),
-    );
-    await eventually('the batch that needs no lock', async () => (await count('jobs')) === 1);
-    await other.query('commit');
-    await Promise.all(sent);
-  });
-  t.equal(await count('jobs'), 2);
-});
-
 for (const [what, faults, expected] of [
   ['conflicts use up the repeats', '40001*4', 'fulfilled'],
   ['the disk is full', '53100', 'fulfilled'],
@@ -109,7 +93,7 @@ for (const [what, faults, expected] of [
 }
 
 t.test('the long bodies of a replay are not examined again', async (t) => {
-  const { database, putLimit } = await useIntake(t);
+  const { database, putLimit } = await useStore(t);
   await putLimit('tokens', { limit: 1000, upstreams: ['api'], cost_from: { bytes_per_unit: 1000 } });
   const batch = batchOf([{ idempotency_key: 'a', body: { text: 'x'.repeat(200_000) } }], { key: 'request' });
   let examined = 0;

@@ -11,7 +11,7 @@ import { insertBatch } from '../../../../src/features/submit/store/insert-batch.
 import { readVerdicts } from '../../../../src/features/submit/store/read-replay.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Intake, submissionOf, useIntake } from '../../../support/intake.ts';
+import { type Store, submissionOf, useStore } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const tables = ['batches', 'batch_items', 'jobs', 'ready_jobs', 'parked_jobs', 'idempotency_keys'];
@@ -35,14 +35,14 @@ async function verdictsOf(database: Database, items: readonly unknown[], tenant 
 const numbered = (count: number, prefix = 'k') =>
   Array.from({ length: count }, (_, i) => ({ idempotency_key: `${prefix}${i}`, body: { number: i } }));
 
-async function totals(intake: Intake): Promise<number[]> {
+async function totals(intake: Store): Promise<number[]> {
   const counts: number[] = [];
   for (const table of tables) counts.push(await intake.count(table));
   return counts;
 }
 
 t.test('10,000 items need only one statement more than 1 item (brianc/node-postgres#2292)', async (t) => {
-  const intake = await useIntake(t, { fresh: true, max: 1 });
+  const intake = await useStore(t, { fresh: true, max: 1 });
   let statements = 0;
   intake.database.pool.on('acquire', (client) => {
     const query = client.query.bind(client) as (...args: unknown[]) => unknown;
@@ -72,7 +72,7 @@ t.test('10,000 items need only one statement more than 1 item (brianc/node-postg
 });
 
 t.test('an accepted item is its job, without a row beside it, and reads as any other', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   await verdictsOf(intake.database, [{ idempotency_key: 'known' }]);
   const inserted = await insert(intake.database, [
     { idempotency_key: 'later', run_at: '2126-01-01T00:00:00Z' },
@@ -124,7 +124,7 @@ t.test('an accepted item is its job, without a row beside it, and reads as any o
 });
 
 t.test('a fault in mid-batch leaves nothing, and no transaction open (vitaly-t/pg-promise#894)', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   await intake.database.query(`
     create function fail_at_five() returns trigger language plpgsql as $$
     begin
@@ -139,11 +139,9 @@ t.test('a fault in mid-batch leaves nothing, and no transaction open (vitaly-t/p
     await totals(intake),
     tables.map(() => 0),
   );
-  // The session ends a moment after its connection. The server itself would end it only after 8 s.
+  // The session ends a moment after its connection. The server's own deadline is longer than this wait.
   const idle = `select 1 from pg_stat_activity where state like 'idle in transaction%' and datname = current_database()`;
-  await t.resolves(
-    eventually('the transaction to end', async () => (await intake.database.query(idle)).length === 0, 5_000),
-  );
+  await t.resolves(eventually('the transaction to end', async () => (await intake.database.query(idle)).length === 0));
   t.same(
     (await verdictsOf(intake.database, numbered(5))).map(({ verdict }) => verdict),
     Array(5).fill('accepted'),
@@ -153,7 +151,7 @@ t.test('a fault in mid-batch leaves nothing, and no transaction open (vitaly-t/p
 
 t.test('a serialization failure or deadlock is run again inside, with one job each (OCA/queue#343)', async (t) => {
   for (const errcode of ['40001', '40P01']) {
-    const intake = await useIntake(t);
+    const intake = await useStore(t);
     // A sequence does not roll back, so it knows the first try from the second.
     await intake.database.query('create sequence tries');
     await intake.database.query(`
@@ -179,7 +177,11 @@ t.test('a serialization failure or deadlock is run again inside, with one job ea
 });
 
 t.test('batches that share keys in opposite orders do not lock each other out, and accept each key once', async (t) => {
-  const intake = await useIntake(t, { max: 8 });
+  const intake = await useStore(t, { fresh: true, max: 8 });
+  // An intake repeats its transaction after a deadlock, so only the connection shows one.
+  const errors = new Set<string>();
+  const note = ({ code }) => errors.add(code);
+  intake.database.pool.on('acquire', ({ connection }) => connection.off('errorMessage', note).on('errorMessage', note));
   for (let round = 0; round < 5; round++) {
     const items = numbered(300, `r${round}-`);
     const results = await Promise.all(
@@ -201,14 +203,13 @@ t.test('batches that share keys in opposite orders do not lock each other out, a
       'the others are duplicates of the job that was accepted',
     );
   }
-  const [deadlocks] = await intake.database.query<{ deadlocks: number }>(
-    'select deadlocks::int from pg_stat_database where datname = current_database()',
-  );
-  t.equal(deadlocks!.deadlocks, 0);
+  t.strictSame([...errors], []);
+  await t.rejects(intake.database.query('do $$ begin raise deadlock_detected; end $$'));
+  t.strictSame([...errors], ['40P01'], 'the control');
 });
 
 t.test('the same key in two tenants is two jobs (brandur/sorg#193)', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const [a] = await verdictsOf(intake.database, [{ idempotency_key: '1', body: 'a' }], 'a');
   const [b] = await verdictsOf(intake.database, [{ idempotency_key: '1', body: 'b' }], 'b');
   t.match([a, b], strictly([{ verdict: 'accepted' }, { verdict: 'accepted' }]));
@@ -218,7 +219,7 @@ t.test('the same key in two tenants is two jobs (brandur/sorg#193)', async (t) =
 });
 
 t.test('numbers of acceptance follow the items and are not spent on others', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const last = async () => {
     const [row] = await intake.database.query<{ seq: number }>(`select last_value as seq from sluice.job_seq`);
     return row!.seq;
@@ -243,7 +244,7 @@ t.test('numbers of acceptance follow the items and are not spent on others', asy
 });
 
 t.test('items are checked against the definitions at the time of the store', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   await intake.putUpstream('gone');
   const items = [{ idempotency_key: 'k', upstream: 'gone' }, { idempotency_key: 'l' }];
   const batch = submissionOf(items);
@@ -260,7 +261,7 @@ t.test('items are checked against the definitions at the time of the store', asy
 });
 
 t.test('of two batches with one request key the second stores nothing, not even its keys', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const requestKey = { key: 'rk', fingerprint: '00'.repeat(32) };
   const inserted = await Promise.all([
     insert(intake.database, numbered(50, 'a'), { requestKey }),
@@ -271,7 +272,7 @@ t.test('of two batches with one request key the second stores nothing, not even 
 });
 
 t.test('what is to run later is parked, on the clock of the database; the rest is ready', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const soon = new Date(Date.now() + 3_600_000).toISOString();
   const verdicts = await verdictsOf(intake.database, [
     { idempotency_key: 'now', priority: 7, cost: 3, expires_at: soon },
@@ -300,7 +301,7 @@ t.test('what is to run later is parked, on the clock of the database; the rest i
 });
 
 t.test('a lane is a queue at an upstream of a tenant, and a partition key', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   await intake.putUpstream('other');
   await intake.putQueue('sms', {});
   await verdictsOf(intake.database, [
@@ -320,7 +321,7 @@ t.test('a lane is a queue at an upstream of a tenant, and a partition key', asyn
 
 t.test('an intake opens a lane that was closed as empty, and no other', async (t) => {
   // A lane that is closed by hand stays closed.
-  const intake = await useIntake(t, { breaks: ['claimable'] });
+  const intake = await useStore(t, { breaks: ['claimable'] });
   const lane = async () => {
     const [row] = await intake.database.query<{ open: boolean }>('select closed_by is null as open from sluice.lanes');
     return row!.open;
@@ -339,7 +340,7 @@ t.test('an intake opens a lane that was closed as empty, and no other', async (t
 });
 
 t.test('until the commit no claim can mark the lane empty; it can be claimed from meanwhile', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   await verdictsOf(intake.database, numbered(1));
   await inTransaction(intake.database, async (client) => {
     const [groupId] = await ensureLaneGroups(client, [{ queue: 'default', upstream: 'api' }]);
@@ -354,7 +355,7 @@ t.test('until the commit no claim can mark the lane empty; it can be claimed fro
 });
 
 t.test('lanes that many batches make at once are made once, whatever their order', async (t) => {
-  const intake = await useIntake(t, { max: 8 });
+  const intake = await useStore(t, { max: 8 });
   const items = Array.from({ length: 100 }, (_, i) => ({ partition_key: `p${i}` }));
   await Promise.all(
     Array.from({ length: 8 }, (_, batch) => {
@@ -367,7 +368,7 @@ t.test('lanes that many batches make at once are made once, whatever their order
 });
 
 t.test('bodies are stored once, as the JSON text that goes out (drizzle-team/drizzle-orm#5139)', async (t) => {
-  const intake = await useIntake(t);
+  const intake = await useStore(t);
   const bodies = ['10.5', '{"a":1}', 'NUL \u0000', '\ud800', '😀', {}, null, [], 0, { b: 1, a: { 'ü"\\': '\n' } }];
   await verdictsOf(
     intake.database,

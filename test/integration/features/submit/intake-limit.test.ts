@@ -18,7 +18,7 @@ const limitHeaders = [
 async function setup(t: Test, intakePerMinute: number | undefined) {
   const { database } = await createTestDatabase(t);
   const app = await createTestApp(t, database, { intakePerMinute });
-  return { database, app };
+  return { database, app, clock: stopClock(t) };
 }
 
 /** A batch that is refused as empty: it gets as far as the handler, and costs nothing. */
@@ -56,8 +56,7 @@ t.test('it is off unless it is configured', async (t) => {
 t.test(
   'a key gets so many a minute from its first on, and is told how many and when (sandbaseai/sandbase-harness#280)',
   async (t) => {
-    const clock = stopClock(t);
-    const { database, app } = await setup(t, 2);
+    const { database, app, clock } = await setup(t, 2);
     const client = await tenantClient({ database, app }, 'acme');
     const headersOf = ({ headers }: Answer<unknown>) =>
       Object.fromEntries(limitHeaders.map((name) => [name, headers[name]]));

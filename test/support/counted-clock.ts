@@ -1,0 +1,37 @@
+/**
+ * In test/integration, no real time passes in the database. Its clock advances by one microsecond for each reading, so events
+ * keep their order, and no window, cooldown or lease ends until the test calls `passTime`. Its random numbers and ids are the
+ * same in each run. Both hold for all sessions, and for `now()` and the defaults of columns too.
+ */
+import { readFileSync } from 'node:fs';
+import type { Test } from 'tap';
+import type { Queryable } from '../../src/db/database.ts';
+import { createTestDatabase, type TestDatabase, type TestDatabaseOptions } from './database.ts';
+
+/** The tests of other folders run workers, which wait for real time. */
+export const isClockCounted = /\btest[\\/]integration[\\/]/.test(process.argv[1] ?? '');
+
+const replaceClocks = readFileSync(new URL('counted-clock.sql', import.meta.url), 'utf8');
+
+/** Like `createTestDatabase`. The clock begins at the last whole minute, so that short windows have the same steps in each run. */
+export async function createCountedDatabase(t: Test, options?: TestDatabaseOptions): Promise<TestDatabase> {
+  const created = await createTestDatabase(t, options);
+  if (!isClockCounted) return created;
+  const { pool } = created.database;
+  const { rowCount } = await pool.query(`select from pg_namespace where nspname = 'counted'`);
+  if (rowCount === 0) await pool.query(replaceClocks);
+  const restart = (us: number) => pool.query(`select setval('counted.us', ${us}), setval('counted.draws', 1)`);
+  await restart(Math.floor(Date.now() / 60_000) * 60_000_000);
+  t.teardown(() => restart(0));
+  return created;
+}
+
+export async function passTime({ database }: { readonly database: Queryable }, ms: number): Promise<void> {
+  await database.query(`select setval('counted.us', nextval('counted.us') + $1)`, [ms * 1_000]);
+}
+
+/** Use it in place of `Date.now()`, which runs on. */
+export async function databaseNowMs({ database }: { readonly database: Queryable }): Promise<number> {
+  const [row] = await database.query<{ now: Date }>('select now()');
+  return row!.now.getTime();
+}

@@ -49,7 +49,7 @@ export interface NoticesOptions {
   readonly connectionString: DatabaseUrl | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** A firewall can drop a connection in silence, so it is tested at this interval. A test may take half of it. */
+  /** A firewall can drop a connection in silence, so it is tested at this interval. A test may take half as long. */
   readonly heartbeatMs?: number;
 }
 

@@ -17,7 +17,9 @@ export async function eventually<T>(
 ): Promise<T> {
   const end = systemClock.monotonicMs() + withinMs;
   let last: unknown;
-  while (systemClock.monotonicMs() < end) {
+  for (let isLast = false; !isLast; ) {
+    // The last probe begins after the end, so that a pause of this process cannot take all its chances.
+    isLast = systemClock.monotonicMs() >= end;
     try {
       const value = await probe();
       if (value !== undefined && value !== false) return value;

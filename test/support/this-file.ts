@@ -2,6 +2,7 @@
 import t from 'tap';
 import { watchLogs } from './log.ts';
 import { OwnScope } from './scope.ts';
+import { seedMathRandom } from './seed.ts';
 
 let file = { path: '', scope: new OwnScope(), logged: new Set<string>() };
 let newestTest = '';
@@ -17,6 +18,7 @@ export const thisFile = {
 
 export function beginFile(path: string): void {
   file = { path, scope: new OwnScope(), logged: new Set() };
+  seedMathRandom(path);
   watchLogs(({ msg, err }) => file.logged.add([newestTest, msg, ...(err?.stack?.split(/\n */, 2) ?? [])].join(' | ')));
 }
 

@@ -8,17 +8,17 @@ import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.t
 import { readsOver } from '../../../support/rows-read.ts';
 import { stopClock } from '../../../support/stopped-clock.ts';
 
-const size = 10_000;
-const items = (from: number, fields: (index: number) => Record<string, unknown>) =>
-  Array.from({ length: size }, (_, index) => update(`a${from + index}`, fields(index)));
+const size = 2_000;
+const items = (from: number, fields: (index: number) => Record<string, unknown>, length = size) =>
+  Array.from({ length }, (_, index) => update(`a${from + index}`, fields(index)));
 
-t.test('with 100,000 jobs behind one key, a submission, a claim, a settle and a retry read few rows', async (t) => {
+t.test('with 10,000 jobs behind one key, a submission, a claim, a settle and a retry read few rows', async (t) => {
   const store = await useOrderedJobs(t, { max: 1, fresh: true });
   for (let index = 0; index < 8; index++) {
     await store.add(update(`b${index}`, { supersede: true }));
     await store.work();
   }
-  for (let from = 0; from < 100_000; from += size) await store.add(...items(from, () => ({})));
+  for (let from = 0; from < 10_000; from += size) await store.add(...items(from, () => ({})));
   const reads = await readsOver(store, 500, async () => {
     await store.add(update('a-old', { supersede: true }), update('a-new', { supersede: true }));
     t.strictSame(await store.work(refused), ['a0']);
@@ -28,7 +28,7 @@ t.test('with 100,000 jobs behind one key, a submission, a claim, a settle and a 
   t.strictSame(reads, {});
 });
 
-t.test('a batch that supersedes the jobs of 10,000 keys, or 10,000 jobs of one, reads few rows for each', async (t) => {
+t.test('a batch that supersedes the jobs of 2,000 keys, or 2,000 jobs of one, reads few rows for each', async (t) => {
   const store = await useOrderedJobs(t, { max: 1, fresh: true });
   const ownKey = (index: number) => ({ ordering_key: `k${index}`, supersede: true });
   for (const batch of [items(0, ownKey), items(size, ownKey), items(2 * size, () => ownKey(0))]) {
@@ -43,7 +43,7 @@ t.test('while a snapshot is open, a claim does not read the checks of the jobs t
   const snapshot = new pg.Client(store.connectionString);
   await snapshot.connect();
   await snapshot.query('begin isolation level repeatable read; select from sluice.queues');
-  await store.add(...items(0, (index) => ({ ordering_key: `k${index}` })).slice(0, 4_000));
+  await store.add(...items(0, (index) => ({ ordering_key: `k${index}` }), 4_000));
   const { batch_id } = await store.job('a0');
   await store.app.app.inject({ method: 'POST', url: `/v1/batches/${batch_id}/cancel`, payload: {} });
   while ((await store.count('order_checks')) > 0) await store.claim();

@@ -1,13 +1,14 @@
 /**
  * Shows that the simulation notices mistakes. It puts one deliberate fault at a time into the SQL of its own database, and
- * runs seeds until one fails. The faults of `targets/faults.ts` follow.
+ * runs a seed that shows it. If that seed no longer does, the test says so and searches for another.
+ * The faults of `targets/faults.ts` follow.
  */
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { createFunctions, fn } from '../../../src/db/functions.ts';
 import { drawScenario, drawWithAccounts } from './draw.ts';
-import { type Failure, Simulation } from './simulation.ts';
-import { drawTargets } from './targets/draw.ts';
-import { catchFault, targetFaults } from './targets/faults.ts';
+import { describe, type Failure, Simulation } from './simulation.ts';
+import { drawBriefTroubles, drawTargets } from './targets/draw.ts';
+import { targetFaults } from './targets/faults.ts';
 
 interface Fault {
   readonly name: string;
@@ -15,7 +16,7 @@ interface Fault {
   readonly of: string;
   readonly right: string;
   readonly wrong: string;
-  /** Few scenarios show it. The search takes this seed, and then the later ones of its kind. */
+  /** The search takes this seed, and then the later ones of its kind; default 1. */
   readonly firstSeed?: number;
   readonly withAccounts?: true;
   readonly withTargets?: true;
@@ -197,36 +198,53 @@ function replacement({ name, of, right }: Fault, text: string): string {
   return statement.replace('create', 'create or replace').replace(qualified(right), qualified(text));
 }
 
-function verdictOf(caught: Failure | null): string {
-  return caught === null ? 'no seed fails' : `seed ${caught.scenario.seed}, ${caught.violation.message}`;
-}
-
 const simulation = await Simulation.open(t);
 const { database } = simulation.store;
+/** Scenarios that have passed without a fault. Several faults share one. */
+const sound = new Set<string>();
 
 for (const fault of faults) {
-  t.test(`the simulation notices: ${fault.name}`, async (t) => {
-    let caught: Failure | null = null;
-    simulation.checksObstacles = fault.inObstacles === true;
-    for (let nth = 1; nth <= maxSeeds && caught === null; nth += 1) {
-      const seed = fault.firstSeed === undefined ? nth : fault.firstSeed + 20 * (nth - 1);
-      const scenario = (fault.withTargets ? drawTargets : fault.withAccounts ? drawWithAccounts : drawScenario)(seed);
-      if ('contest' in scenario && scenario.contest !== undefined && fault.firstSeed === undefined) continue;
+  t.test(`the simulation notices: ${fault.name}`, (t) => {
+    const { firstSeed = 1, withTargets, withAccounts, inObstacles = false } = fault;
+    const draw = withTargets ? drawTargets : withAccounts ? drawWithAccounts : drawScenario;
+    const scenarios = Array.from({ length: maxSeeds }, (_, nth) => draw(firstSeed + 20 * nth));
+    simulation.checksObstacles = inObstacles;
+    return search(t, scenarios, async (scenario) => {
       await database.query(replacement(fault, fault.wrong));
       const failure = await simulation.run(scenario);
       await database.query(replacement(fault, fault.right));
-      // An error, or a seed that fails without the fault too, shows nothing.
-      if (failure === null || failure.violation.promised === 'no error' || (await simulation.run(scenario))) continue;
-      caught = failure;
-    }
-    t.ok(caught, verdictOf(caught));
+      return failure !== null && failure.violation.promised !== 'no error';
+    });
   });
 }
 
 for (const fault of targetFaults) {
-  t.test(`the simulation notices: ${fault.name}`, async (t) => {
+  t.test(`the simulation notices: ${fault.name}`, (t) => {
+    const { firstSeed = 1, needsStory, suits, breaks } = fault;
+    const draw = needsStory ? drawTargets : drawBriefTroubles;
+    const scenarios = Array.from({ length: maxSeeds }, (_, nth) => draw(firstSeed + nth)).filter(suits);
     simulation.checksObstacles = false;
-    const caught = await catchFault(simulation, fault, maxSeeds);
-    t.ok(caught, verdictOf(caught));
+    return search(
+      t,
+      scenarios,
+      async (scenario) => (await simulation.run(scenario, fault))?.violation.promised === breaks,
+    );
   });
+}
+
+/** Passes if a scenario shows the fault, and keeps every invariant without it. */
+async function search<S extends Failure['scenario']>(
+  t: Test,
+  scenarios: S[],
+  showsFault: (scenario: S) => Promise<boolean>,
+) {
+  for (const [misses, scenario] of scenarios.entries()) {
+    if (!(await showsFault(scenario))) continue;
+    if (misses > 0) console.error(`${t.name}: ${misses} seeds missed it. Set its firstSeed to ${scenario.seed}.`);
+    const key = JSON.stringify([scenario, simulation.checksObstacles]);
+    const failure = sound.has(key) ? null : await simulation.run(scenario);
+    if (t.equal(failure && describe(failure), null, `seed ${scenario.seed} fails only with the fault`)) sound.add(key);
+    return;
+  }
+  t.fail(`none of ${scenarios.length} seeds shows it`);
 }

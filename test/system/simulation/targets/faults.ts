@@ -1,13 +1,13 @@
 /** Deliberate faults, one for each invariant of targets. They change what Sluice is told, and so fit any controller. */
 import type { Promised } from '../invariants.ts';
-import type { Failure, Simulation } from '../simulation.ts';
-import { drawBriefTroubles, drawTargets } from './draw.ts';
 import type { TargetScenario } from './scenario.ts';
 import type { Tampering } from './world.ts';
 
 interface TargetFault extends Tampering {
   readonly name: string;
   readonly breaks: Promised;
+  /** The search begins with this seed; default 1. */
+  readonly firstSeed?: number;
   /** Brief troubles, which run faster, do not show it. */
   readonly needsStory?: true;
   /** Other scenarios hardly show it, and are not run. */
@@ -60,21 +60,6 @@ export const targetFaults: readonly TargetFault[] = [
       row.throttle?.delayMs ? { ...row, throttle: { ...row.throttle, delayMs: 0.9 * row.throttle.delayMs } } : row,
   },
 ];
-
-/** The first run that breaks the fault's own invariant, and passes without the fault. null: there is none. */
-export async function catchFault(
-  simulation: Simulation,
-  fault: TargetFault,
-  maxSeeds: number,
-): Promise<Failure | null> {
-  for (let seed = 1; seed <= maxSeeds; seed += 1) {
-    const scenario = fault.needsStory ? drawTargets(seed) : drawBriefTroubles(seed);
-    if (!fault.suits(scenario)) continue;
-    const failure = await simulation.run(scenario, fault);
-    if (failure?.violation.promised === fault.breaks && (await simulation.run(scenario)) === null) return failure;
-  }
-  return null;
-}
 
 function hasOutage({ troubles }: TargetScenario): boolean {
   return troubles.some(({ kind }) => kind === 'outage');

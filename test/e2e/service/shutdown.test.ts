@@ -6,7 +6,7 @@ import { type BatchStatus, numberedItems } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../../support/fleet.ts';
 import { strictly } from '../../support/patterns.ts';
-import { type LogLine, type Service, shortLease, startService } from '../../support/service.ts';
+import { type LogLine, type Service, startService } from '../../support/service.ts';
 
 const saysShutdown = ({ msg }: LogLine) => /shutdown|shutting down/i.test(msg ?? '');
 const slots = 5;
@@ -128,14 +128,12 @@ t.test('SIGTERM in the middle of a POST: it is committed and answered, and only 
 });
 
 t.test('a second signal does not wait for the grace', async (t) => {
-  const { service, upstream, database, batch, keys } = await setup(t, {
-    ...shortLease,
-    SLUICE_SHUTDOWN_SECONDS: '600',
-  });
+  const { service, upstream, database, batch, keys } = await setup(t, { SLUICE_SHUTDOWN_SECONDS: '600' });
   service.kill('SIGTERM');
   await service.waitForLine(saysShutdown);
   service.kill('SIGTERM');
   t.same(await service.exited, { code: 143, signal: null }, 'by convention 128 and the number of the signal');
+  await database.database.query('update sluice.workers set lease_expires_at = now()');
 
   const next = await startService(t, { databaseUrl: database.connectionString });
   await next.client.waitForBatch(batch.batch_id, 30_000);

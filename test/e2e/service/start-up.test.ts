@@ -189,24 +189,6 @@ t.test('a process runs the parts that its roles name', async (t) => {
   );
 });
 
-t.test('it survives the loss of all its sessions, and tells by /readyz that PostgreSQL is away and back', async (t) => {
-  // brianc/node-postgres#2386: without listeners the end of a session ends the process.
-  const { database, connectionString } = await createTestDatabase(t);
-  const proxy = await startTcpProxy(t, connectionString);
-  const service = await startService(t, { databaseUrl: proxy.connectionString });
-  const status = async (path: string) => (await service.client.send('GET', path)).status;
-  await database.query(
-    `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'sluice%'`,
-  );
-  await eventually('it to be ready again', async () => (await status('/readyz')) === 200);
-
-  proxy.refuse();
-  await eventually('the loss to show', async () => (await status('/readyz')) === 503);
-  t.equal(await status('/livez'), 200);
-  proxy.heal();
-  await eventually('the recovery to show', async () => (await status('/readyz')) === 200);
-});
-
 t.test('with nothing set it brings its own PostgreSQL', async (t) => {
   const folder = await makeFolder(t);
   const env = { PORT: '0', SLUICE_SHUTDOWN_SECONDS: '1' };

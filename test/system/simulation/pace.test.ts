@@ -1,15 +1,13 @@
-/** The pace against models of rate limiters, in simulated time. */
+/** The pace against models of rate limiters, through the SQL and in simulated time. `pace-rule.test.ts` has more limiters. */
 import t from 'tap';
-import { concurrencyLimit, fixedWindow, type Limiter, leakyBucket, weightedWindow } from './limiters.ts';
+import { concurrencyLimit, fixedWindow, type Limiter, leakyBucket } from './limiters.ts';
 import { holds, runPaced } from './paced-run.ts';
 
 const quota = () => 20;
 
 const limiters = {
   'a leaky bucket without a burst that refuses with 503': () => leakyBucket(0, 503),
-  'a leaky bucket with a burst': () => leakyBucket(10, 429),
   'a fixed window with Retry-After': () => fixedWindow(1),
-  'a weighted window that counts refused calls': () => weightedWindow(5),
   'a limit on concurrency': () => concurrencyLimit(0.25),
 };
 
@@ -39,4 +37,10 @@ t.test('a stray refusal among the first paced calls does not end the search for 
   const bucket = leakyBucket(0, 503);
   const limiter: Limiter = (atS, now) => (atS > 0.4 && atS < 0.49 ? { status: 503 } : bucket(atS, now));
   holds(t, (await runPaced(t, { limiter, quota, seconds: 12 }))(6, 12), 17.5, 0.05);
+});
+
+t.test('eight jobs that are always refused slow the others only at first', async (t) => {
+  const limiter: Limiter = (_, __, key) => ({ status: /^k1[0-7]$/.test(key!) ? 429 : 200, takesS: 0.05 });
+  const run = { limiter, quota, limit: 20, seconds: 50 };
+  holds(t, (await runPaced(t, run))(30, 50), 0.8 * (await runPaced(t, { ...run, pace: 'off' }))(30, 50).perSecond, 0.1);
 });

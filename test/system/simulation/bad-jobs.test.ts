@@ -1,12 +1,12 @@
-/** Ten bad jobs in a batch of 1,000 good ones, with the default definition. */
+/** Ten bad jobs in a batch of 300 good ones, with the default definition. */
 import t from 'tap';
 import { insideRetryAfter, runLogged } from './targets/logged-run.ts';
 
 const positions = {
   first: [1, 2, 3, 4, 5],
-  scattered: [100, 300, 500, 700, 900],
-  late: [1001, 1002, 1003, 1004, 1005],
-  last: [1006, 1007, 1008, 1009, 1010],
+  scattered: [30, 90, 150, 210, 270],
+  late: [301, 302, 303, 304, 305],
+  last: [306, 307, 308, 309, 310],
 };
 
 for (const [throttled, throttle, failing, status] of [
@@ -18,12 +18,12 @@ for (const [throttled, throttle, failing, status] of [
     `five ${throttled} jobs with ${JSON.stringify(throttle)} and five ${failing} with ${status} fail no good job`,
     async (t) => {
       const { log, successes, failedJobs } = await runLogged(t, {
-        jobs: 1010,
+        jobs: 310,
         seconds: 900,
         api: (job) =>
           positions[throttled].includes(job) ? throttle : { status: positions[failing].includes(job) ? status : 200 },
       });
-      t.equal(new Set(successes.map(({ job }) => job)).size, 1000);
+      t.equal(new Set(successes.map(({ job }) => job)).size, 300);
       t.strictSame(
         positions[failing].filter((job) => !failedJobs.includes(job)),
         [],

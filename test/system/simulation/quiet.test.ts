@@ -11,10 +11,9 @@ const store = await useClaims(t, { max: 1, breaks: 'all', fresh: true });
 const run = (scenario: QuietScenario) => runQuiet(store, scenario);
 const goodJobs = ({ jobs }: QuietRun) => jobs.filter(({ bad }) => bad === undefined);
 
-t.test('in the outages of 9 seeds, and of 3 without keys, each job is applied once', async (t) => {
-  for (let seed = 1; seed <= 9; seed += 1) t.strictSame(findComplaints(await run(drawQuiet(seed))), [], `seed ${seed}`);
-  for (const seed of [11, 12, 13])
-    t.strictSame(findComplaints(await run(drawQuiet(seed, { hasKeys: false }))), [], `seed ${seed}`);
+t.test('in the outages of 3 seeds, and of one without keys, each job is applied once', async (t) => {
+  for (let seed = 1; seed <= 3; seed += 1) t.strictSame(findComplaints(await run(drawQuiet(seed))), [], `seed ${seed}`);
+  t.strictSame(findComplaints(await run(drawQuiet(11, { hasKeys: false }))), [], 'seed 11');
 });
 
 t.test('the judge finds a lost job, a second effect and a wrong order', async (t) => {

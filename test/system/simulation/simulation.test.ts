@@ -1,10 +1,11 @@
+/** The first seeds of each kind of scenario, and the seeds that have found a fault. main.ts runs any number. */
 import t from 'tap';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { shrink } from './shrink.ts';
 import { describe, type Failure, Simulation } from './simulation.ts';
 import { drawBriefTroubles, drawTargets } from './targets/draw.ts';
 
-/** Seeds beyond the first 40 that have found a fault. */
+/** Later seeds that have found a fault. */
 const revealing = [46, 655, 1380, 1406, 2474, 3295, 8878, 9129, 9928];
 const revealingOfTargets = [57, 82, 511, 766, 1_423, 2_243, 2_877, 3_475];
 const revealingOfStories = [66, 139, 896];
@@ -15,28 +16,23 @@ const revealingOfObstacles = [11, 46, 57];
 /** The comparison with the obstacles adds about a third to a run, so only every fourth seed has it. main.ts compares in all. */
 function run(simulation: Simulation, scenario: Failure['scenario']): Promise<Failure | null> {
   const { seed } = scenario;
-  simulation.checksObstacles = (seed <= 40 && seed % 4 === 2) || revealingOfObstacles.includes(seed);
+  simulation.checksObstacles = (seed <= 20 && seed % 4 === 2) || revealingOfObstacles.includes(seed);
   return simulation.run(scenario);
 }
 
-t.test('in the scenarios of 40 seeds, and of 15 with accounts, the scheduler keeps every invariant', async (t) => {
-  const simulation = await Simulation.open(t);
-  let failure = null;
-  for (const seed of [...Array.from({ length: 40 }, (_, nth) => nth + 1), ...revealing]) {
-    failure ??= await run(simulation, drawScenario(seed));
-  }
-  for (let seed = 1; seed <= 15; seed += 1) failure ??= await run(simulation, drawWithAccounts(seed));
-  t.equal(failure && describe(await shrink(simulation, failure)), null);
-});
+const upTo = (last: number) => Array.from({ length: last }, (_, nth) => nth + 1);
+const simulation = await Simulation.open(t);
 
-t.test(
-  'in the scenarios of 40 seeds with throttles, outages and stops, the targets keep every invariant',
-  async (t) => {
-    const simulation = await Simulation.open(t);
+for (const [kind, scenarios] of Object.entries({
+  // Twenty seeds have each kind of contest once.
+  'limits, crashes and contests': [...upTo(20), ...revealing].map(drawScenario),
+  'accounts that size their limits': [...upTo(4), 11].map(drawWithAccounts),
+  'throttles, outages and stops': [...upTo(12), ...revealingOfStories].map(drawTargets),
+  'brief troubles': revealingOfTargets.map(drawBriefTroubles),
+})) {
+  t.test(`${scenarios.length} scenarios with ${kind} keep every invariant`, async (t) => {
     let failure = null;
-    for (let seed = 1; seed <= 40; seed += 1) failure ??= await run(simulation, drawTargets(seed));
-    for (const seed of revealingOfStories) failure ??= await run(simulation, drawTargets(seed));
-    for (const seed of revealingOfTargets) failure ??= await run(simulation, drawBriefTroubles(seed));
+    for (const scenario of scenarios) failure ??= await run(simulation, scenario);
     t.equal(failure && describe(await shrink(simulation, failure)), null);
-  },
-);
+  });
+}

@@ -2,9 +2,9 @@
  * An upstream below HTTP: a TCP server on loopback that keeps every byte it got and answers what a test tells it to, broken
  * answers too. Nothing of HTTP is checked or added here.
  */
-import { once } from 'node:events';
 import net from 'node:net';
 import type { Test } from 'tap';
+import { listen } from './listen.ts';
 
 export interface RawConnection {
   readonly socket: net.Socket;
@@ -46,7 +46,6 @@ export async function rawUpstream(t: Test, onRequest: OnRequest = () => {}): Pro
     });
     const connection: RawConnection = { socket, received: () => received, closed };
     connections.push(connection);
-    socket.on('error', () => {});
     socket.on('data', (chunk) => {
       received += chunk.toString('latin1');
       unread += chunk.toString('latin1');
@@ -57,14 +56,7 @@ export async function rawUpstream(t: Test, onRequest: OnRequest = () => {}): Pro
       }
     });
   });
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  t.teardown(async () => {
-    for (const { socket } of connections) socket.destroy();
-    server.close();
-    await once(server, 'close');
-  });
-  const { port } = server.address() as net.AddressInfo;
+  const port = await listen(t, server);
   return {
     port,
     url: (path = '/', host = '127.0.0.1') => new URL(path, `http://${host}:${port}`),

@@ -1,4 +1,4 @@
-/** An API on loopback that records every request. Two records can be compared: one of direct calls, and one of live calls. */
+/** An API on loopback that records every complete request. Each test gives it a behaviour, as a `Responder`. */
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { listen } from './listen.ts';
@@ -24,18 +24,25 @@ export const eventStream = { 'content-type': 'text/event-stream' } as const;
 
 export async function startRecordingApi(
   t: Scope,
-  respond: Responder = (response) => response.writeHead(200, json).end('{}'),
+  respond: Responder = (response) => sendJson(response, 200, {}),
 ): Promise<RecordingApi> {
   const seen: SeenRequest[] = [];
   const server = createServer(async (incoming, response) => {
     const { method = '', url = '', headers } = incoming;
-    const request = { method, url, headers, body: (await buffer(incoming)).toString('latin1') };
+    const bytes = await buffer(incoming).catch(() => undefined);
+    // The caller was killed in the middle of its request.
+    if (bytes === undefined) return;
+    const request = { method, url, headers, body: bytes.toString('latin1') };
     seen.push(request);
     await respond(response, request);
   });
   // A call must not meet a connection that this server is closing.
   server.keepAliveTimeout = 0;
   return { url: `http://127.0.0.1:${await listen(t, server)}`, seen };
+}
+
+export function sendJson(response: ServerResponse, status: number, body: unknown, headers: object = {}): void {
+  response.writeHead(status, { ...json, ...headers }).end(JSON.stringify(body));
 }
 
 /** Without the headers of the connection, the accepted codings, and the random boundary of a form. */

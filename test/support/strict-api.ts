@@ -3,11 +3,9 @@
  * the credentials, the headers or the encoding that the real API requires. The demands come from the sources that each preset
  * names. They are written down here a second time, so that a preset cannot agree with itself.
  */
-import { once } from 'node:events';
-import { createServer, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { buffer } from 'node:stream/consumers';
+import type { IncomingHttpHeaders } from 'node:http';
 import type { Test } from 'tap';
+import { type SeenRequest, startRecordingApi } from './recording-api.ts';
 
 const json = 'application/json';
 const form = 'application/x-www-form-urlencoded';
@@ -94,8 +92,8 @@ export interface StrictApi {
 export async function useStrictApi(t: Test, upstream: string, replies: readonly Reply[] = []): Promise<StrictApi> {
   const accepted: Understood[] = [];
   const refused: string[] = [];
-  const server = createServer(async (request, response) => {
-    const { understood, refusal: message } = await judgeRequest(request, await buffer(request), upstream);
+  const { url } = await startRecordingApi(t, async (response, request) => {
+    const { understood, refusal: message } = await judgeRequest(request, upstream);
     const reply: Reply =
       message === null ? (replies[accepted.length] ?? { status: 200 }) : { status: 400, body: { message } };
     if (message === null) accepted.push(understood);
@@ -104,17 +102,12 @@ export async function useStrictApi(t: Test, upstream: string, replies: readonly 
     response.writeHead(reply.status, { 'content-type': json, ...reply.headers });
     response.end(typeof reply.body === 'string' ? reply.body : JSON.stringify(reply.body ?? {}));
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.teardown(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, accepted, refused };
+  return { url, accepted, refused };
 }
 
 /** Decodes a request to the API of this upstream. `refusal` is the reason why the API refuses it; null: it does not. */
-export async function judgeRequest(request: IncomingMessage, bytes: Buffer, upstream: string) {
-  const { method = '', url: path = '', headers } = request;
+async function judgeRequest({ method, url: path, headers, body: text }: SeenRequest, upstream: string) {
+  const bytes = Buffer.from(text, 'latin1');
   const type = bytes.length === 0 ? undefined : (headers['content-type']?.split(';')[0] ?? 'none');
   const body = type === undefined ? null : await decode(type, headers['content-type'], bytes).catch(() => undefined);
   const understood: Understood = { method, path, headers, type, body, secret: secretIn(headers, demands[upstream]!) };

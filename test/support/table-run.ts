@@ -1,13 +1,13 @@
 /** `sluice run` without a service, in a folder of its own, against an API in this process. */
 import type { ChildProcess } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { databaseProcessesIn } from './database-processes.ts';
-import { listen } from './listen.ts';
 import { type Ended, startNode } from './program.ts';
+import { type SeenRequest, startRecordingApi } from './recording-api.ts';
 import type { Scope } from './scope.ts';
 
 export interface Call {
@@ -17,7 +17,7 @@ export interface Call {
   readonly atMs: number;
 }
 
-export type Respond = (id: number, response: ServerResponse, request: IncomingMessage) => void;
+export type Respond = (id: number, response: ServerResponse, request: SeenRequest) => void;
 
 export const respondWithId: Respond = (id, response) => response.end(`{"id":"new-${id}"}`);
 
@@ -44,12 +44,11 @@ export async function tableRun(t: Scope, program: string, respond = respondWithI
   // Under root, PostgreSQL runs as another user.
   chmodSync(folder, 0o755);
   const calls: Call[] = [];
-  const server = createServer((request, response) => {
-    const id = Number(request.url!.split('/').at(-1));
+  const { url: origin } = await startRecordingApi(t, (response, request) => {
+    const id = Number(request.url.split('/').at(-1));
     calls.push({ id, key: request.headers['idempotency-key'], atMs: clock.monotonicMs() });
-    request.resume().on('end', () => respond(id, response.setHeader('content-type', 'application/json'), request));
+    respond(id, response.setHeader('content-type', 'application/json'), request);
   });
-  const origin = `http://127.0.0.1:${await listen(t, server)}`;
   const databaseProcesses = () => databaseProcessesIn(join(folder, '.sluice'));
   t.teardown(() => {
     for (const pid of databaseProcesses()) process.kill(pid, 'SIGQUIT');

@@ -1,18 +1,13 @@
 /** The API of Sluice with a vault, and an upstream on loopback that records its calls and also issues OAuth tokens. */
 import { randomBytes } from 'node:crypto';
-import { createServer, type IncomingHttpHeaders } from 'node:http';
-import { text } from 'node:stream/consumers';
 import type { Test } from 'tap';
 import { Vault } from '../../src/engine/credentials/vault.ts';
 import { eventually } from './eventually.ts';
 import { useIntake } from './intake.ts';
-import { listen } from './listen.ts';
+import { type SeenRequest, sendJson, startRecordingApi } from './recording-api.ts';
 import { startWorker, type WorkerOptions } from './worker.ts';
 
-export interface SeenCall {
-  readonly url: string;
-  readonly headers: IncomingHttpHeaders;
-}
+export type SeenCall = SeenRequest;
 
 export interface Reply {
   readonly status?: number;
@@ -31,14 +26,11 @@ export async function recordingServer(t: Test, reply: (call: SeenCall) => Reply 
     const tokens = { access_token: `access-token-${n}`, refresh_token: `refresh-token-${n}` };
     return { body: { ...tokens, token_type: 'Bearer', expires_in: 3600 } };
   };
-  const server = createServer(async (request, response) => {
-    const call = { url: request.url!, headers: request.headers };
-    const form = await text(request);
+  const { url } = await startRecordingApi(t, async (response, call) => {
     if (call.url !== '/token') calls.push(call);
-    const { status = 200, headers, body = {} } = call.url === '/token' ? issue(form) : await reply(call);
-    response.writeHead(status, { 'content-type': 'application/json', ...headers }).end(JSON.stringify(body));
+    const { status = 200, headers, body = {} } = call.url === '/token' ? issue(call.body) : await reply(call);
+    sendJson(response, status, body, headers);
   });
-  const url = `http://127.0.0.1:${await listen(t, server)}`;
   const grant = {
     type: 'oauth2_refresh_token',
     token_url: `${url}/token`,

@@ -1,7 +1,5 @@
 /** The API of the example application. It ignores idempotency keys, applies each call when it arrives, and keeps a log. */
-import { createServer } from 'node:http';
-import { json } from 'node:stream/consumers';
-import { listen } from '../../support/listen.ts';
+import { sendJson, startRecordingApi } from '../../support/recording-api.ts';
 import type { Scope } from '../../support/scope.ts';
 import { seed } from '../../support/seed.ts';
 import { Dice } from '../simulation/dice.ts';
@@ -26,19 +24,17 @@ export async function startCrm(t: Scope, { throttles = 0, failures = 0 } = {}): 
   const dice = new Dice(seed);
   const log: Call[] = [];
   const hangs: ((call: Call) => void)[] = [];
-  const server = createServer(async (request, response) => {
-    const body = (await json(request).catch(() => undefined)) as Call['body'] | undefined;
-    if (body === undefined) return;
+  const { url } = await startRecordingApi(t, (response, request) => {
+    const body = JSON.parse(request.body);
     const roll = dice.next();
     const status = roll < throttles ? 429 : roll < throttles + failures ? 500 : 200;
     const applied = status === 200 || (status === 500 && dice.next() < 0.5);
-    const call = { key: String(request.headers['idempotency-key']), path: request.url!, body, status, applied };
+    const call = { key: String(request.headers['idempotency-key']), path: request.url, body, status, applied };
     const delayMs = dice.int(0, 40);
     log.push(call);
     if (status === 200 && hangs.length > 0) return hangs.pop()!(call);
-    response.writeHead(status, { 'content-type': 'application/json', ...(status === 429 && { 'retry-after': '0' }) });
-    setTimeout(() => response.end(JSON.stringify({ id: status === 200 ? call.path : 'an-error' })), delayMs);
+    const headers = status === 429 ? { 'retry-after': '0' } : {};
+    setTimeout(() => sendJson(response, status, { id: status === 200 ? call.path : 'an-error' }, headers), delayMs);
   });
-  const url = `http://127.0.0.1:${await listen(t, server)}`;
   return { url, log, hangOnce: () => new Promise((resolve) => hangs.push(resolve)) };
 }

@@ -4,7 +4,7 @@
  * It goes on working when its caller is gone, so a value that it applies late can overwrite a newer one.
  */
 import type { ServerResponse } from 'node:http';
-import { json, type SeenRequest, startRecordingApi } from '../../support/recording-api.ts';
+import { type SeenRequest, sendJson, startRecordingApi } from '../../support/recording-api.ts';
 import type { Scope } from '../../support/scope.ts';
 
 /** What the API does with the calls of one value. */
@@ -88,7 +88,7 @@ export class RecordApi {
     for (const [response, hanging] of this.#hanging) {
       if (hanging !== change) continue;
       this.#hanging.delete(response);
-      send(response, 200, { ok: true });
+      sendJson(response, 200, { ok: true });
     }
   }
 
@@ -106,7 +106,7 @@ export class RecordApi {
       return;
     }
     this.note(change, refusal.what);
-    send(response, refusal.status, { ok: false });
+    sendJson(response, refusal.status, { ok: false });
     const work = this.#working.get(key);
     if (work && !this.isDown && this.#finished.has(change) && ++work.conflicts === conflictsAfterFinish)
       this.#applyLate(key);
@@ -140,7 +140,7 @@ export class RecordApi {
     } else if (fate.endsWith('hangs') && !this.#finished.has(change)) {
       this.#hanging.set(response, change);
       response.on('close', () => this.#hanging.delete(response));
-    } else send(response, 200, { ok: true });
+    } else sendJson(response, 200, { ok: true });
   }
 
   #apply(key: string, change: Change): void {
@@ -156,8 +156,4 @@ export class RecordApi {
     this.note(change, 'ended late');
     this.#apply(key, change);
   }
-}
-
-function send(response: ServerResponse, status: number, body: object): void {
-  response.writeHead(status, json).end(JSON.stringify(body));
 }

@@ -5,7 +5,7 @@
  */
 import { resolve } from 'node:path';
 import { Argument, Command } from 'commander';
-import { buildRelease, previousVersion } from '../../test/support/releases/previous-version.ts';
+import { previousVersion, releaseFile } from '../../test/support/releases/previous-version.ts';
 import { wholeNumber } from '../plan.ts';
 import { load } from '../results.ts';
 import { onStage } from '../stage.ts';
@@ -107,7 +107,7 @@ await onStage(
     if (dist !== undefined) stage.dist = resolve(dist);
     const scene = new Scene(stage);
     console.log(`${name}, ${stage.dist}, load ${load()}`);
-    await measure(scene, { ...sizes, previous: () => resolve(previous ?? buildRelease(scene, previousVersion)) });
+    await measure(scene, { ...sizes, previous: () => resolve(previous ?? releaseFile(previousVersion, '.')) });
     process.exitCode = scene.failed ? 1 : 0;
   },
   [everydayRates, smallBatches, jobSearch, openSnapshot].includes(measure) ? { preload: statementLibrary } : {},

@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import t from 'tap';
-import { usePlayer } from '../../support/player/in-process.ts';
-import type { Coverage } from '../../support/player/play.ts';
+import { withService } from '../../support/player/in-process.ts';
+import { play } from '../../support/player/play.ts';
 import { kinds, scenarios } from '../../support/player/scenario.ts';
 import { seed } from '../../support/seed.ts';
 
@@ -14,13 +14,13 @@ const endOnFailure = process.env.FUZZ_RUNS === undefined;
 
 t.test('a table that is edited, killed and run again reaches the API as planned, and no POST twice', async (t) => {
   t.setTimeout(endOnFailure ? 300_000 : 0);
-  const coverage: Coverage = {};
+  const coverage = {};
   // Building an app blocks the process. Several at once would outlast the time limit for a connection to PostgreSQL.
-  const players = [];
-  for (const _ of Object.keys(kinds)) players.push(await usePlayer(t, coverage));
+  const engines = [];
+  for (const _ of Object.keys(kinds)) engines.push(await withService(t));
   // A run mostly waits for its progress, so the kinds play at the same time.
   const played = Object.entries(kinds).map(async ([name, kind], at) => {
-    const property = fc.asyncProperty(scenarios(kind), players[at]);
+    const property = fc.asyncProperty(scenarios(kind), (scenario) => play(scenario, engines[at], coverage));
     const details = await fc.check(property, { seed: seed * 10 + at, numRuns, endOnFailure, unbiased: true });
     t.equal(details.failed, false, name);
     if (details.failed) t.comment(`${details.errorInstance}\n${JSON.stringify(details.counterexample)}`);

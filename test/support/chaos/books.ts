@@ -2,11 +2,11 @@
  * What a run left behind, read from the three who know: the service (over HTTP, as any client), its database (attempts and
  * answers) and the upstream (what arrived, and what took effect). Nothing is judged here.
  */
-import pg from 'pg';
 import type { RequestLog } from '../../../src/simulator/request-log.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
-import { type BatchStatus, TestClient } from '../client.ts';
+import type { BatchStatus, TestClient } from '../client.ts';
 import { type BrokenInvariant, brokenInvariants } from '../invariants.ts';
+import type { Stage } from '../stage.ts';
 import type { Standstill } from './replicas.ts';
 import type { SentBatch } from './submitter.ts';
 
@@ -55,8 +55,7 @@ export interface Books {
 }
 
 export interface BooksOptions {
-  /** A replica that is up. */
-  readonly url: string;
+  readonly stage: Stage;
   /** Past whatever lies in between. */
   readonly databaseUrl: string;
   readonly sent: readonly SentBatch[];
@@ -76,15 +75,15 @@ const silentSessionMs = 20_000;
 const maxExplained = 5;
 
 export async function readBooks(options: BooksOptions): Promise<Books> {
-  const { url, databaseUrl, sent, rateLimit, log, standstills } = options;
-  const client = new TestClient(url);
+  const { stage, databaseUrl, sent, rateLimit, log, standstills } = options;
+  const ask = <T>(read: (client: TestClient) => Promise<T>) => patiently(() => read(stage.replicas[0]!.client));
   const batches: BatchStatus[] = [];
   const items: Array<{ key: string; jobId: string; state: string | null; status: number | null }> = [];
   const left = sent.values();
   const read = async () => {
     for (const { batchId } of left) {
-      batches.push(await patiently(() => client.batch(batchId)));
-      for (const item of await patiently(() => client.items(batchId))) {
+      batches.push(await ask((client) => client.batch(batchId)));
+      for (const item of await ask((client) => client.items(batchId))) {
         if (item.verdict !== 'accepted') continue;
         const { idempotency_key: key, job_id: jobId, job_state: state = null, response_status: status = null } = item;
         items.push({ key: key ?? '', jobId: jobId ?? '', state, status });
@@ -92,18 +91,28 @@ export async function readBooks(options: BooksOptions): Promise<Books> {
     }
   };
   await Promise.all(Array.from({ length: readsAtOnce }, read));
-  const audit = await patiently(() => client.call<Audit>('GET', `/admin/rate-windows/${rateLimit}/audit`));
+  const audit = await ask((client) => client.call<Audit>('GET', `/admin/rate-windows/${rateLimit}/audit`));
   const unended = batches.filter(({ status }) => status !== 'completed').slice(0, maxExplained);
   const holdUps: string[] = [];
-  for (const batch of unended) holdUps.push(await whatHolds(client, batch));
-  const stored = await readStore(databaseUrl);
+  for (const batch of unended) holdUps.push(await ask((client) => whatHolds(client, batch)));
+  const [stored] = await stage.query(
+    'select (select count(*)::int from sluice.batches) as batches, (select count(*)::int from sluice.jobs) as jobs',
+  );
+  const calls = await stage.query(
+    `select job_id as "jobId", number, worker_id as "workerId", outcome,
+            extract(epoch from started_at)::float8 * 1000 as "admittedAt",
+            extract(epoch from nullif(sent_at, started_at))::float8 * 1000 as "sentAt",
+            case when outcome = 'success' then excerpt end as excerpt
+       from sluice.attempts`,
+  );
+  const excerpts = new Map(calls.filter(({ excerpt }) => excerpt !== null).map((call) => [call.jobId, call.excerpt]));
   return {
     batches,
     holdUps,
-    accepted: items.map((item) => ({ ...item, excerpt: stored.excerpts.get(item.jobId) ?? null })),
+    accepted: items.map((item) => ({ ...item, excerpt: excerpts.get(item.jobId) ?? null })),
     storedBatches: stored.batches,
     storedJobs: stored.jobs,
-    calls: stored.calls,
+    calls,
     log,
     audit,
     broken: await brokenInvariants(databaseUrl, [], silentSessionMs),
@@ -136,35 +145,4 @@ async function whatHolds(client: TestClient, { batch_id, status, jobs }: BatchSt
   const { waiting_on } = await client.call<Explanation>('GET', `/v1/jobs/${item.job_id}/explain`);
   const why = waiting_on.map(({ kind, name, detail }) => `${kind} ${name ?? ''}: ${detail}`).join('; ');
   return `batch ${batch_id} is ${status}: ${states}; job ${item.job_id} waits on ${why || 'nothing'}`;
-}
-
-interface Store {
-  readonly batches: number;
-  readonly jobs: number;
-  readonly calls: RecordedCall[];
-  /** Of successes, by job. */
-  readonly excerpts: Map<string, string>;
-}
-
-async function readStore(databaseUrl: string): Promise<Store> {
-  const client = new pg.Client({ connectionString: databaseUrl, application_name: 'chaos' });
-  client.on('error', () => undefined);
-  await client.connect();
-  try {
-    const { rows: counts } = await client.query<{ batches: number; jobs: number }>(
-      'select (select count(*)::int from sluice.batches) as batches, (select count(*)::int from sluice.jobs) as jobs',
-    );
-    const { rows } = await client.query<RecordedCall & { excerpt: string | null }>(
-      `select job_id as "jobId", number, worker_id as "workerId", outcome,
-              extract(epoch from started_at)::float8 * 1000 as "admittedAt",
-              extract(epoch from nullif(sent_at, started_at))::float8 * 1000 as "sentAt",
-              case when outcome = 'success' then excerpt end as excerpt
-         from sluice.attempts`,
-    );
-    const excerpts = new Map<string, string>();
-    for (const { jobId, excerpt } of rows) if (excerpt !== null) excerpts.set(jobId, excerpt);
-    return { batches: counts[0]!.batches, jobs: counts[0]!.jobs, calls: rows, excerpts };
-  } finally {
-    await client.end();
-  }
 }

@@ -24,87 +24,45 @@ export interface FaultsOptions {
  */
 const buriedAfterMs = 40_000;
 
-export class Faults {
-  /** How many of each kind have happened. */
-  readonly done = new Map<PlannedKind, number>();
-  readonly #options: FaultsOptions;
-  #databaseIsFree: Promise<unknown> = Promise.resolve();
-
-  constructor(options: FaultsOptions) {
-    this.#options = options;
-  }
-
-  get count(): number {
-    return [...this.done.values()].reduce((sum, each) => sum + each, 0);
-  }
-
-  /** Resolves when all have happened and are over, with everything as it was. */
-  async run(): Promise<void> {
-    const { plan, signal, onProblem, say } = this.#options;
-    const startMs = clock.monotonicMs();
-    const under: Promise<void>[] = [];
-    for (const fault of plan) {
-      await clock.sleep(Math.max(0, fault.atMs - (clock.monotonicMs() - startMs)), signal);
-      if (signal.aborted) break;
-      const happened = this.#happen(fault).then(
-        () => {
-          this.done.set(fault.kind, (this.done.get(fault.kind) ?? 0) + 1);
-        },
-        (error: unknown) => onProblem(`${plannedKinds[fault.kind]}: the harness failed: ${String(error)}`),
-      );
-      under.push(happened);
-      say(`${plannedKinds[fault.kind]}${fault.durationMs > 0 ? ` (${(fault.durationMs / 1000).toFixed(1)} s)` : ''}`);
-    }
-    await Promise.all(under);
-  }
-
-  #happen({ kind, replica, durationMs }: PlannedFault): Promise<void> {
-    const { replicas, postgres, proxy, signal } = this.#options;
-    switch (kind) {
-      case 'kill':
-        return replicas.kill(replica, signal);
-      case 'terminate':
-        return replicas.terminate(replica, signal);
-      case 'stop_short':
-      case 'stop_long':
-        return replicas.standStill(replica, durationMs, signal);
-      case 'restart':
-        return this.#toTheDatabase(async () => {
-          await postgres.stop('immediate');
-          await clock.sleep(durationMs, signal);
-          await postgres.start();
-        });
-      case 'cut':
-        return this.#toTheDatabase(async () => {
-          proxy.refuse();
-          await clock.sleep(durationMs, signal);
-          proxy.heal();
-        });
-      case 'silence':
-        return this.#toTheDatabase(async () => {
-          proxy.silence();
-          await clock.sleep(durationMs, signal);
-          proxy.heal();
-          this.#buryLater();
-        });
-      case 'forget':
-        return this.#toTheDatabase(async () => {
-          proxy.forget();
-          this.#buryLater();
-        });
-      case 'end_sessions':
-        return this.#toTheDatabase(async () => void (await postgres.terminateSessions()));
-    }
-  }
-
-  #buryLater(): void {
-    const { proxy, signal } = this.#options;
-    void clock.sleep(buriedAfterMs, signal).then(() => proxy.bury(buriedAfterMs));
-  }
-
-  #toTheDatabase(work: () => Promise<void>): Promise<void> {
-    const done = this.#databaseIsFree.then(work);
-    this.#databaseIsFree = done.catch(() => undefined);
+/** Resolves when all faults are over, with everything as it was. Returns how often each kind has happened, in words. */
+export async function runFaults(options: FaultsOptions): Promise<Map<string, number>> {
+  const { plan, replicas, postgres, proxy, signal, onProblem, say } = options;
+  let databaseIsFree: Promise<unknown> = Promise.resolve();
+  const toDatabase = (begin: () => unknown, end?: () => unknown) => (fault: PlannedFault) => {
+    const done = databaseIsFree
+      .then(() => begin())
+      .then(() => clock.sleep(fault.durationMs, signal))
+      .then(end);
+    databaseIsFree = done.catch(() => undefined);
     return done;
+  };
+  const buryLater = () => void clock.sleep(buriedAfterMs, signal).then(() => proxy.bury(buriedAfterMs));
+  const actions: Record<PlannedKind, (fault: PlannedFault) => Promise<unknown>> = {
+    kill: ({ replica }) => replicas.kill(replica),
+    terminate: ({ replica }) => replicas.terminate(replica),
+    stop_short: ({ replica, durationMs }) => replicas.standStill(replica, durationMs),
+    stop_long: (fault) => actions.stop_short(fault),
+    restart: toDatabase(() => postgres.stop('immediate'), postgres.start),
+    cut: toDatabase(proxy.refuse, proxy.heal),
+    silence: (fault) => toDatabase(proxy.silence, proxy.heal)(fault).then(buryLater),
+    forget: toDatabase(proxy.forget, buryLater),
+    end_sessions: toDatabase(postgres.terminateSessions),
+  };
+
+  const counts = new Map<string, number>();
+  const running: Promise<unknown>[] = [];
+  const startMs = clock.monotonicMs();
+  for (const fault of plan) {
+    await clock.sleep(Math.max(0, fault.atMs - (clock.monotonicMs() - startMs)), signal);
+    if (signal.aborted) break;
+    const words = plannedKinds[fault.kind];
+    const happened = actions[fault.kind](fault).then(
+      () => counts.set(words, (counts.get(words) ?? 0) + 1),
+      (error) => signal.aborted || onProblem(`${words}: the harness failed: ${error}`),
+    );
+    running.push(happened);
+    say(`${words}${fault.durationMs > 0 ? ` (${(fault.durationMs / 1000).toFixed(1)} s)` : ''}`);
   }
+  await Promise.all(running);
+  return counts;
 }

@@ -25,7 +25,7 @@ export interface PlannedFault {
   /** After the start of the run. */
   readonly atMs: number;
   readonly kind: PlannedKind;
-  /** Place of the victim; the next one where that is not there at the moment. */
+  /** The index of the victim among the replicas that are up. */
   readonly replica: number;
   /** How long it lasts, where it lasts. */
   readonly durationMs: number;

@@ -3,23 +3,22 @@
  * processes, a client that does not give up, and faults by plan; then the verdict. All on loopback, bounded in time, and
  * taken down again however it ends.
  */
-import { chmod, copyFile, mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { copyFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import pg from 'pg';
 import { permitMs } from '../../../src/engine/windows/rate-window.ts';
 import type { FaultMix } from '../../../src/simulator/answers.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
-import { TestClient } from '../client.ts';
-import { type OwnPostgres, useOwnPostgres } from '../own-postgres.ts';
+import { useOwnPostgres } from '../own-postgres.ts';
 import { OwnScope } from '../scope.ts';
+import { Stage } from '../stage.ts';
 import { startTcpProxy } from '../tcp-proxy.ts';
-import { type UpstreamProcess, useUpstreamProcess } from '../upstream.ts';
+import { useUpstreamProcess } from '../upstream.ts';
 import { readBooks } from './books.ts';
-import { Faults } from './faults.ts';
+import { runFaults } from './faults.ts';
 import { judge, type Terms, type Verdict } from './judge.ts';
-import { planFaults, plannedKinds } from './plan.ts';
-import { Replicas, shutdownSeconds } from './replicas.ts';
+import { planFaults } from './plan.ts';
+import { deathAtPoint, Replicas, shutdownSeconds } from './replicas.ts';
 import { Submitter } from './submitter.ts';
 import { withDeadline } from './with-deadline.ts';
 
@@ -54,13 +53,13 @@ export interface ChaosReport extends Verdict {
 }
 
 /** Short, so that what a fault leaves is taken up while the run goes on; a standstill can outlast it. */
-export const leaseSeconds = 4;
+const leaseSeconds = 4;
 const periodSeconds = 1;
 /**
  * What calls may differ in how long they travel before the bound at the upstream is in question: all processes share the
  * machine, and each replica that starts takes a core for a second.
  */
-export const slackMs = 250;
+const slackMs = 250;
 /** The window lets through so much more than is submitted: after each loss of the database it catches up, at the limit. */
 const headroom = 3;
 /** Of the time in which faults happen, that in which batches come. */
@@ -72,7 +71,6 @@ const settleSeconds = 90;
  * out and is seen, and calls that were given up have their backoff and a cooldown to wait for.
  */
 const settledWithinMs = 10_000 + leaseSeconds * 1000 + 10_000;
-const deathAtPoint = 'kill -9 at a fault point, replaced';
 const upstreamName = 'api';
 const progressMs = 5_000;
 const slots = 16;
@@ -81,8 +79,6 @@ const slots = 16;
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const { say, signal } = options;
   const folder = await mkdtemp(join(tmpdir(), 'sluice-chaos-'));
-  await chmod(folder, 0o755);
-  await mkdir(join(folder, 'logs'));
   const scope = new OwnScope();
   const close = () => scope.close((error) => say(`while taking down: ${String(error)}`));
   let keep = true;
@@ -90,7 +86,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
     const report = await run(options, folder, scope);
     signal.throwIfAborted();
     keep = report.faults.length > 0;
-    return { ...report, logFolder: keep ? join(folder, 'logs') : null };
+    return { ...report, logFolder: keep ? folder : null };
   } finally {
     await close();
     if (!keep || signal.aborted) await rm(folder, { recursive: true, force: true });
@@ -107,10 +103,22 @@ async function run(options: ChaosOptions, folder: string, scope: OwnScope): Prom
     sayAt(`WRONG: ${text}`);
   };
   const limit = Math.ceil((headroom * items * periodSeconds) / seconds);
-  /** When replicas died at a fault point. */
-  const deaths: number[] = [];
-  const stage = await setTheStage(options, { folder, scope, limit, onProblem, sayAt, deaths });
-  const { postgres, proxy, upstream, replicas } = stage;
+  const { postgres, proxy, upstream, stage } = await setTheStage(options, folder, scope, limit);
+  const over = new AbortController();
+  scope.teardown(() => over.abort());
+  const watch = { say: sayAt, onProblem, signal: AbortSignal.any([signal, over.signal]) };
+  const replicas = new Replicas({ ...watch, stage, seed, count: options.replicas, logFolder: folder });
+  await replicas.start();
+  await stage.client.putUpstream(upstreamName, upstream.url, {
+    // Each kill costs the calls in flight one of these, and nobody shall run out of them.
+    retry: { max_attempts: 100, base_ms: 200, cap_ms: 2000, max_throttles: 1000 },
+  });
+  await stage.client.putRateLimit(upstreamName, {
+    limit,
+    per: periodSeconds,
+    slack_ms: slackMs,
+    upstreams: [upstreamName],
+  });
   signal.throwIfAborted();
   sayAt(`${options.replicas} replicas, at most ${limit} calls in any ${periodSeconds} s, ${items} items`);
 
@@ -120,39 +128,38 @@ async function run(options: ChaosOptions, folder: string, scope: OwnScope): Prom
     items,
     upstream: upstreamName,
     spreadMs: submitting * seconds * 1000,
-    urls: () => replicas.urls,
+    stage,
     onProblem,
     signal: withDeadline(signal, (seconds + settleSeconds) * 1000),
   });
   const plan = planFaults({ seed, seconds, replicas: options.replicas, leaseSeconds });
-  const over = new AbortController();
-  scope.teardown(() => over.abort());
-  const untilOver = AbortSignal.any([signal, over.signal]);
-  const faults = new Faults({ plan, replicas, postgres, proxy, say: sayAt, onProblem, signal: untilOver });
-  const progress = showProgress({ submitter, upstream, replicas, items, say: sayAt, signal: untilOver });
+  const progress = setInterval(async () => {
+    const calls = await upstream.count().catch(() => 'unknown');
+    sayAt(
+      `accepted ${submitter.accepted} of ${items}, ${calls} calls at the upstream, ${replicas.up.length} replicas up`,
+    );
+  }, progressMs);
+  scope.teardown(() => clearInterval(progress));
   const submitted = submitter.run();
-  await faults.run();
+  const faultsByKind = await runFaults({ ...watch, plan, replicas, postgres, proxy });
   signal.throwIfAborted();
   const overMs = clock.monotonicMs();
   sayAt('no more planned faults; what is left runs');
   const settled = withDeadline(signal, settleSeconds * 1000);
   await submitted;
-  await untilEnded(postgres.connectionString, settled);
+  while (!settled.aborted && (await stage.firstOpenJob())) await clock.sleep(200, settled);
   signal.throwIfAborted();
   const endedMs = clock.monotonicMs();
   // A fault point that is still armed can kill its replica after the plan has ended.
-  const settledMs = endedMs - Math.max(overMs, ...deaths);
+  const settledMs = endedMs - Math.max(overMs, ...replicas.deathsMs);
   if (!options.sharesMachine && settledMs > settledWithinMs)
     onProblem(`the last job ended ${inSeconds(settledMs)} s after the last fault`);
   if (!(await replicas.allUp(settled))) onProblem('not all replicas were up at the end');
-  over.abort();
-  await progress;
+  clearInterval(progress);
 
   sayAt('reading the books');
-  const [url] = replicas.urls;
-  if (url === undefined) throw new Error('no replica is left to be asked');
   const books = await readBooks({
-    url,
+    stage,
     databaseUrl: postgres.connectionString,
     sent: submitter.batches,
     rateLimit: upstreamName,
@@ -167,15 +174,13 @@ async function run(options: ChaosOptions, folder: string, scope: OwnScope): Prom
     permitMs,
     slackMs,
   };
+  if (replicas.deathsMs.length > 0) faultsByKind.set(deathAtPoint, replicas.deathsMs.length);
   const verdict = judge(books, terms);
   return {
     figures: verdict.figures,
     faults: [...problems, ...verdict.faults],
     terms,
-    faultsByKind: new Map([
-      ...[...faults.done].map(([kind, count]): [string, number] => [plannedKinds[kind], count]),
-      ...(deaths.length > 0 ? [[deathAtPoint, deaths.length] as [string, number]] : []),
-    ]),
+    faultsByKind,
     answers: submitter.answers,
     replicasStarted: replicas.started,
     failedStarts: replicas.failedStarts,
@@ -188,28 +193,10 @@ function inSeconds(ms: number): string {
   return (ms / 1000).toFixed(1);
 }
 
-interface Stage {
-  readonly postgres: OwnPostgres;
-  readonly proxy: Awaited<ReturnType<typeof startTcpProxy>>;
-  readonly upstream: UpstreamProcess;
-  readonly replicas: Replicas;
-}
-
-async function setTheStage(
-  { seed, items, replicas: count }: ChaosOptions,
-  context: {
-    readonly folder: string;
-    readonly scope: OwnScope;
-    readonly limit: number;
-    readonly onProblem: (text: string) => void;
-    readonly sayAt: (text: string) => void;
-    readonly deaths: number[];
-  },
-): Promise<Stage> {
-  const { folder, scope, limit, onProblem, sayAt, deaths } = context;
+async function setTheStage({ seed, items }: ChaosOptions, folder: string, scope: OwnScope, limit: number) {
   const postgres = await useOwnPostgres(scope, postgresSettings);
   const serverLog = join(postgres.setup.folder, 'server.log');
-  scope.teardown(() => copyFile(serverLog, join(folder, 'logs', 'postgres.log')));
+  scope.teardown(() => copyFile(serverLog, join(folder, 'postgres.log')));
   const proxy = await startTcpProxy(scope, postgres.connectionString);
   const upstream = await useUpstreamProcess(scope, {
     seed,
@@ -217,39 +204,19 @@ async function setTheStage(
     faults: faultsOf(items),
     quota: { limit, perMs: periodSeconds * 1000 },
   });
-  const replicas = new Replicas({
-    count,
-    seed,
-    environment: {
-      PATH: process.env.PATH,
-      DATABASE_URL: proxy.connectionString,
-      HOST: '127.0.0.1',
-      PORT: '0',
-      LOG_LEVEL: 'info',
-      SLUICE_CONCURRENCY: String(slots),
-      SLUICE_LEASE_SECONDS: String(leaseSeconds),
-      SLUICE_SHUTDOWN_SECONDS: String(shutdownSeconds),
-      SLUICE_POOL_MAX: '5',
-      // A service that npm started ends when its parent is gone, also where we are killed.
-      npm_lifecycle_event: 'chaos',
-    },
-    folder,
-    onProblem,
-    onDeathAtPoint: (point) => {
-      deaths.push(clock.monotonicMs());
-      sayAt(`${deathAtPoint}: ${point}`);
-    },
-    say: sayAt,
+  const stage = new Stage(scope, postgres, {
+    DATABASE_URL: proxy.connectionString,
+    LOG_LEVEL: 'info',
+    // These replicas shed load, as in production.
+    SLUICE_SHED_DELAY_MS: undefined,
+    SLUICE_CONCURRENCY: String(slots),
+    SLUICE_LEASE_SECONDS: String(leaseSeconds),
+    SLUICE_SHUTDOWN_SECONDS: String(shutdownSeconds),
+    SLUICE_POOL_MAX: '5',
+    // A service that npm started ends when its parent is gone, also where we are killed.
+    npm_lifecycle_event: 'chaos',
   });
-  scope.teardown(() => replicas.close());
-  await replicas.start();
-  const client = new TestClient(replicas.urls[0]!);
-  await client.putUpstream(upstreamName, upstream.url, {
-    // Each kill costs the calls in flight one of these, and nobody shall run out of them.
-    retry: { max_attempts: 100, base_ms: 200, cap_ms: 2000, max_throttles: 1000 },
-  });
-  await client.putRateLimit(upstreamName, { limit, per: periodSeconds, slack_ms: slackMs, upstreams: [upstreamName] });
-  return { postgres, proxy, upstream, replicas };
+  return { postgres, proxy, upstream, stage };
 }
 
 /**
@@ -265,39 +232,4 @@ const postgresSettings = { fsync: 'on', full_page_writes: 'on', max_connections:
 function faultsOf(items: number): FaultMix {
   const throttles = 8;
   return { throttled: Math.min(0.02, throttles / items), failed: 0.02, cut: 0.02, slow: 0.1, slowMs: [50, 1_000] };
-}
-
-/** Asks the database itself: a replica's answer may be late for reasons of its own. */
-async function untilEnded(databaseUrl: string, signal: AbortSignal): Promise<void> {
-  const client = new pg.Client({ connectionString: databaseUrl, application_name: 'chaos' });
-  client.on('error', () => undefined);
-  await client.connect();
-  try {
-    while (!signal.aborted) {
-      const { rows } = await client.query<{ left: number }>(
-        'select (select count(*) from sluice.jobs)::int - (select count(*) from sluice.done_jobs)::int as left',
-      );
-      if (rows[0]!.left === 0) return;
-      await clock.sleep(200, signal);
-    }
-  } finally {
-    await client.end();
-  }
-}
-
-async function showProgress(options: {
-  readonly submitter: Submitter;
-  readonly upstream: UpstreamProcess;
-  readonly replicas: Replicas;
-  readonly items: number;
-  readonly say: (text: string) => void;
-  readonly signal: AbortSignal;
-}): Promise<void> {
-  const { submitter, upstream, replicas, items, say, signal } = options;
-  for (;;) {
-    await clock.sleep(progressMs, signal);
-    if (signal.aborted) return;
-    const calls = await upstream.count();
-    say(`accepted ${submitter.accepted} of ${items}, ${calls} calls at the upstream, ${replicas.up} replicas up`);
-  }
 }

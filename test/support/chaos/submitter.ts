@@ -6,7 +6,8 @@
  */
 import { draw } from '../../../src/simulator/draw.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
-import { type BatchAnswer, TestClient } from '../client.ts';
+import type { BatchAnswer } from '../client.ts';
+import type { Stage } from '../stage.ts';
 import { withDeadline } from './with-deadline.ts';
 
 export interface SubmitterOptions {
@@ -16,7 +17,7 @@ export interface SubmitterOptions {
   readonly upstream: string;
   /** The batches are spread over so long. */
   readonly spreadMs: number;
-  readonly urls: () => readonly string[];
+  readonly stage: Stage;
   readonly onProblem: (text: string) => void;
   readonly signal: AbortSignal;
 }
@@ -60,7 +61,6 @@ export class Submitter {
   readonly total: number;
   readonly #left: BatchToSend[];
   #accepted = 0;
-  #turn = 0;
 
   constructor(options: SubmitterOptions) {
     this.#options = options;
@@ -119,10 +119,8 @@ export class Submitter {
 
   /** null: no answer came. */
   async #post({ key, body }: BatchToSend) {
-    const urls = this.#options.urls();
-    if (urls.length === 0) return null;
-    this.#turn += 1;
-    const api = new TestClient(urls[this.#turn % urls.length]!);
+    const api = this.#options.stage.next()?.client;
+    if (api === undefined) return null;
     const headers = { 'content-type': 'application/json', 'idempotency-key': key };
     const signal = withDeadline(this.#options.signal, answerWithinMs);
     const answer = await api

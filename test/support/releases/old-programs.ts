@@ -5,12 +5,9 @@ import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
 import type { SluiceClient } from '../../../src/client/index.ts';
 import { numberedItems, TestClient } from '../client.ts';
-import { eventually } from '../eventually.ts';
+import { eventually, hangMs } from '../eventually.ts';
 import { startNode } from '../program.ts';
 import { useUpstream } from '../upstream.ts';
-
-/** A bound for hanging, not a measure of speed. */
-const withinMs = 120_000;
 
 export type Scene = Awaited<ReturnType<typeof openScene>>;
 
@@ -43,14 +40,14 @@ export async function openScene(t: Test, dist: string, baseUrl: string, name: st
   const items = ['succeeded', 'failed', 'held'].map((end) => ({ idempotency_key: `${name}-${end}`, path: `/${end}` }));
   const { batch_id } = await client.submitBatch({ defaults: { upstream: name }, items });
   const watcher = new TestClient(baseUrl);
-  await watcher.waitForBatch(batch_id, withinMs, ({ jobs }) => jobs.succeeded! + jobs.failed! + jobs.held! === 3);
+  await watcher.waitForBatch(batch_id, hangMs, ({ jobs }) => jobs.succeeded! + jobs.failed! + jobs.held! === 3);
   const ofShop = await client.submitBatch({
     defaults: { upstream: name, partition_key: 'shop', path: '/orders' },
     items: numberedItems(`${name}-shop`, 4),
   });
   const isDown = async () =>
     (await client.admin.upstreams.get(name)).cooldowns.some(({ reason }) => reason === 'outage');
-  await eventually('the outage', isDown, withinMs);
+  await eventually('the outage', isDown);
 
   return {
     dist,

@@ -14,7 +14,7 @@ import { systemClock as clock } from '../../../src/system/clock.ts';
 import { type BatchAnswer, type BatchStatus, numberedItems, TestClient, waitFor } from '../client.ts';
 import { surfaceOf } from './api-surface.ts';
 import { accountKeys, declareFormat3, format3Env, format3Reads, format3Rules, storeFile } from './format-3.ts';
-import { buildRelease } from './previous-version.ts';
+import { releaseFile } from './previous-version.ts';
 import {
   adminKey,
   hasFormat3,
@@ -41,7 +41,7 @@ const variedItems = [
 ];
 
 await onStage(5, async (stage) => {
-  const checkout = buildRelease({ teardown: (work) => stage.onClose(async () => work()) }, release);
+  const checkout = releaseFile(release, '.');
   stage.dist = join(checkout, 'dist');
   const target = await stage.createEmptyDatabase('recorded');
   const upstream = await startUpstream({

@@ -8,9 +8,11 @@ import t, { type Test } from 'tap';
 // @ts-expect-error: the example is plain JavaScript
 import { saveContact } from '../../../examples/contacts/store.mjs';
 import { systemClock as clock } from '../../../src/system/clock.ts';
+import { createEmptyDatabase, createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { useOwnPostgres } from '../../support/own-postgres.ts';
+import { startExample } from './application.ts';
 import { type Crm, startCrm } from './crm.ts';
-import { startStage } from './stage.ts';
 
 const ids = Array.from({ length: Number(process.env.EXAMPLE_RECORDS ?? 20) }, (_, id) => String(id));
 const rounds = Number(process.env.EXAMPLE_ROUNDS ?? 12);
@@ -18,8 +20,12 @@ const patienceMs = 600_000;
 
 t.test('with 429s, 500s and kills, no record goes back, and each event gets one result', async (t) => {
   const crm = await startCrm(t, { throttles: 0.01, failures: 0.05 });
+  const database = await useOwnPostgres(t);
+  await database.admin('create database application');
+  const APP_DATABASE_URL = new URL('/application', database.connectionString).href;
   // A wide limit leaves fewer updates to supersede, and more calls that could overtake each other.
-  const { pool, killReplica, killApplication, killPostgres } = await startStage(t, crm.url, 1000);
+  const options = { database, APP_DATABASE_URL, crmUrl: crm.url, callsPerSecond: 1000 };
+  const { pool, killReplica, killApplication } = await startExample(t, options);
   for (let version = 1; version <= rounds; version++) {
     const before = crm.log.length;
     const hanging = version === Math.ceil(rounds / 4) ? crm.hangOnce() : undefined;
@@ -28,7 +34,7 @@ t.test('with 429s, 500s and kills, no record goes back, and each event gets one 
     await eventually('a part of the round', () => crm.log.length >= before + 7, patienceMs);
     if (hanging !== undefined) await killReplica((await hanging).key);
     if (version % 6 === 1) await killApplication();
-    if (version === Math.ceil(rounds / 2)) await killPostgres();
+    if (version === Math.ceil(rounds / 2)) await database.stop('killed').then(database.start);
   }
   await judge(t, crm, pool);
   t.strictSame(new Set(crm.log.map(({ status }) => status)), new Set([200, 429, 500]));
@@ -36,7 +42,9 @@ t.test('with 429s, 500s and kills, no record goes back, and each event gets one 
 
 t.test('under a limit of 20 a second, supersede keeps the backlog as small as the number of records', async (t) => {
   const crm = await startCrm(t);
-  const { pool } = await startStage(t, crm.url, 20);
+  const database = await createTestDatabase(t);
+  const APP_DATABASE_URL = (await createEmptyDatabase(t)).connectionString;
+  const { pool } = await startExample(t, { database, APP_DATABASE_URL, crmUrl: crm.url, callsPerSecond: 20 });
   // Spreads 20,000 updates over most of a minute. A burst would need fewer calls.
   const roundMs = ids.length * 2.8;
   const startMs = clock.monotonicMs();

@@ -4,37 +4,28 @@
  */
 import type { Test } from 'tap';
 import { SluiceError } from '../../../src/client/index.ts';
-import type { TestClient } from '../../support/client.ts';
-import { createTestDatabase, type TestDatabase } from '../../support/database.ts';
+import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
-import { crash, type Service, shortLease, startReplicas, startService } from '../../support/service.ts';
+import { shortLease } from '../../support/service.ts';
+import { Stage } from '../../support/stage.ts';
 import { type Change, inWords, keyOf, RecordApi } from './record-api.ts';
 
 export type Draft = Pick<Change, 'record'> & Partial<Omit<Change, 'value'>>;
-
-/** A bound for hanging, not a measure of speed. */
-export const patienceMs = 120_000;
 
 export class Application {
   readonly api: RecordApi;
   readonly changes = new Map<string, Change[]>();
   /** The batches in which the API may hide an error in a 200. */
   readonly suspectBatches: string[] = [];
-  readonly #t: Test;
-  readonly #database: TestDatabase;
-  readonly #replicas: Service[];
-  readonly #killed = new Set<Service>();
-  #requests = 0;
+  readonly stage: Stage;
 
-  private constructor(t: Test, api: RecordApi, database: TestDatabase, replicas: Service[]) {
-    [this.#t, this.api, this.#database, this.#replicas] = [t, api, database, replicas];
+  private constructor(api: RecordApi, stage: Stage) {
+    [this.api, this.stage] = [api, stage];
   }
 
   static async start(t: Test): Promise<Application> {
-    const database = await createTestDatabase(t);
     const api = await RecordApi.start(t);
-    const replicas = await startReplicas(t, 2, { databaseUrl: database.connectionString, env: shortLease });
-    const application = new Application(t, api, database, replicas);
+    const application = new Application(api, await new Stage(t, await createTestDatabase(t), shortLease).scaleTo(2));
     await application.define({});
     return application;
   }
@@ -44,20 +35,7 @@ export class Application {
     const retry = { max_attempts: 100, base_ms: 20, cap_ms: 100, for_s: 3_600 };
     // The 503s among successes would lower the pace, which only makes the test longer.
     const definition = { retry, timeout_ms: 600_000, pace: 'off', ...more };
-    return this.ask((client) => client.putUpstream('api', this.api.url, definition));
-  }
-
-  /** The replicas take turns. A request is repeated only if its replica was killed. */
-  async ask<T>(request: (client: TestClient) => Promise<T>): Promise<T> {
-    for (;;) {
-      const living = this.#replicas.filter((each) => !this.#killed.has(each));
-      const replica = living[this.#requests++ % living.length]!;
-      try {
-        return await request(replica.client);
-      } catch (error) {
-        if (!this.#killed.has(replica)) throw error;
-      }
-    }
+    return this.stage.ask((client) => client.putUpstream('api', this.api.url, definition));
   }
 
   async submit(drafts: readonly Draft[]): Promise<{ batchId: string; changes: Change[] }> {
@@ -72,7 +50,7 @@ export class Application {
       run_at: runAtMs && new Date(runAtMs).toISOString(),
       timeout_ms: timeoutMs,
     }));
-    const batch = await this.ask((client) => client.submit('api', items));
+    const batch = await this.stage.ask((client) => client.submit('api', items));
     const refused = batch.items.find(({ verdict }) => verdict !== 'accepted' && verdict !== 'duplicate');
     if (refused !== undefined) throw new Error(`an item was not accepted: ${JSON.stringify(refused)}`);
     if (changes.some(({ fate }) => fate === 'error in a 200')) this.suspectBatches.push(batch.batch_id);
@@ -96,37 +74,27 @@ export class Application {
   async putReceipt(change: Change): Promise<void> {
     await this.until(change, 'applied');
     try {
-      await this.ask((client) => client.putReceipt(keyOf(change)));
+      await this.stage.ask((client) => client.putReceipt(keyOf(change)));
       this.api.note(change, this.api.isHanging(change) ? 'receipt during a call' : 'receipt');
     } catch (error) {
       if (!(error instanceof SluiceError && error.status === 409)) throw error;
     }
   }
 
-  /** The new replica has a long lease, so that a stall of the machine leaves none of its calls in doubt. */
-  async killAndReplace(index: number): Promise<void> {
-    const victim = this.#replicas[index]!;
-    this.#killed.add(victim);
-    await crash(victim);
-    this.#replicas[index] = await startService(this.#t, { databaseUrl: this.#database.connectionString });
-  }
-
   async until(change: Change, what: string, holds = () => this.api.has(change, what)): Promise<void> {
-    await eventually(what, holds, patienceMs).catch(() => this.#explainHang(keyOf(change), what));
+    await eventually(what, holds).catch(() => this.#explainHang(keyOf(change), what));
   }
 
   async untilAllEnded(): Promise<void> {
-    const text = `select idempotency_key as key from sluice.jobs j
-                   where not exists (select from sluice.done_jobs d where d.job_id = j.id) order by seq limit 1`;
-    const firstOpen = async () => (await this.#database.database.query<{ key: string }>(text))[0]?.key;
-    await eventually('all jobs end', async () => (await firstOpen()) === undefined, patienceMs).catch(async () =>
+    const firstOpen = () => this.stage.firstOpenJob();
+    await eventually('all jobs end', async () => (await firstOpen()) === undefined).catch(async () =>
       this.#explainHang((await firstOpen())!, 'ended'),
     );
   }
 
   async #explainHang(key: string, what: string): Promise<never> {
-    const { job_id } = await this.ask((client) => client.getReceipt(key));
-    const explanation = await this.ask((client) => client.call('GET', `/v1/jobs/${job_id}/explain`));
+    const { job_id } = await this.stage.ask((client) => client.getReceipt(key));
+    const explanation = await this.stage.ask((client) => client.call('GET', `/v1/jobs/${job_id}/explain`));
     const history = inWords(this.api.log.filter(({ record }) => key.startsWith(`${record}-`)));
     throw new Error(`waited in vain for "${what}" of ${key}: ${JSON.stringify(explanation)}; ${history}`);
   }

@@ -7,7 +7,7 @@ import { systemClock } from '../../../src/system/clock.ts';
 import { eventually } from '../../support/eventually.ts';
 import { seed } from '../../support/seed.ts';
 import { Dice } from '../simulation/dice.ts';
-import { Application, patienceMs } from './application.ts';
+import { Application } from './application.ts';
 import { findFaults, newerThanApplied } from './judge.ts';
 import type { Change } from './record-api.ts';
 import { drawBacklog, killReplicas, outage, shuffle, tellStories } from './stories.ts';
@@ -20,11 +20,11 @@ interface Counts {
 
 type Retry = (app: Application, batchId: string, dryRun: boolean) => Promise<Counts>;
 
-const retryBatch: Retry = (app, batchId, dryRun) => app.ask((client) => client.retryBatch(batchId, { dryRun }));
+const retryBatch: Retry = (app, batchId, dryRun) => app.stage.ask((client) => client.retryBatch(batchId, { dryRun }));
 const redriveBatch: Retry = (app, batchId, dryRun) => redrive(app, { filter: { batch_id: batchId }, dry_run: dryRun });
 
 async function redrive(app: Application, request: object): Promise<Counts> {
-  const { redriven, skipped, by_state } = await app.ask((client) => client.admin.redriveDeadLetters(request));
+  const { redriven, skipped, by_state } = await app.stage.ask((client) => client.admin.redriveDeadLetters(request));
   return { retried: redriven, skipped, by_state };
 }
 
@@ -46,7 +46,7 @@ t.test(`through failures and repairs, each record gets its values in order (seed
   await app.define({ rules: [{ status: 200, body: { '/ok': false }, then: 'fail' }] });
   let judged = 0;
   for (const batchId of shuffle(app.suspectBatches, dice)) {
-    judged += (await app.ask((client) => client.judgeBatch(batchId))).failed;
+    judged += (await app.stage.ask((client) => client.judgeBatch(batchId))).failed;
   }
   api.isRepaired = true;
 
@@ -69,7 +69,7 @@ t.test(`through failures and repairs, each record gets its values in order (seed
 
   const seen = new Set(api.log.map(({ what }) => what));
   const scheduled = [...app.changes.values()].flat().filter(({ runAtMs }) => runAtMs !== undefined);
-  const cancelled = await app.ask((client) =>
+  const cancelled = await app.stage.ask((client) =>
     client.call<{ items: { reason: string }[] }>('GET', '/v1/jobs', { query: { state: 'cancelled' } }),
   );
   const happened = {
@@ -116,7 +116,7 @@ async function retryWhileItemsArrive(
   const known = log.length;
   const submitLater = async () => {
     const hasBegun = () => log.slice(known).some(({ record }) => records.includes(record));
-    await eventually('the retry sends a call', hasBegun, patienceMs);
+    await eventually('the retry sends a call', hasBegun);
     for (let from = 0; from < records.length; from += 8) {
       await app.submit(records.slice(from, from + 8).map((record) => ({ record, supersede: dice.next() < 0.5 })));
     }

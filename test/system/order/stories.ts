@@ -1,5 +1,6 @@
 /** What happens to a record. The seed draws the stories and their details; the machine decides how they interleave. */
 import { systemClock } from '../../../src/system/clock.ts';
+import { longLease } from '../../support/service.ts';
 import type { Dice } from '../simulation/dice.ts';
 import type { Application, Draft } from './application.ts';
 
@@ -67,7 +68,11 @@ export async function killReplicas(app: Application, dice: Dice): Promise<void> 
   await systemClock.sleep(temptationMs);
   if (app.api.isHanging(hanging)) await app.putReceipt(hanging);
   await app.submit([slow, hanging].map(({ record }) => ({ record, supersede: true })));
-  for (const index of shuffle([0, 1], dice)) await app.killAndReplace(index);
+  for (const replica of shuffle(app.stage.replicas, dice)) {
+    await app.stage.kill(replica);
+    // With a long lease, a stall of the machine leaves none of the new replica's calls in doubt.
+    await app.stage.add({ env: longLease });
+  }
   for (const change of [slow, hanging]) app.api.finish(change);
 }
 

@@ -2,15 +2,12 @@
 import t from 'tap';
 import { addBulkApi, itemOf } from '../../support/bulk-api.ts';
 import { createTestDatabase } from '../../support/database.ts';
-import { eventually } from '../../support/eventually.ts';
-import { patienceMs } from '../../support/packed-batch.ts';
+import { eventually, hangMs } from '../../support/eventually.ts';
 import { seed } from '../../support/seed.ts';
-import { startReplicas } from '../../support/service.ts';
+import { Stage } from '../../support/stage.ts';
 
 const ids = Array.from({ length: 1_000 }, (_, at) => `record-${at}`);
-const { connectionString } = await createTestDatabase(t);
-const replicas = await startReplicas(t, 2, { databaseUrl: connectionString });
-const { client } = replicas[0];
+const { client, replicas } = await new Stage(t, await createTestDatabase(t)).scaleTo(2);
 
 for (const hasKeys of [true, false]) {
   t.test(
@@ -48,16 +45,16 @@ for (const hasKeys of [true, false]) {
       await update(1, ids);
       await update(2, allBut(0));
       const isDown = async () => (await client.admin.rateWindow(name)).condition.state === 'outage';
-      await eventually('Sluice sees the outage', isDown, patienceMs);
+      await eventually('Sluice sees the outage', isDown);
       await update(3, allBut(1));
       api.unscript();
       const known = api.log.requests.length;
-      await api.waitFor(({ requests }) => requests.slice(known).some(({ applied }) => applied?.length > 1), patienceMs);
+      await api.waitFor(({ requests }) => requests.slice(known).some(({ applied }) => applied?.length > 1), hangMs);
       await update(
         4,
         ids.filter((_, at) => at % 3 === 0),
       );
-      for (const id of batches) await client.waitForBatch(id, patienceMs);
+      for (const id of batches) await client.waitForBatch(id, hangMs);
 
       const values = new Map();
       const overwritten = [];

@@ -10,9 +10,9 @@ import { systemClock } from '../../../src/system/clock.ts';
 import { addBulkApi, itemOf } from '../../support/bulk-api.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
-import { patienceMs } from '../../support/packed-batch.ts';
 import { seed } from '../../support/seed.ts';
-import { crash, shortLease, startReplicas } from '../../support/service.ts';
+import { shortLease } from '../../support/service.ts';
+import { Stage } from '../../support/stage.ts';
 import { Dice } from '../simulation/dice.ts';
 import { findFaults, idsIn } from './judge.ts';
 
@@ -37,11 +37,9 @@ const kinds = [true, false].flatMap((hasKeys) =>
 );
 
 async function setup(t) {
-  const { connectionString } = await createTestDatabase(t);
   const env = { ...shortLease, SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') };
-  const start = (count) => startReplicas(t, count, { databaseUrl: connectionString, env });
-  const replicas = await start(2);
-  const { client } = replicas[0];
+  const stage = await new Stage(t, await createTestDatabase(t), env).scaleTo(2);
+  const { client } = stage;
   const definition = {
     retry: { max_attempts: 12, base_ms: 100, cap_ms: 400 },
     outage: null,
@@ -61,8 +59,8 @@ async function setup(t) {
     }
   }
   const dice = new Dice(seed);
-  const clientOf = (tenant) => new SluiceClient({ baseUrl: dice.pick(replicas).url, tenant, attempts: 1 });
-  return { dice, start, replicas, apis, clientOf, batches: [], happened: new Set() };
+  const clientOf = (tenant) => new SluiceClient({ baseUrl: dice.pick(stage.replicas).url, tenant, attempts: 1 });
+  return { dice, stage, apis, clientOf, batches: [], happened: new Set() };
 }
 
 async function submit({ dice, clientOf, batches }, api) {
@@ -137,19 +135,20 @@ async function actAsPerson(world, tenant) {
 
 /** Kills replicas while the APIs apply packs and keep back their responses. */
 async function kill(world, count) {
-  const { apis, replicas, dice, start } = world;
+  const { apis, stage, dice } = world;
   const gate = `kill of ${count}`;
   const known = apis.map(({ server }) => server.log.requests.length);
   for (const { server } of apis) server.script({ answer: { gate } });
   for (const api of apis) await submit(world, api);
   const hasPack = ({ server }, nth) => server.log.requests.slice(known[nth]).some(({ applied }) => applied?.length > 1);
-  await eventually('a pack waits for its response', () => apis.some(hasPack), patienceMs);
-  await Promise.all(replicas.splice(dice.int(0, 2 - count), count).map(crash));
+  await eventually('a pack waits for its response', () => apis.some(hasPack));
+  const first = dice.int(0, 2 - count);
+  await Promise.all(stage.replicas.slice(first, first + count).map((replica) => stage.kill(replica)));
   for (const { server } of apis) {
     server.unscript();
     server.release(gate);
   }
-  replicas.push(...(await start(count)));
+  await stage.scaleTo(2);
 }
 
 /** A held job blocks its ordering key, so the person dismisses it. A retry could get the same stored response for ever. */
@@ -168,7 +167,7 @@ async function finish(world) {
     }
     return true;
   };
-  await Promise.all(tenants.map((tenant) => eventually(`the jobs of ${tenant} end`, () => isOver(tenant), patienceMs)));
+  await Promise.all(tenants.map((tenant) => eventually(`the jobs of ${tenant} end`, () => isOver(tenant))));
 }
 
 /** The calls and the attempts of the job that a fault names first. */

@@ -3,8 +3,8 @@ import jayson from 'jayson';
 import t from 'tap';
 import { bulkDocs, startCouchDb } from '../../support/couchdb.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
-import { runPacked } from '../../support/packed-batch.ts';
 import { startService } from '../../support/service.ts';
 
 const maxRequestBytes = 20_000;
@@ -22,13 +22,24 @@ async function setup(name, entry = {}) {
   return {
     run: (docs) =>
       runPacked(
-        client,
         name,
         docs.map((doc, at) => ({ idempotency_key: `${name}-${at}`, path, body: { docs: [doc] } })),
       ),
     stored: async () => (await couch.send('GET', `/${name}/_all_docs?include_docs=true`)).rows.map(({ doc }) => doc),
     statuses: async () => (await couch.bulkCalls(name)).map(({ status }) => status),
   };
+}
+
+/** Stores the items during a pause. Returns the answers in the order of the items. */
+async function runPacked(upstream, items) {
+  await client.admin.upstreams.pause(upstream);
+  const { batch_id, counts } = await client.submit(upstream, items);
+  if (counts.accepted !== items.length) throw new Error(`not all items were accepted: ${JSON.stringify(counts)}`);
+  await client.admin.upstreams.resume(upstream);
+  await client.waitForBatch(batch_id, hangMs, ({ jobs }) => jobs.ready! + jobs.running! + jobs.scheduled! === 0);
+  const answers = [];
+  for await (const answer of client.answers(batch_id, { follow: false })) answers.push(answer);
+  return answers.sort((one, other) => one.index - other.index);
 }
 
 const numbered = (count, make) => Array.from({ length: count }, (_, at) => make(at));
@@ -125,7 +136,7 @@ t.test('jayson: each job gets the element with its id, and a job whose id comes 
     params: [number],
   }));
   const items = requests.map((request, at) => ({ idempotency_key: `rpc-${at}`, path: '/', body: [request] }));
-  const answers = await runPacked(client, 'rpc', items);
+  const answers = await runPacked('rpc', items);
 
   const expected = requests.map(({ id, params: [number] }) => {
     if (number === malformed) return ['held', undefined, undefined];

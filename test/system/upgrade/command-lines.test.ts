@@ -5,7 +5,8 @@ import t from 'tap';
 import { numberedItems } from '../../support/client.ts';
 import { startFleet } from '../../support/fleet.ts';
 import { expectError } from '../../support/log.ts';
-import { commandLineOf, needsCommit } from '../../support/releases/previous-version.ts';
+import { startNode } from '../../support/program.ts';
+import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 import { releases } from '../../support/releases/recordings.ts';
 
 t.test('`submit --wait` ends with 0 after successes, and with 5 after a stop', async (t) => {
@@ -14,7 +15,7 @@ t.test('`submit --wait` ends with 0 after successes, and with 5 after a stop', a
   const { client, upstream } = await startFleet(t, { upstream: { rules } });
   for (const release of releases) {
     await t.test(release, needsCommit(release), async (t) => {
-      const run = commandLineOf(t, release);
+      const main = releaseFile(release, 'dist/main.js');
       const file = join(t.testdir(), 'items.ndjson');
       for (const [path, expected] of Object.entries({ charges: 0, refused: 5 })) {
         const name = `${path}-${release}`;
@@ -23,7 +24,7 @@ t.test('`submit --wait` ends with 0 after successes, and with 5 after a stop', a
           JSON.stringify({ ...item, upstream: name, path: `/${path}` }),
         );
         writeFileSync(file, lines.join('\n'));
-        const { code, stderr } = await run(['submit', file, '--wait', '--url', client.baseUrl]);
+        const { code, stderr } = await startNode(t, [main, 'submit', file, '--wait', '--url', client.baseUrl]).ended;
         t.equal(code, expected, path, { stderr });
       }
       const keys = [...(await upstream.log()).effectsByKey().keys()];

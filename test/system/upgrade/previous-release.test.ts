@@ -9,9 +9,10 @@ import { numberedItems, TestClient } from '../../support/client.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { testLogger } from '../../support/log.ts';
 import { declareFormat3, format3Env, tokenRule } from '../../support/releases/format-3.ts';
-import { buildRelease, needsCommit, previousVersion, startBuild } from '../../support/releases/previous-version.ts';
+import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
 import { adminKey } from '../../support/releases/recordings.ts';
 import { startService } from '../../support/service.ts';
+import { Stage } from '../../support/stage.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
 /** A bound for hanging, not a measure of speed. */
@@ -19,7 +20,7 @@ const withinMs = 60_000;
 const takenOver = /a newer version of Sluice has taken over the database: it needs version 1\.1\.0 or later/;
 
 t.test(`a replica of ${previousVersion} beside this version`, needsCommit(previousVersion), async (t) => {
-  const dist = join(buildRelease(t, previousVersion), 'dist');
+  const dist = releaseFile(previousVersion, 'dist');
   const { connectionString: ownerUrl } = await useInstalledPostgres(t);
   const owner = new pg.Client({ connectionString: ownerUrl });
   await owner.connect();
@@ -32,15 +33,11 @@ t.test(`a replica of ${previousVersion} beside this version`, needsCommit(previo
       { path: '/page', answer: { headers: [['Content-Type', 'text/html']], body: '<html><title>Maintenance</title>' } },
     ],
   });
-  const cwd = t.testdir();
-  const env = { SLUICE_ADMIN_KEY: adminKey, ...format3Env(cwd, upstream.url) };
+  const env = { SLUICE_ADMIN_KEY: adminKey, ...format3Env(t.testdir(), upstream.url) };
   const oldLines: string[] = [];
-  const startOld = async (roles = 'api,worker') => {
-    const environment = { ...env, DATABASE_URL: ownerUrl, SLUICE_ROLES: roles };
-    const replica = await startBuild(dist, { environment, cwd, onLine: (line) => oldLines.push(line) });
-    t.teardown(() => replica.stop());
-    return { ...replica, client: new TestClient(replica.url, adminKey) };
-  };
+  const stage = new Stage(t, { connectionString: ownerUrl }, env);
+  const startOld = (roles = 'api,worker') =>
+    stage.add({ dist, env: { SLUICE_ROLES: roles }, onLine: (line) => oldLines.push(line) });
   const storedDefinitions = () =>
     rows(`select to_jsonb(x) from sluice.upstreams x
           union all select jsonb_strip_nulls(to_jsonb(x)) from sluice.rate_limits x
@@ -68,7 +65,7 @@ t.test(`a replica of ${previousVersion} beside this version`, needsCommit(previo
         await client.putUpstream(name, upstream.url, { ...preset, base_url: upstream.url, routes: [] });
       }
     }
-    await old.stop();
+    await stage.stop(old);
     old = await startOld();
     for (const kind of ['upstreams', 'rate-limits', 'queues', 'upstreams/shops/accounts']) {
       const { items } = await client.call<{ items: unknown }>('GET', `/admin/${kind}`);
@@ -127,8 +124,7 @@ t.test(`a replica of ${previousVersion} beside this version`, needsCommit(previo
   });
 
   await t.test('the first use waits for no backup, and then keeps it from starting', async (t) => {
-    old.kill('SIGKILL');
-    await old.exited;
+    await stage.kill(old);
     await rows('update sluice.workers set lease_expires_at = now()');
     await rows('begin; lock table sluice.workers in access share mode');
     const body = { base_url: 'https://api.example.test', ...forADay };

@@ -6,70 +6,71 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import pg from 'pg';
 import t, { type Test } from 'tap';
 import type { Result, ResultPage } from '../../../src/client/index.ts';
 import { selectOldestVersion } from '../../../src/db/program-version.ts';
 import { systemClock } from '../../../src/system/clock.ts';
-import { builtFile } from '../../support/built.ts';
-import { numberedItems, TestClient } from '../../support/client.ts';
-import { eventually } from '../../support/eventually.ts';
+import { numberedItems, type TestClient } from '../../support/client.ts';
+import { eventually, hangMs } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { assertInvariants } from '../../support/invariants.ts';
-import { checkLogLine, expectError } from '../../support/log.ts';
+import { expectError } from '../../support/log.ts';
 import { all, openScene, useClient, useCommandLine } from '../../support/releases/old-programs.ts';
-import { buildRelease, needsCommit, previousVersion, startBuild } from '../../support/releases/previous-version.ts';
+import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 
 /** The latest release whose workers this version refuses. */
 const refusedVersion = 'ac26aa64';
 const takenOver = /a newer version of Sluice has taken over the database/;
-const current = builtFile('.');
-/** A bound for hanging, not a measure of speed. */
-const withinMs = 120_000;
 
 for (const release of new Set([previousVersion, refusedVersion])) {
   t.test(`a rolling upgrade from ${release} loses no job and repeats no effect`, needsCommit(release), async (t) => {
-    const old = join(buildRelease(t, release), 'dist');
+    const old = releaseFile(release, 'dist');
     const { connectionString, data } = await useInstalledPostgres(t);
-    const cwd = t.testdir();
+    const stage = new Stage(t, { connectionString });
     const runsBeside = release !== refusedVersion;
-    const startOld = (env = {}) => startHost(t, { DATABASE_URL: connectionString, ...env }, cwd, old);
-    const first = await startOld();
+    const asOld = (lines: string[] = []) => ({ dist: old, onLine: (line: string) => lines.push(line) });
+    const logs: string[][] = [[], []];
     // With one connection, the statements that it has prepared before the migrations are used again after them.
-    const others = await Promise.all([startOld(runsBeside ? { SLUICE_POOL_MAX: '1' } : {}), startOld()]);
-    const oldScene = runsBeside ? await openScene(t, old, others[0].client().baseUrl, 'early') : undefined;
+    const env = runsBeside ? { SLUICE_POOL_MAX: '1' } : {};
+    const others = await Promise.all([stage.add({ ...asOld(logs[0]), env }), stage.add(asOld(logs[1]))]);
+    let first = await stage.add(asOld());
+    const oldScene = runsBeside ? await openScene(t, old, others[0].url, 'early') : undefined;
     if (oldScene) await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
-    const work = await startWork(t, [first, ...others]);
-    const application = runsBeside ? await startApplication(t, [first, ...others]) : undefined;
-    const restart = async (host: Host, dist: string) => {
-      await host.restart(dist);
+    const work = await startWork(t, stage);
+    const application = runsBeside ? await startApplication(t, stage) : undefined;
+    const restart = async (replica: Member, build = {}) => {
+      await stage.stop(replica);
+      const next = await stage.add({ env: replica.env, ...build });
       await work.raiseQuota();
-      await application?.reaches(host);
+      await application?.reaches(next);
+      return next;
     };
 
-    await restart(first, current);
-    const isTakenOver = await refusesWorkers(connectionString, old);
+    first = await restart(first);
+    const { entries } = JSON.parse(readFileSync(join(old, '../drizzle/meta/_journal.json'), 'utf8'));
+    const isTakenOver = (await stage.query(selectOldestVersion))[0].oldest > entries.length;
     t.equal(isTakenOver, !runsBeside, 'whether this version takes the database over');
     if (isTakenOver) {
       const workers = new Set(await findWorkers(others));
-      t.strictSame([...workers], [first.workerId()], 'the new worker makes the calls that old replicas accept');
-      const counts = () => others.map(({ lines }) => lines.filter((line) => takenOver.test(line)).length);
-      await eventually('the old workers notice the takeover', () => !counts().includes(0), withinMs);
-      await t.rejects(startOld(), takenOver, 'an old replica refuses to start');
+      t.strictSame([...workers], [first.workerId], 'the new worker makes the calls that old replicas accept');
+      const counts = () => logs.map((lines) => lines.filter((line) => takenOver.test(line)).length);
+      await eventually('the old workers notice the takeover', () => !counts().includes(0));
+      await t.rejects(stage.add(asOld()), takenOver, 'an old replica refuses to start');
       t.strictSame(counts(), [1, 1], 'each old worker logs the takeover once');
     } else {
-      for (const host of [first, ...others]) {
-        const makesCalls = async () => (await findWorkers([host])).includes(host.workerId());
-        await eventually('old and new workers make calls side by side', makesCalls, withinMs);
+      for (const replica of [first, ...others]) {
+        const makesCalls = async () => (await findWorkers([replica])).includes(replica.workerId);
+        await eventually('old and new workers make calls side by side', makesCalls);
       }
       await t.test('the same replica after the migrations', (t) => useClient(t, oldScene!));
       await oldScene!.close();
-      await restart(first, old);
-      await restart(first, current);
+      first = await restart(first, asOld());
+      first = await restart(first);
     }
-    for (const host of others) await restart(host, current);
+    for (const replica of others) await restart(replica);
     await application?.stopCalls();
     await work.finish(isTakenOver);
     await application?.finish();
@@ -83,13 +84,13 @@ for (const release of new Set([previousVersion, refusedVersion])) {
         'PostgreSQL refused no statement',
       );
     }
-    await Promise.all([first, ...others].map((host) => host.stop()));
+    await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
     await assertInvariants(connectionString, []);
   });
 }
 
-async function useOldPrograms(t: Test, dist: string, host: Host): Promise<void> {
-  const scene = await openScene(t, dist, host.client().baseUrl, 'late');
+async function useOldPrograms(t: Test, dist: string, replica: Member): Promise<void> {
+  const scene = await openScene(t, dist, replica.url, 'late');
   const { admin } = scene.client;
   t.has(await all(admin.accounts.list('late', { trouble: 'any' })), [{ trouble: { cause: 'outage' } }]);
   await useClient(t, scene);
@@ -97,43 +98,13 @@ async function useOldPrograms(t: Test, dist: string, host: Host): Promise<void> 
     (await admin.overview({ problems: 20 })).problems.some(
       ({ kind, upstream }) => kind === 'held' && upstream === 'late',
     );
-  await eventually('the problem of the held job', namesUpstream, withinMs);
+  await eventually('the problem of the held job', namesUpstream);
   await useCommandLine(t, scene);
   await scene.close();
 }
 
-type Host = Awaited<ReturnType<typeof startHost>>;
-
-/** A replica that can restart as another build. */
-async function startHost(t: Test, environment: Record<string, string>, cwd: string, firstDist: string) {
-  const lines: string[] = [];
-  const start = (dist: string) =>
-    startBuild(dist, {
-      environment,
-      cwd,
-      onLine: (line) => (dist === current ? checkLogLine(line) : lines.push(line)),
-    });
-  let replica = await start(firstDist);
-  t.teardown(() => replica.stop());
-  const host = {
-    /** The log of its old builds. */
-    lines,
-    isReady: true,
-    client: () => new TestClient(replica.url),
-    workerId: () => replica.workerId!,
-    stop: () => replica.stop(withinMs),
-    async restart(dist: string) {
-      host.isReady = false;
-      await host.stop();
-      replica = await start(dist);
-      host.isReady = true;
-    },
-  };
-  return host;
-}
-
-async function startWork(t: Test, hosts: readonly Host[]) {
-  const { client } = hosts[0]!;
+async function startWork(t: Test, stage: Stage) {
+  const client = () => stage.client;
   const declare = async (name: string, options: UpstreamOptions = {}, definition = {}) => {
     const upstream = await useUpstream(t, options);
     await client().putUpstream(name, upstream.url, { timeout_ms: 60_000, ...definition });
@@ -152,21 +123,21 @@ async function startWork(t: Test, hosts: readonly Host[]) {
   let quota = 20;
   await limit('hourly', quota, 3_600);
   const counted = await client().submit('hourly', numberedItems('counted', 200));
-  const useQuota = () => client().waitForBatch(counted.batch_id, withinMs, ({ jobs }) => jobs.succeeded! >= quota);
+  const useQuota = () => client().waitForBatch(counted.batch_id, hangMs, ({ jobs }) => jobs.succeeded! >= quota);
   await useQuota();
 
   // If the upgrade outlasts the wait for the probe of this stop, a new replica reports the stop again.
   expectError(t, /"upstream":"refusing".*their lane stops/);
   const refused = numberedItems('refused', 50);
   const stopped = await client().submit('refusing', refused);
-  await client().waitForBatch(stopped.batch_id, withinMs, ({ held_by }) => Boolean(held_by));
+  await client().waitForBatch(stopped.batch_id, hangMs, ({ held_by }) => Boolean(held_by));
   const cooling = await declare('cooling', {
     rules: [{ answer: { status: 429, headers: [['Retry-After', '3600']] } }],
   });
   await client().submit('cooling', numberedItems('throttled', 1));
   const isCooling = async () =>
     (await client().call<{ cooldowns: unknown[] }>('GET', '/admin/upstreams/cooling')).cooldowns.length > 0;
-  await eventually('the cooldown', isCooling, withinMs);
+  await eventually('the cooldown', isCooling);
   await client().submit('cooling', numberedItems('behind', 5));
   await limit('busy', 50, 1);
   const later = numberedItems('later', 100).map((item) => ({
@@ -175,7 +146,7 @@ async function startWork(t: Test, hosts: readonly Host[]) {
   }));
   const waiting = [...numberedItems('waiting', 1_000), ...later];
   await client().submit('busy', waiting);
-  const stopLoads = [startLoad(t, hosts, 'busy', Array(5).fill({})), startLoad(t, hosts, 'keyless', [{}])] as const;
+  const stopLoads = [startLoad(t, stage, 'busy', Array(5).fill({})), startLoad(t, stage, 'keyless', [{}])] as const;
 
   return {
     async raiseQuota() {
@@ -193,13 +164,13 @@ async function startWork(t: Test, hosts: readonly Host[]) {
       refusing.unscript();
       await client().resumeBatch(stopped.batch_id);
       await limit('busy', 1_000, 1);
-      await client().waitForBatch(stopped.batch_id, withinMs);
+      await client().waitForBatch(stopped.batch_id, hangMs);
       t.equal(hourly.log.requests.length, quota);
       await limit('hourly', 1_000, 3_600);
       for await (const { batch_id } of client().listBatches()) {
         await client().waitForBatch(
           batch_id,
-          withinMs,
+          hangMs,
           ({ jobs, counts }) => jobs.succeeded! + jobs.held! >= counts.accepted,
         );
       }
@@ -226,8 +197,8 @@ async function startWork(t: Test, hosts: readonly Host[]) {
 }
 
 /** Ordered jobs and live calls under one limit, and a reader of the feed who takes one cursor from replica to replica. */
-async function startApplication(t: Test, hosts: readonly Host[]) {
-  const { client } = hosts[0]!;
+async function startApplication(t: Test, stage: Stage) {
+  const client = () => stage.client;
   const ordered = await useUpstream(t, { faults: { slow: 0.05, slowMs: [200, 500], cut: 0.03, failed: 0.03 } });
   const live = await useUpstream(t, { rules: [{ answer: { delayMs: 100 } }] });
   await client().putUpstream('ordered', ordered.url, { timeout_ms: 60_000 });
@@ -240,31 +211,29 @@ async function startApplication(t: Test, hosts: readonly Host[]) {
   const records = ['a', 'b', 'a'];
   const stopJobs = startLoad(
     t,
-    hosts,
+    stage,
     'ordered',
     records.map((ordering_key) => ({ ordering_key })),
     600,
   );
 
   const answered: string[] = [];
-  const called = new Set<string>();
-  const read = new Set<string>();
+  const called = new Set<Member>();
+  const read = new Set<Member>();
   const failures: string[] = [];
-  /** A request may fail only at a replica that is being stopped. */
-  const ask = (host: Host, asked: Set<string>, request: (client: TestClient) => Promise<void>) => {
-    const workerId = host.workerId();
-    return request(host.client()).then(
-      () => asked.add(workerId),
-      (error) => host.isReady && host.workerId() === workerId && failures.push(String(error)),
+  const keepAsking = (asked: Set<Member>, request: (client: TestClient) => Promise<void>) =>
+    repeat(t, 200, (turn) =>
+      stage
+        .ask((client, replica) => request(client).then(() => asked.add(replica)), turn)
+        .catch((error) => failures.push(String(error))),
     );
-  };
-  const stopLiveCalls = inTurn(t, hosts, 200, async (host, turn) => {
-    await ask(host, called, async (client) => {
-      const response = await client.fetch('live', { waitSeconds: 120 })(`/calls/${turn}`, { method: 'POST' });
-      const text = await response.text();
-      if (!response.ok) throw new Error(text);
-      answered.push(`/calls/${turn}`);
-    });
+  let liveCalls = 0;
+  const stopLiveCalls = keepAsking(called, async (client) => {
+    const path = `/calls/${liveCalls++}`;
+    const response = await client.fetch('live', { waitSeconds: 120 })(path, { method: 'POST' });
+    const text = await response.text();
+    if (!response.ok) throw new Error(text);
+    answered.push(path);
   });
 
   const results: Result[] = [];
@@ -274,14 +243,14 @@ async function startApplication(t: Test, hosts: readonly Host[]) {
     results.push(...page.items);
     cursor = page.next_cursor;
   };
-  const stopReader = inTurn(t, hosts, 200, async (host) => void (await ask(host, read, readPage)));
+  const stopReader = keepAsking(read, readPage);
 
   let keys: string[] = [];
   return {
-    async reaches(host: Host) {
-      const isReached = () => called.has(host.workerId()) && read.has(host.workerId());
-      await eventually('a live call and a page of the feed at the restarted replica', isReached, withinMs);
-      const overQuota = await host.client().fetch('hourly')('/charges', { method: 'POST' });
+    async reaches(replica: Member) {
+      const isReached = () => called.has(replica) && read.has(replica);
+      await eventually('a live call and a page of the feed at the restarted replica', isReached);
+      const overQuota = await replica.client.fetch('hourly')('/charges', { method: 'POST' });
       t.equal(overQuota.headers.get('sluice-error'), 'wait_exceeded', 'a full window refuses a live call');
     },
     async stopCalls() {
@@ -293,7 +262,7 @@ async function startApplication(t: Test, hosts: readonly Host[]) {
     async finish() {
       const jobs = (await all(client().listJobs())).map(({ idempotency_key }) => idempotency_key);
       const succeeded = () => results.filter(({ state }) => state === 'succeeded').map((each) => each.idempotency_key);
-      await eventually('the reader to catch up', () => succeeded().length >= jobs.length, withinMs);
+      await eventually('the reader to catch up', () => succeeded().length >= jobs.length);
       await stopReader();
       await readPage(client());
       t.strictSame(succeeded().sort(), jobs.sort(), `the feed has each of ${jobs.length} successes once`);
@@ -328,35 +297,25 @@ function assertNoCallAhead(t: Test, logs: readonly RequestLog[], beganMs: number
 }
 
 /** Submits one item for each of `fields` at a time, and repeats a failed submission. Returns a function that stops and gives the keys. */
-function startLoad(t: Test, hosts: readonly Host[], upstream: string, fields: readonly object[], pauseMs = 200) {
+function startLoad(t: Test, stage: Stage, upstream: string, fields: readonly object[], pauseMs = 200) {
   const keys: string[] = [];
-  const stop = inTurn(t, hosts, pauseMs, async ({ client }) => {
+  const stop = repeat(t, pauseMs, async (turn) => {
     const items = numberedItems(`${upstream}-${keys.length}`, fields.length).map((item, at) => ({
       ...item,
       ...fields[at],
     }));
-    const isAccepted = await client()
-      .submit(upstream, items)
-      .then(Boolean, () => false);
-    if (isAccepted) keys.push(...items.map((item) => item.idempotency_key));
-    return isAccepted ? undefined : 'again';
+    await eventually('a submission', () => stage.next(turn++).client.submit(upstream, items));
+    keys.push(...items.map((item) => item.idempotency_key));
   });
   return () => stop().then(() => keys);
 }
 
-/** Takes a step at each ready replica in turn. Returns a function that stops after a step that need not be repeated. */
-function inTurn(
-  t: Test,
-  hosts: readonly Host[],
-  pauseMs: number,
-  step: (host: Host, turn: number) => Promise<'again' | undefined>,
-) {
+/** Returns a function that stops after the current step. */
+function repeat(t: Test, pauseMs: number, step: (turn: number) => Promise<unknown>) {
   let isWanted = true;
   const running = (async () => {
-    let last: 'again' | undefined;
-    for (let turn = 0; t.results === undefined && (isWanted || last === 'again'); turn += 1) {
-      const ready = hosts.filter(({ isReady }) => isReady);
-      last = await step(ready[turn % ready.length]!, turn);
+    for (let turn = 0; t.results === undefined && isWanted; turn += 1) {
+      await step(turn);
       await systemClock.sleep(pauseMs);
     }
   })();
@@ -366,23 +325,14 @@ function inTurn(
   };
 }
 
-/** Whether the database refuses the workers of this build. */
-async function refusesWorkers(connectionString: string, dist: string): Promise<boolean> {
-  const { entries } = JSON.parse(readFileSync(join(dist, '../drizzle/meta/_journal.json'), 'utf8'));
-  const session = new pg.Client({ connectionString });
-  await session.connect();
-  const { rows } = await session.query(selectOldestVersion).finally(() => session.end());
-  return rows[0].oldest > entries.length;
-}
-
 /** Submits jobs to these replicas, and returns the workers that made the calls. */
-async function findWorkers(hosts: readonly Host[]): Promise<string[]> {
+async function findWorkers(replicas: readonly Member[]): Promise<string[]> {
   const workers: string[] = [];
-  for (const { client } of hosts) {
+  for (const { client } of replicas) {
     // An old replica may call a single job without a claim.
     for (const size of [1, 5]) {
-      for (const { job_id } of (await client().submit('free', numberedItems(crypto.randomUUID(), size))).items) {
-        const { attempts } = await client().waitForJob(job_id!, withinMs, ({ state }) => state === 'succeeded');
+      for (const { job_id } of (await client.submit('free', numberedItems(crypto.randomUUID(), size))).items) {
+        const { attempts } = await client.waitForJob(job_id!, hangMs, ({ state }) => state === 'succeeded');
         workers.push(...attempts.map(({ worker_id }) => worker_id));
       }
     }

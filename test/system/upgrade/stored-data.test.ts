@@ -11,8 +11,9 @@ import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { assertInvariants } from '../../support/invariants.ts';
 import { expectError } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
+import { startNode } from '../../support/program.ts';
 import { accountKeys, fileBytes, format3Env, tokenRule } from '../../support/releases/format-3.ts';
-import { commandLineOf, needsCommit } from '../../support/releases/previous-version.ts';
+import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 import { adminKey, hasFormat3, releases } from '../../support/releases/recordings.ts';
 import { restore } from '../../support/releases/restore.ts';
 import { startService } from '../../support/service.ts';
@@ -36,26 +37,23 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
   return names.flatMap((name) => differences(Reflect.get(then, name), Reflect.get(now, name), `${at}.${name}`));
 }
 
-const servers = {
-  'the server of the tests': createEmptyDatabase,
-  ...(givenServer === undefined && { "Debian's PostgreSQL": useInstalledPostgres }),
-};
+const debian = givenServer === undefined ? await useInstalledPostgres(t) : undefined;
 
 for (const release of releases) {
   t.test(`a database of ${release}`, needsCommit(release), async (t) => {
-    const runRelease = commandLineOf(t, release);
-    for (const [name, create] of Object.entries(servers)) {
-      await t.test(`on ${name}`, async (t) => checkUpgrade(t, release, runRelease, (await create(t)).connectionString));
+    const main = releaseFile(release, 'dist/main.js');
+    const urls = new Map([['the server of the tests', (await createEmptyDatabase(t)).connectionString]]);
+    if (debian) {
+      await debian.run('createdb', release);
+      urls.set("Debian's PostgreSQL", new URL(`/${release}`, debian.connectionString).href);
     }
+    // Both wait for a recorded lease and a scheduled job.
+    t.jobs = urls.size;
+    await Promise.all([...urls].map(([name, url]) => t.test(`on ${name}`, (t) => checkUpgrade(t, release, main, url))));
   });
 }
 
-async function checkUpgrade(
-  t: Test,
-  release: string,
-  runRelease: ReturnType<typeof commandLineOf>,
-  databaseUrl: string,
-) {
+async function checkUpgrade(t: Test, release: string, main: string, databaseUrl: string) {
   const upstream = await useUpstream(t, {
     rules: [
       { path: '/403', answer: { status: 403 } },
@@ -64,7 +62,7 @@ async function checkUpgrade(
     ],
   });
   const { reads, submissions } = await restore(release, databaseUrl, upstream.url);
-  const { code, stderr } = await runRelease(['migrate'], { DATABASE_URL: databaseUrl });
+  const { code, stderr } = await startNode(t, [main, 'migrate'], { env: { DATABASE_URL: databaseUrl } }).ended;
   t.equal(code, 0, 'the release installs its functions, which use the tables', { stderr });
   const isFormat3 = hasFormat3(release);
   const folder = t.testdir();

@@ -6,7 +6,7 @@ import { builtFile } from '../../support/built.ts';
 import { createEmptyDatabase, createTestDatabase } from '../../support/database.ts';
 import { runHere } from '../../support/player/in-process.ts';
 import { json, startRecordingApi } from '../../support/recording-api.ts';
-import { buildRelease, needsCommit } from '../../support/releases/previous-version.ts';
+import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 import { startIn, tableRun } from '../../support/table-run.ts';
 
 /** The last release that took every column as the user's, and the last one that kept no record of its results. */
@@ -30,7 +30,7 @@ async function setup(t: Test) {
     const target = ['--to', `POST ${api.url}${path}`, '--database', connectionString];
     const args = [join(folder, file), ...target, '--out', join(folder, out), ...options];
     const { code, stderr } = await (main === current
-      ? runHere(args, new AbortController().signal)
+      ? runHere(args)
       : startIn(t, folder, [main, 'run', ...args]).ended);
     t.equal(code, 0, `${file} to ${path} exits with 0`, { stderr });
     const calls = api.seen.splice(0).map(({ method, url, body }) => `${method} ${url} ${body}`);
@@ -49,13 +49,13 @@ t.test("a second step and the user's own states make the calls of a release", ne
     ];
     return { calls, results: ['tickets.csv', 'sent.csv'].map(read) };
   }
-  const expected = await runScripts(join(buildRelease(t, beforeResults), 'dist/main.js'));
+  const expected = await runScripts(releaseFile(beforeResults, 'dist/main.js'));
   t.equal(expected.calls.length, 6, 'the release sends every row');
   t.strictSame(await runScripts(current), expected);
 });
 
 t.test('results without a record send nothing again', needsCommit(beforeRecords), async (t) => {
-  const old = join(buildRelease(t, beforeRecords), 'dist/main.js');
+  const old = releaseFile(beforeRecords, 'dist/main.js');
   const { post, read } = await setup(t);
   t.equal((await post(old, 'mails.csv', '/mails', 'stored.csv', addLabel)).length, 2);
   t.equal((await post(old, 'stored.csv', '/tickets', 'tickets.csv')).length, 2);

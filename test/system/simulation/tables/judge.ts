@@ -22,7 +22,7 @@ export interface JudgedRun {
   readonly isRepeatedStep: boolean;
   /** The rows of the output. */
   readonly rows: readonly Cells[];
-  /** The column with the index of the row's call in the log. undefined: the run had no `--add`. */
+  /** The column with the id that the API gave to the row's call. undefined: the run had no `--add`. */
   readonly answerColumn: string | undefined;
 }
 
@@ -59,7 +59,7 @@ function repeatedPosts(run: JudgedRun, calls: readonly Call[]): string[] {
 function judgeRow({ task, answerColumn }: JudgedRun, calls: readonly Call[], row: Cells): string[] {
   const wanted = callFor(task, row);
   if (!calls.some((call) => isSame(call, wanted))) return [`id ${row.id} has no call`];
-  if (answerColumn !== undefined && !isSame(calls[Number(row[answerColumn]!.split('-')[1])], wanted)) {
+  if (answerColumn !== undefined && !isSame(calls[Number(row[answerColumn]!.split('-')[1]) - 1], wanted)) {
     return [`id ${row.id} does not show the answer of its call`];
   }
   if (task.effect !== 'updates') return [];

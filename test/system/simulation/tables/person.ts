@@ -1,20 +1,18 @@
 /** A person with a table, a few commands and two hosts. Each step changes something, and then starts `sluice run`. */
-import { mkdtemp, rename, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rename } from 'node:fs/promises';
 import { isDeepStrictEqual as isSame } from 'node:util';
-import type { Test } from 'tap';
-import { type Cells, readSheet, textOf, writeSheet } from '../../../support/player/sheet.ts';
-import { json, type RecordingApi, startRecordingApi } from '../../../support/recording-api.ts';
+import type { Desk } from '../../../support/player/desk.ts';
+import type { Engine } from '../../../support/player/in-process.ts';
+import type { ModelApi } from '../../../support/player/model-api.ts';
+import type { Cells } from '../../../support/player/sheet.ts';
 import type { Dice } from '../dice.ts';
 import { editSheet, firstSheet, ownCells, succeededRows } from './edits.ts';
-import type { Engine, StartEngine } from './engines.ts';
 import { judge } from './judge.ts';
 import { classify, type Task, tasks } from './tasks.ts';
 
 interface Command {
   readonly task: Task;
-  readonly host: RecordingApi;
+  readonly host: ModelApi;
 }
 
 interface File {
@@ -27,36 +25,25 @@ interface File {
 const onTheFilesWord = /taken on the file's word/;
 
 export class Person {
-  /** For the reader of a failure: each table, command, call and message. */
-  readonly story: string[] = [];
-  readonly events: string[] = [];
   readonly #startEngine: () => Promise<Engine>;
   readonly #dice: Dice;
-  readonly #folder: string;
-  readonly #hosts: readonly RecordingApi[];
+  readonly #desk: Desk;
+  readonly #hosts: readonly ModelApi[];
   readonly #tasks: readonly Task[];
   readonly #addsAnswers: boolean;
   readonly #table: File = { name: 'table.csv', history: [] };
   /** By host: the length of its log when the data directory was lost. */
-  readonly #dataStart = new Map<RecordingApi, number>();
+  readonly #dataStart = new Map<ModelApi, number>();
   #engine: Engine | undefined;
   #command: Command;
   #input = this.#table;
   #out: File = { name: 'result.csv', history: [] };
   #unique = 10;
 
-  static async start(t: Test, dice: Dice, startEngine: StartEngine): Promise<Person> {
-    const folder = await mkdtemp(join(tmpdir(), 'sluice-person-'));
-    t.teardown(() => rm(folder, { recursive: true, force: true }));
-    const person = new Person(() => startEngine(t), dice, folder, [await startHost(t), await startHost(t)]);
-    await writeSheet(person.#path(person.#table), firstSheet());
-    return person;
-  }
-
-  private constructor(startEngine: () => Promise<Engine>, dice: Dice, folder: string, hosts: readonly RecordingApi[]) {
+  constructor(startEngine: () => Promise<Engine>, dice: Dice, desk: Desk, hosts: readonly ModelApi[]) {
     this.#startEngine = startEngine;
     this.#dice = dice;
-    this.#folder = folder;
+    this.#desk = desk;
     this.#hosts = hosts;
     const start = dice.int(0, tasks.length - 1);
     this.#tasks = [tasks[start]!, tasks.at(start - 1)!, classify];
@@ -64,14 +51,17 @@ export class Person {
     this.#command = { task: dice.pick(this.#tasks), host: hosts[0]! };
   }
 
-  /** Returns the promises that the run has broken. */
-  async step(): Promise<string[]> {
-    if (this.story.length > 0) {
+  /** Stops at the first run that breaks promises, and returns them. */
+  async work(runs: number): Promise<string[]> {
+    await this.#desk.write(this.#table.name, firstSheet());
+    let broken = await this.#run();
+    for (let run = 1; run < runs && broken.length === 0; run++) {
       this.#chooseCommand();
       await this.#chooseFiles();
       await this.#edit();
+      broken = await this.#run();
     }
-    return this.#run();
+    return broken;
   }
 
   #chooseCommand(): void {
@@ -88,46 +78,38 @@ export class Person {
     if (this.#does(0.45, 'open the result')) this.#input = this.#out;
     else if (this.#does(0.5, 'open the table')) this.#input = this.#table;
     if (this.#does(0.15, 'rename')) {
-      const before = this.#path(this.#input);
+      const before = this.#desk.path(this.#input.name);
       this.#input.name = `renamed${this.#unique++}.csv`;
-      await rename(before, this.#path(this.#input));
+      await rename(before, this.#desk.path(this.#input.name));
     }
     const keepsOut = this.#input !== this.#out || (this.#isOwnResult(this.#out) && this.#does(0.5, 'write in place'));
     if (!keepsOut) this.#out = { name: `result${this.#unique++}.csv`, history: [] };
   }
 
   async #edit(): Promise<void> {
-    const sheet = await readSheet(this.#path(this.#input));
-    this.#dice.several(0, 2, () => this.#note(editSheet(sheet, this.#dice, this.#unique++)));
-    await writeSheet(this.#path(this.#input), sheet);
+    const sheet = await this.#desk.read(this.#input.name);
+    this.#dice.several(0, 2, () => this.#desk.note(editSheet(sheet, this.#dice, this.#unique++)));
+    await this.#desk.write(this.#input.name, sheet);
   }
 
   async #run(): Promise<string[]> {
     const { task, host } = this.#command;
-    const input = await readSheet(this.#path(this.#input));
+    const input = await this.#desk.read(this.#input.name);
     const shown = [...(await this.#shownIn(this.#input)), ...(await this.#shownIn(this.#out))];
     const runStart = host.seen.length;
     const added = `call${tasks.indexOf(task)}`;
-    const args = [this.#path(this.#input), '--yes', ...task.options];
-    args.push(...(this.#addsAnswers ? ['--add', `${added}=/call`] : []), '--out', this.#path(this.#out));
+    const args = [this.#desk.path(this.#input.name), '--yes', ...task.options];
+    args.push(...(this.#addsAnswers ? ['--add', `${added}=/id`] : []), '--out', this.#desk.path(this.#out.name));
     this.#engine ??= await this.#startEngine();
-    const { code, stdout, stderr } = await this.#engine(args, task, host.url);
-    const calls = host.seen.slice(runStart).map(({ method, url, body }) => `> ${method} ${url} ${body}`);
-    const lines = [
-      `${textOf(input)}$ ${task.method} ${host.url}${task.path}: ${args.join(' ')}`,
-      ...calls,
-      stderr,
-      stdout,
-    ];
-    this.story.push(lines.join('\n').replaceAll(`${this.#folder}/`, ''));
+    const { code, stdout, stderr } = await this.#desk.run(this.#engine, args, { ...task, api: host });
     if (code === null) return ['the run ended with an error'];
 
     const mayHaveForgotten = this.#dataStart.size > 0 && onTheFilesWord.test(stdout + stderr);
     const isQuiet = code === 0 && !/^Warning: /m.test(stderr) && !mayHaveForgotten;
-    this.#note(isQuiet ? 'quiet run' : 'run with a warning');
+    this.#desk.note(isQuiet ? 'quiet run' : 'run with a warning');
     const isRepeatedStep = this.#input.history.some((each) => this.#isCurrent(each));
     this.#out.history = [...this.#input.history, this.#command];
-    const { columns, rows } = await readSheet(this.#path(this.#out));
+    const { columns, rows } = await this.#desk.read(this.#out.name);
     if (!isSame(rows.map(ownCells), input.rows.map(ownCells))) return ["the result changes the person's cells"];
     const answerColumn = columns.findLast((name) => name.startsWith(added));
     const dataStart = this.#dataStart.get(host) ?? 0;
@@ -135,7 +117,7 @@ export class Person {
   }
 
   async #shownIn(file: File): Promise<Cells[]> {
-    return this.#isOwnResult(file) ? succeededRows(await readSheet(this.#path(file))) : [];
+    return this.#isOwnResult(file) ? succeededRows(await this.#desk.read(file.name)) : [];
   }
 
   #isOwnResult({ history }: File): boolean {
@@ -148,24 +130,7 @@ export class Person {
 
   #does(chance: number, event: string): boolean {
     const happens = this.#dice.next() < chance;
-    if (happens) this.#note(event);
+    if (happens) this.#desk.note(event);
     return happens;
   }
-
-  #note(event: string): void {
-    this.events.push(event);
-    this.story.push(`[${event}]`);
-  }
-
-  #path({ name }: File): string {
-    return join(this.#folder, name);
-  }
-}
-
-/** Each answer has the index of its call in the log. */
-async function startHost(t: Test): Promise<RecordingApi> {
-  const host: RecordingApi = await startRecordingApi(t, (response, request) =>
-    response.writeHead(200, json).end(JSON.stringify({ call: `call-${host.seen.indexOf(request)}` })),
-  );
-  return host;
 }

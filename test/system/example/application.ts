@@ -1,4 +1,4 @@
-/** The example's main.mjs, three replicas behind a load balancer, and one PostgreSQL server with the databases of both. */
+/** The example's main.mjs with its database, and three replicas behind a load balancer. */
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
@@ -10,18 +10,9 @@ import { openPool } from '../../../examples/contacts/app.mjs';
 import { builtFile } from '../../support/built.ts';
 import { readDocument } from '../../support/documents.ts';
 import { listen } from '../../support/listen.ts';
-import { useOwnPostgres } from '../../support/own-postgres.ts';
 import { startNode } from '../../support/program.ts';
-import { crash, shortLease, startReplicas, startService } from '../../support/service.ts';
-
-/** Each kill is a SIGKILL, and is followed by a new start. */
-export interface Stage {
-  readonly pool: pg.Pool;
-  /** Kills the replica that makes the call with this idempotency key. */
-  killReplica(key: string): Promise<void>;
-  killApplication(): Promise<void>;
-  killPostgres(): Promise<void>;
-}
+import { shortLease } from '../../support/service.ts';
+import { Stage } from '../../support/stage.ts';
 
 /** The outbox keeps only the last result of an event, so it would hide a result that was handled twice. */
 const countResults = `
@@ -31,10 +22,8 @@ const countResults = `
   create trigger count_result before update on outbox for each row
     when (new.state not in ('accepted', 'duplicate')) execute function count_result()`;
 
-export async function startStage(t: Test, crmUrl: string, callsPerSecond: number): Promise<Stage> {
-  const postgres = await useOwnPostgres(t);
-  await postgres.admin('create database application');
-  const APP_DATABASE_URL = new URL('/application', postgres.connectionString).href;
+/** Each kill is a SIGKILL, and is followed by a new start. */
+export async function startExample(t: Test, { database, APP_DATABASE_URL, crmUrl, callsPerSecond }) {
   const pool: pg.Pool = openPool(APP_DATABASE_URL);
   t.teardown(() => pool.end());
   await pool.query(readDocument('examples/contacts/schema.sql') + countResults);
@@ -44,11 +33,9 @@ export async function startStage(t: Test, crmUrl: string, callsPerSecond: number
   config.rate_limits.crm.limit = callsPerSecond;
   const SLUICE_CONFIG = join(t.testdir({ 'sluice.json': JSON.stringify(config) }), 'sluice.json');
   const env = { ...shortLease, SLUICE_CONFIG, CRM_URL: crmUrl, SLUICE_SECRETS: 'CRM_KEY', CRM_KEY: 'key-of-the-test' };
-  const options = { databaseUrl: postgres.connectionString, env };
-  const replicas = await startReplicas(t, 3, options);
-  let turn = 0;
+  const stage = await new Stage(t, database, env).scaleTo(3);
   const balancer = createServer({ noDelay: true }, (socket) => {
-    const port = Number(new URL(replicas[turn++ % replicas.length]!.url).port);
+    const port = Number(new URL(stage.next().url).port);
     pipeline(socket, connect({ host: '127.0.0.1', port, noDelay: true }), socket, () => socket.destroy());
   });
   const SLUICE_URL = `http://127.0.0.1:${await listen(t, balancer)}`;
@@ -63,23 +50,19 @@ export async function startStage(t: Test, crmUrl: string, callsPerSecond: number
   let application = startApplication();
   return {
     pool,
-    async killReplica(key) {
-      const isSender = `select from sluice.running_jobs join sluice.jobs on id = job_id
-        where idempotency_key = $1 and worker_id = $2`;
-      const found = await Promise.all(replicas.map(({ workerId }) => postgres.admin(isSender, [key, workerId])));
-      // After a stall of the machine, the sender may have lost its lease. Then this is -1, the last replica.
-      const index = found.findIndex((rows) => rows.length > 0);
-      await crash(replicas.splice(index, 1)[0]!);
-      replicas.push(await startService(t, options));
+    /** Kills the replica that makes the call with this idempotency key. */
+    async killReplica(key: string) {
+      const text =
+        'select worker_id from sluice.running_jobs join sluice.jobs on id = job_id where idempotency_key = $1';
+      const [job] = await stage.query(text, [key]);
+      // After a stall of the machine, the sender may have lost its lease.
+      await stage.kill(stage.replicas.find(({ workerId }) => workerId === job?.worker_id) ?? stage.next());
+      await stage.add();
     },
     async killApplication() {
       application.child.kill('SIGKILL');
       await application.ended;
       application = startApplication();
-    },
-    async killPostgres() {
-      await postgres.stop('killed');
-      await postgres.start();
     },
   };
 }

@@ -1,13 +1,48 @@
 /** Responses as real APIs send them: compressed, in other charsets, as event streams, and with results in their headers. */
 import { gzipSync } from 'node:zlib';
-import t from 'tap';
-import { answer } from '../../support/raw-upstream.ts';
-import { apiSecret, respondingApi } from '../../support/responding-api.ts';
+import t, { type Test } from 'tap';
+import { eventually } from '../../support/eventually.ts';
+import { useIntake } from '../../support/intake.ts';
+import { answer, rawUpstream } from '../../support/raw-upstream.ts';
+import { startWorker } from '../../support/worker.ts';
 
 const json = 'content-type: application/json';
 const stream = 'content-type: text/event-stream; charset=utf-8';
 const utf16 = (text: string) => Buffer.from(text, 'utf16le');
 const data = (value: unknown) => `data: ${JSON.stringify(value)}\n\n`;
+
+/** The value of every `${NAME}` in the upstream's definition. */
+const apiSecret = 'top/secret+key';
+
+/** @param responses by the path of the call, without its slash. Each becomes an item with this key. */
+async function respondingApi(t: Test, responses: Readonly<Record<string, Buffer>>, definition: object = {}) {
+  const upstream = await rawUpstream(t, ({ socket }, request) => {
+    socket.write(responses[/^\w+ \/(\w+)/.exec(request)![1]!]!);
+  });
+  const intake = await useIntake(t);
+  const base = { base_url: upstream.url().href, allow_private_addresses: true, retry: { base_ms: 1, max_attempts: 2 } };
+  await intake.putUpstream('api', { ...base, ...definition });
+  const worker = await startWorker(t, { ...intake, readSecret: () => apiSecret });
+  const raw = (url: string, accept = '*/*') => intake.app.app.inject({ url, headers: { accept } });
+  return {
+    ...intake,
+    raw,
+    /** Makes all calls, and waits for their answers. */
+    async run() {
+      const items = Object.keys(responses).map((name) => ({ idempotency_key: name, path: `/${name}` }));
+      const { body } = await intake.post({ defaults: { upstream: 'api', method: 'GET' }, items });
+      worker.wake();
+      const path = `/v1/batches/${body.batch_id}`;
+      await eventually('the batch has ended', async () => (await raw(path)).json().status === 'completed');
+      const lines = (await raw(`${path}/answers`)).payload.trim().split('\n');
+      const answers = lines.map((line) => JSON.parse(line));
+      return {
+        answers: Object.fromEntries(answers.map((line) => [line.idempotency_key!, line])),
+        table: (query: string) => raw(`${path}/answers?${query}`, 'text/csv'),
+      };
+    },
+  };
+}
 
 t.test('rules, messages and exports read the same text, however a response is encoded', async (t) => {
   const refusal = { ok: false, message: 'Gebühr über 5 €' };

@@ -17,6 +17,8 @@ export const kinds: Readonly<Record<string, Kind>> = {
 export type Edit =
   | { readonly type: 'set'; readonly row: number; readonly column: number; readonly value: string }
   | { readonly type: 'add row'; readonly row: number; readonly value: string }
+  | { readonly type: 'paste row'; readonly row: number; readonly cells: Record<string, string> }
+  | { readonly type: 'paste column'; readonly name: string; readonly value: string; readonly isLast: boolean }
   | { readonly type: 'remove row'; readonly row: number }
   | { readonly type: 'add column'; readonly column: number; readonly value: string; readonly isLast: boolean }
   | { readonly type: 'remove column' | 'sort'; readonly column: number }

@@ -76,9 +76,12 @@ export class Editor {
       }
       case 'add row': {
         const cells = Object.fromEntries(own.map((name) => [name, edit.value]));
-        if (rows.length < maxRows) rows.splice(edit.row, 0, { ...cells, id: String(++this.#lastId) });
+        if (rows.length < maxRows) this.apply(sheet, { ...edit, type: 'paste row', cells });
         return;
       }
+      case 'paste row':
+        rows.splice(edit.row, 0, { ...edit.cells, id: String(++this.#lastId) });
+        return;
       case 'remove row':
         if (rows.length > 1) this.#removed.push(...ownCells({ columns, rows: rows.splice(edit.row % rows.length, 1) }));
         return;
@@ -89,12 +92,13 @@ export class Editor {
       }
       case 'add column': {
         const free = ownColumns.filter((name) => !own.includes(name));
-        if (free.length === 0) return;
-        const name = pick(free, edit.column);
-        columns.splice(edit.isLast ? columns.length : 1, 0, name);
-        for (const row of rows) row[name] = edit.value;
+        if (free.length > 0) this.apply(sheet, { ...edit, type: 'paste column', name: pick(free, edit.column) });
         return;
       }
+      case 'paste column':
+        columns.splice(edit.isLast ? columns.length : 1, 0, edit.name);
+        for (const row of rows) row[edit.name] = edit.value;
+        return;
       case 'remove column':
         if (own.length > 1) columns.splice(columns.indexOf(pick(own, edit.column)), 1);
     }

@@ -5,7 +5,6 @@
 import { isDeepStrictEqual as isSame } from 'node:util';
 import type { Cells } from '../../../support/player/sheet.ts';
 import type { SeenRequest } from '../../../support/recording-api.ts';
-import { ownCells } from './edits.ts';
 import { pathFor, type Task } from './tasks.ts';
 
 export interface JudgedRun {
@@ -72,4 +71,9 @@ function judgeRow({ task, answerColumn }: JudgedRun, calls: readonly Call[], row
 
 function callFor(task: Task, row: Cells): Call {
   return { method: task.method, path: pathFor(task, row), body: task.body(ownCells(row)) };
+}
+
+/** Without the columns that Sluice has written. */
+export function ownCells(cells: Cells): Cells {
+  return Object.fromEntries(Object.entries(cells).filter(([name]) => !/^(state|status|message|call)/.test(name)));
 }

@@ -4,10 +4,10 @@ import { isDeepStrictEqual as isSame } from 'node:util';
 import type { Desk } from '../../../support/player/desk.ts';
 import type { Engine } from '../../../support/player/in-process.ts';
 import type { ModelApi } from '../../../support/player/model-api.ts';
-import type { Cells } from '../../../support/player/sheet.ts';
+import type { Edit } from '../../../support/player/scenario.ts';
+import { type Cells, Editor, type Sheet } from '../../../support/player/sheet.ts';
 import type { Dice } from '../dice.ts';
-import { editSheet, firstSheet, ownCells, succeededRows } from './edits.ts';
-import { judge } from './judge.ts';
+import { judge, ownCells } from './judge.ts';
 import { classify, type Task, tasks } from './tasks.ts';
 
 interface Command {
@@ -27,6 +27,7 @@ const onTheFilesWord = /taken on the file's word/;
 export class Person {
   readonly #startEngine: () => Promise<Engine>;
   readonly #dice: Dice;
+  readonly #editor = new Editor();
   readonly #desk: Desk;
   readonly #hosts: readonly ModelApi[];
   readonly #tasks: readonly Task[];
@@ -53,7 +54,12 @@ export class Person {
 
   /** Stops at the first run that breaks promises, and returns them. */
   async work(runs: number): Promise<string[]> {
-    await this.#desk.write(this.#table.name, firstSheet());
+    const rows = ['Ada', 'Ben', 'Cy'].map((name, at) => ({
+      id: `${at + 1}`,
+      name,
+      tier: at === 1 ? 'silver' : 'gold',
+    }));
+    await this.#desk.write(this.#table.name, { columns: ['id', 'name', 'tier'], rows });
     let broken = await this.#run();
     for (let run = 1; run < runs && broken.length === 0; run++) {
       this.#chooseCommand();
@@ -88,8 +94,23 @@ export class Person {
 
   async #edit(): Promise<void> {
     const sheet = await this.#desk.read(this.#input.name);
-    this.#dice.several(0, 2, () => this.#desk.note(editSheet(sheet, this.#dice, this.#unique++)));
+    this.#dice.several(0, 2, () => this.#editor.apply(sheet, this.#drawEdit(sheet)));
     await this.#desk.write(this.#input.name, sheet);
+  }
+
+  #drawEdit({ columns, rows }: Sheet): Edit {
+    const dice = this.#dice;
+    // The first row changes most, so that it often returns to an earlier value.
+    const row = dice.pick([0, dice.int(0, rows.length - 1)]);
+    const cells = rows[row]!;
+    const type = dice.pick(['set', 'set', 'set', 'sort', 'copy row', 'add row', 'remove row', 'paste column']);
+    this.#desk.note(type);
+    if (type === 'set') return { type, row, column: 1, value: cells.tier === 'gold' ? 'silver' : 'gold' };
+    if (type === 'sort') return { type, column: columns.indexOf('tier') };
+    if (type === 'remove row') return { type, row };
+    if (type === 'paste column')
+      return { type, name: `note${this.#unique++}`, value: 'checked', isLast: dice.pick([false, true]) };
+    return { type: 'paste row', row: dice.int(0, rows.length), cells: type === 'copy row' ? cells : ownCells(cells) };
   }
 
   async #run(): Promise<string[]> {
@@ -133,4 +154,10 @@ export class Person {
     if (happens) this.#desk.note(event);
     return happens;
   }
+}
+
+/** The rows that the last column of states shows as succeeded. */
+function succeededRows({ columns, rows }: Sheet): Cells[] {
+  const column = columns.findLast((name) => name.startsWith('state'));
+  return column === undefined ? [] : rows.filter((row) => row[column] === 'succeeded');
 }

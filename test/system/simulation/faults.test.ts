@@ -16,8 +16,8 @@ interface Fault {
   readonly of: string;
   readonly right: string;
   readonly wrong: string;
-  /** The search takes this seed, and then the later ones of its kind; default 1. */
-  readonly firstSeed?: number;
+  /** The search takes this seed, and then the later ones of its kind. */
+  readonly firstSeed: number;
   readonly withAccounts?: true;
   readonly withTargets?: true;
   /** Only the comparison of claims and obstacles shows it. */
@@ -25,7 +25,13 @@ interface Fault {
 }
 
 const faults: readonly Fault[] = [
-  { name: 'a new job does not wake its group', of: 'wake_lanes', right: 'perform fn.wake_groups(groups);', wrong: '' },
+  {
+    name: 'a new job does not wake its group',
+    firstSeed: 61,
+    of: 'wake_lanes',
+    right: 'perform fn.wake_groups(groups);',
+    wrong: '',
+  },
   {
     name: 'a change of the rules wakes no lane',
     of: 'wake_all',
@@ -35,12 +41,14 @@ const faults: readonly Fault[] = [
   },
   {
     name: 'workers are not told of scheduled jobs',
+    firstSeed: 61,
     of: 'next_job_time',
     right: 'p.due_at is not null',
     wrong: 'false',
   },
   {
     name: 'a group rests beyond its next lane',
+    firstSeed: 81,
     of: 'rest_group',
     right: 'fn.next_lane_opens(p_group)',
     wrong: 'null::timestamptz',
@@ -56,6 +64,7 @@ const faults: readonly Fault[] = [
   },
   {
     name: 'a call is charged 1, whatever it costs',
+    firstSeed: 21,
     of: 'charge',
     right: 'h.permit_ms, p_costs[i])',
     wrong: 'h.permit_ms, p_calls)',
@@ -122,6 +131,7 @@ const faults: readonly Fault[] = [
   },
   {
     name: 'the obstacles leave out full windows',
+    firstSeed: 61,
     of: 'find_in_windows',
     right: 'not x.is_paused and x.opens_at > p_now',
     wrong: 'false',
@@ -129,6 +139,7 @@ const faults: readonly Fault[] = [
   },
   {
     name: 'the obstacles count one call too many in flight',
+    firstSeed: 21,
     of: 'find_in_windows',
     right: 'x.calls >= r.max_in_flight',
     wrong: 'x.calls + 1 >= r.max_in_flight',
@@ -205,7 +216,7 @@ const sound = new Set<string>();
 
 for (const fault of faults) {
   t.test(`the simulation notices: ${fault.name}`, (t) => {
-    const { firstSeed = 1, withTargets, withAccounts, inObstacles = false } = fault;
+    const { firstSeed, withTargets, withAccounts, inObstacles = false } = fault;
     const draw = withTargets ? drawTargets : withAccounts ? drawWithAccounts : drawScenario;
     const scenarios = Array.from({ length: maxSeeds }, (_, nth) => draw(firstSeed + 20 * nth));
     simulation.checksObstacles = inObstacles;

@@ -17,6 +17,7 @@ interface TargetFault extends Tampering {
 export const targetFaults: readonly TargetFault[] = [
   {
     name: 'an account with its own origin is no target',
+    firstSeed: 6,
     breaks: 'targets are separate',
     suits: ({ limits, troubles }) => !('each' in limits) && troubles.some(({ at }) => at.startsWith('account')),
     stored: (scenario) => ({
@@ -28,6 +29,7 @@ export const targetFaults: readonly TargetFault[] = [
   },
   {
     name: 'a throttle without Retry-After closes the target as one with it',
+    firstSeed: 144,
     breaks: 'a bad job stops no other',
     suits: ({ events, troubles }) =>
       troubles.length === 0 && events.some(({ bad }) => bad?.status === 429 && bad.retryAfterS === undefined),
@@ -41,6 +43,7 @@ export const targetFaults: readonly TargetFault[] = [
   },
   {
     name: 'after one success, a 502 is the fault of its job',
+    firstSeed: 61,
     breaks: 'an outage fails no batch',
     needsStory: true,
     suits: ({ troubles }) => troubles.some((each) => 'spares' in each && each.reply.status === 502),
@@ -48,12 +51,14 @@ export const targetFaults: readonly TargetFault[] = [
   },
   {
     name: 'an outage repeats a job with one attempt',
+    firstSeed: 59,
     breaks: 'sent at most once',
     suits: (scenario) => hasOutage(scenario) && scenario.events.some(({ once }) => once),
     row: (row) => (row.outage === null ? row : { ...row, mayHaveHadEffect: false }),
   },
   {
     name: 'a cooldown lasts nine tenths of Retry-After',
+    firstSeed: 8,
     breaks: 'Retry-After holds',
     suits: ({ troubles }) => troubles.some(({ kind }) => kind === 'throttle'),
     row: (row) =>

@@ -15,12 +15,13 @@ import { planSubmission } from '../../../src/files/submission/plan-submission.ts
 import type { Row, Table } from '../../../src/files/table/table.ts';
 import { useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { startWorker } from '../../support/worker.ts';
 
-const intake = await useIntake(t);
+const intake = await useIntake(thisFile);
 const url = await intake.app.app.listen({ port: 0, host: '127.0.0.1' });
 t.teardown(() => intake.app.app.server.closeAllConnections());
-const worker = await startWorker(t, { ...intake, awake: true });
+const worker = await startWorker(thisFile, { ...intake, awake: true });
 const client = new SluiceClient({ baseUrl: url });
 let upstreams = 0;
 

@@ -15,12 +15,13 @@ import { listen } from '../../support/listen.ts';
 import { containing } from '../../support/patterns.ts';
 import { plan } from '../../support/table-plan.ts';
 import { all } from '../../support/table-samples.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { startWorker } from '../../support/worker.ts';
 
-const intake = await useIntake(t);
+const intake = await useIntake(thisFile);
 const url = await intake.app.app.listen({ port: 0, host: '127.0.0.1' });
 t.teardown(() => intake.app.app.server.closeAllConnections());
-const worker = await startWorker(t, { ...intake, awake: true });
+const worker = await startWorker(thisFile, { ...intake, awake: true });
 const add = [addedColumn('new_id=/id', [])];
 let upstreams = 0;
 const forgetRuns = () => intake.database.query('delete from sluice.run_records');

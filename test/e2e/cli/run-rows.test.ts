@@ -16,12 +16,13 @@ import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';
 import { containing, strictly } from '../../support/patterns.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { Gate, startWorker } from '../../support/worker.ts';
 
-const intake = await useIntake(t);
+const intake = await useIntake(thisFile);
 const url = await intake.app.app.listen({ port: 0, host: '127.0.0.1' });
 t.teardown(() => intake.app.app.server.closeAllConnections());
-const worker = await startWorker(t, { ...intake, awake: true });
+const worker = await startWorker(thisFile, { ...intake, awake: true });
 let upstreams = 0;
 
 /** An API that answers by the body: `bad` gets a 422, `lost` no answer, and `slow` waits for the gate. */

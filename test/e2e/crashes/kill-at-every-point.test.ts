@@ -16,6 +16,7 @@ import { assertOneEffectEach } from '../../support/fleet.ts';
 import { defaults, type Intake, useIntake } from '../../support/intake.ts';
 import { strictly } from '../../support/patterns.ts';
 import { longLease, type Service, startService } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { type Rule, useUpstreamProcess } from '../../support/upstream.ts';
 
 /** The steps of a refresh are in test/e2e/crashes/kill-during-refresh.test.ts. */
@@ -71,7 +72,7 @@ const scenarios: Readonly<Record<FaultPoint, Scenario>> = {
 
 const results = new Map<FaultPoint, Readonly<Record<string, string | number>>>();
 
-const upstream = await useUpstreamProcess(t);
+const upstream = await useUpstreamProcess(thisFile);
 const points = Object.keys(scenarios) as FaultPoint[];
 t.test('point by point', { jobs: chains }, async (t) => {
   for (let chain = 0; chain < chains; chain += 1) {

@@ -5,11 +5,12 @@ import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
 const withinMs = 60_000;
-const { connectionString: databaseUrl, database } = await createTestDatabase(t);
-const { client } = await startService(t, { databaseUrl });
+const { connectionString: databaseUrl, database } = await createTestDatabase(thisFile);
+const { client } = await startService(thisFile, { databaseUrl });
 
 t.test('a lone job outlasts its attempts, and its key does not age while it gets a 503', async (t) => {
   const api = await useUpstream(t, { rules: [{ answer: { status: 503 } }] });

@@ -6,6 +6,7 @@ import { type Job, numberedItems, type TestClient } from '../../support/client.t
 import { addUpstream, assertOneEffectEach, startFleet, waitForLog } from '../../support/fleet.ts';
 import { crash, type Service, shortLease, startService } from '../../support/service.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
+import { thisFile } from '../../support/this-file.ts';
 
 /** Of a rate limit that names none. */
 const defaultSlackMs = 25;
@@ -56,7 +57,7 @@ function assertFiftyASecond(t: Test, jobs: readonly Job[], log: RequestLog, slac
   t.ok(atUpstream <= 50, `${atUpstream} in the fullest ${Math.round(lengthMs)} ms at the upstream`);
 }
 
-const { client, services, database } = await startFleet(t, { replicas: 3, env: shortLease });
+const { client, services, database } = await startFleet(thisFile, { replicas: 3, env: shortLease });
 
 t.test('limits hold over three replicas', { jobs: 3 }, async (t) => {
   t.test('single jobs, each posted to one of them, 50 a second: never more in any second', async (t) => {

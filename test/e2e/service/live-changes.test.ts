@@ -3,9 +3,10 @@ import t from 'tap';
 import { numberedItems } from '../../support/client.ts';
 import { addUpstream, startFleet, waitForLog } from '../../support/fleet.ts';
 import { strictly } from '../../support/patterns.ts';
+import { thisFile } from '../../support/this-file.ts';
 import type { UpstreamProcess } from '../../support/upstream.ts';
 
-const { client, services, upstream: marker } = await startFleet(t, { replicas: 2 });
+const { client, services, upstream: marker } = await startFleet(thisFile, { replicas: 2 });
 const hour = 3600;
 
 /**

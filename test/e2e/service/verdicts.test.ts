@@ -2,8 +2,9 @@ import t from 'tap';
 import type { BatchAnswer } from '../../support/client.ts';
 import { assertOneEffectEach, startFleet } from '../../support/fleet.ts';
 import type { Service } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
 
-const { services, client, upstream } = await startFleet(t, { replicas: 2 });
+const { services, client, upstream } = await startFleet(thisFile, { replicas: 2 });
 const verdictsOf = (batch: BatchAnswer) => batch.items.map(({ verdict }) => verdict);
 
 t.test('two replicas give one verdict per item, and the same key means the same job in both', async (t) => {

@@ -7,6 +7,7 @@ import { eventually } from '../../support/eventually.ts';
 import { expectError } from '../../support/log.ts';
 import { containing, strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { recordingServer } from '../../support/vault-api.ts';
 import { openBrowser } from './browser.ts';
@@ -17,19 +18,19 @@ const markup = '<img src=x onerror=alert(1)>';
 
 // In CI, other tests use the processors too.
 
-const { connectionString } = await createTestDatabase(t);
-const api = await useUpstream(t, {
+const { connectionString } = await createTestDatabase(thisFile);
+const api = await useUpstream(thisFile, {
   rules: [
     { path: '/refused', answer: { status: 401, body: JSON.stringify({ message: `Wrong token ${markup}` }) } },
     { path: '/busy', answer: { status: 429, headers: [['Retry-After', '600']] } },
     { path: '/me', answer: { status: 200, body: JSON.stringify({ user: markup }) } },
   ],
 });
-const { url } = await startService(t, {
+const { url } = await startService(thisFile, {
   databaseUrl: connectionString,
   env: { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') },
 });
-const { page, press, sees, inspect, errors } = await openBrowser(t, { width: 360, height: 780 });
+const { page, press, sees, inspect, errors } = await openBrowser(thisFile, { width: 360, height: 780 });
 
 const field = (label: string) => page.getByLabel(label, { exact: true });
 

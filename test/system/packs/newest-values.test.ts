@@ -5,9 +5,10 @@ import { createTestDatabase } from '../../support/database.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { seed } from '../../support/seed.ts';
 import { Stage } from '../../support/stage.ts';
+import { thisFile } from '../../support/this-file.ts';
 
 const ids = Array.from({ length: 1_000 }, (_, at) => `record-${at}`);
-const { client, replicas } = await new Stage(t, await createTestDatabase(t)).scaleTo(2);
+const { client, replicas } = await new Stage(thisFile, await createTestDatabase(thisFile)).scaleTo(2);
 
 for (const hasKeys of [true, false]) {
   t.test(

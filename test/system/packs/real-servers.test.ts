@@ -6,9 +6,10 @@ import { createTestDatabase } from '../../support/database.ts';
 import { hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
 import { startService } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
 
 const maxRequestBytes = 20_000;
-const { connectionString } = await createTestDatabase(t);
+const { connectionString } = await createTestDatabase(thisFile);
 const [couch, { client }] = await Promise.all([
   startCouchDb(t, { maxRequestBytes }),
   startService(t, { databaseUrl: connectionString }),

@@ -9,13 +9,14 @@ import t, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startService } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { startNodeServer } from './node-limiters.ts';
 import { startLoggingNginx } from './proxy-limiters.ts';
 
 /** Jobs are throttled for a second time only in later pauses. */
 const pausesToSee = 5;
 
-const { database, connectionString } = await createTestDatabase(t, { fresh: true });
+const { database, connectionString } = await createTestDatabase(thisFile, { fresh: true });
 await database.query(`create table public.events (job_id uuid, source text, at timestamptz, fields jsonb)`);
 await database.query(`create function public.record() returns trigger language plpgsql as $$ begin
   insert into public.events values (new.job_id, tg_table_name, clock_timestamp(), to_jsonb(new)); return null; end $$`);
@@ -25,7 +26,7 @@ for (const table of ['running_jobs', 'attempts']) {
   );
 }
 // With few slots, no replica can take all jobs that may start.
-const start = () => startService(t, { databaseUrl: connectionString, env: { SLUICE_CONCURRENCY: '4' } });
+const start = () => startService(thisFile, { databaseUrl: connectionString, env: { SLUICE_CONCURRENCY: '4' } });
 const [{ client }] = await Promise.all([start(), start(), start()]);
 
 /** The seconds of Retry-After that the server has sent to this attempt. */

@@ -5,6 +5,7 @@
  */
 import t, { type Test } from 'tap';
 import { createFunctions, fn } from '../../../src/db/functions.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { describe, type Failure, Simulation } from './simulation.ts';
 import { drawBriefTroubles, drawTargets } from './targets/draw.ts';
@@ -209,7 +210,7 @@ function replacement({ name, of, right }: Fault, text: string): string {
   return statement.replace('create', 'create or replace').replace(qualified(right), qualified(text));
 }
 
-const simulation = await Simulation.open(t);
+const simulation = await Simulation.open(thisFile);
 const { database } = simulation.store;
 /** Scenarios that have passed without a fault. Several faults share one. */
 const sound = new Set<string>();

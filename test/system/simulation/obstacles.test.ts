@@ -1,9 +1,10 @@
 /** Rare waits that need an obstacle. The simulation compares each claim with the obstacles. */
 import t from 'tap';
+import { thisFile } from '../../support/this-file.ts';
 import { Simulation } from './simulation.ts';
 import type { TargetScenario } from './targets/scenario.ts';
 
-const simulation = await Simulation.open(t);
+const simulation = await Simulation.open(thisFile);
 const job = {
   kind: 'submit',
   id: 0,

@@ -1,13 +1,14 @@
 /** Applications that send too little for other jobs to show that the API is down. */
 import t from 'tap';
 import { useClaims } from '../../support/claims.ts';
+import { thisFile } from '../../support/this-file.ts';
 import * as cases from './quiet/cases.ts';
 import { drawQuiet } from './quiet/draw.ts';
 import { countJobs, findComplaints, findWrongEffects } from './quiet/judge.ts';
 import { type QuietRun, runQuiet } from './quiet/run.ts';
 import { dayS, forADay, probePath, type QuietScenario, withoutKeys } from './quiet/scenario.ts';
 
-const store = await useClaims(t, { max: 1, breaks: 'all', fresh: true });
+const store = await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true });
 const run = (scenario: QuietScenario) => runQuiet(store, scenario);
 const goodJobs = ({ jobs }: QuietRun) => jobs.filter(({ bad }) => bad === undefined);
 

@@ -1,5 +1,6 @@
 /** The first seeds of each kind of scenario, and the seeds that have found a fault. main.ts runs any number. */
 import t from 'tap';
+import { thisFile } from '../../support/this-file.ts';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { shrink } from './shrink.ts';
 import { describe, type Failure, Simulation } from './simulation.ts';
@@ -21,7 +22,7 @@ function run(simulation: Simulation, scenario: Failure['scenario']): Promise<Fai
 }
 
 const upTo = (last: number) => Array.from({ length: last }, (_, nth) => nth + 1);
-const simulation = await Simulation.open(t);
+const simulation = await Simulation.open(thisFile);
 
 for (const [kind, scenarios] of Object.entries({
   // Twenty seeds have each kind of contest once.

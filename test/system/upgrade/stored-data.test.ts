@@ -17,6 +17,7 @@ import { needsCommit, releaseFile } from '../../support/releases/previous-versio
 import { adminKey, hasFormat3, releases } from '../../support/releases/recordings.ts';
 import { restore } from '../../support/releases/restore.ts';
 import { startService } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
 /** Estimates, conditions, live figures of a window, the use of a key by this test, the lease that a takeover ends, and cursors, whose key is not recorded. */
@@ -37,7 +38,7 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
   return names.flatMap((name) => differences(Reflect.get(then, name), Reflect.get(now, name), `${at}.${name}`));
 }
 
-const debian = givenServer === undefined ? await useInstalledPostgres(t) : undefined;
+const debian = givenServer === undefined ? await useInstalledPostgres(thisFile) : undefined;
 
 for (const release of releases) {
   t.test(`a database of ${release}`, needsCommit(release), async (t) => {

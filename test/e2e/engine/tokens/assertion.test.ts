@@ -11,6 +11,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';
 import { expectError } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { thisFile } from '../../../support/this-file.ts';
 import { newKey, recordingServer, useVault } from '../../../support/vault-api.ts';
 
 expectError(t, /their lanes? stop/);
@@ -33,7 +34,7 @@ const endpoint = createServer(async (request, response) => {
   const answer = { ...((await judged.json()) as object), error_description: `about ${fields.assertion}` };
   response.writeHead(judged.status, { 'content-type': 'application/json' }).end(JSON.stringify(answer));
 });
-const token_url = `http://127.0.0.1:${await listen(t, endpoint)}/token`;
+const token_url = `http://127.0.0.1:${await listen(thisFile, endpoint)}/token`;
 const provider = new Provider(token_url, {
   clients: [
     {
@@ -48,14 +49,14 @@ const provider = new Provider(token_url, {
   ttl: { ClientCredentials: 600 },
   features: { clientCredentials: { enabled: true }, devInteractions: { enabled: false } },
 });
-const judgeUrl = `http://127.0.0.1:${await listen(t, createServer(provider.callback()))}`;
-const server = await recordingServer(t, async ({ headers }) => {
+const judgeUrl = `http://127.0.0.1:${await listen(thisFile, createServer(provider.callback()))}`;
+const server = await recordingServer(thisFile, async ({ headers }) => {
   const token = await provider.ClientCredentials.find(headers.authorization!.replace('Bearer ', ''));
   return { status: token === undefined ? 401 : 200 };
 });
 
 const [oldKey, nextKey] = [newKey(), newKey()];
-const api = await useVault(t, server.url, new Vault([oldKey]));
+const api = await useVault(thisFile, server.url, new Vault([oldKey]));
 await api.putApi({ account_secrets: ['API_KEY', 'OTHER_KEY'] });
 const secrets: Record<string, string> = { API_KEY: pemOf(privateKey).replaceAll('\n', '\\n'), OTHER_KEY: 'no key' };
 const readSecret = (name: string) => secrets[name];

@@ -4,11 +4,12 @@ import { eventually } from '../../../support/eventually.ts';
 import { expectError } from '../../../support/log.ts';
 import { OAuthProvider, type Reply } from '../../../support/oauth-provider.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { thisFile } from '../../../support/this-file.ts';
 import { useVault } from '../../../support/vault-api.ts';
 
 expectError(t, /their lanes? stop/);
 
-const api = await useVault(t, 'http://127.0.0.1');
+const api = await useVault(thisFile, 'http://127.0.0.1');
 await api.putApi();
 await api.work();
 const error = (error: string, status = 400): Reply => ({ status, body: { error } });

@@ -4,8 +4,9 @@ import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { leaseTokens } from '../../../../src/engine/tokens/token-store.ts';
 import { useIntake } from '../../../support/intake.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const intake = await useIntake(t, { fresh: true });
+const intake = await useIntake(thisFile, { fresh: true });
 const { database } = intake;
 for (const [upstream, accounts] of Object.entries({ large: 3_000, small: 2 })) {
   await intake.putUpstream(upstream, { base_url: 'https://api.example.com' });

@@ -15,12 +15,13 @@ import { useIntake } from '../../../support/intake.ts';
 import { expectError } from '../../../support/log.ts';
 import { OAuthProvider, type Reply } from '../../../support/oauth-provider.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
+import { thisFile } from '../../../support/this-file.ts';
 import { Gate, startWorker } from '../../../support/worker.ts';
 
 expectError(t, /their lanes? stop/);
 
 const vault = new Vault([randomBytes(32)]);
-const intake = await useIntake(t, { app: { vault, secrets: new Set(['SECRET']) } });
+const intake = await useIntake(thisFile, { app: { vault, secrets: new Set(['SECRET']) } });
 const { database, connectionString } = intake;
 const metrics = new Metrics();
 // The first result of a fetch is written only at the third try, and the worker does not hear of that write.
@@ -35,7 +36,7 @@ const around = (sender: Sender): Sender => ({
   close: () => sender.close(),
 });
 const options = { around, connectionString, vault, metrics, faultPoints, readSecret: () => 'secret: from+a variable' };
-const workers = [await startWorker(t, options), await startWorker(t, options)];
+const workers = [await startWorker(thisFile, options), await startWorker(thisFile, options)];
 const wake = () => workers.forEach((worker) => void worker.wake());
 const twice = (reply: Reply) => [reply, reply];
 const newName = () => randomBytes(6).toString('hex');

@@ -4,9 +4,10 @@ import { numberedItems } from '../../../support/client.ts';
 import { useComposedService } from '../../../support/composed-service.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { startRecordingApi } from '../../../support/recording-api.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
-const { url, client, key, database } = await useComposedService(t);
-const api = await startRecordingApi(t, (response, request) => {
+const { url, client, key, database } = await useComposedService(thisFile);
+const api = await startRecordingApi(thisFile, (response, request) => {
   const status = Number(request.url.slice(1));
   response.writeHead(status, status === 429 ? { 'retry-after': '600' } : {}).end('{}');
 });

@@ -8,17 +8,18 @@ import { useComposedService } from '../../../support/composed-service.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError } from '../../../support/log.ts';
 import { json, type Responder, startRecordingApi } from '../../../support/recording-api.ts';
+import { thisFile } from '../../../support/this-file.ts';
 import { startTokenApi } from '../../../support/token-api.ts';
 
 expectError(t, /token endpoint refuses/);
 const env = { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') };
-const { url, client, key, database, log } = await useComposedService(t, {}, env);
+const { url, client, key, database, log } = await useComposedService(thisFile, {}, env);
 const respond: Responder = (response, request) => {
   const status = Number(/\d+$/.exec(request.url)?.[0] ?? 200);
   response.writeHead(status, { ...json, ...(status === 429 && { 'retry-after': '600' }) });
   response.end(status === 400 ? '{"error":"invalid_grant"}' : '{"error":{"message":"You have no credit"}}');
 };
-const api = await startRecordingApi(t, respond);
+const api = await startRecordingApi(thisFile, respond);
 
 async function call(path: string, headers: Record<string, string> = {}): Promise<string> {
   const response = await fetch(`${url}/gateway/${path}`, { headers: { 'x-api-key': key, ...headers } });

@@ -48,9 +48,8 @@ for (const release of releases) {
       await debian.run('createdb', release);
       urls.set("Debian's PostgreSQL", new URL(`/${release}`, debian.connectionString).href);
     }
-    // Both wait for a recorded lease and a scheduled job.
-    t.jobs = urls.size;
-    await Promise.all([...urls].map(([name, url]) => t.test(`on ${name}`, (t) => checkUpgrade(t, release, main, url))));
+    // One at a time, because the probe of a recorded stop is due a minute after the restore.
+    for (const [name, url] of urls) await t.test(`on ${name}`, (t) => checkUpgrade(t, release, main, url));
   });
 }
 

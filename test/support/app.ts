@@ -9,6 +9,7 @@ import { type AppDependencies, buildApp } from '../../src/http/app.ts';
 import { type Clock, systemClock } from '../../src/system/clock.ts';
 import { MemoryBudget } from '../../src/system/memory-budget.ts';
 import { Metrics } from '../../src/system/metrics.ts';
+import { processClock } from './counted-clock.ts';
 import './built-threads.ts';
 import { testLogger } from './log.ts';
 
@@ -19,7 +20,7 @@ export interface TestApp {
   logText(): string;
 }
 
-/** The overview gives up on the database after 2 s, which a busy machine can exceed. With this clock, it waits for a minute. */
+/** In the slow tests, the overview gives up on the database after 2 s, which a busy machine can exceed. This clock waits a minute. */
 const patientClock: Clock = { ...systemClock, sleep: (_ms, signal) => systemClock.sleep(60_000, signal) };
 
 /** Not listening yet: use `inject`, or `listen({ port: 0 })` for real sockets. Closed when `t` ends. */
@@ -37,7 +38,7 @@ export async function createTestApp(
   const { metrics = new Metrics() } = overrides;
   const app = buildApp({
     logger,
-    clock: systemClock,
+    clock: processClock,
     database,
     snapshots: new Snapshots({ database, clock: patientClock }),
     metrics,

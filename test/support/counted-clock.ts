@@ -6,10 +6,20 @@
 import { readFileSync } from 'node:fs';
 import type { Test } from 'tap';
 import type { Queryable } from '../../src/db/database.ts';
+import { type Clock, systemClock } from '../../src/system/clock.ts';
 import { createTestDatabase, type TestDatabase, type TestDatabaseOptions } from './database.ts';
 
 /** The tests of other folders run workers, which wait for real time. */
 export const isClockCounted = /\btest[\\/]integration[\\/]/.test(process.argv[1] ?? '');
+
+/**
+ * A change of a limit waits a second until earlier permits have ended, which only matters to a running worker. So this clock
+ * cuts plain pauses short. A sleep with a signal is a timeout, and keeps its length.
+ */
+export const processClock: Clock = {
+  ...systemClock,
+  sleep: (ms, signal) => systemClock.sleep(isClockCounted && signal === undefined ? 1 : ms, signal),
+};
 
 const replaceClocks = readFileSync(new URL('counted-clock.sql', import.meta.url), 'utf8');
 

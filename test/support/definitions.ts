@@ -2,12 +2,8 @@
 
 import type { Database } from '../../src/db/database.ts';
 import type { DefinitionDependencies } from '../../src/features/definitions/manage-definitions.ts';
-import { systemClock } from '../../src/system/clock.ts';
-import { isClockCounted } from './counted-clock.ts';
-
-/** A change waits until earlier permits have run out. That only matters to a running worker. */
-const clock = isClockCounted ? { ...systemClock, sleep: async () => undefined } : systemClock;
+import { processClock } from './counted-clock.ts';
 
 export function definitionDependencies(database: Database): DefinitionDependencies {
-  return { database, clock, secrets: new Set(['API_KEY']) };
+  return { database, clock: processClock, secrets: new Set(['API_KEY']) };
 }

@@ -50,7 +50,9 @@ function moveTimes(text: string, atMs: number, byMs: number): string {
   return text
     .replace(/(\d{4}-\d\d-\d\d)([ T])(\d\d:\d\d:\d\d)/g, (whole, day, separator, time) => {
       const ms = Date.parse(`${day}T${time}Z`);
-      return isNear(ms) ? new Date(ms + byMs).toISOString().slice(0, 19).replace('T', separator) : whole;
+      // The probe of a stop is due within a minute, which a slow test can outlast.
+      const delayMs = ms > atMs + 30_000 && ms <= atMs + 60_000 ? 3_600_000 : 0;
+      return isNear(ms) ? new Date(ms + byMs + delayMs).toISOString().slice(0, 19).replace('T', separator) : whole;
     })
     .replace(/(?<=: )\d{10}\b/g, (s) => (isNear(Number(s) * 1000) ? String(Number(s) + byMs / 1000) : s))
     .replace(/(?<![\w.])\d{16}\b/g, (us) => (isNear(Number(us) / 1000) ? String(Number(us) + byMs * 1000) : us));

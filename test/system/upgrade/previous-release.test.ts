@@ -1,4 +1,4 @@
-/** A replica of the previous release reads and runs all that this version stores, until a new feature is used. */
+/** A replica of an earlier release reads and runs all that this version stores, until a new feature is used. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
@@ -9,18 +9,20 @@ import { numberedItems, TestClient } from '../../support/client.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { testLogger } from '../../support/log.ts';
 import { declareFormat3, format3Env, tokenRule } from '../../support/releases/format-3.ts';
-import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 import { adminKey } from '../../support/releases/recordings.ts';
 import { startService } from '../../support/service.ts';
 import { Stage } from '../../support/stage.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
+/** The last release that lacks the newest features. */
+const release = 'eb8b65f';
 /** A bound for hanging, not a measure of speed. */
 const withinMs = 60_000;
 const takenOver = /a newer version of Sluice has taken over the database: it needs version 1\.1\.0 or later/;
 
-t.test(`a replica of ${previousVersion} beside this version`, needsCommit(previousVersion), async (t) => {
-  const dist = releaseFile(previousVersion, 'dist');
+t.test(`a replica of ${release} beside this version`, needsCommit(release), async (t) => {
+  const dist = releaseFile(release, 'dist');
   const { connectionString: ownerUrl } = await useInstalledPostgres(t);
   const owner = new pg.Client({ connectionString: ownerUrl });
   await owner.connect();

@@ -48,7 +48,6 @@ for (const release of releases) {
       await debian.run('createdb', release);
       urls.set("Debian's PostgreSQL", new URL(`/${release}`, debian.connectionString).href);
     }
-    // One at a time, because the probe of a recorded stop is due a minute after the restore.
     for (const [name, url] of urls) await t.test(`on ${name}`, (t) => checkUpgrade(t, release, main, url));
   });
 }

@@ -4,7 +4,6 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
-import type * as Replica from '../../src/cli/demo/replica.ts';
 import type * as UpstreamProcess from '../../src/simulator/upstream-process.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -18,10 +17,6 @@ export function builtFile(path: string): string {
 export function buildModule(path: string, outfile: string): void {
   buildSync({ entryPoints: [join(root, 'src', path)], outfile, bundle: true, platform: 'node', format: 'esm' });
 }
-
-/** Starts the built program as a service. */
-export const startReplica: typeof Replica.startReplica = async (options) =>
-  ((await importBuilt('cli/demo/replica.js')) as typeof Replica).startReplica(options);
 
 /** Starts the built upstream. */
 export const startUpstreamProcess: typeof UpstreamProcess.startUpstreamProcess = async (options) =>

@@ -8,7 +8,7 @@ import './built-threads.ts';
 import { TestClient } from './client.ts';
 import { createTestDatabase } from './database.ts';
 import { testLogger } from './log.ts';
-import { longLease } from './service.ts';
+import { longLease } from './stage.ts';
 
 export interface ComposedTestService {
   readonly url: string;

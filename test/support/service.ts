@@ -4,19 +4,12 @@
  * never for a time.
  */
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { Exit, Replica } from '../../src/cli/demo/replica.ts';
-import { wantsLongDeadlines } from '../../src/config.ts';
+import type { Exit } from '../../src/cli/demo/replica.ts';
 import { systemClock } from '../../src/system/clock.ts';
-import { startReplica } from './built.ts';
-import { TestClient } from './client.ts';
 import { hangMs } from './eventually.ts';
-import { serviceUrl } from './given-server.ts';
 import { checkLogLine } from './log.ts';
-import { inherited } from './program.ts';
+import { type Member, Stage } from './stage.ts';
 
 /** A line of a log: JSON, or text from somewhere below it. */
 export interface LogLine {
@@ -25,8 +18,7 @@ export interface LogLine {
   readonly [field: string]: unknown;
 }
 
-export interface Service extends Replica {
-  readonly client: TestClient;
+export interface Service extends Member {
   /** Everything it has logged so far. */
   readonly lines: readonly LogLine[];
   /** Resolves with the first line, logged already or later, that fulfils the condition; rejects after `timeoutMs`. */
@@ -40,43 +32,21 @@ export interface ServiceOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** The default of tests: a busy machine must not cost a service its lease, and its calls with it. */
-export const longLease = { SLUICE_LEASE_SECONDS: wantsLongDeadlines() ? '3600' : '60' } as const;
-
 /** For a service that is killed, so that its jobs come back while the test waits. It outlasts a stall of the machine. */
 export const shortLease = { SLUICE_LEASE_SECONDS: '6' } as const;
 
 export async function startService(t: Test, options: ServiceOptions): Promise<Service> {
-  const folder = await mkdtemp(join(tmpdir(), 'sluice-service-'));
   const lines: LogLine[] = [];
   const watchers = new Set<() => void>();
-  t.teardown(() => rm(folder, { recursive: true, force: true }));
-  const replica = await startReplica({
-    environment: {
-      ...inherited(),
-      ...(options.databaseUrl !== undefined && { DATABASE_URL: serviceUrl(options.databaseUrl) }),
-      HOST: '127.0.0.1',
-      PORT: '0',
-      ...longLease,
-      // A stall of the machine looks like an overload, and would be answered with 503.
-      SLUICE_SHED_DELAY_MS: '0',
-      ...options.env,
-    },
-    // The optimising compiler costs more than it saves in a process that lives for seconds.
-    nodeFlags: ['--no-opt'],
-    cwd: folder,
-    readyWithinMs: 2 * hangMs,
+  const replica = await new Stage(t, { connectionString: options.databaseUrl }, options.env).add({
     onLine(line) {
       checkLogLine(line);
       lines.push(parseLine(line));
       for (const watch of watchers) watch();
     },
   });
-  // In order, where it still runs: only then does it leave its measures for the coverage.
-  t.teardown(() => replica.stop());
   return {
     ...replica,
-    client: new TestClient(replica.url, options.env?.SLUICE_ADMIN_KEY),
     lines,
     async waitForLine(condition, timeoutMs = hangMs) {
       const found = new AbortController();

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import pg from 'pg';
 import type { Exit, Replica, ReplicaOptions } from '../../src/cli/demo/replica.ts';
+import { wantsLongDeadlines } from '../../src/config.ts';
 import { builtFile } from './built.ts';
 import { TestClient } from './client.ts';
 import { hangMs } from './eventually.ts';
@@ -15,7 +16,9 @@ import { serviceUrl } from './given-server.ts';
 import { checkLogLine } from './log.ts';
 import { inherited } from './program.ts';
 import type { Scope } from './scope.ts';
-import { longLease } from './service.ts';
+
+/** The default of tests: a busy machine must not cost a service its lease, and its calls with it. */
+export const longLease = { SLUICE_LEASE_SECONDS: wantsLongDeadlines() ? '3600' : '60' } as const;
 
 /** By default, a replica is this build, and an error in its log fails the test. */
 export interface StartOptions extends Partial<Pick<ReplicaOptions, 'onLine' | 'nodeFlags' | 'ownGroup'>> {
@@ -38,8 +41,9 @@ export class Stage {
   #turn = 0;
 
   /** @param env of all replicas */
-  constructor(scope: Scope, { connectionString }: { connectionString: string }, env: StartOptions['env'] = {}) {
-    const address = { DATABASE_URL: serviceUrl(connectionString), HOST: '127.0.0.1', PORT: '0' };
+  constructor(scope: Scope, { connectionString }: { connectionString?: string }, env: StartOptions['env'] = {}) {
+    const address = { DATABASE_URL: connectionString && serviceUrl(connectionString), HOST: '127.0.0.1', PORT: '0' };
+    // A stall of the machine looks like an overload, and would be answered with 503.
     this.#env = { ...inherited(), ...address, ...longLease, SLUICE_SHED_DELAY_MS: '0', ...env };
     this.#pool = new pg.Pool({ connectionString, max: 1 }).on('error', () => undefined);
     scope.teardown(async () => {
@@ -55,6 +59,7 @@ export class Stage {
 
   async add({ dist = builtFile('.'), env, ...options }: StartOptions = {}): Promise<Member> {
     const environment = { ...this.#env, ...env };
+    // The optimising compiler costs more than it saves in a process that lives for seconds.
     const defaults = { cwd: this.#cwd, nodeFlags: ['--no-opt'], readyWithinMs: hangMs, onLine: checkLogLine };
     const starter = import(pathToFileURL(join(dist, 'cli/demo/replica.js')).href);
     const start = starter.then(({ startReplica }) => startReplica({ ...defaults, environment, ...options }));

@@ -15,7 +15,8 @@ import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
 import { defaults, type Intake, useIntake } from '../../support/intake.ts';
 import { strictly } from '../../support/patterns.ts';
-import { longLease, type Service, startService } from '../../support/service.ts';
+import { type Service, startService } from '../../support/service.ts';
+import { longLease } from '../../support/stage.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { type Rule, useUpstreamProcess } from '../../support/upstream.ts';
 

@@ -1,6 +1,6 @@
 /** What happens to a record. The seed draws the stories and their details; the machine decides how they interleave. */
 import { systemClock } from '../../../src/system/clock.ts';
-import { longLease } from '../../support/service.ts';
+import { longLease } from '../../support/stage.ts';
 import type { Dice } from '../simulation/dice.ts';
 import type { Application, Draft } from './application.ts';
 

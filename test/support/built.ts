@@ -1,10 +1,11 @@
 /** The built program, for tests that start it as users do; from the sources it would compile at each start. */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, readdirSync, rmdirSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
 import type * as UpstreamProcess from '../../src/simulator/upstream-process.ts';
+import { eventually, hangMs } from './eventually.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -25,6 +26,18 @@ export const startUpstreamProcess: typeof UpstreamProcess.startUpstreamProcess =
 /** What a built module starts is built too. */
 async function importBuilt(path: string): Promise<unknown> {
   return import(pathToFileURL(builtFile(path)).href);
+}
+
+/** The processes of one run of tap take turns, so only the first one builds. */
+export async function buildOnce(): Promise<void> {
+  const lock = join(root, '.tap', `building-${process.ppid}`);
+  mkdirSync(dirname(lock), { recursive: true });
+  await eventually(`the end of ${lock}`, () => mkdirSync(lock) ?? true, 3 * hangMs);
+  try {
+    buildIfStale();
+  } finally {
+    rmdirSync(lock);
+  }
 }
 
 /** A folder counts too, because its time changes when a file in it is deleted. */

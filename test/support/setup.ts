@@ -1,10 +1,12 @@
 /** tap loads this before each test file or suite (`node-arg` in .taprc). */
 import { relative } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import fc from 'fast-check';
 import processOnSpawn from 'process-on-spawn';
 import t from 'tap';
 import { lengthenDeadlines } from '../../src/system/deadlines.ts';
-import { buildIfStale } from './built.ts';
+import { buildOnce } from './built.ts';
+import { abort, keepingOpen } from './suite.ts';
 import './built-threads.ts';
 import { watchLogs } from './log.ts';
 import { seed } from './seed.ts';
@@ -15,7 +17,7 @@ import { beginFile, endFile } from './this-file.ts';
 processOnSpawn.removeAllListeners();
 process.env.NODE_OPTIONS &&= process.env.NODE_OPTIONS.replace(/\S*@tapjs\S*/g, '');
 
-buildIfStale();
+await buildOnce();
 fc.configureGlobal({ seed });
 
 const path = relative('.', process.argv[1]!);
@@ -28,11 +30,12 @@ if (/^test.(unit|integration|smoke)\b/.test(path)) {
 beginFile(path);
 t.teardown(async () => {
   await endFile().finally(stopTestServer);
-  watchLogs((line) => fail('Sluice logged an error after the last test:', line));
-  setTimeout(() => fail('A test has left these open:', process.getActiveResourcesInfo()), 120_000).unref();
+  watchLogs((line) => abort('Sluice logged an error after the last test:', line));
+  setTimeout(() => abort('A test has left these open:', process.getActiveResourcesInfo()), 120_000).unref();
 });
-
-function fail(message: string, details: unknown): void {
-  console.error(message, details);
-  process.exit(1);
-}
+// With a teardown, tap would end at an `await` between two tests of a file.
+if (path.endsWith('.test.ts')) void keepingOpen(import(pathToFileURL(path).href));
+// tap only prints a failure that comes after its end.
+process.on('exit', () => {
+  if (!t.passing()) process.exitCode = 1;
+});

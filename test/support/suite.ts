@@ -4,18 +4,23 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import t from 'tap';
 import { beginFile, endFile } from './this-file.ts';
+
+/** A bound for hanging, not a measure of speed. */
+const fileTimeoutMs = 1_200_000;
 
 /** Runs the files one after the other. */
 export async function runSuite(suiteUrl: string): Promise<void> {
   for (const path of filesOfSuite(relative('.', dirname(fileURLToPath(suiteUrl))))) {
     const startMs = performance.now();
+    const watchdog = setTimeout(() => abort(`${path} hangs.`), fileTimeoutMs).unref();
     beginFile(path);
     await keepingOpen(import(pathToFileURL(path).href));
     await keepingOpen(endFile());
+    clearTimeout(watchdog);
     t.comment(`${path} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
   }
 }
@@ -33,18 +38,24 @@ export function filesOfSuite(folder: string): string[] {
  * Waits for the work, and for the tests that it adds. tap ends when its queue is empty, so the queue always holds a wait.
  * Each wait is short, because a file that awaits one of its tests needs the queue to move.
  */
-async function keepingOpen(work: Promise<unknown>): Promise<void> {
+export async function keepingOpen(work: Promise<unknown>): Promise<void> {
   let isDone = false;
   const done = work
     .catch((error) => t.error(error))
     .then(() => {
       isDone = true;
     });
-  while (!isDone) await enqueue(Promise.race([done, setTimeout(100)]));
+  while (!isDone) await enqueue(Promise.race([done, sleep(100)]));
   await enqueue(done);
 }
 
 /** Puts a wait behind the tests that tap has so far. */
 function enqueue(wait: Promise<unknown>): Promise<unknown> {
   return new Promise((resolve) => t.before(() => wait.then(resolve)));
+}
+
+/** Fails the process where no test is left to fail. */
+export function abort(...message: unknown[]): void {
+  console.error(...message);
+  process.exit(1);
 }

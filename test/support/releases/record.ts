@@ -85,7 +85,8 @@ await onStage(5, async (stage) => {
       .replaceAll(upstream.url, recordedUpstream)
       .replaceAll(key, publicKey)
       .replaceAll(hashOf(key), hashOf(publicKey))
-      .replaceAll(`,${hostname()},`, ',host,'),
+      .replaceAll(`,${hostname()},`, ',host,')
+      .replaceAll(`"${hostname()}\\"`, '"host\\"'),
   );
 });
 

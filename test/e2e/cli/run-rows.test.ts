@@ -21,7 +21,7 @@ import { Gate, startWorker } from '../../support/worker.ts';
 
 const intake = await useIntake(thisFile);
 const url = await intake.app.app.listen({ port: 0, host: '127.0.0.1' });
-t.teardown(() => intake.app.app.server.closeAllConnections());
+thisFile.teardown(() => intake.app.app.server.closeAllConnections());
 const worker = await startWorker(thisFile, { ...intake, awake: true });
 let upstreams = 0;
 

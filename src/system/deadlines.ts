@@ -52,7 +52,10 @@ export type Deadlines = Readonly<typeof usual>;
 
 export let deadlines: Deadlines = usual;
 
-/** For tests: each second becomes a minute, so the deadlines keep their order. */
-export function lengthenDeadlines(): void {
+/** For tests: each second becomes a minute, so the deadlines keep their order. Returns a function that undoes this. */
+export function lengthenDeadlines(): () => void {
   deadlines = Object.fromEntries(Object.entries(usual).map(([name, ms]) => [name, ms * 60])) as Deadlines;
+  return () => {
+    deadlines = usual;
+  };
 }

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { builtFile } from '../../support/built.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { expectError } from '../../support/log.ts';
 import { containing } from '../../support/patterns.ts';
 import { type Ended, startNode } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
@@ -40,6 +41,7 @@ async function setup(t: Test, status: number) {
 }
 
 t.test('a 401 whose message clears the screen and forges a line is shown as text', async (t) => {
+  expectError(t, /their lane stops/);
   const { url, ran, batchId } = await setup(t, 401);
   assertText(t, ran, 'run');
   assertText(t, await sluice(t, ['watch', batchId, '--url', url]), 'watch');

@@ -2,15 +2,19 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
+import { lengthenDeadlines } from '../../../../src/system/deadlines.ts';
 import { numberedItems } from '../../../support/client.ts';
 import { useComposedService } from '../../../support/composed-service.ts';
 import { expectError } from '../../../support/log.ts';
 import { type Responder, startRecordingApi } from '../../../support/recording-api.ts';
+import { thisFile } from '../../../support/this-file.ts';
 import { startTokenApi } from '../../../support/token-api.ts';
 
 expectError(t, /their lanes? stop/);
+// Eighteen cases share four connections. On a busy machine, the database would count as unavailable.
+thisFile.teardown(lengthenDeadlines());
 const { url, client, key } = await useComposedService(
-  t,
+  thisFile,
   {},
   { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') },
 );

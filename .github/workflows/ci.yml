@@ -12,7 +12,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 50
+    timeout-minutes: 90
     # As root on Debian, .ci/run installs the programs that it needs. Tests kill processes, and `--init` reaps their children.
     container:
       image: node:20-bookworm

@@ -17,10 +17,11 @@ interface Answer {
 
 async function setup(
   t: Test,
+  overrides = {},
 ): Promise<{ store: Claims; call(method: 'GET' | 'POST', path: string, body?: object): Promise<Answer> }> {
   const store = await useClaims(t);
   await store.putUpstream('api');
-  const { app } = await createTestApp(t, store.database);
+  const { app } = await createTestApp(t, store.database, overrides);
   return {
     store,
     async call(method, path, body) {
@@ -232,15 +233,19 @@ t.test('pause holds, resume goes on at once; limit 0 shows as paused', async (t)
 });
 
 t.test('a pause answers after the last call that was let through before it', async (t) => {
-  const { store, call } = await setup(t);
+  let sleptMs = 0;
+  const sleep = async (ms: number, signal?: AbortSignal) => {
+    await systemClock.sleep(ms, signal);
+    if (signal === undefined) sleptMs += ms;
+  };
+  const { store, call } = await setup(t, { clock: { ...systemClock, sleep } });
   await store.putLimit('all', { limit: 100, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 1 });
   const { jobs } = await store.claim(1);
-  const claimedMs = systemClock.monotonicMs();
   await call('POST', '/all/pause');
   const { permitMs } = jobs[0]!;
   t.ok(permitMs! > 500, `a permit of ${permitMs} ms`);
-  t.ok(systemClock.monotonicMs() - claimedMs >= permitMs!, 'none can start any more');
+  t.ok(sleptMs >= permitMs!, 'none can start any more');
 });
 
 t.test('one partition is paused and resumed; which one must be said', async (t) => {

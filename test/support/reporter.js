@@ -43,7 +43,11 @@ export default class Reporter extends Transform {
 
   _flush(done) {
     this.#parser.end();
+    if (this.#counts.passed + this.#counts.failed === 0) {
+      this.push('No test has run. `--grep` matches the titles of top-level tests.\n');
+      process.exitCode = 1;
+    }
     const totals = Object.entries(this.#counts).map(([name, count]) => `${count} ${name}`);
-    done(null, `\nAssertions: ${totals.join(', ')}\nTime: ${Math.round(process.uptime())} s\n`);
+    done(null, `\nTotal: ${totals.join(', ')}\nTime: ${Math.round(process.uptime())} s\n`);
   }
 }

@@ -17,10 +17,12 @@ create function fn.is_copy(p_written_by xid, p_writer xid, p_written_to oid, p_t
   select p_written_by is distinct from p_writer or p_written_to is distinct from p_table
 $$;
 
--- cspell:ignore reltype relfrozenxid
+-- cspell:ignore reltype
 -- Whether a tool such as pg_repack wrote the row. It copies the rows, then swaps the files of the table and its index, and keeps
 -- the primary key. A restore adds the primary key after the rows, and a restore of only the data swaps no files after them.
--- VACUUM FULL and a change of the owner also change both, but the first freezes the row, and the second changes its type too.
+-- A change of the owner also changes both, but it changes the table's type too. VACUUM FULL and CLUSTER swap files and keep the
+-- row's writer. Their transaction first creates and fills a table, which takes two commands; pg_repack has done that earlier.
+-- Whether the row is frozen proves nothing, because any older transaction prevents that.
 -- The oid alone proves nothing, because two restores into new servers can give a table the same oid.
 create function fn.is_repacked(p_table oid, p_writer xid, p_command cid) returns boolean language plpgsql stable as $$
 declare
@@ -31,7 +33,7 @@ begin
     select 1 from pg_constraint k join pg_class t on t.oid = k.conrelid join pg_class i on i.oid = k.conindid
       join pg_type y on y.oid = t.reltype
      where k.conrelid = p_table and k.contype = 'p' and fn.full_transaction(k.xmin, v_next) < v_writer and t.xmin = i.xmin
-       and fn.full_transaction(t.relfrozenxid, v_next) <= v_writer and not y.xmin = t.xmin
+       and (t.xmin = p_writer or t.cmin::text::bigint < 2) and not y.xmin = t.xmin
        and (fn.full_transaction(i.xmin, v_next), i.cmin::text::bigint) > (v_writer, p_command::text::bigint));
 end $$;
 

@@ -92,3 +92,22 @@ t.test('a load of the data stays a restore after care that changes both the tabl
     t.equal(await noticeRestore(database, false), true, care);
   }
 });
+
+t.test('a load of the data stays a restore if an older transaction keeps the row from being frozen', async (t) => {
+  const { database } = await createTestDatabase(t, { fresh: true });
+  const run = (text: string) => database.pool.query(text);
+  await noticeRestore(database, false);
+  await run('create table dumped as table sluice.origin');
+  const report = await database.pool.connect();
+  try {
+    await report.query('begin isolation level repeatable read; select 1');
+    for (const care of ['vacuum full sluice.origin', 'cluster sluice.origin using origin_pkey']) {
+      await run('truncate sluice.origin; insert into sluice.origin table dumped');
+      await run(care);
+      t.equal(await noticeRestore(database, false), true, care);
+    }
+  } finally {
+    await report.query('rollback');
+    report.release();
+  }
+});

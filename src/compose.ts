@@ -4,7 +4,6 @@
  * `compose/open-parts.ts` has the order of closing.
  */
 
-import type { RunningService } from './cli/serve.ts';
 import { applyDefinitions, checkDatabase, openStore, openVault, prepareDatabase } from './compose/database.ts';
 import { startHttp } from './compose/http.ts';
 import { OpenParts } from './compose/open-parts.ts';
@@ -21,6 +20,15 @@ import { systemClock } from './system/clock.ts';
 import type { Logger } from './system/logger.ts';
 
 export type { Embedding };
+
+export interface RunningService {
+  /** `http://…`, without a slash at the end. */
+  readonly address: string;
+  /** null: this process runs no worker. */
+  readonly workerId: string | null;
+  /** Drains and closes everything. */
+  stop(): Promise<void>;
+}
 
 export interface ComposedService extends RunningService {
   /** Starts no more calls, and waits for those in flight. The API still answers. */

@@ -3,7 +3,7 @@
  * exits 1 where the file differs from the code. The same code always gives the same bytes.
  */
 import { fileURLToPath } from 'node:url';
-import { type AppDependencies, buildApp } from '../../src/http/app.ts';
+import { type AppDependencies, buildApp } from '../../src/app.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { createLogger } from '../../src/system/logger.ts';
 import { keepGenerated } from '../generated-file.ts';

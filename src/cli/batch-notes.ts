@@ -2,8 +2,9 @@
  * What the states of a batch do not say: suspect successes, refusals in disguise, repeated calls, refused items, and held calls that
  * may have taken effect. All commands print the same notes, and none of them changes an exit code.
  */
+
+import { refusedWords } from '../client/advice/refused-words.ts';
 import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../client/index.ts';
-import { refusedWords } from '../files/result/refused-words.ts';
 import { batchArguments } from './batch-arguments.ts';
 import { heldInDoubt, isRedirected, labelNote, shortMessage } from './failure-lines.ts';
 import { wentThrough } from './held-notes.ts';

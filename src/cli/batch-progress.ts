@@ -1,6 +1,7 @@
 /** The progress of a batch in words: why it waits, the rate, the time left, the jobs in each state, and the refused items. */
+
+import { refusedWords } from '../client/advice/refused-words.ts';
 import type { BatchProgress } from '../client/index.ts';
-import { refusedWords } from '../files/result/refused-words.ts';
 import { type Clock, systemClock } from '../system/clock.ts';
 import type { ProgressView } from './progress-view.ts';
 

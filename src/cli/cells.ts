@@ -1,13 +1,13 @@
 /** `sluice cells FILE`: which upstreams of a definitions file can move to a deployment with its own database. */
 
 import { Command } from 'commander';
+import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
 import { rateLimitSchema } from '../engine/definitions/definitions.ts';
 import { groupUpstreams, type UpstreamGroup } from '../features/definitions/group-upstreams.ts';
+import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
 import { findIssues } from './check.ts';
-import { openDefinitionsFile } from './definitions-file.ts';
-import { StartError } from './start-error.ts';
 
 export function cellsCommand(): Command {
   return new Command('cells')

@@ -1,6 +1,7 @@
 /** `sluice check FILE`: reports all errors in a configuration file. Needs no database and no running service. */
 
 import { Command } from 'commander';
+import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
 import { hasPlainReference, pathSecretsIn, plainTextWarning } from '../engine/credentials/path-secrets.ts';
 import {
@@ -18,9 +19,8 @@ import { backoffMs } from '../engine/outcome/retry-policy.ts';
 import { packWarnings } from '../engine/packs/pack-warnings.ts';
 import type { Issue } from '../system/errors.ts';
 import { jsonPointer } from '../system/json/schema-issues.ts';
+import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
-import { openDefinitionsFile } from './definitions-file.ts';
-import { StartError } from './start-error.ts';
 
 /** Most outages last longer. */
 const shortTrySeconds = 60;

@@ -6,8 +6,8 @@ import { openDatabase } from '../db/database.ts';
 import { copyAccounts } from '../features/retention/copy-accounts.ts';
 import { copyKeys } from '../features/retention/copy-keys.ts';
 import { createLogger } from '../system/logger.ts';
+import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
-import { StartError } from './start-error.ts';
 
 export function copyKeysCommand(): Command {
   return new Command('copy-keys')

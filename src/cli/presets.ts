@@ -12,9 +12,9 @@ import {
   presetNames,
 } from '../features/definitions/presets.ts';
 import { didYouMean } from '../system/near-name.ts';
+import { StartError } from '../system/start-error.ts';
 import { print, printData } from '../system/terminal.ts';
 import { table } from './demo/table.ts';
-import { StartError } from './start-error.ts';
 
 interface PresetOptions {
   readonly accounts?: boolean;

@@ -5,8 +5,8 @@ import { type Config, loadConfig } from '../config.ts';
 import type { Reencrypted } from '../engine/credentials/reencrypt.ts';
 import { keysVariable } from '../engine/credentials/vault.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
+import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
-import { StartError } from './start-error.ts';
 
 export type ReencryptDatabase = (config: Config, logger: Logger) => Promise<Reencrypted>;
 

@@ -1,7 +1,8 @@
 /** A proposed rule as text to copy: an option for a run without a service, or else JSON for the definition of the upstream. Pure. */
+
+import { harmless, type Rule } from '../client/advice/harmless-rule.ts';
+import { ruleEffect } from '../client/advice/rule-effect.ts';
 import type { FailureGroup, Job, SuspectGroup } from '../client/index.ts';
-import { harmless, type Rule } from '../files/result/harmless-rule.ts';
-import { ruleEffect } from '../files/result/rule-effect.ts';
 import { batchArguments } from './batch-arguments.ts';
 
 /** Where a rule goes. */

@@ -6,8 +6,8 @@
 import type { Command, CommanderError } from 'commander';
 import { SluiceClient, SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { ConfigError, loadClientConfig } from '../config.ts';
-import { FileError } from '../files/file-error.ts';
 import { onStdoutError, print } from '../system/terminal.ts';
+import { FileError } from '../system/text-file/file-error.ts';
 import { interruptedCode, listenForInterrupt } from './interrupt.ts';
 
 export const exitCodes = {

@@ -3,19 +3,11 @@
  * The first SIGTERM, SIGINT or SIGHUP drains the process. A second signal ends it at once.
  */
 import { Command } from 'commander';
+import type { RunningService } from '../compose.ts';
 import { type Config, loadConfig } from '../config.ts';
 import { systemClock } from '../system/clock.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
 import { isTerminal, print } from '../system/terminal.ts';
-
-export interface RunningService {
-  /** `http://…`, without a slash at the end. */
-  readonly address: string;
-  /** null: this process runs no worker. */
-  readonly workerId: string | null;
-  /** Drains and closes everything. */
-  stop(): Promise<void>;
-}
 
 /** Starts the service. If `signal` aborts before the service is ready, it cleans up and returns undefined. */
 export type StartService = (config: Config, logger: Logger, signal: AbortSignal) => Promise<RunningService | undefined>;

@@ -1,7 +1,5 @@
 /** The first step of the start: reaches and migrates the database, opens the pool, and applies the definitions. */
 
-import { applyDefinitionsFile } from '../cli/apply-definitions-file.ts';
-import { StartError } from '../cli/start-error.ts';
 import type { Config } from '../config.ts';
 import { checkPrivileges, UnfitDatabaseError } from '../db/check-server.ts';
 import { type Database, DatabaseUnavailableError, openDatabase } from '../db/database.ts';
@@ -23,6 +21,8 @@ import { deadlines } from '../system/deadlines.ts';
 import { armFaultPoints, type FaultPoints, noFaultPoints } from '../system/fault-points.ts';
 import type { Logger } from '../system/logger.ts';
 import { Metrics } from '../system/metrics.ts';
+import { StartError } from '../system/start-error.ts';
+import { applyDefinitionsFile } from './apply-definitions-file.ts';
 import type { StartContext } from './start-context.ts';
 
 /** The duration of a failover with the default settings of Patroni. */

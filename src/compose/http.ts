@@ -1,12 +1,12 @@
 /** The third step of the start: builds the HTTP app, and listens. */
 
 import type { FastifyInstance } from 'fastify';
-import { StartError } from '../cli/start-error.ts';
+import { buildApp } from '../app.ts';
 import type { Config } from '../config.ts';
 import { shareOf } from '../db/database.ts';
 import { Snapshots } from '../features/overview/snapshots.ts';
-import { buildApp } from '../http/app.ts';
 import type { Clock } from '../system/clock.ts';
+import { StartError } from '../system/start-error.ts';
 import type { Store } from './database.ts';
 import type { StartContext } from './start-context.ts';
 import type { WorkerSide } from './worker.ts';

@@ -1,5 +1,5 @@
 /** Puts a proposed rule into the rules of an upstream. The first rule that matches decides, so the position matters. Pure. */
-import type { Rule } from '../files/result/harmless-rule.ts';
+import type { Rule } from '../client/advice/harmless-rule.ts';
 import { canonicalJson } from '../system/json/canonical-json.ts';
 
 /** The service refuses more. */

@@ -1,12 +1,12 @@
 /** Turns the options of `startSluice` into a configuration and checked definitions, before a database is created. */
 import { randomBytes } from 'node:crypto';
-import { type DefinitionsFile, openDefinitionsFile } from '../cli/definitions-file.ts';
-import { StartError } from '../cli/start-error.ts';
+import { type DefinitionsFile, openDefinitionsFile } from '../config/definitions-file.ts';
 import { type Config, isLoopback, loadConfig } from '../config.ts';
 import { keyBytes, keysVariable } from '../engine/credentials/vault.ts';
 import { checkConfigFile } from '../engine/definitions/check-definitions.ts';
 import { expandVariables } from '../engine/definitions/expand-variables.ts';
 import { membersOf } from '../engine/definitions/sound-fields.ts';
+import { StartError } from '../system/start-error.ts';
 import type { Setup } from './messages.ts';
 
 export interface CheckedSetup {

@@ -1,11 +1,11 @@
 /** The HTTP side on a database, without workers or a process of its own; its log lines are there to look at. */
 import { randomBytes } from 'node:crypto';
 import type { Test } from 'tap';
+import { type AppDependencies, buildApp } from '../../src/app.ts';
 import { type Database, openDatabase } from '../../src/db/database.ts';
 import { Vault } from '../../src/engine/credentials/vault.ts';
 import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
 import { Snapshots } from '../../src/features/overview/snapshots.ts';
-import { type AppDependencies, buildApp } from '../../src/http/app.ts';
 import { type Clock, systemClock } from '../../src/system/clock.ts';
 import { MemoryBudget } from '../../src/system/memory-budget.ts';
 import { Metrics } from '../../src/system/metrics.ts';

@@ -1,9 +1,9 @@
 /** Intake without workers: an app on a database of its own, an upstream `api`, and requests as a client makes them. */
 import type { Test } from 'tap';
+import type { AppDependencies } from '../../src/app.ts';
 import type { Database } from '../../src/db/database.ts';
 import { putDefinition } from '../../src/features/definitions/manage-definitions.ts';
 import { type ReadSubmission, readSubmission } from '../../src/features/submit/read-submission.ts';
-import type { AppDependencies } from '../../src/http/app.ts';
 import { createTestApp, type TestApp } from './app.ts';
 import type { BatchAnswer, VerdictItem } from './client.ts';
 import { createCountedDatabase } from './counted-clock.ts';

@@ -1,9 +1,9 @@
 /** Builds files in memory, and reads and writes them as tables. */
-import type { Bytes } from '../../src/files/bytes.ts';
-import { openTable } from '../../src/files/table/open-table.ts';
-import type { TableOptions } from '../../src/files/table/table.ts';
-import { writeTable } from '../../src/files/table/write-table.ts';
-import { openArchive } from '../../src/files/table/xlsx/archive.ts';
+import type { Bytes } from '../../src/system/text-file/bytes.ts';
+import { openTable } from '../../src/tables/table/open-table.ts';
+import type { TableOptions } from '../../src/tables/table/table.ts';
+import { writeTable } from '../../src/tables/table/write-table.ts';
+import { openArchive } from '../../src/tables/table/xlsx/archive.ts';
 import { zipSync } from './zip.ts';
 
 export type File = string | Uint8Array;

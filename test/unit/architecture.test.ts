@@ -40,9 +40,13 @@ const bySource = new Map(src.map((source) => [source.path, source]));
 
 /** What each part may import besides itself and `system`. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
-  main: ['compose', 'cli', 'config', 'db'],
-  compose: ['config', 'cli', 'features', 'http', 'engine', 'db'],
-  cli: ['config', 'client', 'files', 'simulator', 'features', 'engine', 'db'],
+  main: ['program', 'compose', 'config', 'db'],
+  program: ['tables', 'cli', 'compose', 'config', 'db'],
+  // Its commands can run the service in their own process.
+  tables: ['cli', 'compose', 'config', 'client', 'features', 'engine', 'db'],
+  cli: ['compose', 'config', 'client', 'simulator', 'features', 'engine', 'db'],
+  compose: ['app', 'config', 'features', 'http', 'engine', 'db'],
+  app: ['features', 'http', 'engine', 'db'],
   features: ['http', 'engine', 'db'],
   http: ['engine', 'db'],
   engine: ['db'],
@@ -50,10 +54,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   // What a user's program imports: of the service it knows the OpenAPI document, and no code.
   client: [],
   // Runs in a browser, and is a client like any other.
-  dashboard: ['client', 'files'],
-  // Runs in a browser too.
-  files: ['client'],
-  testing: ['compose', 'config', 'cli', 'client', 'features', 'engine', 'db'],
+  dashboard: ['client', 'tables'],
+  testing: ['compose', 'config', 'client', 'features', 'engine', 'db'],
   simulator: [],
   config: ['engine', 'db'],
   system: [],
@@ -61,10 +63,6 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
 
 /** Files that also import a higher part. */
 const upwards: Readonly<Record<string, string>> = {
-  // Registers the routes.
-  'src/http/app.ts': 'features',
-  // Runs the service inside a command.
-  'src/cli/local/start-local.ts': 'compose',
   // Creates the default queue.
   'src/db/migrate.ts': 'engine',
   // The types of columns, and of what the database reports in notices.

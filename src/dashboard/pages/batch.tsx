@@ -1,6 +1,7 @@
 /** One batch: progress, finish time and what determines it; what stands in its way; its failures; its items. */
+
+import { refusedWords } from '../../client/advice/refused-words.ts';
 import type { BatchItem, BatchProgress, HeldBy } from '../../client/api-types.ts';
-import { refusedWords } from '../../files/result/refused-words.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, download } from '../api.ts';

@@ -1,7 +1,7 @@
 /** Batches, newest first: what each is, how far it is, what it waits for, and how much has failed. */
 import { useEffect, useState } from 'preact/hooks';
+import { refusedWords } from '../../client/advice/refused-words.ts';
 import type { BatchProgress, BatchSummary } from '../../client/api-types.ts';
-import { refusedWords } from '../../files/result/refused-words.ts';
 import { call } from '../api.ts';
 import { Filters, useNames } from '../filters.tsx';
 import { count, counted, percent, shortId } from '../format.ts';

@@ -3,9 +3,9 @@
  * button that applies it to stored answers. All else in the definition stays as it is.
  */
 import { signal } from '@preact/signals';
+import type { Rule } from '../../client/advice/harmless-rule.ts';
+import { ruleEffect } from '../../client/advice/rule-effect.ts';
 import type { Upstream } from '../../client/api-types.ts';
-import type { Rule } from '../../files/result/harmless-rule.ts';
-import { ruleEffect } from '../../files/result/rule-effect.ts';
 import { valueAt } from '../../system/json/json-pointer.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';

@@ -1,7 +1,7 @@
 /** Succeeded jobs whose answers look like the same error: one answer, the proposed rule, and the two ways to decide. */
 import { useEffect, useState } from 'preact/hooks';
+import { harmless } from '../../client/advice/harmless-rule.ts';
 import type { SuspectGroup as Group, Job } from '../../client/api-types.ts';
-import { harmless } from '../../files/result/harmless-rule.ts';
 import { call } from '../api.ts';
 import { count } from '../format.ts';
 import { Problem } from '../problem.tsx';

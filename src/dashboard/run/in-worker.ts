@@ -1,5 +1,5 @@
 /** Runs each task in a worker of its own, so that the page stays responsive and can end a task at any moment. */
-import { FileError } from '../../files/file-error.ts';
+import { FileError } from '../../system/text-file/file-error.ts';
 import { apiKey, baseUrl, chosenTenant, needsKey } from '../api.ts';
 import type { Order, Report, Step, Tasks } from './tasks.ts';
 

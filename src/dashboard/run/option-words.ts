@@ -1,5 +1,5 @@
 /** The reader's messages name options of the command line. The page has a control for each, and names that instead. */
-import { type FormOption, type Part, partsOf, type Sentence } from '../../files/sentence.ts';
+import { type FormOption, type Part, partsOf, type Sentence } from '../../system/text-file/sentence.ts';
 import type { Settings } from './tasks.ts';
 
 export const labels = {

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { textOf } from '../../files/sentence.ts';
+import { textOf } from '../../system/text-file/sentence.ts';
 import { counted, duration } from '../format.ts';
 import { Failure } from '../notice.tsx';
 import { FailureGroups } from '../pages/failure-groups.tsx';

@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { runFile } from '../../../src/cli/run.ts';
 import { SluiceClient } from '../../../src/client/index.ts';
+import { runFile } from '../../../src/tables/commands/run.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { containing } from '../../support/patterns.ts';
 import { startProgram } from '../../support/program.ts';

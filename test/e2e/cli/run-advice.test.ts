@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { endOf, followBatch } from '../../../src/cli/follow-batch.ts';
-import { runFile } from '../../../src/cli/run.ts';
 import { SluiceClient } from '../../../src/client/index.ts';
 import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
+import { runFile } from '../../../src/tables/commands/run.ts';
 import { heldUnknown, newWorker, settleRow } from '../../support/claims.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { containing, strictly } from '../../support/patterns.ts';

@@ -2,12 +2,12 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { AnswerFile } from '../../../src/cli/answer-file.ts';
-import { openaiForm, plainForm } from '../../../src/cli/answer-form.ts';
-import { runFile } from '../../../src/cli/run.ts';
 import type { Answer, AnswerText } from '../../../src/client/index.ts';
 import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
+import { AnswerFile } from '../../../src/tables/commands/answer-file.ts';
+import { openaiForm, plainForm } from '../../../src/tables/commands/answer-form.ts';
+import { runFile } from '../../../src/tables/commands/run.ts';
 import { heldUnknown, newWorker, settleRow } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { failuresOf } from '../../../src/cli/failure-lines.ts';
-import { nextSteps } from '../../../src/cli/run/next-steps.ts';
+import { nextSteps } from '../../../src/tables/commands/run/next-steps.ts';
 
 t.test('a suggested retry names its state, which is never `held`', async (t) => {
   const client = { batchFailures: async () => [{ jobs: 1, upstream: 'api', reason: 'x', status: 504, message: null }] };

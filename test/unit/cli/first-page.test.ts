@@ -1,7 +1,7 @@
 /** What a newcomer reads first: the help of the program, and the reference of the API. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { createProgram } from '../../../src/cli/program.ts';
+import { createProgram } from '../../../src/program.ts';
 
 t.test('the help puts the everyday commands first, and each command under a heading', async (t) => {
   const unused = () => Promise.reject(new Error('the help runs no command'));

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { createProgram } from '../../../src/cli/program.ts';
+import { createProgram } from '../../../src/program.ts';
 import { containing } from '../../support/patterns.ts';
 
 const unused = () => Promise.reject(new Error('not called'));

@@ -1,13 +1,14 @@
 /** Writes the stored table of a batch again, in its own dialect, with the answers that the batch has by now. */
-import { blobBytes } from '../../../files/bytes.ts';
-import { callTable } from '../../../files/calls/call-table.ts';
-import { resultInput } from '../../../files/calls/plan-table.ts';
-import { entriesOf } from '../../../files/result/entries.ts';
-import { findOwnColumns } from '../../../files/result/own-columns.ts';
-import { writeResult } from '../../../files/result/write-result.ts';
-import { openTable } from '../../../files/table/open-table.ts';
-import type { Table } from '../../../files/table/table.ts';
+
 import { quoted } from '../../../system/errors.ts';
+import { blobBytes } from '../../../system/text-file/bytes.ts';
+import { callTable } from '../../../tables/calls/call-table.ts';
+import { resultInput } from '../../../tables/calls/plan-table.ts';
+import { entriesOf } from '../../../tables/result/entries.ts';
+import { findOwnColumns } from '../../../tables/result/own-columns.ts';
+import { writeResult } from '../../../tables/result/write-result.ts';
+import { openTable } from '../../../tables/table/open-table.ts';
+import type { Table } from '../../../tables/table/table.ts';
 import type { Order, Tasks } from '../tasks.ts';
 import { addedColumns } from './options.ts';
 import type { Context } from './steps.ts';

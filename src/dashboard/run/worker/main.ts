@@ -1,7 +1,7 @@
 /** The worker that reads and writes tables for the dashboard, with the code of the command line. It does one task. */
 
 import { SluiceClient, SluiceError } from '../../../client/index.ts';
-import { FileError } from '../../../files/file-error.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
 import { problemText } from '../../problem-text.ts';
 import type { Order, Report } from '../tasks.ts';
 import { download } from './download.ts';

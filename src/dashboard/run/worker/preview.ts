@@ -1,20 +1,20 @@
 /** Everything before a row is sent: reads the table, checks all rows, and compares them with what the service has. */
 
-import { blobBytes } from '../../../files/bytes.ts';
-import type { Calls } from '../../../files/calls/calls.ts';
-import { planCalls } from '../../../files/calls/plan-calls.ts';
-import { prepareCalls } from '../../../files/calls/prepare-calls.ts';
-import type { Doubt } from '../../../files/doubts/doubt.ts';
-import { FileError } from '../../../files/file-error.ts';
-import { openFile } from '../../../files/open-file.ts';
-import { textOf } from '../../../files/sentence.ts';
-import { callsWithout, firstRequestLines } from '../../../files/submission/dry-run.ts';
-import { notSentWords } from '../../../files/submission/not-sent.ts';
-import { planSubmission } from '../../../files/submission/plan-submission.ts';
-import { type PlanSummary, planLine } from '../../../files/submission/plan-summary.ts';
-import { nameOfBatch } from '../../../files/submission/submission.ts';
-import type { Row, Table } from '../../../files/table/table.ts';
 import { largestFileBytes } from '../../../system/file-limit.ts';
+import { blobBytes } from '../../../system/text-file/bytes.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { textOf } from '../../../system/text-file/sentence.ts';
+import type { Calls } from '../../../tables/calls/calls.ts';
+import { planCalls } from '../../../tables/calls/plan-calls.ts';
+import { prepareCalls } from '../../../tables/calls/prepare-calls.ts';
+import type { Doubt } from '../../../tables/doubts/doubt.ts';
+import { openFile } from '../../../tables/open-file.ts';
+import { callsWithout, firstRequestLines } from '../../../tables/submission/dry-run.ts';
+import { notSentWords } from '../../../tables/submission/not-sent.ts';
+import { planSubmission } from '../../../tables/submission/plan-submission.ts';
+import { type PlanSummary, planLine } from '../../../tables/submission/plan-summary.ts';
+import { nameOfBatch } from '../../../tables/submission/submission.ts';
+import type { Row, Table } from '../../../tables/table/table.ts';
 import type { Glance, Preview, Upload } from '../tasks.ts';
 import { forecast } from './forecast.ts';
 import { compareOptions, lineDefaults, planOptions, tableOptions } from './options.ts';

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import t from 'tap';
-import { type LocalRequest, planLocal } from '../../../../src/cli/local/plan.ts';
+import { type LocalRequest, planLocal } from '../../../../src/tables/commands/local/plan.ts';
 import { builtFile } from '../../../support/built.ts';
 import { listen } from '../../../support/listen.ts';
 import { containing } from '../../../support/patterns.ts';

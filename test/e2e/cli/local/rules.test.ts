@@ -2,11 +2,11 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { type LocalRequest, planLocal } from '../../../../src/cli/local/plan.ts';
-import { checkOptions } from '../../../../src/cli/run/options.ts';
 import { withEvents } from '../../../../src/engine/attempt/with-events.ts';
 import { withQuerySecrets } from '../../../../src/engine/outbound/query-secrets.ts';
 import { readAnswer } from '../../../../src/engine/outcome/meaning.ts';
+import { type LocalRequest, planLocal } from '../../../../src/tables/commands/local/plan.ts';
+import { checkOptions } from '../../../../src/tables/commands/run/options.ts';
 import { builtFile } from '../../../support/built.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { containing, strictly } from '../../../support/patterns.ts';

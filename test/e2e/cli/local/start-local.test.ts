@@ -5,8 +5,6 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { type LocalRequest, planLocal } from '../../../../src/cli/local/plan.ts';
-import { type Local, startLocal } from '../../../../src/cli/local/start-local.ts';
 import { startService } from '../../../../src/compose.ts';
 import { loadConfig } from '../../../../src/config.ts';
 import { isDatabaseOfRuns } from '../../../../src/db/database-of-runs.ts';
@@ -15,6 +13,8 @@ import { needsMigration } from '../../../../src/db/migrate.ts';
 import type { Method } from '../../../../src/engine/jobs/job.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
+import { type LocalRequest, planLocal } from '../../../../src/tables/commands/local/plan.ts';
+import { type Local, startLocal } from '../../../../src/tables/commands/local/start-local.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';

@@ -1,7 +1,6 @@
 /** Names of batches, and the filters of the lists of batches, jobs and dead letters. */
 
 import t from 'tap';
-import { batchName } from '../../../../src/cli/submission-options.ts';
 import type { BatchSummary, JobSummary } from '../../../../src/client/api-types.ts';
 import type { BatchListOptions } from '../../../../src/client/client.ts';
 import { SluiceClient } from '../../../../src/client/index.ts';
@@ -9,6 +8,7 @@ import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
 import { listBatches } from '../../../../src/features/batches/list-batches.ts';
 import type { BatchFilter } from '../../../../src/features/batches/list-matches.ts';
+import { batchName } from '../../../../src/tables/commands/submission-options.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,0 +1,88 @@
+/** `sluice answers BATCH`: prints the answers of a batch, as lines or as a table. */
+
+import { Command, InvalidArgumentError, Option } from 'commander';
+import {
+  clientCommand,
+  clientHelp,
+  exitCodes,
+  openClient,
+  runClientCommand,
+  type ServiceOptions,
+  UsageError,
+} from '../../cli/run-client-command.ts';
+import { fullBatchId } from '../../cli/short-ids.ts';
+import type { AnswerOptions } from '../../client/index.ts';
+import { printStream } from '../../system/terminal.ts';
+import { openaiForm, plainForm } from './answer-form.ts';
+
+const help = `
+Examples:
+  sluice answers BATCH > answers.ndjson
+  sluice answers BATCH --state failed --csv --fields idempotency_key,status,message,/error/code > failed.csv
+
+--fields takes members of the lines (index, idempotency_key, job_id, state, reason, status, message, complete, body), JSON pointers
+into the body, like /data/id, or kept headers, like header:location.
+
+Exit codes:
+  ${exitCodes.ok}    printed
+  ${exitCodes.usage}    wrong arguments or environment
+  ${exitCodes.unreachable}    the service did not respond for 5 minutes
+  ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access
+${clientHelp}`;
+
+interface AnswersCommandOptions extends ServiceOptions, Pick<AnswerOptions, 'state' | 'status'> {
+  readonly csv?: true;
+  readonly excel?: true;
+  readonly fields?: string;
+  readonly follow?: true;
+  readonly format: 'sluice' | 'openai';
+}
+
+const states = ['scheduled', 'ready', 'running', 'succeeded', 'failed', 'held', 'cancelled', 'expired'];
+
+export function answersCommand(): Command {
+  return clientCommand(
+    new Command('answers')
+      .description('print the answers of a batch as lines or as a table')
+      .argument('<batch>', 'id of the batch, or its last 8 characters')
+      .addOption(new Option('--state <state>', 'only jobs in this state').choices(states))
+      .option('--status <status>', 'only responses with this HTTP status', httpStatus)
+      .option('--csv', 'print a table for a spreadsheet')
+      .option('--excel', 'with --csv: add a byte order mark and end rows with CRLF')
+      .option('--fields <names>', 'columns of the table, separated by commas')
+      .option('--follow', 'print answers as they arrive, until the batch has ended')
+      .addOption(new Option('--format <format>', 'form of the lines').choices(['sluice', 'openai']).default('sluice')),
+  )
+    .addHelpText('after', help)
+    .action((batchId: string, options: AnswersCommandOptions) =>
+      runClientCommand(async (signal) => {
+        await printStream(piecesOf(batchId, options, signal), options.csv ? 'csv' : 'lines', signal);
+        return exitCodes.ok;
+      }),
+    );
+}
+
+async function* piecesOf(
+  id: string,
+  { csv, excel, fields, follow, format, state, status, ...service }: AnswersCommandOptions,
+  signal: AbortSignal,
+): AsyncGenerator<string | Uint8Array> {
+  const client = openClient(service);
+  const batchId = await fullBatchId(client, id, signal);
+  if (csv) {
+    if (follow) throw new UsageError('--follow is for lines, not for --csv');
+    yield* client.answerTable(batchId, { fields: fields?.split(','), excel, state, status, signal });
+    return;
+  }
+  if (fields !== undefined) throw new UsageError('--fields are for --csv');
+  if (excel) throw new UsageError('--excel is for --csv');
+  const form = format === 'openai' ? openaiForm : plainForm;
+  for await (const answer of client.answerLines(batchId, { state, status, follow, signal })) {
+    yield `${form.write(answer)}\n`;
+  }
+}
+
+function httpStatus(text: string): number {
+  if (/^[1-5]\d\d$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('It must be an HTTP status, like 422.');
+}

@@ -1,0 +1,72 @@
+/** What the user of a table can do about its failed and held rows. Advice must neither repeat an effect nor repeat a refusal. */
+
+import { areAllOvertaken, areHeldOvertaken, heldInDoubt, isRedirected } from '../../../cli/failure-lines.ts';
+import type { FailureGroup } from '../../../client/index.ts';
+import { hasRows } from '../../submission/submission.ts';
+import { errorAdvice } from '../local/error-advice.ts';
+import type { FirstFailures } from '../local/first-calls.ts';
+import type { Outcome, Run } from './send-calls.ts';
+import { maxRows, rowList } from './suspect-rows.ts';
+
+export interface NextSteps {
+  /** For stderr. */
+  readonly hints: readonly string[];
+  /** For stdout: the advice to add `--retry`, if that can help. */
+  readonly retry: readonly string[];
+  /** For stdout: the list of held rows. */
+  readonly held: readonly string[];
+}
+
+/** These concern the account, the address or the moment. Any other 4xx refuses what the row sends. */
+const notAboutTheRow = [401, 402, 403, 405, 407, 408, 421, 423, 425, 426, 429];
+
+const overtakenHeld =
+  'Later calls have overtaken them, so they cannot be sent again. Add --held-done if they took effect.';
+
+export function nextSteps(
+  { calls, local, options }: Run,
+  { batch, rows }: Outcome,
+  groups: readonly FailureGroup[],
+): NextSteps {
+  // If the first calls all fail, the cause is rather in the command. A group with a rule may be a throttle.
+  const refusals = hasRows(calls) && !local?.gaveUp.aborted ? groups.filter(isRefusal) : [];
+  const isRefused = (status: number) => refusals.some((group) => group.status === status);
+  const listOf = (indexes: number[]) =>
+    rowList(
+      calls.unit,
+      indexes.map((index) => calls.numberOf(index)),
+    );
+  const [refused, held] = [rows.first(maxRows + 1, 'failed', isRefused), rows.first(maxRows + 1, 'held')];
+  const others =
+    rows.first(1, 'failed', (status) => !isRefused(status)).length +
+    batch.jobs.expired +
+    batch.jobs.cancelled -
+    (batch.superseded ?? 0);
+  // An edited row is held without a job of its own.
+  const isInDoubt = held.length > 0 && (rows.count('held') > batch.jobs.held || heldInDoubt(groups, batch) !== 'none');
+  const isOvertaken = rows.count('held') <= batch.jobs.held && areHeldOvertaken(groups);
+  const heldAdvice = isInDoubt
+    ? 'A held call may have taken effect. Check that at the API; --retry-held sends it again.'
+    : 'Correct the cause, and then add --retry-held.';
+  const correct = `Correct ${listOf(refused)} and run again. The API refused ${refused.length === 1 ? 'it' : 'them'}, and ${options.out} says why.`;
+  const decide = `Add --held-done if the held calls took effect, or --retry-held if they did not. Both take a list of ${calls.unit}s, like 20,47 or 3-9.`;
+  const causes = local ? [...groups, local.gaveUp.reason as FirstFailures | undefined] : [];
+  return {
+    hints: [
+      ...errorAdvice(causes.flatMap((cause) => cause?.message ?? [])),
+      ...(refused.length > 0 ? [correct] : []),
+      ...(isInDoubt && !isOvertaken ? [decide] : []),
+    ],
+    // --retry would also send the rows that a redirect has failed, and repeat their effect.
+    retry:
+      others > 0 && !groups.some(isRedirected) && !areAllOvertaken(groups)
+        ? ['To send the failed rows again, add --retry.']
+        : [],
+    held: held.length > 0 ? [`Held: ${listOf(held)}. ${isOvertaken ? overtakenHeld : heldAdvice}`] : [],
+  };
+}
+
+function isRefusal({ status, reason, rule }: FailureGroup): boolean {
+  const isAboutTheRow = status !== null && status >= 400 && status < 500 && !notAboutTheRow.includes(status);
+  return isAboutTheRow && reason === 'rejected_by_upstream' && rule == null;
+}

@@ -1,0 +1,99 @@
+/**
+ * The plan for items from a pipe, which may stay open for hours. The lines that have arrived are planned like a small file and sent
+ * at once. So the number of items, and what earlier runs did with them, are known only for the lines so far.
+ */
+import { isUtf8 } from 'node:buffer';
+import { encodeLines } from '../../../client/ndjson.ts';
+import { type PatienceOptions, patiently } from '../../../client/patience.ts';
+import type { Calls } from '../../calls/calls.ts';
+import { noSteps } from '../../submission/carry-out.ts';
+import { type Plan, planSubmission } from '../../submission/plan-submission.ts';
+import { emptySummary } from '../../submission/plan-summary.ts';
+import type { Submission } from '../../submission/submission.ts';
+import type { ItemPipe } from '../item-pipe.ts';
+import { spoolWhileReading } from '../spool.ts';
+import { ownKeysChooser } from './own-keys.ts';
+
+/** What a run needs to know about its input after the plan is made. */
+export type SentCalls = Pick<Calls, 'kind' | 'table' | 'options' | 'total' | 'unit' | 'numberOf' | 'customIdOf'>;
+
+export function callsOfPipe(pipe: ItemPipe): SentCalls {
+  return {
+    kind: 'items',
+    unit: 'line',
+    get total() {
+      return pipe.count();
+    },
+    numberOf: pipe.numberOf,
+    customIdOf: () => undefined,
+  };
+}
+
+export function planPipe(
+  pipe: ItemPipe,
+  target: Omit<Submission, 'calls'>,
+  idempotencyKey: string | undefined,
+  patience: PatienceOptions,
+): Plan {
+  const [attempts, succeeded]: [number[], number[]] = [[], []];
+  const chooseOwnKeys = ownKeysChooser(target);
+  async function* lines() {
+    for await (const bytes of wholeLines(pipe.lines)) {
+      const calls = callsOf(bytes);
+      const plan = await patiently(
+        async () => planSubmission({ ...target, calls }, await chooseOwnKeys(calls), {}),
+        patience,
+      );
+      for (let index = 0; index < calls.total; index++) {
+        attempts.push(plan.attempts[index]!);
+        succeeded.push(plan.succeeded[index]!);
+      }
+      yield* typeof plan.lines === 'function' ? plan.lines() : plan.lines;
+    }
+  }
+  const unused = { summary: emptySummary('line'), notes: [], doubts: [], steps: noSteps() };
+  return { lines: spoolWhileReading(encodeLines(lines())), idempotencyKey, attempts, succeeded, ...unused };
+}
+
+const lineFeed = 0x0a;
+
+/** Each result ends with a line, and the last one with the pipe. */
+async function* wholeLines(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
+  let held: Uint8Array[] = [];
+  for await (const piece of pieces) {
+    const end = piece.lastIndexOf(lineFeed) + 1;
+    if (end > 0) {
+      yield Buffer.concat([...held, piece.subarray(0, end)]);
+      held = [];
+    }
+    held.push(piece.subarray(end));
+  }
+  yield Buffer.concat(held);
+}
+
+function callsOf(bytes: Buffer): Calls {
+  const texts = bytes
+    .toString('latin1')
+    .split('\n')
+    .filter((line) => /[^ \t\r]/.test(line))
+    .map((line) => Buffer.from(line, 'latin1'))
+    // A line with damaged bytes must stay invalid.
+    .map((line) => (isUtf8(line) ? line.toString().replace(/^\ufeff(?=.*\S)/, '') : '\ufffd'));
+  return {
+    kind: 'items',
+    total: texts.length,
+    distinct: texts.length,
+    defaults: {},
+    doubts: [],
+    sha256: '',
+    unit: 'line',
+    async *lines() {
+      if (bytes.length > 0) yield bytes;
+    },
+    async *items() {
+      yield* texts;
+    },
+    numberOf: (index) => index + 1,
+    customIdOf: () => undefined,
+  };
+}

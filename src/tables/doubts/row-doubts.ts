@@ -1,0 +1,77 @@
+/** Finds what a spreadsheet has done to rows without its user's notice: it has hidden them, failed to compute a cell, or rounded an id. */
+
+import { excerpt } from '../../system/text-file/file-error.ts';
+import { option, sentence } from '../../system/text-file/sentence.ts';
+import type { Row } from '../table/table.ts';
+import { type Doubt, DoubtfulRows } from './doubt.ts';
+
+// cspell:ignore wert bezug zahl überlauf kalk valeur nombre epars nulo desbordamiento calcul fehler
+/** In English, German, French and Spanish. */
+const errorNames = [
+  'VALUE|REF|DIV/0|NUM|NAME|NULL|SPILL|CALC|FIELD|BLOCKED|CONNECT|BUSY|UNKNOWN|ERROR',
+  'WERT|BEZUG|ZAHL|ÜBERLAUF|KALK',
+  'VALEUR|NOM|NOMBRE|NUL|EPARS|PROPAGATION|CALCUL',
+  'VALOR|NULO|DESBORDAMIENTO',
+].join('|');
+/** The last form is LibreOffice's. */
+const errorValue = new RegExp(
+  `^\\s*(?:#(?:N/A|NV|N/D|GETTING_DATA|[¡¿]?(?:${errorNames})\\s?[!?])|(?:Err|Fehler)\\s?:\\s?5\\d\\d)\\s*$`,
+  'u',
+);
+/** A spreadsheet shows a whole number in this form from 12 digits on, and saves it so in CSV. */
+const scientific = /^\s*[1-9](?:[.,](\d+))?E\+(\d{2,3})\s*$/i;
+const [leastIdDigits, maxIdDigits] = [12, 40];
+/** A workbook keeps 15 digits of a number, and fills the rest with zeros. */
+const cutNumber = /^\d{15}0+$/;
+
+export function isRounded(cell: string): boolean {
+  const [, fraction = '', exponent] = scientific.exec(cell) ?? [];
+  const digits = Number(exponent) + 1;
+  return digits >= leastIdDigits && digits <= maxIdDigits && fraction.length + 1 < digits;
+}
+
+export class RowDoubts {
+  readonly #columns: readonly string[];
+  readonly #used: readonly number[];
+  readonly #hidden = new DoubtfulRows();
+  readonly #errors = { rows: new DoubtfulRows(), example: '' };
+  readonly #rounded = { rows: new DoubtfulRows(), example: '' };
+
+  /** @param used the indexes of the columns that the calls use */
+  constructor(columns: readonly string[], used: readonly number[]) {
+    this.#columns = columns;
+    this.#used = used;
+  }
+
+  look({ number, cells, hidden, errors, numeric }: Row): void {
+    if (hidden) this.#hidden.add(number);
+    const note = (found: { rows: DoubtfulRows; example: string }, test: (at: number) => boolean) => {
+      const at = this.#used.find(test);
+      if (at === undefined) return;
+      found.rows.add(number);
+      found.example ||= `${excerpt(cells[at]!)} in column ${excerpt(this.#columns[at]!)}`;
+    };
+    note(this.#errors, (at) => errors?.[at] === true || errorValue.test(cells[at]!));
+    note(this.#rounded, (at) => (numeric?.[at] ? cutNumber.test(cells[at]!) : isRounded(cells[at]!)));
+  }
+
+  /** @param isHiddenSettled an option has said which rows count */
+  doubts(isHiddenSettled: boolean): Doubt[] {
+    const hidden = this.#hidden.doubts({
+      cause: 'hidden, for example by a filter, but sent like the other rows',
+      remedy: sentence`Say which rows you mean, with ${option('--rows')} visible or ${option('--rows')} all`,
+      option: { name: 'rows', values: ['visible', 'all'] },
+    });
+    return [
+      ...(isHiddenSettled ? [] : hidden),
+      ...this.#errors.rows.doubts({
+        cause: `a call uses an error value of a spreadsheet, such as ${this.#errors.example}`,
+        remedy: sentence`Correct or clear the cell, or leave its column out with ${option('--body')}`,
+      }),
+      ...this.#rounded.rows.doubts({
+        cause: `a call uses an id that a spreadsheet has probably rounded, such as ${this.#rounded.example}`,
+        remedy: 'Format the column as text, and enter all digits again from their source',
+      }),
+    ];
+  }
+}

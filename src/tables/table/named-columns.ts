@@ -1,0 +1,84 @@
+/** Turns the rows of a file into the rows of a table. A cell that has no column is an error, so that none is dropped silently. */
+
+import { excerpt, FileError } from '../../system/text-file/file-error.ts';
+import { option, type Sentence, sentence } from '../../system/text-file/sentence.ts';
+import { maxCellCharacters, tooLong } from '../../system/text-file/size-limits.ts';
+import { checkFirstRow, checkLastRow } from './stray-rows.ts';
+import { columnKey, columnLetters, isBlank, isEmptyRow, type Row, type Table } from './table.ts';
+
+/** @param advice what else helps if a row has too many cells */
+export function namedColumns(
+  header: Row,
+  fileRows: () => AsyncIterable<Row>,
+  advice: Sentence = '',
+): Pick<Table, 'columns' | 'headerRow' | 'rows'> {
+  const names = header.cells.map((name) => name.trim());
+  const indexes = columnIndexes(header);
+  const keys = names.map(columnKey);
+  checkDistinct(header, keys);
+  const named = <T>(values: readonly T[], missing: T) => indexes.map((index) => values[index] ?? missing);
+
+  function check({ number, cells }: Row): void {
+    for (const [index, cell] of cells.entries()) {
+      if (cell.length > maxCellCharacters) {
+        throw tooLong(`row ${number}, column ${columnLetters(index)}: the cell`, maxCellCharacters);
+      }
+      // pandas and R write their row labels into a first column without a name.
+      if (names[index] || index === 0 || isBlank(cell)) continue;
+      throw new FileError(
+        sentence`row ${number} has a cell in column ${columnLetters(index)}, ${excerpt(cell)}, but the header in row ${header.number} has no name there. Name the column, or choose another header with ${option('--header-row')}.${advice}`,
+      );
+    }
+    // Where two files were joined, the second byte order mark keeps the quotes of its cell from being read as quotes.
+    const isName = (index: number) => columnKey(cells[index]?.replace(/^\ufeff"(.*)"$/, '$1') ?? '') === keys[index];
+    if ((indexes.length > 1 || cells[0]!.startsWith('\ufeff')) && indexes.every(isName)) {
+      throw new FileError(`row ${number} repeats the header. Delete that row.`);
+    }
+  }
+
+  return {
+    columns: indexes.map((index) => names[index]!),
+    headerRow: header.number,
+    async *rows() {
+      let last: Row | undefined;
+      for await (const row of fileRows()) {
+        if (!isDataRow(row, header)) continue;
+        check(row);
+        if (last === undefined) checkFirstRow(row);
+        last = row;
+        const { number, cells, numeric, hidden, errors, formerCells } = row;
+        yield {
+          number,
+          cells: named(cells, ''),
+          ...(numeric && { numeric: named(numeric, false) }),
+          ...(hidden && { hidden }),
+          ...(errors && { errors: named(errors, false) }),
+          ...(formerCells && { formerCells: named(formerCells, '') }),
+        };
+      }
+      if (last !== undefined) checkLastRow(last);
+    },
+  };
+}
+
+/** For each of `Table.columns`, its index among the cells of the file. */
+export function columnIndexes({ cells }: Row): number[] {
+  return [...cells.keys()].filter((index) => !isBlank(cells[index]!));
+}
+
+export function isDataRow(row: Row, header: Row): boolean {
+  return row.number > header.number && !isEmptyRow(row);
+}
+
+function checkDistinct(header: Row, keys: readonly string[]): void {
+  const seen = new Map<string, number>();
+  for (const [index, key] of keys.entries()) {
+    const earlier = seen.get(key);
+    if (key !== '' && earlier !== undefined) {
+      throw new FileError(
+        sentence`row ${header.number}: the columns ${columnLetters(earlier)} and ${columnLetters(index)} are both named ${excerpt(header.cells[index]!.trim())}. Rename one, or choose another header with ${option('--header-row')}.`,
+      );
+    }
+    seen.set(key, index);
+  }
+}

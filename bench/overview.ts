@@ -8,7 +8,7 @@ import type { Test } from 'tap';
 import type { ListBatchesData, Overview } from '../src/client/api-types.ts';
 import type { Database } from '../src/db/database.ts';
 import { inTransaction } from '../src/db/transaction.ts';
-import { ensureLaneGroups } from '../src/engine/definitions/lane-groups.ts';
+import { ensureLaneGroups } from '../src/engine/io/definitions/lane-groups.ts';
 import { putDefinition } from '../src/features/definitions/manage-definitions.ts';
 import { refreshSnapshot } from '../src/features/overview/read-snapshot.ts';
 import { createTestApp } from '../test/support/app.ts';

@@ -18,7 +18,7 @@
 // cspell:ignore Adyen sendgrid getsentry
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import { findSuspect, mayBeSuspect } from '../src/engine/outcome/suspect.ts';
+import { findSuspect, mayBeSuspect } from '../src/engine/decisions/outcome/suspect.ts';
 import { parseJson, valueAt } from '../src/system/json/json-pointer.ts';
 
 type Node = Readonly<Record<string, unknown>>;

@@ -3,10 +3,10 @@
  * definitions. `sluice check` finds more errors, such as names that do not exist. With `--check`, it only compares.
  */
 import { z } from 'zod';
-import { accountSchema } from '../src/engine/accounts/account.ts';
-import { withCredentialsSchema } from '../src/engine/accounts/given-credentials.ts';
-import { maxRevision, schemas } from '../src/engine/definitions/check-definitions.ts';
-import { definitionName } from '../src/engine/definitions/definitions.ts';
+import { maxRevision, schemas } from '../src/engine/decisions/definitions/check-definitions.ts';
+import { withCredentialsSchema } from '../src/engine/decisions/definitions/given-credentials.ts';
+import { accountSchema } from '../src/engine/model/definitions/account.ts';
+import { definitionName } from '../src/engine/model/definitions/definitions.ts';
 import { keepGenerated } from './generated-file.ts';
 
 function configSchemaText(): string {

@@ -188,7 +188,7 @@ create type fn.visit as (
 create type fn.slot_shares as (
   are_in_force boolean, upstream text,
   lane_loads jsonb,       -- as in the claim
-  slow_lanes jsonb,       -- SlowLanes (src/engine/claim/claim-jobs.ts); null: no lane is slow
+  slow_lanes jsonb,       -- SlowLanes (src/engine/io/claim/claim-jobs.ts); null: no lane is slow
   for_one_lane int,       -- including the jobs that it has
   for_slow int,           -- for all slow lanes together
   for_unknown int         -- for all slow lanes and all lanes of unknown speed together
@@ -279,7 +279,7 @@ create type fn.claim_state as (
   used jsonb,             -- slots, by group
   prefetch jsonb,         -- how many jobs the worker takes beyond its free slots, by group
   prefetching jsonb,      -- by group: 1 if its calls are fast enough for that
-  lane_loads jsonb, slow jsonb, -- `lanes` and `slow` of Shares (src/engine/claim/claim-jobs.ts)
+  lane_loads jsonb, slow jsonb, -- `lanes` and `slow` of Shares (src/engine/io/claim/claim-jobs.ts)
   bytes bigint,           -- memory for request bodies; the first job may be larger
   takes_riders boolean,   -- false: each pack has only one job, unless it is sealed
   memory jsonb,           -- what the worker keeps between its claims: its buckets, its slots' times, its recent checks
@@ -295,7 +295,7 @@ create type fn.claim_state as (
   retry_at timestamptz    -- when an ordering key, or a group that stays open, may have a job
 );
 
--- A claimed job, with the names of ClaimedJob (src/engine/jobs/job.ts). The last row has only `about`, which describes
+-- A claimed job, with the names of ClaimedJob (src/engine/model/jobs/job.ts). The last row has only `about`, which describes
 -- the claim itself.
 create type fn.claimed as (
   "jobId" uuid, "idempotencyKey" text, "partitionKey" text, "laneId" float8, path text, body text,
@@ -311,7 +311,7 @@ create type fn.outcome as (
   outcome text,           -- null: no attempt is recorded
   charged text, status int, sent_after_ms float8, ended_after_ms float8, retry_after_ms float8, capped boolean,
   excerpt text, truncated boolean, sha256 text, error text,
-  code text,              -- AttemptCode (src/engine/outcome/settle.ts)
+  code text,              -- AttemptCode (src/engine/decisions/outcome/settle.ts)
   message text,           -- the upstream's own message; null: the call succeeded
   rule int,               -- the rule of the upstream that decided
   effect boolean,         -- the call may have had its effect

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import Fastify, { type FastifyBaseLogger, type FastifyInstance, LogController } from 'fastify';
 import type { Database } from './db/database.ts';
 import type { WorkHints } from './db/notices.ts';
-import type { Vault } from './engine/credentials/vault.ts';
+import type { Vault } from './engine/decisions/credentials/vault.ts';
 import { createIdentify } from './features/access/api-keys.ts';
 import { meRoutes } from './features/access/me-route.ts';
 import { adminApiKeyRoutes } from './features/access/routes.ts';

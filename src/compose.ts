@@ -13,7 +13,7 @@ import type { Config } from './config.ts';
 import { openDatabase } from './db/database.ts';
 import { keepFunctions } from './db/functions.ts';
 import { waitUntilReachable } from './db/wait-until-reachable.ts';
-import { type Reencrypted, reencrypt } from './engine/credentials/reencrypt.ts';
+import { type Reencrypted, reencrypt } from './engine/io/credentials/reencrypt.ts';
 import { HistoryWriter } from './features/history/history-writer.ts';
 import { drawIdsOfCell } from './features/submit/store/ascending-ids.ts';
 import { systemClock } from './system/clock.ts';

@@ -2,8 +2,8 @@
  * Compares pages of jobs among 20,000 and 200,000 one-item batches of three tenants, and measures what their indexes cost the intake
  * and the drain. Costs are buffers and bytes of WAL, which other programs on the machine do not change.
  */
-import { claimJobs } from '../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { newWorker, settleRow } from '../../test/support/claims.ts';
 import { multiplyBatches } from '../../test/support/multiply-batches.ts';

@@ -4,8 +4,8 @@
  * processor time of PostgreSQL and the service, because other programs change these least.
  */
 import { randomBytes } from 'node:crypto';
-import { claimJobs } from '../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';
 import { putDefinition } from '../../src/features/definitions/manage-definitions.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { newWorker, settleRow } from '../../test/support/claims.ts';

@@ -7,7 +7,7 @@
 -- takes. docs/internals/scheduler.md lists the steps, and docs/internals/architecture.md has the lock order and the
 -- idioms.
 
--- p_request: ClaimRequest (src/engine/claim/claim-jobs.ts).
+-- p_request: ClaimRequest (src/engine/io/claim/claim-jobs.ts).
 create function fn.claim(p_request jsonb) returns setof fn.claimed language plpgsql
 set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
@@ -139,7 +139,7 @@ begin
      where u.name = any (p_names));
 end $$;
 
--- StoredUpstream (src/engine/claim/claim-jobs.ts).
+-- StoredUpstream (src/engine/io/claim/claim-jobs.ts).
 create function fn.stored_upstream(u sluice.upstreams, p_accounts json default null) returns json
 language sql stable as $$
   select json_build_object(

@@ -3,7 +3,7 @@
 -- Riders are leased without a charge, and do not count as in flight. So all that counts leases counts calls.
 --
 -- Nothing about packs is stored with a job that waits, except after a seal (sealed-packs.sql) or a split. So a new
--- entry of `packs` also applies to a backlog. src/engine/packs makes the call, and reads its results.
+-- entry of `packs` also applies to a backlog. src/engine/decisions/packs makes the call, and reads its results.
 
 -- What the definition of an upstream says about the packs of one of its groups. null: it has none.
 create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.packing language sql immutable as $$
@@ -12,7 +12,7 @@ create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.pa
   )::fn.packing end
 $$;
 
--- The first entry with the method and the path of a job, as in src/engine/packs/pack-element.ts. null: there is none.
+-- The first entry with the method and the path of a job, as in src/engine/decisions/packs/pack-element.ts. null: there is none.
 create function fn.pack_entry_of(j sluice.jobs, p_entries jsonb) returns jsonb language plpgsql immutable as $$
 begin
   if j.body_is_text or fn.is_callback(j.key_source, j.idempotency_key) then return null; end if;
@@ -211,7 +211,7 @@ begin
   return picks;
 end $$;
 
--- ClaimedPack (src/engine/jobs/job.ts), without its riders. null: the call is an ordinary one.
+-- ClaimedPack (src/engine/model/jobs/job.ts), without its riders. null: the call is an ordinary one.
 create function fn.claimed_pack(p fn.pack) returns jsonb language sql stable as $$
   select case when p.id is not null
               then jsonb_build_object('id', p.id, 'entry', p.entry, 'isSealed', p.is_sealed, 'costs', p.costs) end

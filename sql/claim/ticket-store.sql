@@ -1,7 +1,7 @@
--- Posts, reads and deletes tickets (tickets.sql), for src/engine/live/ticket-store.ts.
+-- Posts, reads and deletes tickets (tickets.sql), for src/engine/io/live/ticket-store.ts.
 
 -- Adds, renews and withdraws tickets of one process. Returns the tickets in p_renewed that are no longer ready.
--- p_added: NewTicket (src/engine/live/ticket-store.ts).
+-- p_added: NewTicket (src/engine/io/live/ticket-store.ts).
 create function fn.post_tickets(p_added jsonb, p_renewed uuid[], p_withdrawn uuid[], p_valid_ms int) returns uuid[]
 language plpgsql
 set sluice.plan = 'lookups generic' as $$
@@ -68,7 +68,7 @@ begin
   return v_lane;
 end $$;
 
--- What keeps these tickets from starting, with one row for each lane: LaneProspects (src/engine/live/ticket-store.ts).
+-- What keeps these tickets from starting, with one row for each lane: LaneProspects (src/engine/io/live/ticket-store.ts).
 create function fn.read_prospects(p_tickets uuid[], p_now timestamptz) returns table (obstacles jsonb, tickets json)
 language plpgsql stable
 set sluice.plan = 'lookups generic' as $$

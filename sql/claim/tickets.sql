@@ -1,5 +1,5 @@
 -- Tickets: how live calls take their turn. A ticket is a job without a request, which stays in the process of its
--- caller (src/engine/live/tickets.ts). The tickets of all processes wait in one lane, beside the lane of the tenant's
+-- caller (src/engine/io/live/tickets.ts). The tickets of all processes wait in one lane, beside the lane of the tenant's
 -- jobs.
 --
 -- A claim names the tickets of its process, and takes no others. It leaves the room for the others (other-tickets.sql).
@@ -38,7 +38,7 @@ create function fn.ticket_rank() returns int language sql immutable as $$
   select 1000000
 $$;
 
--- No batch has this id. As `ticketBatchId` in src/engine/live/ticket.ts.
+-- No batch has this id. As `ticketBatchId` in src/engine/io/live/ticket.ts.
 create function fn.ticket_batch() returns uuid language sql immutable as $$
   select '00000000-0000-0000-0000-000000000000'::uuid
 $$;

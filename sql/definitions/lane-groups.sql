@@ -1,4 +1,4 @@
--- What the definitions say about the items for a queue at an upstream (src/engine/definitions/lane-groups.ts).
+-- What the definitions say about the items for a queue at an upstream (src/engine/io/definitions/lane-groups.ts).
 
 -- A JSON array, in the order of the names. With p_locks, no queue or upstream that it finds can be deleted before the
 -- transaction ends.

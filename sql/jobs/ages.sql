@@ -1,4 +1,4 @@
--- The ages that decide whether a job may be sent again (Ledger in src/engine/jobs/job.ts).
+-- The ages that decide whether a job may be sent again (Ledger in src/engine/model/jobs/job.ts).
 
 create function fn.age_ms(p_since timestamptz, p_now timestamptz) returns float8 language sql immutable as $$
   select date_part('epoch', p_now - p_since) * 1000

@@ -1,7 +1,7 @@
 -- Jobs whose calls fail, and that Sluice still tries: what fails, since when, and when Sluice gives up. They belong to
 -- no lane, so fn.obstacles lacks them. Indexes used: parked_jobs_failing_since, ready_jobs_failing_since.
 
--- The end of `retry.for_s`, as in tryForMs (src/engine/outcome/give-up.ts). null: only attempts count.
+-- The end of `retry.for_s`, as in tryForMs (src/engine/decisions/outcome/give-up.ts). null: only attempts count.
 create function fn.gives_up_at(p_job uuid, p_since timestamptz) returns timestamptz
 language plpgsql stable strict set sluice.plan = 'indexes' as $$
 begin
@@ -15,7 +15,7 @@ create function fn.long_failure() returns interval language sql immutable as $$
   select interval '5 minutes'
 $$;
 
--- The obstacle `failing` (src/engine/reports/obstacle.ts) for p_count jobs, of which this one is the oldest.
+-- The obstacle `failing` (src/engine/decisions/reports/obstacle.ts) for p_count jobs, of which this one is the oldest.
 -- A job that has superseded a failing one may have no call yet, and so no cause.
 create function fn.failing_obstacle(p_job uuid, p_since timestamptz, p_count bigint, p_is_ahead boolean) returns jsonb
 language plpgsql stable strict set sluice.plan = 'indexes' as $$

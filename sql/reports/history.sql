@@ -45,7 +45,7 @@ create function fn.sum_live_calls(p_parts jsonb[], p_shift_ms float8 default 0) 
            group by 1) x
 $$;
 
--- Adds the calls that a process has counted (`CallCount` in src/engine/journal/call-counts.ts). The process repeats a write
+-- Adds the calls that a process has counted (`CallCount` in src/engine/io/journal/call-counts.ts). The process repeats a write
 -- under the same number until it gets a response, and the calls count once.
 -- p_now_ms: the present time on the clock of `at_ms`, so that only the database's clock decides the period.
 create function fn.add_to_history(p_writer text, p_number bigint, p_now_ms float8, p_counts jsonb)

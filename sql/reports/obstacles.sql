@@ -1,5 +1,5 @@
 -- What keeps the calls of lanes from starting now. fn.obstacles is the only source of this: explain, conditions, problems, states
--- and the ETA are pure functions of its result (src/engine/reports). It asks the functions that the gates ask, but takes no
+-- and the ETA are pure functions of its result (src/engine/decisions/reports). It asks the functions that the gates ask, but takes no
 -- lock and changes nothing. obstacle-lanes.sql chooses the lanes.
 
 -- A JSON array of `Obstacle`. p_tenant: the reader, who sees no response to another tenant's job; null: an operator.

@@ -1,4 +1,4 @@
--- Suspect successes: jobs that succeeded with a response that looks like an error (src/engine/outcome/suspect.ts). The suspects of one
+-- Suspect successes: jobs that succeeded with a response that looks like an error (src/engine/decisions/outcome/suspect.ts). The suspects of one
 -- tenant and upstream form a group if the same rule would decide them.
 
 -- The suspects that were accepted last, of all tenants.

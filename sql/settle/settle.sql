@@ -5,7 +5,7 @@
 -- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must
 -- decide first: because it has not seen these outcomes (p_changes null) and they can change something, or because its
 -- state is outdated. `needs_claim`: the next job of an ordering key may be able to start.
--- p_request: SettleRequest (src/engine/settle/settle-jobs.ts).
+-- p_request: SettleRequest (src/engine/io/settle/settle-jobs.ts).
 create function fn.settle(
   p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb,
   out ids json, out state text, out needs_claim boolean
@@ -22,7 +22,7 @@ declare
   ended fn.ended[];
   settled uuid[];
 begin
-  -- Cancelling a batch waits for the current settles (src/engine/jobs/cancel-jobs.ts).
+  -- Cancelling a batch waits for the current settles (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
   if p_changes is not null or v_returning <> '{}' then perform fn.lock_for_changes(p_changes, v_returning); end if;
   needs_decision := case

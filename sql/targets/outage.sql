@@ -1,4 +1,4 @@
--- What ends the pause of an outage early. src/engine/targets/outage.ts decides what an outage is. While `reason` is `outage`, no
+-- What ends the pause of an outage early. src/engine/decisions/targets/outage.ts decides what an outage is. While `reason` is `outage`, no
 -- Retry-After is in force, so the pause may be shortened.
 
 -- Bad jobs can look like an outage. So a job that is accepted in one of these lanes is the next probe, and need not wait.

@@ -1,4 +1,4 @@
--- The pace: the rate at which the fleet spreads its calls to a target. The controller sets it (src/engine/targets/pace.ts).
+-- The pace: the rate at which the fleet spreads its calls to a target. The controller sets it (src/engine/decisions/targets/pace.ts).
 --
 -- A claim books a start time for each call (book.sql), and the worker waits for it. So the gaps between the calls do
 -- not depend on how long each claim takes. Under `even`, the pace of the whole upstream applies to all its targets.

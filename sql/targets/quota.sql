@@ -1,4 +1,4 @@
--- How many calls a reported quota allows. The controller stores the reports (src/engine/targets/quota.ts).
+-- How many calls a reported quota allows. The controller stores the reports (src/engine/decisions/targets/quota.ts).
 --
 -- One rule holds for calls and for tokens: what the last report has left may be used, less the running calls that it may not
 -- include. A reset does not say how much returns. So after it, one call asks, and its response is the next report.

@@ -1,4 +1,4 @@
--- The gate of a stopped lane, and how the API shows it. src/engine/targets/stop.ts explains the states.
+-- The gate of a stopped lane, and how the API shows it. src/engine/decisions/targets/stop.ts explains the states.
 
 -- One job may try. It is one that was never refused, if there is one. The job that caused a cooldown comes last, because
 -- each of its tries may pause the whole target again.

@@ -50,7 +50,7 @@ begin
   return gate;
 end $$;
 
--- Whether the next probe is a GET of `outage.probe_path`, and no job (src/engine/targets/outage.ts).
+-- Whether the next probe is a GET of `outage.probe_path`, and no job (src/engine/decisions/targets/outage.ts).
 create function fn.probes_path(t sluice.targets, p_now timestamptz) returns boolean language sql immutable as $$
   select t.ramp = 1 and t.outage_since is not null and (t.memory ->> 'jobProbeMs')::float8 > fn.ms_of(p_now)
 $$;

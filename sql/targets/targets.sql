@@ -1,7 +1,7 @@
 -- Targets: what an answer says something about. The target of a lane is its account if that has an origin of its own, else its
 -- partition if a limit counts by partition, else its upstream. A lane also obeys the rows of its host and of its limits.
 --
--- The controller (src/engine/targets) decides what the rows say. These functions read its state and store its changes, always
+-- The controller (src/engine/decisions/targets) decides what the rows say. These functions read its state and store its changes, always
 -- by key. A healthy target has no row, so its settles skip the controller.
 
 -- The `partition_key` of the row of one partition. An empty one stands for the whole, so jobs without a key get a space, which
@@ -84,7 +84,7 @@ begin
                   where t.trial_until is not null);
 end $$;
 
--- State (src/engine/targets/state.ts) for these jobs, as far as the worker still has them. p_refused: those that were refused.
+-- State (src/engine/decisions/targets/state.ts) for these jobs, as far as the worker still has them. p_refused: those that were refused.
 create function fn.read_state(p_worker uuid, p_jobs uuid[], p_refused uuid[]) returns text language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -192,7 +192,7 @@ begin
 end $$;
 
 -- ---------------------------------------------------------------------------------------------- storing
--- p: the changes of the controller (src/engine/targets/stored-state.ts).
+-- p: the changes of the controller (src/engine/decisions/targets/stored-state.ts).
 
 -- Takes the locks of a settle, each kind in the order of its keys, so that two settles never wait for each other. A change that
 -- claims must obey waits for the claims in progress, so that none admits a call after its commit. p_shared: more upstreams.

@@ -1,5 +1,5 @@
 -- OAuth tokens. A lane without a usable token is closed, and its claim notes that a token is wanted. So an idle account is never
--- refreshed. A worker fetches the token under a lease (src/engine/tokens), stores it and wakes the lanes.
+-- refreshed. A worker fetches the token under a lease (src/engine/io/tokens), stores it and wakes the lanes.
 --
 -- A claim closes a lane only while it holds the row of the token, and the worker that stores a token holds that row before it looks for
 -- closed lanes. So no wake-up is lost.
@@ -137,7 +137,7 @@ create function fn.wanted_tokens() returns table (upstream text, first_at timest
 $$;
 
 -- Leases up to p_max wanted tokens. p_busy: fetches of this worker by upstream; it gets at most p_of_upstream for each.
--- Returns TokenLeases (src/engine/tokens/token-store.ts).
+-- Returns TokenLeases (src/engine/io/tokens/token-store.ts).
 create function fn.lease_tokens(p_lease uuid, p_max int, p_of_upstream int, p_busy jsonb) returns json language plpgsql
 set sluice.plan = 'lookups generic no_sorts' as $$
 declare
@@ -194,7 +194,7 @@ create function fn.count_at(p_counts jsonb, p_name text) returns int language sq
   select coalesce((p_counts ->> p_name)::int, 0)
 $$;
 
--- Writes how a fetch has ended: FetchEnd (src/engine/tokens/token-store.ts). Writing it twice is harmless. Returns whether a late
+-- Writes how a fetch has ended: FetchEnd (src/engine/io/tokens/token-store.ts). Writing it twice is harmless. Returns whether a late
 -- refresh token has replaced one that the provider refused.
 create function fn.end_fetch(p_fields jsonb) returns boolean language plpgsql
 set sluice.plan = 'lookups generic' as $$

@@ -38,7 +38,7 @@ begin
 end $$;
 
 -- For each limit, the cost that the job names applies, then the estimate of the limit, then the `cost` of the job.
--- Estimates are made when a job is stored (src/engine/items/estimate-cost.ts), and here for jobs that are older than
+-- Estimates are made when a job is stored (src/engine/decisions/items/estimate-cost.ts), and here for jobs that are older than
 -- the rule.
 create function fn.costs_of(j fn.candidate, p_windows fn.held_window[]) returns bigint[] language plpgsql as $$
 declare
@@ -107,7 +107,7 @@ exception when data_exception then
   return replace(replace(v_text, '\', '?'), k_backslash, '\');
 end $$;
 
--- The text around the base64 files of a body. src/engine/items/inline-files.ts explains the pattern.
+-- The text around the base64 files of a body. src/engine/decisions/items/inline-files.ts explains the pattern.
 -- A look-behind would take seconds, so the names of text members lose their closing quote instead.
 create function fn.split_at_files(p_body text) returns text[] language sql immutable as $$
   select regexp_split_to_array(

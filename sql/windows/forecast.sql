@@ -1,5 +1,5 @@
 -- How many jobs that wait for a rate window will be admitted in the next moments, so that a worker can open their connections
--- (src/engine/windows/forecast-calls.ts). It is an estimate: it locks nothing, writes nothing, and gives each job of a lane the cost
+-- (src/engine/io/windows/forecast-calls.ts). It is an estimate: it locks nothing, writes nothing, and gives each job of a lane the cost
 -- of the first. Packs count as full. Jobs that wait for anything else are not counted.
 
 -- One row for each source, in their order.

@@ -1,7 +1,7 @@
 -- Rate windows: how much a limit has admitted, how much room is left, and when there is more.
 --
 -- This file has the rules that all algorithms share, and chooses the functions of each algorithm by its name. Each
--- algorithm has its own file. Times are microseconds since 1970 on the database's clock. src/engine/windows/rate-window.ts
+-- algorithm has its own file. Times are microseconds since 1970 on the database's clock. src/engine/model/windows/rate-window.ts
 -- does the same in TypeScript. A property test compares the two.
 
 create function fn.no_algorithm(name text, result anyelement) returns anyelement language plpgsql immutable as $$

@@ -3,7 +3,7 @@
 import { Command } from 'commander';
 import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
-import { rateLimitSchema } from '../engine/definitions/definitions.ts';
+import { rateLimitSchema } from '../engine/model/definitions/definitions.ts';
 import { groupUpstreams, type UpstreamGroup } from '../features/definitions/group-upstreams.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';

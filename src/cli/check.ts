@@ -3,20 +3,20 @@
 import { Command } from 'commander';
 import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
-import { hasPlainReference, pathSecretsIn, plainTextWarning } from '../engine/credentials/path-secrets.ts';
+import { hasPlainReference, pathSecretsIn, plainTextWarning } from '../engine/decisions/credentials/path-secrets.ts';
 import {
   checkConfigFile,
   omitsIdempotencyHeader,
   omitsPer,
   omittedHeaderWarning,
   omittedPerWarning,
-} from '../engine/definitions/check-definitions.ts';
-import type { CheckOptions } from '../engine/definitions/check-upstream.ts';
-import { retryPolicySchema } from '../engine/definitions/definitions.ts';
-import { expandVariables, type Variables } from '../engine/definitions/expand-variables.ts';
-import { membersOf } from '../engine/definitions/sound-fields.ts';
-import { backoffMs } from '../engine/outcome/retry-policy.ts';
-import { packWarnings } from '../engine/packs/pack-warnings.ts';
+} from '../engine/decisions/definitions/check-definitions.ts';
+import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
+import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
+import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
+import { packWarnings } from '../engine/decisions/packs/pack-warnings.ts';
+import { retryPolicySchema } from '../engine/model/definitions/definitions.ts';
+import { membersOf } from '../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../system/errors.ts';
 import { jsonPointer } from '../system/json/schema-issues.ts';
 import { StartError } from '../system/start-error.ts';

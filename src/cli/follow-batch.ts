@@ -6,7 +6,7 @@
 import type { BatchProgress, Outage, SluiceClient } from '../client/index.ts';
 import { SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { Patience } from '../client/patience.ts';
-import { credentialsRequest } from '../engine/credentials/credentials-request.ts';
+import { credentialsRequest } from '../engine/decisions/credentials/credentials-request.ts';
 import { batchArguments } from './batch-arguments.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
 import { areHeldOvertaken, failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';

@@ -2,8 +2,8 @@
 
 import { Command } from 'commander';
 import { type Config, loadConfig } from '../config.ts';
-import type { Reencrypted } from '../engine/credentials/reencrypt.ts';
-import { keysVariable } from '../engine/credentials/vault.ts';
+import { keysVariable } from '../engine/decisions/credentials/vault.ts';
+import type { Reencrypted } from '../engine/io/credentials/reencrypt.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';

@@ -2,9 +2,9 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { Database } from '../db/database.ts';
-import { SecretWatch } from '../engine/credentials/secret-watch.ts';
-import { openExchange } from '../engine/live/attempt.ts';
-import { createSender } from '../engine/outbound/send-request.ts';
+import { SecretWatch } from '../engine/io/credentials/secret-watch.ts';
+import { openExchange } from '../engine/io/live/attempt.ts';
+import { createSender } from '../engine/io/outbound/send-request.ts';
 import { WorkerPool } from '../engine/worker/worker-pool.ts';
 import { createChores } from '../features/chores.ts';
 import type { LiveSide } from '../features/gateway/live-call.ts';
@@ -100,6 +100,6 @@ async function startTracing({ config, logger, clock, parts }: StartContext, data
   parts.add('spans', () =>
     exporting.close().catch((err: unknown) => logger.warn({ err }, 'the last spans could not be sent')),
   );
-  const { traceCalls } = await import('../engine/attempt/trace-calls.ts');
+  const { traceCalls } = await import('../engine/io/attempt/trace-calls.ts');
   return traceCalls(exporting.tracer, database);
 }

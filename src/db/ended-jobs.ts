@@ -2,7 +2,7 @@
  * Some jobs end without a call: they expire, are cancelled or can never start. The database reports them with a notice to
  * the client that sent the statement (fn.tell_ended in sql/jobs/waiting-jobs.sql).
  */
-import type { EndedState } from '../engine/jobs/job.ts';
+import type { EndedState } from '../engine/model/jobs/job.ts';
 
 export interface EndedJobs {
   readonly state: EndedState;

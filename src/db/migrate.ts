@@ -9,8 +9,8 @@
 import { fileURLToPath } from 'node:url';
 import { type MigrationMeta, readMigrationFiles } from 'drizzle-orm/migrator';
 import pg from 'pg';
-import { queueSchema } from '../engine/definitions/definitions.ts';
-import { defaultQueue } from '../engine/items/submission.ts';
+import { defaultQueue } from '../engine/decisions/items/submission.ts';
+import { queueSchema } from '../engine/model/definitions/definitions.ts';
 import { systemClock } from '../system/clock.ts';
 import { codeOf } from '../system/error-code.ts';
 import type { Logger } from '../system/logger.ts';

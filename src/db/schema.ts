@@ -26,10 +26,10 @@ import {
   uniqueIndex,
   uuid,
 } from 'drizzle-orm/pg-core';
-import type { Costs } from '../engine/items/estimate-cost.ts';
-import type { JobState, Method } from '../engine/jobs/job.ts';
-import type { OutcomeClass } from '../engine/outcome/outcome.ts';
-import type { AttemptCode } from '../engine/outcome/settle.ts';
+import type { Costs } from '../engine/decisions/items/estimate-cost.ts';
+import type { AttemptCode } from '../engine/decisions/outcome/settle.ts';
+import type { JobState, Method } from '../engine/model/jobs/job.ts';
+import type { OutcomeClass } from '../engine/model/jobs/outcome.ts';
 import { jobsKind, orderingKind } from './jobs-kind.ts';
 
 export const sluice = pgSchema('sluice');
@@ -213,7 +213,7 @@ export const tokens = sluice.table(
     version: integer('version').notNull().default(0),
     /** Encrypted; null: there is none that may be used. */
     accessToken: bytea('access_token'),
-    /** Encrypted `Grants` (src/engine/tokens/grants.ts); null: the provider has not replaced a refresh token. */
+    /** Encrypted `Grants` (src/engine/decisions/credentials/grants.ts); null: the provider has not replaced a refresh token. */
     refreshToken: bytea('refresh_token'),
     /** Grows with each refresh token that is stored. */
     rotations: integer('rotations').notNull().default(0),
@@ -350,7 +350,7 @@ export const laneGroups = sluice.table(
 );
 
 /**
- * Lanes that an answer has stopped (a 401, or a rule of the upstream), with the evidence. See src/engine/targets/stop.ts.
+ * Lanes that an answer has stopped (a 401, or a rule of the upstream), with the evidence. See src/engine/decisions/targets/stop.ts.
  */
 export const stops = sluice.table('stops', {
   laneId: bigint('lane_id', { mode: 'number' }).primaryKey(),
@@ -412,7 +412,7 @@ export const lanes = sluice.table(
 );
 
 /**
- * Live state of a fleet rate limit, one row for a limit and a partition; see src/engine/windows/rate-window.ts for the
+ * Live state of a fleet rate limit, one row for a limit and a partition; see src/engine/model/windows/rate-window.ts for the
  * arithmetic.
  */
 export const rateWindows = sluice.table(
@@ -448,7 +448,7 @@ export const rateWindows = sluice.table(
 );
 
 /**
- * What responses have said about a target, a host or a limit: the state of the controller (src/engine/targets). A healthy one has
+ * What responses have said about a target, a host or a limit: the state of the controller (src/engine/decisions/targets). A healthy one has
  * no row.
  */
 export const targets = sluice.table(
@@ -486,7 +486,7 @@ export const targets = sluice.table(
     quotaAt: instant('quota_at'),
     /** `quotaLeft` counts the calls that were admitted before. */
     quotaFrom: instant('quota_from'),
-    /** `TokensLeft[]` (src/engine/targets/state.ts). */
+    /** `TokensLeft[]` (src/engine/decisions/targets/state.ts). */
     quotaTokens: jsonb('quota_tokens'),
     /** The pace, and since when it is in force; null: none is. */
     perSecond: doublePrecision('per_second'),
@@ -1085,7 +1085,7 @@ export const doneJobs = sluice.table(
     ...ledger(),
     /** The part of the response that is not stored, as the upstream's definition demands. null: nothing is missing. */
     answerMissing: text('answer_missing', { enum: ['incomplete', 'none'] }),
-    /** Of a success whose response looks like an error: a `Suspect` (src/engine/outcome/suspect.ts). */
+    /** Of a success whose response looks like an error: a `Suspect` (src/engine/decisions/outcome/suspect.ts). */
     suspect: jsonb('suspect'),
   },
   (t) => [
@@ -1155,7 +1155,7 @@ export const answers = sluice.table(
     jobId: uuid('job_id').notNull(),
     /** The number of the attempt. */
     number: integer('number').notNull(),
-    /** See src/engine/settle/packed-body.ts. */
+    /** See src/engine/io/settle/packed-body.ts. */
     body: bytea('body').notNull(),
   },
   (t) => [primaryKey({ name: 'answers_pkey', columns: [t.jobId, t.number] })],

@@ -1,5 +1,5 @@
 /** The duties that features need from each worker. The engine runs them, but does not import features. */
-import type { Duty } from '../engine/duties/duty-loop.ts';
+import type { Duty } from '../engine/io/duties/duty-loop.ts';
 import type { Chores, ChoreTools } from '../engine/worker/maintenance.ts';
 import type { RetentionPolicy } from './retention/retention.ts';
 import { retentionDuty } from './retention/retention-duty.ts';

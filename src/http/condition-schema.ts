@@ -1,6 +1,6 @@
 /** The condition of an upstream, a limit or a batch, as every route returns it. */
 import { z } from 'zod';
-import { conditionStates } from '../engine/reports/condition.ts';
+import { conditionStates } from '../engine/decisions/reports/condition.ts';
 import { instant } from './schemas.ts';
 
 export const sampleCondition = (state: 'open' | 'processing') => ({ state, cause: null, until: null });

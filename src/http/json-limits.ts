@@ -1,6 +1,6 @@
 /** Refuses JSON that would take too long, or too much memory, to parse. */
 
-import { maxNesting, maxValues } from '../engine/items/submission.ts';
+import { maxNesting, maxValues } from '../engine/decisions/items/submission.ts';
 import { ProblemError } from '../system/errors.ts';
 import { exceededLimit, type JsonLimits } from '../system/json/json-source.ts';
 

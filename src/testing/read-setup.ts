@@ -2,10 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import { type DefinitionsFile, openDefinitionsFile } from '../config/definitions-file.ts';
 import { type Config, isLoopback, loadConfig } from '../config.ts';
-import { keyBytes, keysVariable } from '../engine/credentials/vault.ts';
-import { checkConfigFile } from '../engine/definitions/check-definitions.ts';
-import { expandVariables } from '../engine/definitions/expand-variables.ts';
-import { membersOf } from '../engine/definitions/sound-fields.ts';
+import { keyBytes, keysVariable } from '../engine/decisions/credentials/vault.ts';
+import { checkConfigFile } from '../engine/decisions/definitions/check-definitions.ts';
+import { expandVariables } from '../engine/decisions/definitions/expand-variables.ts';
+import { membersOf } from '../engine/model/definitions/sound-fields.ts';
 import { StartError } from '../system/start-error.ts';
 import type { Setup } from './messages.ts';
 

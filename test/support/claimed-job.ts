@@ -1,7 +1,7 @@
 /** A job under a lease and an upstream, as the rules of settling and sending take them; a test names only what matters to it. */
 
-import { type Upstream, upstreamSchema } from '../../src/engine/definitions/definitions.ts';
-import { type ClaimedJob, firstLedger, noCallOptions } from '../../src/engine/jobs/job.ts';
+import { type Upstream, upstreamSchema } from '../../src/engine/model/definitions/definitions.ts';
+import { type ClaimedJob, firstLedger, noCallOptions } from '../../src/engine/model/jobs/job.ts';
 
 export function claimedJob(overrides: Partial<ClaimedJob> = {}): ClaimedJob {
   return {

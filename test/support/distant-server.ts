@@ -2,8 +2,8 @@
 import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Test } from 'tap';
-import type { Lookup } from '../../src/engine/outbound/address-guard.ts';
-import { maxSilentMs } from '../../src/engine/outbound/spare-connections.ts';
+import type { Lookup } from '../../src/engine/io/outbound/address-guard.ts';
+import { maxSilentMs } from '../../src/engine/io/outbound/spare-connections.ts';
 import { type Clock, systemClock } from '../../src/system/clock.ts';
 import { listen } from './listen.ts';
 import { setupSender } from './setup-sender.ts';

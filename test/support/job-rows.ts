@@ -2,7 +2,7 @@
 import { v7 as newId } from 'uuid';
 import type { Database } from '../../src/db/database.ts';
 import { inTransaction } from '../../src/db/transaction.ts';
-import { ensureLaneGroups } from '../../src/engine/definitions/lane-groups.ts';
+import { ensureLaneGroups } from '../../src/engine/io/definitions/lane-groups.ts';
 import type { Invariant } from './invariants.ts';
 
 /** What such rows lack. */

@@ -1,10 +1,10 @@
 /** Takes the place of the worker behind the gateway: it notes each live call, and sends nothing. */
 
-import type { AttemptTerms } from '../../src/engine/attempt/run-attempt.ts';
-import type { Upstream } from '../../src/engine/definitions/definitions.ts';
-import type { ClaimedJob } from '../../src/engine/jobs/job.ts';
-import type { LiveFailure, LiveRequest, LiveResponse } from '../../src/engine/live/exchange.ts';
-import type { LiveAttempt, LiveCall, LiveEnd } from '../../src/engine/live/ticket.ts';
+import type { AttemptTerms } from '../../src/engine/io/attempt/run-attempt.ts';
+import type { LiveFailure, LiveRequest, LiveResponse } from '../../src/engine/io/live/exchange.ts';
+import type { LiveAttempt, LiveCall, LiveEnd } from '../../src/engine/io/live/ticket.ts';
+import type { Upstream } from '../../src/engine/model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../src/engine/model/jobs/job.ts';
 import type { LiveSide } from '../../src/features/gateway/live-call.ts';
 
 /** What happens to the next calls. A test may change it. */

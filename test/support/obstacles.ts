@@ -1,5 +1,5 @@
 /** An example of each member of `Obstacle`. A new member does not compile until it has one. */
-import { type Obstacle, type ObstacleOf, ofService } from '../../src/engine/reports/obstacle.ts';
+import { type Obstacle, type ObstacleOf, ofService } from '../../src/engine/decisions/reports/obstacle.ts';
 
 export const exampleNow = new Date(1_790_000_000_000);
 

@@ -1,9 +1,9 @@
 /** Jobs with ordering keys, by the names of their items: the API in this process, and a worker that claims and settles by hand. */
 import type { Test } from 'tap';
 import { fn } from '../../src/db/functions.ts';
-import { claimJobs } from '../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../src/engine/jobs/job.ts';
-import { type SettleOptions, type SettleRow, settleJobs } from '../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../src/engine/io/claim/claim-jobs.ts';
+import { type SettleOptions, type SettleRow, settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../src/engine/model/jobs/job.ts';
 import { newWorker, settleRow } from './claims.ts';
 import type { TestDatabaseOptions } from './database.ts';
 import { type Item, useIntake } from './intake.ts';

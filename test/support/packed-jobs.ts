@@ -1,12 +1,12 @@
 /** Jobs for a bulk endpoint, by the names of their items: the API in this process, and a worker whose responses a test writes. */
 
 import type { Test } from 'tap';
-import { runAttempt } from '../../src/engine/attempt/run-attempt.ts';
-import { claimJobs } from '../../src/engine/claim/claim-jobs.ts';
-import { jobsOfCall } from '../../src/engine/jobs/job.ts';
-import { AnswerBody } from '../../src/engine/outbound/answer-body.ts';
-import type { CallResult } from '../../src/engine/outcome/outcome.ts';
-import { settleJobs } from '../../src/engine/settle/settle-jobs.ts';
+import { AnswerBody } from '../../src/engine/decisions/outcome/answer-body.ts';
+import { runAttempt } from '../../src/engine/io/attempt/run-attempt.ts';
+import { claimJobs } from '../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';
+import { jobsOfCall } from '../../src/engine/model/jobs/job.ts';
+import type { CallResult } from '../../src/engine/model/jobs/outcome.ts';
 import { KnownUpstreams } from '../../src/engine/worker/known-upstreams.ts';
 import { newWorker } from './claims.ts';
 import type { TestDatabaseOptions } from './database.ts';

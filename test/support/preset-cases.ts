@@ -5,12 +5,12 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { z } from 'zod';
-import { withoutCredentials } from '../../src/engine/accounts/given-credentials.ts';
-import { type Upstream, upstreamSchema } from '../../src/engine/definitions/definitions.ts';
-import { contentTypeOf } from '../../src/engine/outcome/answer-text.ts';
-import { isEventStream, searchEvents } from '../../src/engine/outcome/event-stream.ts';
-import type { UpstreamAnswer } from '../../src/engine/outcome/outcome.ts';
-import { decideSettlement, type Settlement } from '../../src/engine/outcome/settle.ts';
+import { withoutCredentials } from '../../src/engine/decisions/definitions/given-credentials.ts';
+import { contentTypeOf } from '../../src/engine/decisions/outcome/answer-text.ts';
+import { isEventStream, searchEvents } from '../../src/engine/decisions/outcome/event-stream.ts';
+import { decideSettlement, type Settlement } from '../../src/engine/decisions/outcome/settle.ts';
+import { type Upstream, upstreamSchema } from '../../src/engine/model/definitions/definitions.ts';
+import type { UpstreamAnswer } from '../../src/engine/model/jobs/outcome.ts';
 import { findPreset } from '../../src/features/definitions/presets.ts';
 import { claimedJob } from './claimed-job.ts';
 

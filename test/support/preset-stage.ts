@@ -1,7 +1,7 @@
 /** Intake and a worker that send items with the definitions of a preset. Only the address is replaced. */
 import { randomBytes } from 'node:crypto';
 import type { Test } from 'tap';
-import { Vault } from '../../src/engine/credentials/vault.ts';
+import { Vault } from '../../src/engine/decisions/credentials/vault.ts';
 import { putDefinition } from '../../src/features/definitions/manage-definitions.ts';
 import { listPresets } from '../../src/features/definitions/presets.ts';
 import { definitionDependencies } from './definitions.ts';

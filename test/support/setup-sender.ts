@@ -6,8 +6,8 @@ import {
   type Sender,
   type SenderOptions,
   type SendOptions,
-} from '../../src/engine/outbound/send-request.ts';
-import type { CallResult } from '../../src/engine/outcome/outcome.ts';
+} from '../../src/engine/io/outbound/send-request.ts';
+import type { CallResult } from '../../src/engine/model/jobs/outcome.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { SteppedClock } from './stepped-clock.ts';
 

@@ -2,10 +2,11 @@
  * An API that exists only in the time of a test: it enforces quotas to the call, while claims and settles run against a real
  * database whose clock the test moves. An hour passes in seconds, and the same history always has the same result.
  */
-import type { ClaimedJob } from '../../src/engine/jobs/job.ts';
-import { costsInAnswer } from '../../src/engine/outcome/costs-in-answer.ts';
-import { type RateHeaderForm, readQuota } from '../../src/engine/outcome/rate-headers.ts';
-import { settleJobs } from '../../src/engine/settle/settle-jobs.ts';
+
+import { costsInAnswer } from '../../src/engine/decisions/outcome/costs-in-answer.ts';
+import { type RateHeaderForm, readQuota } from '../../src/engine/decisions/outcome/rate-headers.ts';
+import { settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../src/engine/model/jobs/job.ts';
 import { type Claims, settleRow, throttledFor } from './claims.ts';
 
 /** What the API sees of a job. */

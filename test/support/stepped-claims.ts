@@ -1,7 +1,7 @@
 /** A store with the upstream `api`, a clock that only the test moves, and a worker whose calls end at once. */
 import type { Test } from 'tap';
-import type { ClaimedJob } from '../../src/engine/jobs/job.ts';
-import type { SettleRow } from '../../src/engine/settle/settle-jobs.ts';
+import type { SettleRow } from '../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../src/engine/model/jobs/job.ts';
 import { type Claims, useClaims } from './claims.ts';
 
 export interface SteppedClaims extends Claims {

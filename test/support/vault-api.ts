@@ -1,7 +1,7 @@
 /** The API of Sluice with a vault, and an upstream on loopback that records its calls and also issues OAuth tokens. */
 import { randomBytes } from 'node:crypto';
 import type { Test } from 'tap';
-import { Vault } from '../../src/engine/credentials/vault.ts';
+import { Vault } from '../../src/engine/decisions/credentials/vault.ts';
 import { eventually } from './eventually.ts';
 import { useIntake } from './intake.ts';
 import { type SeenRequest, sendJson, startRecordingApi } from './recording-api.ts';

@@ -1,6 +1,6 @@
 /** Random rate limits of every algorithm, and histories of admissions, for tests of the arithmetic of rate windows. */
 import fc from 'fast-check';
-import { type AlgorithmName, algorithmNames, type WindowRule } from '../../src/engine/windows/rate-window.ts';
+import { type AlgorithmName, algorithmNames, type WindowRule } from '../../src/engine/model/windows/rate-window.ts';
 
 /** The fields that an algorithm has for itself. */
 const ownFields: Partial<Record<AlgorithmName, fc.Arbitrary<Partial<WindowRule>>>> = {

@@ -3,12 +3,12 @@
 import { wantsLongDeadlines } from '../../src/config.ts';
 import { type Database, openDatabase } from '../../src/db/database.ts';
 import type { Recalls } from '../../src/db/notices.ts';
-import type { CallTracer } from '../../src/engine/attempt/run-attempt.ts';
-import type { SecretWatch } from '../../src/engine/credentials/secret-watch.ts';
-import type { Vault } from '../../src/engine/credentials/vault.ts';
-import { DutyLoop } from '../../src/engine/duties/duty-loop.ts';
-import { WorkJournal } from '../../src/engine/journal/work-journal.ts';
-import { createSender, type Sender } from '../../src/engine/outbound/send-request.ts';
+import type { Vault } from '../../src/engine/decisions/credentials/vault.ts';
+import type { CallTracer } from '../../src/engine/io/attempt/run-attempt.ts';
+import type { SecretWatch } from '../../src/engine/io/credentials/secret-watch.ts';
+import { DutyLoop } from '../../src/engine/io/duties/duty-loop.ts';
+import { WorkJournal } from '../../src/engine/io/journal/work-journal.ts';
+import { createSender, type Sender } from '../../src/engine/io/outbound/send-request.ts';
 import { WorkerPool } from '../../src/engine/worker/worker-pool.ts';
 import { createChores } from '../../src/features/chores.ts';
 import { type Clock, systemClock } from '../../src/system/clock.ts';

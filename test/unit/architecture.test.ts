@@ -210,7 +210,7 @@ t.test('every file of the code is used by the program', async (t) => {
     // A process of its own in the demo.
     'src/simulator/main.ts',
     // The table that tests hold the stores and the rules against; the moves themselves are SQL.
-    'src/engine/jobs/state-machine.ts',
+    'src/engine/model/jobs/state-machine.ts',
   ];
   const reached = new Set<string>();
   const walk = (path: string) => {

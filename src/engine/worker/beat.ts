@@ -1,5 +1,5 @@
 /** Decides how far ahead a worker books starts, and remembers how it fared on the last beat (sql/claim/beat.sql). Pure. */
-import type { Beat, Claim } from '../claim/claim-jobs.ts';
+import type { Beat, Claim } from '../io/claim/claim-jobs.ts';
 
 export const beatMs = 100;
 const shortBeatMs = 20;

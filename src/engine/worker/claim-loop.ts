@@ -11,8 +11,8 @@ import { commitsHangMessage } from '../../db/silence-watch.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { type Claim, type ClaimRequest, claimJobs } from '../claim/claim-jobs.ts';
-import { isTicket } from '../live/ticket.ts';
+import { type Claim, type ClaimRequest, claimJobs } from '../io/claim/claim-jobs.ts';
+import { isTicket } from '../io/live/ticket.ts';
 import { noTurn, turnAfter } from './beat.ts';
 import { nextWakeUpMs } from './next-wake-up.ts';
 

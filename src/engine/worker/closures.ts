@@ -5,7 +5,7 @@
 
 import type { Recall } from '../../db/notices.ts';
 import type { Clock } from '../../system/clock.ts';
-import type { SettleRow } from '../settle/settle-row.ts';
+import type { SettleRow } from '../decisions/outcome/settle-row.ts';
 import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';
 
 /** More notifications between two claims count as one that covers all booked calls. */

@@ -7,9 +7,9 @@ import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import type { ClaimedJob } from '../jobs/job.ts';
-import type { SpareConnections } from '../outbound/spare-connections.ts';
-import { type CallSource, type Forecast, forecastCalls } from '../windows/forecast-calls.ts';
+import type { SpareConnections } from '../io/outbound/spare-connections.ts';
+import { type CallSource, type Forecast, forecastCalls } from '../io/windows/forecast-calls.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
 
 /** Between two forecasts while calls are expected. It is longer than the way from a claim to its calls. */
 const stepMs = 50;

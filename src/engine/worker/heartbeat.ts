@@ -8,7 +8,7 @@ import { isOutdated } from '../../db/program-version.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { heldJobs, registerWorker, renewLease, type WorkerIdentity } from '../claim/leases.ts';
+import { heldJobs, registerWorker, renewLease, type WorkerIdentity } from '../io/claim/leases.ts';
 import type { BucketLevel } from './read-workers.ts';
 
 /** The pause after a failed renewal. */

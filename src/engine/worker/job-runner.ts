@@ -1,9 +1,9 @@
 /** Makes the calls of jobs that have a slot. A prefetched job must first be released in the database (`claim/leases.ts`). */
 import type { Database } from '../../db/database.ts';
-import { type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
-import { markUncalled, releaseJob, releasePrefetched, releasePrefetchedExcept } from '../claim/leases.ts';
-import type { SpareConnections } from '../outbound/spare-connections.ts';
-import { returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
+import { returnUnstarted, type SettleRow } from '../decisions/outcome/settle-row.ts';
+import { type RunAttemptDependencies, runAttempt } from '../io/attempt/run-attempt.ts';
+import { markUncalled, releaseJob, releasePrefetched, releasePrefetchedExcept } from '../io/claim/leases.ts';
+import type { SpareConnections } from '../io/outbound/spare-connections.ts';
 import type { AnswerMemory } from './answer-memory.ts';
 import type { ClaimPace, PrefetchCost } from './claim-pace.ts';
 import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';

@@ -1,11 +1,11 @@
 /** Parses the definitions of upstreams that come with a claim. Each version of a definition is parsed once. */
 
-import type { StoredUpstream } from '../claim/claim-jobs.ts';
-import { schemas } from '../definitions/check-definitions.ts';
-import type { Upstream } from '../definitions/definitions.ts';
-import { withFuseRules } from '../definitions/fuse.ts';
-import type { TermsByUpstream } from '../definitions/run-terms.ts';
-import { fromStoredForm } from '../definitions/stored-form.ts';
+import { schemas } from '../decisions/definitions/check-definitions.ts';
+import { withFuseRules } from '../decisions/definitions/fuse.ts';
+import type { StoredUpstream } from '../io/claim/claim-jobs.ts';
+import type { Upstream } from '../model/definitions/definitions.ts';
+import type { TermsByUpstream } from '../model/definitions/run-terms.ts';
+import { fromStoredForm } from '../model/definitions/stored-form.ts';
 
 /** If there are more, all are parsed again. */
 const maxKept = 1_000;

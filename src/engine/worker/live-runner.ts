@@ -1,5 +1,5 @@
 /** Lets the caller of a claimed ticket make its live call (`live/tickets.ts`). */
-import type { Tickets } from '../live/tickets.ts';
+import type { Tickets } from '../io/live/tickets.ts';
 import type { ClaimedCall } from './claimed-calls.ts';
 import type { Outcomes } from './outcomes.ts';
 

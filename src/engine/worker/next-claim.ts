@@ -1,5 +1,5 @@
 /** Decides what a worker asks for in its next claim. Pure. */
-import type { GroupSlots } from '../claim/claim-jobs.ts';
+import type { GroupSlots } from '../io/claim/claim-jobs.ts';
 import { maxPrefetched } from './claim-pace.ts';
 
 /** With so many outcomes that are not written, the worker claims nothing. They fill two writes. */

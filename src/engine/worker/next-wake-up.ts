@@ -1,6 +1,6 @@
 /** Decides how long a worker pauses after a claim. Pure. A notification or a free slot can end the pause early. */
-import type { Claim, ClaimRequest } from '../claim/claim-jobs.ts';
-import { isTicket } from '../live/ticket.ts';
+import type { Claim, ClaimRequest } from '../io/claim/claim-jobs.ts';
+import { isTicket } from '../io/live/ticket.ts';
 import type { BeatTurn } from './beat.ts';
 
 /** The pause if another claim holds the same rows: about as long as a claim takes. */

@@ -4,11 +4,11 @@
  */
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
-import type { WorkJournal } from '../journal/work-journal.ts';
-import type { Tickets } from '../live/tickets.ts';
-import { jobRowsOf } from '../packs/riders.ts';
-import { bodyBytesOf, returnUnstarted, type SettleRow } from '../settle/settle-row.ts';
-import type { Reaction } from '../targets/controller.ts';
+import { bodyBytesOf, returnUnstarted, type SettleRow } from '../decisions/outcome/settle-row.ts';
+import { jobRowsOf } from '../decisions/packs/riders.ts';
+import type { Reaction } from '../decisions/targets/controller.ts';
+import type { WorkJournal } from '../io/journal/work-journal.ts';
+import type { Tickets } from '../io/live/tickets.ts';
 import { beatMs } from './beat.ts';
 import type { ClaimLoop } from './claim-loop.ts';
 import type { ClaimPace } from './claim-pace.ts';

@@ -3,8 +3,8 @@
  * It is also the signal that ends the call, because an AbortSignal for each call is slow.
  */
 import type { Clock } from '../../system/clock.ts';
-import type { ClaimedJob } from '../jobs/job.ts';
-import type { SettleRow } from '../settle/settle-row.ts';
+import type { SettleRow } from '../decisions/outcome/settle-row.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
 import { maxBookingMs } from './beat.ts';
 import type { DatabaseTime } from './database-time.ts';
 

@@ -1,6 +1,6 @@
 /** The levels of the token buckets of this process, for operators. Claims do the counting (sql/claim/held-windows.sql). */
 
-import type { ClaimMemory } from '../claim/claim-jobs.ts';
+import type { ClaimMemory } from '../io/claim/claim-jobs.ts';
 import type { BucketLevel } from './read-workers.ts';
 
 /** While jobs wait, a claim takes each new token within this time. */

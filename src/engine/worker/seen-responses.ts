@@ -1,7 +1,7 @@
 /** When each target last accepted a call of this worker. */
 import type { Clock } from '../../system/clock.ts';
-import type { ClaimedJob } from '../jobs/job.ts';
-import type { SettleRow } from '../settle/settle-row.ts';
+import type { SettleRow } from '../decisions/outcome/settle-row.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
 
 /** A success matters for some seconds, and few targets have one in that time. */
 const maxTargets = 10_000;

@@ -10,10 +10,10 @@ import type { Clock } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { jobRowsOf } from '../packs/riders.ts';
-import { settleJobs } from '../settle/settle-jobs.ts';
-import { bodyBytesOf, type SettleRow } from '../settle/settle-row.ts';
-import type { Reaction } from '../targets/controller.ts';
+import { bodyBytesOf, type SettleRow } from '../decisions/outcome/settle-row.ts';
+import { jobRowsOf } from '../decisions/packs/riders.ts';
+import type { Reaction } from '../decisions/targets/controller.ts';
+import { settleJobs } from '../io/settle/settle-jobs.ts';
 import type { AnswerMemory } from './answer-memory.ts';
 
 /** Jobs in one write, unless a single pack has more. */

@@ -4,9 +4,9 @@
  * their room doubles, until each lane has an equal share of the slots' time.
  */
 import type { Clock } from '../../system/clock.ts';
-import type { Shares, SlowLanes } from '../claim/claim-jobs.ts';
-import type { ClaimedJob } from '../jobs/job.ts';
-import type { SettleRow } from '../settle/settle-row.ts';
+import type { SettleRow } from '../decisions/outcome/settle-row.ts';
+import type { Shares, SlowLanes } from '../io/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
 import type { ClaimedCall } from './claimed-calls.ts';
 
 /** As `fn.slow_s`. */

@@ -1,15 +1,15 @@
 /**
- * Deletes idle rows (src/engine/claim/sweep.ts) as fast as they appear. A sweep takes steps of limited size through each table until
+ * Deletes idle rows (src/engine/io/claim/sweep.ts) as fast as they appear. A sweep takes steps of limited size through each table until
  * nothing is left. After each step, it pauses for as long as the step took, so it uses at most half of one database connection.
  * All replicas sweep, and skip the rows that another one has locked.
  */
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
-import { sweepClaimsAhead } from '../claim/leases.ts';
-import { newSweepCursor, sweepLanes, sweepOrders, sweepStops, sweepTargets, sweepWindows } from '../claim/sweep.ts';
-import { repairJobLimits } from '../definitions/repair-job-limits.ts';
-import type { Duty } from '../duties/duty-loop.ts';
+import { sweepClaimsAhead } from '../io/claim/leases.ts';
+import { newSweepCursor, sweepLanes, sweepOrders, sweepStops, sweepTargets, sweepWindows } from '../io/claim/sweep.ts';
+import { repairJobLimits } from '../io/definitions/repair-job-limits.ts';
+import type { Duty } from '../io/duties/duty-loop.ts';
 
 /** The rows of one step, which takes some tens of milliseconds. */
 const max = 1_000;

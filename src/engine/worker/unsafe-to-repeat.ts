@@ -2,10 +2,11 @@
  * Decides which jobs a crash can harm. A worker has at most one such job in doubt for each slot: the job keeps its slot until
  * its outcome is written, and its group gets no prefetched jobs. `outcome/settle.ts` decides where such a job goes after a crash.
  */
-import type { Upstream } from '../definitions/definitions.ts';
-import type { ClaimedJob } from '../jobs/job.ts';
-import { givesUp, overtimePauseMs } from '../outcome/give-up.ts';
-import { keyMayBeForgotten, mayActTwice, type SettledJob } from '../outcome/settle.ts';
+
+import { givesUp, overtimePauseMs } from '../decisions/outcome/give-up.ts';
+import { keyMayBeForgotten, mayActTwice, type SettledJob } from '../decisions/outcome/settle.ts';
+import type { Upstream } from '../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
 
 /** Whether a crash during the next call would hold the job, fail it, or risk its effect twice. */
 export function isUnsafeToRepeat(

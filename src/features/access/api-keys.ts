@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { validate as isUuid, v7 as newId } from 'uuid';
 import { type Database, halfOf } from '../../db/database.ts';
 import { inTransaction } from '../../db/transaction.ts';
-import { allowNewFeatures } from '../../engine/definitions/new-features.ts';
+import { allowNewFeatures } from '../../engine/io/definitions/new-features.ts';
 import { type Principal, type Scope, scopes } from '../../system/access.ts';
 import { apiKeyText, hashOfKey, idOfApiKey, isSameHash, secretBytes } from '../../system/api-key.ts';
 import { ProblemError } from '../../system/errors.ts';

@@ -4,17 +4,17 @@
  */
 
 import type { TransactionClient } from '../../db/transaction.ts';
-import type { Account } from '../../engine/accounts/account.ts';
-import { isUsedByOthers } from '../../engine/accounts/account-jobs.ts';
-import { hasAllowedOrigin } from '../../engine/accounts/account-origins.ts';
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
-import type { StoredAccount } from '../../engine/accounts/stored-accounts.ts';
-import type { Credentials } from '../../engine/credentials/schema.ts';
-import type { AccountRef } from '../../engine/credentials/vault.ts';
-import { isSameAddress, type Upstream } from '../../engine/definitions/definitions.ts';
-import { filedNameOf, readFiled } from '../../engine/definitions/filed-definitions.ts';
-import { isObject, membersOf } from '../../engine/definitions/sound-fields.ts';
+import type { Credentials } from '../../engine/decisions/credentials/schema.ts';
+import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
+import type { SecretHolder } from '../../engine/decisions/definitions/secret-uses.ts';
+import { isUsedByOthers } from '../../engine/io/accounts/account-jobs.ts';
+import type { StoredAccount } from '../../engine/io/accounts/stored-accounts.ts';
+import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
+import { filedNameOf, readFiled } from '../../engine/io/definitions/filed-definitions.ts';
+import type { Account } from '../../engine/model/definitions/account.ts';
+import { hasAllowedOrigin } from '../../engine/model/definitions/account-origins.ts';
+import { isSameAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
+import { isObject, membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 
 export function requireOpenUpstream(name: string, { accounts, account_origins }: Upstream): void {

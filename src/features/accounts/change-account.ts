@@ -5,21 +5,25 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { type Account, accountSchema } from '../../engine/accounts/account.ts';
-import { moveAccount, publishAccount } from '../../engine/accounts/account-jobs.ts';
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import { credentialsIn, type GivenCredentials, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
-import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
+import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
+import {
+  credentialsIn,
+  type GivenCredentials,
+  withoutCredentials,
+} from '../../engine/decisions/definitions/given-credentials.ts';
+import type { SecretHolder } from '../../engine/decisions/definitions/secret-uses.ts';
+import { moveAccount, publishAccount } from '../../engine/io/accounts/account-jobs.ts';
 import {
   forgetRotatedTokens,
   lockOrCreateAccount,
   type StoredAccount,
   updateAccount,
-} from '../../engine/accounts/stored-accounts.ts';
-import { isIsolated, type WrittenBy } from '../../engine/accounts/written-by.ts';
-import { openCredentials, refreshTokenOf } from '../../engine/credentials/store-credentials.ts';
-import type { AccountRef } from '../../engine/credentials/vault.ts';
-import { outlastSizes } from '../../engine/windows/account-sizes.ts';
+} from '../../engine/io/accounts/stored-accounts.ts';
+import { openCredentials, refreshTokenOf } from '../../engine/io/credentials/store-credentials.ts';
+import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
+import { outlastSizes } from '../../engine/io/windows/account-sizes.ts';
+import { type Account, accountSchema } from '../../engine/model/definitions/account.ts';
+import { isIsolated, type WrittenBy } from '../../engine/model/definitions/written-by.ts';
 import { type DefinitionDependencies, writeCredentials } from '../definitions/change-definitions.ts';
 import { keepsCredentials } from './application-rules.ts';
 

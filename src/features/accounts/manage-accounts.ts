@@ -5,25 +5,29 @@ import type { Queryable } from '../../db/database.ts';
 import { orm } from '../../db/orm.ts';
 import { upstreams } from '../../db/schema.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import { accountSchema } from '../../engine/accounts/account.ts';
-import { hasUnfinishedJobs } from '../../engine/accounts/account-jobs.ts';
-import { checkAccount, limitsNamedBy } from '../../engine/accounts/check-account.ts';
-import { foreignSecretsOfAccount } from '../../engine/accounts/foreign-secrets.ts';
-import type { SecretHolder } from '../../engine/accounts/secret-uses.ts';
+import { upstreamOfAccount } from '../../engine/decisions/credentials/upstream-of-account.ts';
+import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
+import { checkAccount, limitsNamedBy } from '../../engine/decisions/definitions/check-account.ts';
+import type { SecretHolder } from '../../engine/decisions/definitions/secret-uses.ts';
+import { hasUnfinishedJobs } from '../../engine/io/accounts/account-jobs.ts';
+import { foreignSecretsOfAccount } from '../../engine/io/accounts/foreign-secrets.ts';
 import {
   listAccounts,
   lockAccount,
   readAccounts,
   removeAccount,
   type StoredAccount,
-} from '../../engine/accounts/stored-accounts.ts';
-import { upstreamOfAccount } from '../../engine/accounts/upstream-of-account.ts';
-import { isIsolated } from '../../engine/accounts/written-by.ts';
-import type { AccountRef } from '../../engine/credentials/vault.ts';
-import type { Upstream } from '../../engine/definitions/definitions.ts';
-import { filedNameOf, forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
-import { isObject } from '../../engine/definitions/sound-fields.ts';
-import { highestRevision, readDefinitions } from '../../engine/definitions/stored-definitions.ts';
+} from '../../engine/io/accounts/stored-accounts.ts';
+import {
+  filedNameOf,
+  forgetAgreedCredentials,
+  reviewDifferences,
+} from '../../engine/io/definitions/filed-definitions.ts';
+import { highestRevision, readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
+import { accountSchema } from '../../engine/model/definitions/account.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+import { isObject } from '../../engine/model/definitions/sound-fields.ts';
+import { isIsolated } from '../../engine/model/definitions/written-by.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 import { refuseIssues } from '../definitions/change-definitions.ts';
 import { type DefinitionDependencies, getDefinition } from '../definitions/manage-definitions.ts';

@@ -6,8 +6,8 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import type { StoredAccount } from '../../engine/accounts/stored-accounts.ts';
-import type { AccountRef } from '../../engine/credentials/vault.ts';
+import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
+import type { StoredAccount } from '../../engine/io/accounts/stored-accounts.ts';
 import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';

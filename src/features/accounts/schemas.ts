@@ -1,6 +1,6 @@
 /** Accounts as the API takes and shows them. */
 import { z } from 'zod';
-import { accountSchema } from '../../engine/accounts/account.ts';
+import { accountSchema } from '../../engine/model/definitions/account.ts';
 import { sample } from '../../http/schemas.ts';
 import { membersOfPatch, patchCredentialsSchema } from '../definitions/merge-patch.ts';
 import { added } from '../definitions/schemas.ts';

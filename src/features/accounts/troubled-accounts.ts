@@ -2,7 +2,7 @@
 import type { z } from 'zod';
 import type { Queryable } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { readAccounts, type StoredAccount } from '../../engine/accounts/stored-accounts.ts';
+import { readAccounts, type StoredAccount } from '../../engine/io/accounts/stored-accounts.ts';
 import type { troubleSchema } from './schemas.ts';
 
 type AccountTrouble = z.output<typeof troubleSchema>;

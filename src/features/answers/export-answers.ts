@@ -1,7 +1,7 @@
 /** The answers of a batch: all at once, or one by one as jobs end. */
 import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
-import { isEnded } from '../../engine/jobs/state-machine.ts';
+import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { followBatch } from '../batches/batch-events.ts';

@@ -5,10 +5,10 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
-import type { Suspect } from '../../engine/outcome/suspect.ts';
-import { unpackBody } from '../../engine/settle/packed-body.ts';
+import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { unpackBody } from '../../engine/io/settle/packed-body.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import { endOfTurn } from '../../system/clock.ts';
 
 /** The response to the job behind one item. */

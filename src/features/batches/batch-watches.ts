@@ -7,7 +7,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Database, DatabaseUnavailableError } from '../../db/database.ts';
-import { waitsOnlyInStoppedLanes } from '../../engine/jobs/stopped-lanes.ts';
+import { waitsOnlyInStoppedLanes } from '../../engine/io/jobs/stopped-lanes.ts';
 import type { Reading } from '../../http/reading.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';

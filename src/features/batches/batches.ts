@@ -3,13 +3,13 @@
 import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
-import type { JobState, Verdict } from '../../engine/jobs/job.ts';
-import { isEnded } from '../../engine/jobs/state-machine.ts';
-import { readBlownFuse } from '../../engine/jobs/stopped-lanes.ts';
-import { type Condition, endedCondition, unfinishedCondition } from '../../engine/reports/condition.ts';
-import { hasEta, type Obstacle } from '../../engine/reports/obstacle.ts';
-import { type Obstacles, readBatchObstacles } from '../../engine/reports/read-obstacles.ts';
-import { type HeldBy, heldByOf } from '../../engine/reports/states.ts';
+import { type Condition, endedCondition, unfinishedCondition } from '../../engine/decisions/reports/condition.ts';
+import { hasEta, type Obstacle } from '../../engine/decisions/reports/obstacle.ts';
+import { type HeldBy, heldByOf } from '../../engine/decisions/reports/states.ts';
+import { readBlownFuse } from '../../engine/io/jobs/stopped-lanes.ts';
+import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
+import type { JobState, Verdict } from '../../engine/model/jobs/job.ts';
+import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import {
   countBatchJobs,

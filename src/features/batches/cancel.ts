@@ -3,8 +3,8 @@
  * if it were interrupted. After that, no job of the batch starts again.
  */
 
-import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../engine/jobs/cancel-jobs.ts';
-import { isLegalTransition } from '../../engine/jobs/state-machine.ts';
+import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../engine/io/jobs/cancel-jobs.ts';
+import { isLegalTransition } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { type BatchDependencies, type BatchProgress, getBatch } from './batches.ts';

@@ -9,8 +9,8 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { StoredState } from '../../engine/jobs/job-state.ts';
-import { maxCounted } from '../../engine/reports/cause.ts';
+import { maxCounted } from '../../engine/decisions/reports/cause.ts';
+import type { StoredState } from '../../engine/io/jobs/job-state.ts';
 
 export interface JobCount {
   /** null: their rows are deleted. */

@@ -1,11 +1,11 @@
 /** Estimates when stored batches and dry runs will end. Reads the facts for `src/features/batches/eta.ts`. */
 
 import type { Database } from '../../db/database.ts';
-import { groupName, type LaneGroup } from '../../engine/definitions/lane-groups.ts';
-import type { RequestedJob } from '../../engine/items/submission.ts';
-import { type CountedCalls, countCalls } from '../../engine/packs/count-calls.ts';
-import type { Obstacle } from '../../engine/reports/obstacle.ts';
-import { readPlannedObstacles } from '../../engine/reports/read-obstacles.ts';
+import { type CountedCalls, countCalls } from '../../engine/decisions/items/count-calls.ts';
+import type { RequestedJob } from '../../engine/decisions/items/submission.ts';
+import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
+import { groupName, type LaneGroup } from '../../engine/io/definitions/lane-groups.ts';
+import { readPlannedObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { LongWork } from '../../system/clock.ts';
 import { groupBy } from '../../system/group-by.ts';
 import { type CostFactors, type EtaFacts, projectEnd } from './eta.ts';

@@ -3,9 +3,10 @@
  * too many to read, so this file works from a sample (sql/reports/waiting-packs.sql). A dry run has all its jobs, and counts them.
  * Neither foresees splits.
  */
-import type { Costs } from '../../engine/items/estimate-cost.ts';
-import { type CountedCalls, lookAheadOf, type PackLimit, sumsItems } from '../../engine/packs/count-calls.ts';
-import { windowCapacity } from '../../engine/windows/rate-window.ts';
+
+import { type CountedCalls, lookAheadOf, type PackLimit, sumsItems } from '../../engine/decisions/items/count-calls.ts';
+import type { Costs } from '../../engine/decisions/items/estimate-cost.ts';
+import { windowCapacity } from '../../engine/model/windows/rate-window.ts';
 import { groupBy } from '../../system/group-by.ts';
 import { parentLimit } from '../../system/job-limit.ts';
 import { type CostFactors, withoutNoise } from './eta.ts';

@@ -7,10 +7,10 @@
  * Times are microseconds since 1970 on the database's clock.
  */
 
-import { type PackLimit, sumsItems } from '../../engine/packs/count-calls.ts';
-import { hasEta, type Obstacle } from '../../engine/reports/obstacle.ts';
-import type { WindowSize } from '../../engine/windows/account-sizes.ts';
-import { lastStartUs, type PaceInForce } from '../../engine/windows/pace-in-force.ts';
+import { type PackLimit, sumsItems } from '../../engine/decisions/items/count-calls.ts';
+import { hasEta, type Obstacle } from '../../engine/decisions/reports/obstacle.ts';
+import type { WindowSize } from '../../engine/io/windows/account-sizes.ts';
+import { lastStartUs, type PaceInForce } from '../../engine/model/windows/pace-in-force.ts';
 import {
   emptyWindow,
   rollWindow,
@@ -18,7 +18,7 @@ import {
   type WindowState,
   windowCapacity,
   windowLetsThroughAtUs,
-} from '../../engine/windows/rate-window.ts';
+} from '../../engine/model/windows/rate-window.ts';
 import { parentLimit } from '../../system/job-limit.ts';
 import { type Rival, sumOf, turnsAmong, type Work } from './eta-turns.ts';
 

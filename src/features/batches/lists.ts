@@ -1,8 +1,8 @@
 /** The batches of a tenant, newest first, in pages of limited cost. */
 
-import { type Condition, endedCondition, sampledCondition } from '../../engine/reports/condition.ts';
-import { readBatchObstacles } from '../../engine/reports/read-obstacles.ts';
-import { type HeldBy, heldByOf } from '../../engine/reports/states.ts';
+import { type Condition, endedCondition, sampledCondition } from '../../engine/decisions/reports/condition.ts';
+import { type HeldBy, heldByOf } from '../../engine/decisions/reports/states.ts';
+import { readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import type { Clock } from '../../system/clock.ts';
 import { deadlines } from '../../system/deadlines.ts';
 import { ProblemError } from '../../system/errors.ts';

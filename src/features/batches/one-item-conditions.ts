@@ -4,10 +4,10 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { unfinishedCondition } from '../../engine/reports/condition.ts';
-import type { Obstacle } from '../../engine/reports/obstacle.ts';
-import { type Obstacles, readBatchObstacles } from '../../engine/reports/read-obstacles.ts';
-import { heldByOf } from '../../engine/reports/states.ts';
+import { unfinishedCondition } from '../../engine/decisions/reports/condition.ts';
+import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
+import { heldByOf } from '../../engine/decisions/reports/states.ts';
+import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import type { ListedJob } from '../jobs/lists.ts';
 import { activeStates, type BatchProgress, noJobs, noObstacles } from './batches.ts';
 

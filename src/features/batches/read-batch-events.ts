@@ -9,7 +9,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 
 /** An item whose job has ended or is held. */
 export interface JobEvent {

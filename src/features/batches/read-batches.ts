@@ -5,9 +5,9 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { IgnoredField } from '../../engine/items/placement.ts';
-import type { JobState, KeySource, Verdict } from '../../engine/jobs/job.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import type { JobState, KeySource, Verdict } from '../../engine/model/jobs/job.ts';
+import type { IgnoredField } from '../../engine/model/jobs/placement.ts';
 import type { Issue } from '../../system/errors.ts';
 import { reportedBatch } from './read-callbacks.ts';
 

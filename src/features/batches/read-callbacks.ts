@@ -3,9 +3,9 @@
  * reports on (`callbackKey`). Indexes used: batches_request_key, jobs_batch, batch_items_pkey.
  */
 import type { Database } from '../../db/database.ts';
-import { type CallbackEvent, callbackKeyPrefix, eventOfCallbackKey } from '../../engine/jobs/callback.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { type CallbackEvent, callbackKeyPrefix, eventOfCallbackKey } from '../../engine/model/jobs/callback.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { Issue } from '../../system/errors.ts';
 
 export interface StoredCallback {

@@ -1,8 +1,8 @@
 /** A batch and its items, as the API returns them. */
 
 import { z } from 'zod';
-import { ignorableFields } from '../../engine/items/placement.ts';
-import { callbackEvents } from '../../engine/jobs/callback.ts';
+import { callbackEvents } from '../../engine/model/jobs/callback.ts';
+import { ignorableFields } from '../../engine/model/jobs/placement.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { integerParameter } from '../../http/list-schemas.ts';
 import { issueSchema, problemSchema } from '../../http/problem-details.ts';

@@ -6,7 +6,7 @@
 import type { Database } from '../../db/database.ts';
 import { jobsKind } from '../../db/jobs-kind.ts';
 import { keyRow } from '../../db/key-row.ts';
-import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
+import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import type { CallFilter, ListedCall, Position } from './schemas.ts';
 
 export interface CallDependencies {

@@ -1,7 +1,7 @@
 /** Finds the upstreams that lead to the same account of the same API. A call to one of them has the effect of a call to the others. */
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import { isSameAddress, type Upstream } from '../../engine/definitions/definitions.ts';
-import { listStored, type Stored } from '../../engine/definitions/stored-definitions.ts';
+import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
+import { listStored, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
+import { isSameAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { DefinitionDependencies } from './change-definitions.ts';
 
 const pageSize = 1_000;

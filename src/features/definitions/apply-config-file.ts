@@ -1,20 +1,24 @@
 /** Applies a config file, completely or not at all. `file-entry.ts` decides about each definition. Replicas that start at once take turns. */
 
 import type { TransactionClient } from '../../db/transaction.ts';
-import { limitsNamedBy } from '../../engine/accounts/check-account.ts';
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import { foreignSecretsOfUpstream } from '../../engine/accounts/foreign-secrets.ts';
-import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
-import { readAccounts } from '../../engine/accounts/stored-accounts.ts';
-import { checkDefinitions, definitionKinds, type KnownNames } from '../../engine/definitions/check-definitions.ts';
-import type { DefinitionKind, Upstream } from '../../engine/definitions/definitions.ts';
-import { describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
-import { fieldsOf, filedNameOf, readFiled, releaseOthers } from '../../engine/definitions/filed-definitions.ts';
-import { allowPathSecrets } from '../../engine/definitions/new-features.ts';
-import type { Actor } from '../../engine/definitions/pauses.ts';
-import { membersOf } from '../../engine/definitions/sound-fields.ts';
-import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/definitions/stored-definitions.ts';
-import { resumeLanesOfUpstream } from '../../engine/jobs/stopped-lanes.ts';
+import { limitsNamedBy } from '../../engine/decisions/definitions/check-account.ts';
+import {
+  checkDefinitions,
+  definitionKinds,
+  type KnownNames,
+} from '../../engine/decisions/definitions/check-definitions.ts';
+import { describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
+import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
+import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
+import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
+import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
+import { fieldsOf, filedNameOf, readFiled, releaseOthers } from '../../engine/io/definitions/filed-definitions.ts';
+import { allowPathSecrets } from '../../engine/io/definitions/new-features.ts';
+import type { Actor } from '../../engine/io/definitions/pauses.ts';
+import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
+import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
+import type { DefinitionKind, Upstream } from '../../engine/model/definitions/definitions.ts';
+import { membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { type AccountChange, publishAccounts, writeAccount } from '../accounts/change-account.ts';

@@ -6,20 +6,19 @@
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import { type GivenCredentials, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
-import { hasPlainReference, plainTextWarning } from '../../engine/credentials/path-secrets.ts';
-import { storeCredentials } from '../../engine/credentials/store-credentials.ts';
-import { type AccountRef, Vault } from '../../engine/credentials/vault.ts';
+import { hasPlainReference, plainTextWarning } from '../../engine/decisions/credentials/path-secrets.ts';
+import { type AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
 import {
   omitsIdempotencyHeader,
   omitsPer,
   omittedHeaderWarning,
   omittedPerWarning,
   schemas,
-} from '../../engine/definitions/check-definitions.ts';
-import type { DefinitionKind, Queue, RateLimit, Upstream } from '../../engine/definitions/definitions.ts';
-import { type Actor, recordPause } from '../../engine/definitions/pauses.ts';
-import { membersOf } from '../../engine/definitions/sound-fields.ts';
+} from '../../engine/decisions/definitions/check-definitions.ts';
+import { type GivenCredentials, withoutCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
+import { packWarnings } from '../../engine/decisions/packs/pack-warnings.ts';
+import { storeCredentials } from '../../engine/io/credentials/store-credentials.ts';
+import { type Actor, recordPause } from '../../engine/io/definitions/pauses.ts';
 import {
   type DefinitionOf,
   lockChanges,
@@ -29,8 +28,9 @@ import {
   readNamesNear,
   type Stored,
   writeStored,
-} from '../../engine/definitions/stored-definitions.ts';
-import { packWarnings } from '../../engine/packs/pack-warnings.ts';
+} from '../../engine/io/definitions/stored-definitions.ts';
+import type { DefinitionKind, Queue, RateLimit, Upstream } from '../../engine/model/definitions/definitions.ts';
+import { membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import type { Clock } from '../../system/clock.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { issuesInWords } from '../../system/json/schema-issues.ts';

@@ -5,11 +5,11 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { type CredentialState, readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import type { GivenCredentials } from '../../engine/accounts/given-credentials.ts';
-import { openCredentials } from '../../engine/credentials/store-credentials.ts';
-import type { AccountRef, Vault } from '../../engine/credentials/vault.ts';
-import { compareDefinitions, type Difference, type FiledKind } from '../../engine/definitions/difference.ts';
+import type { AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
+import { compareDefinitions, type Difference, type FiledKind } from '../../engine/decisions/definitions/difference.ts';
+import type { GivenCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
+import { openCredentials } from '../../engine/io/credentials/store-credentials.ts';
+import { type CredentialState, readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
 import {
   type Compared,
   type CredentialsMark,
@@ -19,7 +19,7 @@ import {
   markIn,
   withMark,
   writeFiled,
-} from '../../engine/definitions/filed-definitions.ts';
+} from '../../engine/io/definitions/filed-definitions.ts';
 
 export type Fate = 'created' | 'overwritten' | 'kept';
 

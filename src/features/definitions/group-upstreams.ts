@@ -2,7 +2,7 @@
  * Which upstreams must share a database: a rate limit counts in one database, so everything that it covers stays together.
  * A queue without a limit joins nothing, because its order applies to one upstream at a time.
  */
-import type { RateLimit } from '../../engine/definitions/definitions.ts';
+import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 
 export interface UpstreamGroup {
   readonly upstreams: readonly string[];

@@ -1,11 +1,11 @@
 /** Finds the definitions that the config file no longer has, and that are still in force. A renamed limit leaves one behind. */
 import type { TransactionClient } from '../../db/transaction.ts';
-import { readAccounts } from '../../engine/accounts/stored-accounts.ts';
-import { definitionKinds } from '../../engine/definitions/check-definitions.ts';
-import { accountRefOfFiled, adminPathOf, type FiledKind } from '../../engine/definitions/difference.ts';
-import { filedNameOf, readReleased } from '../../engine/definitions/filed-definitions.ts';
-import { readAllStored } from '../../engine/definitions/stored-definitions.ts';
-import { defaultQueue } from '../../engine/items/submission.ts';
+import { definitionKinds } from '../../engine/decisions/definitions/check-definitions.ts';
+import { accountRefOfFiled, adminPathOf, type FiledKind } from '../../engine/decisions/definitions/difference.ts';
+import { defaultQueue } from '../../engine/decisions/items/submission.ts';
+import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
+import { filedNameOf, readReleased } from '../../engine/io/definitions/filed-definitions.ts';
+import { readAllStored } from '../../engine/io/definitions/stored-definitions.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
 
 export interface LeftDefinition {

@@ -1,24 +1,24 @@
 /** Reads and changes definitions for operators. A change checks the new definition in the transaction that writes it. */
 
 import type { TransactionClient } from '../../db/transaction.ts';
-import { noteDeletedAccounts } from '../../engine/accounts/deleted-accounts.ts';
-import { foreignSecretsOfUpstream } from '../../engine/accounts/foreign-secrets.ts';
-import { credentialsIn } from '../../engine/accounts/given-credentials.ts';
-import { checkDefinition, schemas } from '../../engine/definitions/check-definitions.ts';
-import { type DefinitionKind, type Upstream, kindWords as words } from '../../engine/definitions/definitions.ts';
-import { forgetAgreedCredentials, reviewDifferences } from '../../engine/definitions/filed-definitions.ts';
-import { allowPathSecrets } from '../../engine/definitions/new-features.ts';
-import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
+import { checkDefinition, schemas } from '../../engine/decisions/definitions/check-definitions.ts';
+import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
+import { defaultQueue } from '../../engine/decisions/items/submission.ts';
+import { noteDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
+import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
+import { forgetAgreedCredentials, reviewDifferences } from '../../engine/io/definitions/filed-definitions.ts';
+import { allowPathSecrets } from '../../engine/io/definitions/new-features.ts';
+import { type Actor, type Pause, readPauses } from '../../engine/io/definitions/pauses.ts';
 import {
   highestRevision,
   listStored,
   readStored,
   removeStored,
   type Stored,
-} from '../../engine/definitions/stored-definitions.ts';
-import { defaultQueue } from '../../engine/items/submission.ts';
-import { resumeLanesOfUpstream } from '../../engine/jobs/stopped-lanes.ts';
-import { readUpstreamPaces, type UpstreamPace } from '../../engine/windows/read-paces.ts';
+} from '../../engine/io/definitions/stored-definitions.ts';
+import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
+import { readUpstreamPaces, type UpstreamPace } from '../../engine/io/windows/read-paces.ts';
+import { type DefinitionKind, type Upstream, kindWords as words } from '../../engine/model/definitions/definitions.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 import {
   accountRefOfUpstream,

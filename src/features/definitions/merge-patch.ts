@@ -7,11 +7,11 @@
  */
 import { z } from 'zod';
 import type { Queryable } from '../../db/database.ts';
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import { type Credentials, credentialsSchema } from '../../engine/credentials/schema.ts';
-import { openCredentials } from '../../engine/credentials/store-credentials.ts';
-import { type AccountRef, Vault } from '../../engine/credentials/vault.ts';
-import { isObject, membersOf } from '../../engine/definitions/sound-fields.ts';
+import { type Credentials, credentialsSchema } from '../../engine/decisions/credentials/schema.ts';
+import { type AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
+import { openCredentials } from '../../engine/io/credentials/store-credentials.ts';
+import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
+import { isObject, membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
 
 export const mergePatchType = 'application/merge-patch+json';

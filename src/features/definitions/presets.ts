@@ -5,9 +5,9 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { z } from 'zod';
-import type { Credentials } from '../../engine/credentials/schema.ts';
-import type { rateLimitSchema, upstreamSchema } from '../../engine/definitions/definitions.ts';
-import type { packEntrySchema } from '../../engine/packs/pack-entry.ts';
+import type { Credentials } from '../../engine/decisions/credentials/schema.ts';
+import type { rateLimitSchema, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
+import type { packEntrySchema } from '../../engine/model/definitions/pack-entry.ts';
 import { secretPattern } from '../../system/request/request-rules.ts';
 
 const folder = new URL('../../../presets/', import.meta.url);

@@ -1,5 +1,5 @@
 /** Lets a client send back in a PUT what a GET has returned. */
-import { isObject } from '../../engine/definitions/sound-fields.ts';
+import { isObject } from '../../engine/model/definitions/sound-fields.ts';
 import { ProblemError } from '../../system/errors.ts';
 
 /**

@@ -1,7 +1,7 @@
 /** Resumes stopped or paused calls at a person's request. */
 
-import { resumeRestored } from '../../engine/definitions/restored.ts';
-import { resumeLanesOfBatch, resumeUpstreamNow, wasHeldByFuse } from '../../engine/jobs/stopped-lanes.ts';
+import { resumeRestored } from '../../engine/io/definitions/restored.ts';
+import { resumeLanesOfBatch, resumeUpstreamNow, wasHeldByFuse } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type BatchDependencies, type BatchProgress, getBatch, requireBatch } from '../batches/batches.ts';
 import { actOnFailures } from '../failures/failures.ts';
 import { type DefinitionDependencies, getDefinition, setPaused } from './manage-definitions.ts';

@@ -6,10 +6,10 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { type DefinitionKind, definitionName, kindWords } from '../../engine/definitions/definitions.ts';
-import type { Stored } from '../../engine/definitions/stored-definitions.ts';
-import { upstreamCondition } from '../../engine/reports/condition.ts';
-import { readUpstreamObstacles } from '../../engine/reports/read-obstacles.ts';
+import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
+import type { Stored } from '../../engine/io/definitions/stored-definitions.ts';
+import { readUpstreamObstacles } from '../../engine/io/reports/read-obstacles.ts';
+import { type DefinitionKind, definitionName, kindWords } from '../../engine/model/definitions/definitions.ts';
 import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';

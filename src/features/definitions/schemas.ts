@@ -1,14 +1,14 @@
 /** Definitions as the admin API shows them: as they are written, and what the service adds for reading. */
 
 import { z } from 'zod';
+import type { Pause } from '../../engine/io/definitions/pauses.ts';
 import {
   type DefinitionKind,
   definitionName,
   queueSchema,
   rateLimitSchema,
   upstreamSchema,
-} from '../../engine/definitions/definitions.ts';
-import type { Pause } from '../../engine/definitions/pauses.ts';
+} from '../../engine/model/definitions/definitions.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { sample } from '../../http/schemas.ts';
 import { membersOfPatch, patchCredentialsSchema } from './merge-patch.ts';

@@ -1,13 +1,13 @@
 /** Credentials as the admin API shows them: their type and their state, and none of their values. A PUT of that form keeps them. */
 import { z } from 'zod';
 import type { Queryable } from '../../db/database.ts';
-import { readCredentialStates } from '../../engine/accounts/credential-states.ts';
-import { aboutGivenCredentials, withoutCredentials } from '../../engine/accounts/given-credentials.ts';
-import { credentialsSchema } from '../../engine/credentials/schema.ts';
-import type { AccountRef } from '../../engine/credentials/vault.ts';
-import { definitionNamePattern } from '../../engine/definitions/definitions.ts';
-import { membersOf } from '../../engine/definitions/sound-fields.ts';
-import { keyIssue } from '../../engine/items/idempotency.ts';
+import { credentialsSchema } from '../../engine/decisions/credentials/schema.ts';
+import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
+import { aboutGivenCredentials, withoutCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
+import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
+import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
+import { definitionNamePattern } from '../../engine/model/definitions/definitions.ts';
+import { membersOf } from '../../engine/model/definitions/sound-fields.ts';
 
 const stateSchema = z
   .strictObject({

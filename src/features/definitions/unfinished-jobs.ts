@@ -5,7 +5,7 @@ import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { accounts, queues, upstreams } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { isSameAddress, type Upstream } from '../../engine/definitions/definitions.ts';
+import { isSameAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
 
 /**
  * Whether an unfinished job uses this upstream or queue, or a submission is about to store one. If not, no such job can be

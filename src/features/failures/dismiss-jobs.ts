@@ -5,7 +5,7 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { inTransaction } from '../../db/transaction.ts';
-import { lockOrdersOf } from '../../engine/jobs/ordering-keys.ts';
+import { lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
 import type { RetryableState } from './retry-jobs.ts';
 
 /** Dismisses these jobs if they are in one of these states. Returns the number of newly dismissed jobs. */

@@ -5,23 +5,23 @@
  * Invariant: a job changes only if the parts of the response that are not stored cannot change the result.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { withEvents } from '../../engine/attempt/with-events.ts';
-import type { Upstream } from '../../engine/definitions/definitions.ts';
-import type { RunTerms } from '../../engine/definitions/run-terms.ts';
-import type { ClaimedJob } from '../../engine/jobs/job.ts';
-import { headersToKeep } from '../../engine/outcome/answer-headers.ts';
-import { maxParsedBytes } from '../../engine/outcome/answer-json.ts';
-import { contentTypeOf } from '../../engine/outcome/answer-text.ts';
-import { matchesContains } from '../../engine/outcome/conditions.ts';
-import { isEventStream } from '../../engine/outcome/event-stream.ts';
-import { excerptBytes, excerptOf } from '../../engine/outcome/excerpt.ts';
-import { readAnswer } from '../../engine/outcome/meaning.ts';
-import type { UpstreamAnswer } from '../../engine/outcome/outcome.ts';
-import { isAboutRedirect } from '../../engine/outcome/redirect.ts';
-import type { Rule } from '../../engine/outcome/rules.ts';
-import { type AttemptCode, isUnsafeMethod } from '../../engine/outcome/settle.ts';
-import { findSuspect, type Suspect } from '../../engine/outcome/suspect.ts';
-import { messageOfAnswer } from '../../engine/outcome/upstream-message.ts';
+import { headersToKeep } from '../../engine/decisions/outcome/answer-headers.ts';
+import { maxParsedBytes } from '../../engine/decisions/outcome/answer-json.ts';
+import { contentTypeOf } from '../../engine/decisions/outcome/answer-text.ts';
+import { matchesContains } from '../../engine/decisions/outcome/conditions.ts';
+import { isEventStream } from '../../engine/decisions/outcome/event-stream.ts';
+import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/excerpt.ts';
+import { readAnswer } from '../../engine/decisions/outcome/meaning.ts';
+import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
+import type { Rule } from '../../engine/decisions/outcome/rules.ts';
+import { type AttemptCode, isUnsafeMethod } from '../../engine/decisions/outcome/settle.ts';
+import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspect.ts';
+import { messageOfAnswer } from '../../engine/decisions/outcome/upstream-message.ts';
+import { withEvents } from '../../engine/io/attempt/with-events.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+import type { RunTerms } from '../../engine/model/definitions/run-terms.ts';
+import type { ClaimedJob } from '../../engine/model/jobs/job.ts';
+import type { UpstreamAnswer } from '../../engine/model/jobs/outcome.ts';
 import { sha256 } from '../../system/sha256.ts';
 
 export type JudgedState = 'succeeded' | 'failed' | 'held';

@@ -1,17 +1,18 @@
 /**
- * Judges the stored answer of a job that was sent in a pack. It chooses the rules as `engine/packs/decide-pack.ts` does for a live
+ * Judges the stored answer of a job that was sent in a pack. It chooses the rules as `engine/decisions/packs/decide-pack.ts` does for a live
  * response, and `judge-answer.ts` applies them.
  *
  * Invariants:
  * - The rules of the upstream never judge an element, nor a response whose lists have elements.
  * - Only a rule or a list can make a job succeed. The status cannot.
  */
-import type { Upstream } from '../../engine/definitions/definitions.ts';
-import type { RunTerms } from '../../engine/definitions/run-terms.ts';
-import { answerUtf8 } from '../../engine/outcome/answer-text.ts';
-import { withListRules } from '../../engine/packs/element-answer.ts';
-import { findPackEntry } from '../../engine/packs/pack-element.ts';
-import { listsDecideAt, type PackEntry, type ResultList } from '../../engine/packs/pack-entry.ts';
+
+import { answerUtf8 } from '../../engine/decisions/outcome/answer-text.ts';
+import { withListRules } from '../../engine/decisions/packs/element-answer.ts';
+import { findPackEntry } from '../../engine/decisions/packs/pack-element.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+import { listsDecideAt, type PackEntry, type ResultList } from '../../engine/model/definitions/pack-entry.ts';
+import type { RunTerms } from '../../engine/model/definitions/run-terms.ts';
 import { jsonAt, jsonElements } from '../../system/json/json-spans.ts';
 import { type Judgement, judgeAnswer, missingOf, type StoredResponse } from './judge-answer.ts';
 

@@ -7,13 +7,13 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { Upstream } from '../../engine/definitions/definitions.ts';
-import { withFuseRules } from '../../engine/definitions/fuse.ts';
-import type { TermsByUpstream } from '../../engine/definitions/run-terms.ts';
-import { readDefinitions } from '../../engine/definitions/stored-definitions.ts';
-import { isCallback } from '../../engine/jobs/callback.ts';
-import { inDecision } from '../../engine/jobs/person-decision.ts';
-import { unpackBody } from '../../engine/settle/packed-body.ts';
+import { withFuseRules } from '../../engine/decisions/definitions/fuse.ts';
+import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
+import { inDecision } from '../../engine/io/jobs/person-decision.ts';
+import { unpackBody } from '../../engine/io/settle/packed-body.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+import type { TermsByUpstream } from '../../engine/model/definitions/run-terms.ts';
+import { isCallback } from '../../engine/model/jobs/callback.ts';
 import { LongWork } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { asAscii, storableJson, untranslatableCharacter } from '../../system/storable-text.ts';

@@ -1,5 +1,5 @@
 /** Proposes `retry.for_s` for jobs that have failed because their API was unavailable. It only adds time, so it is always safe. */
-import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
+import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
 import type { FailureGroup } from './queries.ts';
 
 /** Longer than nearly any outage, and no longer than most APIs remember an idempotency key. */

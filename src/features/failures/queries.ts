@@ -2,8 +2,8 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { AttemptCode } from '../../engine/outcome/settle.ts';
-import type { Suspect } from '../../engine/outcome/suspect.ts';
+import type { AttemptCode } from '../../engine/decisions/outcome/settle.ts';
+import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import type { RetryableState } from './retry-jobs.ts';
 
 /** Failures with the same cause. */

@@ -18,12 +18,12 @@ import { fn } from '../../db/functions.ts';
 import { anyOf, orm } from '../../db/orm.ts';
 import { doneJobs, jobs as jobsTable, idempotencyKeys as keys, parkedJobs } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { ensureLaneGroups } from '../../engine/definitions/lane-groups.ts';
-import { holdLanes } from '../../engine/definitions/lanes.ts';
-import { fingerprint } from '../../engine/items/idempotency.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
-import { findOvertaken, lockOrdersOf } from '../../engine/jobs/ordering-keys.ts';
-import { inDecision } from '../../engine/jobs/person-decision.ts';
+import { fingerprint } from '../../engine/decisions/items/idempotency.ts';
+import { ensureLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
+import { holdLanes } from '../../engine/io/definitions/lanes.ts';
+import { findOvertaken, lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
+import { inDecision } from '../../engine/io/jobs/person-decision.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 
 /** The states from which a job can be retried. */

@@ -3,7 +3,7 @@
  * jobs, see failures.ts.
  */
 
-import type { JobState } from '../../engine/jobs/job.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { type RetryableState, type RetryOutcome, retryJobs } from './retry-jobs.ts';

@@ -2,11 +2,11 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
 import { z } from 'zod';
-import { definitionName } from '../../engine/definitions/definitions.ts';
-import { largestCost } from '../../engine/items/estimate-cost.ts';
-import { keyIssue } from '../../engine/items/idempotency.ts';
-import { defaultQueue } from '../../engine/items/submission.ts';
-import type { LiveCall } from '../../engine/live/ticket.ts';
+import { largestCost } from '../../engine/decisions/items/estimate-cost.ts';
+import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
+import { defaultQueue } from '../../engine/decisions/items/submission.ts';
+import type { LiveCall } from '../../engine/io/live/ticket.ts';
+import { definitionName } from '../../engine/model/definitions/definitions.ts';
 import { tenantHeaderSchema } from '../../http/tenant-header.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';

@@ -5,7 +5,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { orm } from '../../db/orm.ts';
 import { upstreams } from '../../db/schema.ts';
-import { withoutQuote } from '../../engine/live/ticket-refusal.ts';
+import { withoutQuote } from '../../engine/io/live/ticket-refusal.ts';
 import { isIdentified, RevokedKeyError } from '../../http/auth.ts';
 import { asProblem } from '../../http/error-handler.ts';
 import type { ProblemError } from '../../system/errors.ts';

@@ -1,6 +1,6 @@
 /** Which headers pass the gateway, in each direction. The sender adds the upstream's headers and credentials. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { LiveResponse } from '../../engine/live/exchange.ts';
+import type { LiveResponse } from '../../engine/io/live/exchange.ts';
 import { harmlessDownload } from '../../http/harmless-download.ts';
 import { type KeyPlace, sdkKeyHeaders } from '../../http/sdk-keys.ts';
 import { tenantHeader } from '../../http/tenant-header.ts';

@@ -3,7 +3,7 @@
  * borders of the pieces. Only one unfinished string is kept back, up to `maxLiteralBytes`.
  */
 import { isUtf8 } from 'node:buffer';
-import type { LiveResponse } from '../../engine/live/exchange.ts';
+import type { LiveResponse } from '../../engine/io/live/exchange.ts';
 
 /** Node accepts 16 KiB for the head of a request, so no longer URL can be called. The rest is room for escapes. */
 const maxLiteralBytes = 64 * 1024;

@@ -2,8 +2,8 @@
  * Makes the links of a response lead to the gateway. A caller that followed one to the API would leave the quota, and would take
  * its Sluice key along. No header of the result describes other bytes than the caller gets.
  */
-import type { LiveResponse } from '../../engine/live/exchange.ts';
-import { codingsOf } from '../../engine/outbound/content-coding.ts';
+import type { LiveResponse } from '../../engine/io/live/exchange.ts';
+import { codingsOf } from '../../engine/io/outbound/content-coding.ts';
 import { replaceJsonUrls } from './json-urls.ts';
 import { type CallRoute, rewriteUrl } from './urls.ts';
 

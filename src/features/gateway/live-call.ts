@@ -4,10 +4,10 @@
  * and one tenant gets at most half of what is free.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { upstreamOfAccount } from '../../engine/accounts/upstream-of-account.ts';
-import type { WorkJournal } from '../../engine/journal/work-journal.ts';
-import type { LiveRequest, OpenExchange, ResponseCut } from '../../engine/live/exchange.ts';
-import type { LiveCall, LiveCalls } from '../../engine/live/ticket.ts';
+import { upstreamOfAccount } from '../../engine/decisions/credentials/upstream-of-account.ts';
+import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
+import type { LiveRequest, OpenExchange, ResponseCut } from '../../engine/io/live/exchange.ts';
+import type { LiveCall, LiveCalls } from '../../engine/io/live/ticket.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { MemoryBudget, MemoryShare } from '../../system/memory-budget.ts';

@@ -2,7 +2,7 @@
  * Finds the upstream under whose limits a live call counts. Servers differ in which spellings of a path they treat as equal, so
  * a route matches if any server could read the path as its pattern. The path that is sent does not change.
  */
-import type { Upstream } from '../../engine/definitions/definitions.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import { decodePath } from '../../system/request/path-segments.ts';
 import { splitQuery } from '../../system/request/request-rules.ts';
 

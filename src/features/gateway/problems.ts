@@ -1,6 +1,6 @@
 /** What the caller gets if its live call does not start, or has no response. */
-import type { LiveFailure } from '../../engine/live/exchange.ts';
-import type { Refusal } from '../../engine/live/ticket.ts';
+import type { LiveFailure } from '../../engine/io/live/exchange.ts';
+import type { Refusal } from '../../engine/io/live/ticket.ts';
 import { ProblemError } from '../../system/errors.ts';
 
 export function refusalProblem(refusal: Refusal): ProblemError {

@@ -3,9 +3,10 @@
  * or form field is dropped, and all other bytes stay. Cutting the key out of anything else would change what the request means, so
  * that request is refused. This guards against accidents: a caller that wants to give its key away can always encode it.
  */
-import type { LiveRequest } from '../../engine/live/exchange.ts';
-import { codingsOf, withoutCodings } from '../../engine/outbound/content-coding.ts';
-import { longestEscape } from '../../engine/outbound/redact-secrets.ts';
+
+import { longestEscape } from '../../engine/decisions/credentials/redact-secrets.ts';
+import type { LiveRequest } from '../../engine/io/live/exchange.ts';
+import { codingsOf, withoutCodings } from '../../engine/io/outbound/content-coding.ts';
 import { memoryIsFull } from '../../http/memory-is-full.ts';
 import { keysIn, type SentKey } from '../../http/sdk-keys.ts';
 import { ProblemError } from '../../system/errors.ts';

@@ -4,7 +4,7 @@
  */
 import type { EventEmitter } from 'node:events';
 import type { ServerResponse } from 'node:http';
-import { type LiveResponse, ResponseCut } from '../../engine/live/exchange.ts';
+import { type LiveResponse, ResponseCut } from '../../engine/io/live/exchange.ts';
 import type { Clock } from '../../system/clock.ts';
 
 /** How long a caller may read nothing, as `send_timeout` of nginx. It holds a call in flight meanwhile. */

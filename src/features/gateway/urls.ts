@@ -1,7 +1,7 @@
 /** Translates between the URLs of the gateway and the URLs of an upstream. The path of a call cannot leave `base_url`. */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { shortestSecret } from '../../engine/outbound/redact-secrets.ts';
+import { shortestSecret } from '../../engine/decisions/credentials/redact-secrets.ts';
 import { usualPlaces } from '../../http/sdk-keys.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { pathProblem, splitQuery } from '../../system/request/request-rules.ts';

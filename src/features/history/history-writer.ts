@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Database, DatabaseUnavailableError } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { CallCount, CallCounts } from '../../engine/journal/call-counts.ts';
+import type { CallCount, CallCounts } from '../../engine/io/journal/call-counts.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 

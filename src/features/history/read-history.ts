@@ -4,7 +4,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { orm } from '../../db/orm.ts';
 import { upstreams } from '../../db/schema.ts';
-import type { LiveCount } from '../../engine/journal/call-counts.ts';
+import type { LiveCount } from '../../engine/io/journal/call-counts.ts';
 import type { History } from './schemas.ts';
 
 type Row = Omit<History['periods'][number], 'from' | 'to'> & { readonly from: Date; readonly to: Date };

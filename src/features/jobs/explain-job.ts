@@ -1,8 +1,8 @@
 /** Explains why a job has not run. Reads the job, its windows, cooldowns and definitions for `src/features/jobs/explain.ts`. */
 import { validate as isUuid } from 'uuid';
-import { readAccounts } from '../../engine/accounts/stored-accounts.ts';
-import { readDefinitionsOfJob } from '../../engine/definitions/stored-definitions.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
+import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
+import { readDefinitionsOfJob } from '../../engine/io/definitions/stored-definitions.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type Explanation, explainFailing, explainWait } from './explain.ts';
 import { explainPack } from './explain-pack.ts';

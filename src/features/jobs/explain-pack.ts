@@ -1,5 +1,5 @@
 /** Says in words what its pack means for a job that has not ended: a seal, a split, or a doubt that holds it. Pure. */
-import type { JobState } from '../../engine/jobs/job.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 
 /** The pack in which the job is sealed, or else that of its last call. */
 export interface PackFacts {

@@ -3,15 +3,22 @@
  * the jobs before it. Obstacles of the whole lane come first. A job that waits only for a free worker slot is runnable.
  */
 
-import type { WrittenBy } from '../../engine/accounts/written-by.ts';
-import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
-import type { RateLimit } from '../../engine/definitions/definitions.ts';
-import type { Costs } from '../../engine/items/estimate-cost.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
-import { isEnded } from '../../engine/jobs/state-machine.ts';
-import { accountsOf, because, causeOf, failingSince, giveUpOf, slotAdvice } from '../../engine/reports/cause.ts';
-import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
-import { describePace, lastStartUs } from '../../engine/windows/pace-in-force.ts';
+import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
+import type { Costs } from '../../engine/decisions/items/estimate-cost.ts';
+import {
+  accountsOf,
+  because,
+  causeOf,
+  failingSince,
+  giveUpOf,
+  slotAdvice,
+} from '../../engine/decisions/reports/cause.ts';
+import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
+import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
+import type { WrittenBy } from '../../engine/model/definitions/written-by.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
+import { isEnded } from '../../engine/model/jobs/state-machine.ts';
+import { describePace, lastStartUs } from '../../engine/model/windows/pace-in-force.ts';
 import {
   emptyWindow,
   rollWindow,
@@ -19,7 +26,7 @@ import {
   windowCapacity,
   windowLetsThroughAtUs,
   windowRoom,
-} from '../../engine/windows/rate-window.ts';
+} from '../../engine/model/windows/rate-window.ts';
 import { isJobLimit, parentLimit } from '../../system/job-limit.ts';
 import type { CostFactors } from '../batches/eta.ts';
 import type { PackFacts } from './explain-pack.ts';

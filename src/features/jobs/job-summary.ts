@@ -4,10 +4,10 @@
  */
 
 import { fn } from '../../db/functions.ts';
-import type { Costs } from '../../engine/items/estimate-cost.ts';
-import type { JobState, KeySource, Ledger, Method } from '../../engine/jobs/job.ts';
-import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
-import type { Suspect } from '../../engine/outcome/suspect.ts';
+import type { Costs } from '../../engine/decisions/items/estimate-cost.ts';
+import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
+import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import type { JobState, KeySource, Ledger, Method } from '../../engine/model/jobs/job.ts';
 
 export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   readonly jobId: string;

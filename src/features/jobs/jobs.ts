@@ -2,8 +2,8 @@
 import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
-import { readStored } from '../../engine/definitions/stored-definitions.ts';
-import { isEnded } from '../../engine/jobs/state-machine.ts';
+import { readStored } from '../../engine/io/definitions/stored-definitions.ts';
+import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type Overtaking, withOvertaking } from './overtaken.ts';
 import {

@@ -18,9 +18,9 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { jobsKind, orderingKind } from '../../db/jobs-kind.ts';
-import { jobsOfBatch } from '../../engine/jobs/batch-jobs.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
-import { stateOfRows } from '../../engine/jobs/job-state.ts';
+import { jobsOfBatch } from '../../engine/io/jobs/batch-jobs.ts';
+import { stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import { findIdRange, type Period } from './id-range.ts';
 import { type JobSummary, lastAttempt, summaryColumns, summaryJoins } from './job-summary.ts';
 import type { StoredAttempt } from './read-jobs.ts';

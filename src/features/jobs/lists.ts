@@ -1,6 +1,6 @@
 /** The jobs of a tenant, newest first, in pages of limited cost. */
 import type { Database } from '../../db/database.ts';
-import { readAllStored } from '../../engine/definitions/stored-definitions.ts';
+import { readAllStored } from '../../engine/io/definitions/stored-definitions.ts';
 import type { JobDependencies } from './jobs.ts';
 import {
   type JobFilter,

@@ -1,7 +1,7 @@
 /** Adds to jobs whether a later job of their ordering key has overtaken them. A page of jobs takes at most one query. */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { JobSummary } from './job-summary.ts';
 
 export interface Overtaking {

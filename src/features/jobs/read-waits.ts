@@ -11,12 +11,12 @@ import { fn } from '../../db/functions.ts';
 import { orm } from '../../db/orm.ts';
 import { readyJobs } from '../../db/schema.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import type { JobDefinitions } from '../../engine/definitions/stored-definitions.ts';
-import type { JobState } from '../../engine/jobs/job.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/jobs/job-state.ts';
-import { readLaneObstacles } from '../../engine/reports/read-obstacles.ts';
-import { type WindowSize, windowSizeJson } from '../../engine/windows/account-sizes.ts';
-import { windowStateJson } from '../../engine/windows/read-rate-windows.ts';
+import type { JobDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
+import { jobRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { readLaneObstacles } from '../../engine/io/reports/read-obstacles.ts';
+import { type WindowSize, windowSizeJson } from '../../engine/io/windows/account-sizes.ts';
+import { windowStateJson } from '../../engine/io/windows/read-rate-windows.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { WaitFacts, WindowFacts } from './explain.ts';
 import { failingSinceOfRows } from './job-summary.ts';
 

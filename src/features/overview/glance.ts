@@ -1,7 +1,7 @@
 /** Builds short lists of queues, upstreams and rate limits for the overview, the most important first. */
-import { limitCondition, upstreamCondition } from '../../engine/reports/condition.ts';
-import type { Obstacle } from '../../engine/reports/obstacle.ts';
-import { upstreamState, windowState } from '../../engine/reports/states.ts';
+import { limitCondition, upstreamCondition } from '../../engine/decisions/reports/condition.ts';
+import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
+import { upstreamState, windowState } from '../../engine/decisions/reports/states.ts';
 import type { JobGroup, Snapshot } from './read-snapshot.ts';
 
 export const maxShown = 20;

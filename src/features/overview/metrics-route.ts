@@ -2,7 +2,7 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import type { WorkJournal } from '../../engine/journal/work-journal.ts';
+import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
 import type { Metrics } from '../../system/metrics.ts';
 import { levelsOf } from './levels.ts';
 import { type ProblemDependencies, readProblems } from './read-problems.ts';

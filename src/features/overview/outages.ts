@@ -2,8 +2,8 @@
  * An outage shows in several places: its host, each of its accounts, and the failing jobs of each tenant. An operator reads
  * one problem for each upstream. Pure.
  */
-import { failingSince, giveUpOf } from '../../engine/reports/cause.ts';
-import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
+import { failingSince, giveUpOf } from '../../engine/decisions/reports/cause.ts';
+import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { idleOutageMs, isLongOutage, problemOf } from './problem-of.ts';
 import type { Snapshot } from './read-snapshot.ts';
 import type { Problem } from './schemas.ts';

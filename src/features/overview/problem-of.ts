@@ -1,9 +1,9 @@
 /** The problem that each obstacle is for an operator, with its cure. Pure. */
 
-import { credentialsRequest } from '../../engine/credentials/credentials-request.ts';
-import { lastingFailure } from '../../engine/outbound/connection-failure.ts';
-import { accountsOf, because, causeOf, giveUpOf, nextTryOf, timeOfDay } from '../../engine/reports/cause.ts';
-import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
+import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
+import { accountsOf, because, causeOf, giveUpOf, nextTryOf, timeOfDay } from '../../engine/decisions/reports/cause.ts';
+import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
+import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
 import { instant } from './glance.ts';
 import type { Problem } from './schemas.ts';
 

@@ -1,8 +1,8 @@
 /** What the person on call reads first: the problems of the service, the most urgent first, and a summary. Pure. */
 
-import { type Difference, describeDifference, remedyOf } from '../../engine/definitions/difference.ts';
-import { because, causeOf, numberOfJobs, timeOfDay } from '../../engine/reports/cause.ts';
-import { upstreamCondition } from '../../engine/reports/condition.ts';
+import { type Difference, describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
+import { because, causeOf, numberOfJobs, timeOfDay } from '../../engine/decisions/reports/cause.ts';
+import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
 import { countJobs } from './glance.ts';
 import { outageProblems } from './outages.ts';
 import { editUpstream, openLimit, problem, problemOf, seeWorkers } from './problem-of.ts';

@@ -1,7 +1,7 @@
 /** The problems as this process sees them. The overview and the metric `sluice_problems` both read them here, so they agree. */
 import type { Database } from '../../db/database.ts';
-import { ofService } from '../../engine/reports/obstacle.ts';
-import { databaseObstacles } from '../../engine/reports/read-obstacles.ts';
+import { ofService } from '../../engine/decisions/reports/obstacle.ts';
+import { databaseObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import type { ProcessLevels } from './levels.ts';
 import { withoutIdleOutages } from './outages.ts';
 import { databaseProblems, findProblems } from './problems.ts';

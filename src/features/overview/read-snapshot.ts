@@ -4,9 +4,9 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { Difference } from '../../engine/definitions/difference.ts';
-import type { EndedState } from '../../engine/jobs/job.ts';
-import type { Obstacle, ObstacleOf } from '../../engine/reports/obstacle.ts';
+import type { Difference } from '../../engine/decisions/definitions/difference.ts';
+import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
+import type { EndedState } from '../../engine/model/jobs/job.ts';
 
 interface Jobs {
   readonly upstream: string;

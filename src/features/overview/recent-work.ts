@@ -5,8 +5,8 @@ import type { PgColumn } from 'drizzle-orm/pg-core';
 import type { Database } from '../../db/database.ts';
 import { inSeconds, orm } from '../../db/orm.ts';
 import { attempts, doneJobs } from '../../db/schema.ts';
-import type { EndedState } from '../../engine/jobs/job.ts';
-import type { OutcomeClass } from '../../engine/outcome/outcome.ts';
+import type { EndedState } from '../../engine/model/jobs/job.ts';
+import type { OutcomeClass } from '../../engine/model/jobs/outcome.ts';
 
 export interface RecentWork {
   readonly seconds: number;

@@ -2,12 +2,12 @@
 
 import type { Database } from '../../db/database.ts';
 import { readClock } from '../../db/read-clock.ts';
-import type { RateLimit } from '../../engine/definitions/definitions.ts';
-import { readWindowSizes } from '../../engine/windows/account-sizes.ts';
-import { usPerSecond } from '../../engine/windows/algorithm.ts';
-import { windowBound } from '../../engine/windows/rate-window.ts';
-import { readUpstreamPaces, type UpstreamPace } from '../../engine/windows/read-paces.ts';
-import { longestPermitMs } from '../../engine/windows/read-rate-windows.ts';
+import { readWindowSizes } from '../../engine/io/windows/account-sizes.ts';
+import { readUpstreamPaces, type UpstreamPace } from '../../engine/io/windows/read-paces.ts';
+import { longestPermitMs } from '../../engine/io/windows/read-rate-windows.ts';
+import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
+import { usPerSecond } from '../../engine/model/windows/algorithm.ts';
+import { windowBound } from '../../engine/model/windows/rate-window.ts';
 import { edgesUntil, fillPeriods, fixedSpans, type Period, spansOf } from './periods.ts';
 import { rateLimit } from './rate-windows.ts';
 import { affordableFrom, readActivity, readChangedUs, readStarts, type StartsQuestion } from './read-starts.ts';

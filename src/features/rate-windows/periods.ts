@@ -1,8 +1,8 @@
 /** Sorts the calls of a limit into its periods, so that each period can be compared with the limit. Pure. */
 
-import type { RateLimit } from '../../engine/definitions/definitions.ts';
-import { usPerSecond } from '../../engine/windows/algorithm.ts';
-import { boundaryUs } from '../../engine/windows/calendar-window.ts';
+import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
+import { usPerSecond } from '../../engine/model/windows/algorithm.ts';
+import { boundaryUs } from '../../engine/model/windows/calendar-window.ts';
 import { findFixedWindows } from './find-fixed-windows.ts';
 import type { Span, StartGroup } from './read-starts.ts';
 

@@ -6,13 +6,28 @@
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import type { RateLimit } from '../../engine/definitions/definitions.ts';
-import { type Actor, type Pause, readPauses } from '../../engine/definitions/pauses.ts';
-import { readLimits, type Stored } from '../../engine/definitions/stored-definitions.ts';
-import { type Condition, limitCondition } from '../../engine/reports/condition.ts';
-import { readWindowObstacles } from '../../engine/reports/read-obstacles.ts';
-import { type Cooldown, windowCooldown, windowState } from '../../engine/reports/states.ts';
-import { readWindowSizes } from '../../engine/windows/account-sizes.ts';
+import { type Condition, limitCondition } from '../../engine/decisions/reports/condition.ts';
+import { type Cooldown, windowCooldown, windowState } from '../../engine/decisions/reports/states.ts';
+import { type Actor, type Pause, readPauses } from '../../engine/io/definitions/pauses.ts';
+import { readLimits, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
+import { readWindowObstacles } from '../../engine/io/reports/read-obstacles.ts';
+import { readWindowSizes } from '../../engine/io/windows/account-sizes.ts';
+import {
+  fullestInterval,
+  listWindowNames,
+  longestPermitMs,
+  permitsLastMs,
+  readWindows,
+  type StoredWindow,
+} from '../../engine/io/windows/read-rate-windows.ts';
+import {
+  closeWindow,
+  resetWindow,
+  setWindowPaused,
+  type WindowName,
+  withLimitLock,
+} from '../../engine/io/windows/steer-rate-windows.ts';
+import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 import {
   emptyWindow,
   permitMs,
@@ -25,23 +40,8 @@ import {
   windowPermitMs,
   windowRoom,
   windowStartedAtUs,
-} from '../../engine/windows/rate-window.ts';
-import {
-  fullestInterval,
-  listWindowNames,
-  longestPermitMs,
-  permitsLastMs,
-  readWindows,
-  type StoredWindow,
-} from '../../engine/windows/read-rate-windows.ts';
-import { slotsOfLastPeriod } from '../../engine/windows/sliding-window.ts';
-import {
-  closeWindow,
-  resetWindow,
-  setWindowPaused,
-  type WindowName,
-  withLimitLock,
-} from '../../engine/windows/steer-rate-windows.ts';
+} from '../../engine/model/windows/rate-window.ts';
+import { slotsOfLastPeriod } from '../../engine/model/windows/sliding-window.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { isJobLimit, jobLimitName, parentLimit } from '../../system/job-limit.ts';

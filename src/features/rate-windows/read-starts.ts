@@ -5,8 +5,8 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { RateLimit } from '../../engine/definitions/definitions.ts';
-import { chargeOf, estimateOf, sentCalls } from '../../engine/windows/read-rate-windows.ts';
+import { chargeOf, estimateOf, sentCalls } from '../../engine/io/windows/read-rate-windows.ts';
+import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 
 export interface Span {
   readonly fromUs: number;

@@ -1,7 +1,7 @@
 /** Rate windows as the admin API shows them, and the request bodies of the manual controls. */
 
 import { z } from 'zod';
-import { algorithmNames } from '../../engine/windows/rate-window.ts';
+import { algorithmNames } from '../../engine/model/windows/rate-window.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { pauseReason, pauseSchema } from '../definitions/schemas.ts';
 

@@ -10,8 +10,8 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { EndedState } from '../../engine/jobs/job.ts';
-import { inDecision } from '../../engine/jobs/person-decision.ts';
+import { inDecision } from '../../engine/io/jobs/person-decision.ts';
+import type { EndedState } from '../../engine/model/jobs/job.ts';
 
 /** The receiver's report. */
 export interface ReceiptEvidence {

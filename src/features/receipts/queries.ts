@@ -6,9 +6,9 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { keyRow } from '../../db/key-row.ts';
-import { keyIssue } from '../../engine/items/idempotency.ts';
-import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
-import { packedExcerptBytes, unpackExcerpt } from '../../engine/settle/packed-body.ts';
+import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
+import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { packedExcerptBytes, unpackExcerpt } from '../../engine/io/settle/packed-body.ts';
 import type { Receipt } from './schemas.ts';
 
 /** When a key expires depends on a setting. */

@@ -2,7 +2,7 @@
  * Pages of the feed of results. A page leaves out only entries that are outdated or do not match the filter; any other gap is an
  * error. A reader that waits holds no connection to the database.
  */
-import { readNamesNear } from '../../engine/definitions/stored-definitions.ts';
+import { readNamesNear } from '../../engine/io/definitions/stored-definitions.ts';
 import type { Reading } from '../../http/reading.ts';
 import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';

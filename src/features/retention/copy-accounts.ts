@@ -8,7 +8,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { release1_1, takeOverFor } from '../../db/take-over.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import { allowNewFeatures } from '../../engine/definitions/new-features.ts';
+import { allowNewFeatures } from '../../engine/io/definitions/new-features.ts';
 
 const pageRows = 500;
 

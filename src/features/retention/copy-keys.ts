@@ -4,7 +4,7 @@
  */
 
 import type { Database } from '../../db/database.ts';
-import { jobRows, stateOfRows } from '../../engine/jobs/job-state.ts';
+import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 
 /** Keys of one statement. */
 const pageKeys = 5_000;

@@ -4,7 +4,7 @@
  * A round that has deleted for a minute is behind, and no longer pauses after a deletion.
  */
 import type { Database } from '../../db/database.ts';
-import type { Duty, NextRun } from '../../engine/duties/duty-loop.ts';
+import type { Duty, NextRun } from '../../engine/io/duties/duty-loop.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { isFirstWorker, type RetentionPolicy, retentionRound } from './retention.ts';

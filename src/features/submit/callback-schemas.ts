@@ -1,8 +1,8 @@
 /** The callback that a batch asks for, and the bodies that Sluice sends. */
 
 import { z } from 'zod';
-import { definitionName } from '../../engine/definitions/definitions.ts';
-import { callbackEvents } from '../../engine/jobs/callback.ts';
+import { definitionName } from '../../engine/model/definitions/definitions.ts';
+import { callbackEvents } from '../../engine/model/jobs/callback.ts';
 import { count, sample } from '../../http/schemas.ts';
 import { rightForm } from '../../system/json/schema-issues.ts';
 import { maxFieldLength } from '../../system/request/request-rules.ts';

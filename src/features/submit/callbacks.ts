@@ -5,10 +5,10 @@
 
 import type { Database } from '../../db/database.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { fingerprint } from '../../engine/items/idempotency.ts';
-import { type BatchVerdict, defaultQueue } from '../../engine/items/submission.ts';
-import { callbackAttempts, callbackKey } from '../../engine/jobs/callback.ts';
-import { noCallOptions } from '../../engine/jobs/job.ts';
+import { fingerprint } from '../../engine/decisions/items/idempotency.ts';
+import { type BatchVerdict, defaultQueue } from '../../engine/decisions/items/submission.ts';
+import { callbackAttempts, callbackKey } from '../../engine/model/jobs/callback.ts';
+import { noCallOptions } from '../../engine/model/jobs/job.ts';
 import { defaultTenant } from '../../system/access.ts';
 import type { Logger } from '../../system/logger.ts';
 import { isDone } from '../batches/batch-watches.ts';

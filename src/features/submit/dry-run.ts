@@ -4,11 +4,11 @@
  */
 
 import { readClock } from '../../db/read-clock.ts';
-import { groupName, withLaneGroups } from '../../engine/definitions/lane-groups.ts';
-import { keyVerdicts } from '../../engine/items/idempotency.ts';
-import type { ItemVerdict, RequestKey, Submission, SubmittedItem } from '../../engine/items/submission.ts';
-import type { Verdict } from '../../engine/jobs/job.ts';
-import { isEnded } from '../../engine/jobs/state-machine.ts';
+import { keyVerdicts } from '../../engine/decisions/items/idempotency.ts';
+import type { ItemVerdict, RequestKey, Submission, SubmittedItem } from '../../engine/decisions/items/submission.ts';
+import { groupName, withLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
+import type { Verdict } from '../../engine/model/jobs/job.ts';
+import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { countPackedCalls, type Eta, estimateSubmission } from '../batches/estimate.ts';
 import { checkItems } from './store/check-items.ts';
 import { withEarlierKeys } from './store/earlier-keys.ts';

@@ -1,5 +1,5 @@
 /** The `metadata` of an item. It is stored as it was written, because parsing could change the digits of an id. */
-import type { SubmittedItem } from '../../engine/items/submission.ts';
+import type { SubmittedItem } from '../../engine/decisions/items/submission.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/json-reader.ts';
 
 /** Without white space between tokens. */

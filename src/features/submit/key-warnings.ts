@@ -2,7 +2,7 @@
  * The `warnings` of a response: a derived key has made a duplicate of an item that its sender probably meant as a new call.
  * They follow from the request and its verdicts, so a replay has them too.
  */
-import type { ItemVerdict, SubmittedItem } from '../../engine/items/submission.ts';
+import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
 
 const otherAccount =
   'Items with different partition keys got the same derived key, so they share one call and its answer. ' +

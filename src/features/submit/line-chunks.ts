@@ -3,7 +3,7 @@
  * lines, and closes at most 250 ms after its first line. While one chunk is stored, only the next one is read. So the client
  * sends at the database's pace, and memory does not grow with the stream.
  */
-import type { SubmittedItem } from '../../engine/items/submission.ts';
+import type { SubmittedItem } from '../../engine/decisions/items/submission.ts';
 import type { Clock } from '../../system/clock.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 

@@ -1,7 +1,7 @@
 /** Reads the callback of a JSON batch or a stream. It needs no database; `checkCallback` checks the upstream. */
 import type { z } from 'zod';
-import type { Callback } from '../../engine/jobs/callback.ts';
-import { checkPath } from '../../engine/outbound/check-item.ts';
+import { checkPath } from '../../engine/decisions/requests/check-item.ts';
+import type { Callback } from '../../engine/model/jobs/callback.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { callbackSchema } from './callback-schemas.ts';
 

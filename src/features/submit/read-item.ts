@@ -9,11 +9,11 @@ import {
   type FingerprintedRequest,
   fingerprint,
   keyIssue,
-} from '../../engine/items/idempotency.ts';
-import type { JobTerms, SubmittedItem } from '../../engine/items/submission.ts';
-import type { KeySource } from '../../engine/jobs/job.ts';
-import { checkItemHeaders, checkPath } from '../../engine/outbound/check-item.ts';
-import { base64Rule, isBase64 } from '../../engine/outbound/request-body/base64.ts';
+} from '../../engine/decisions/items/idempotency.ts';
+import type { JobTerms, SubmittedItem } from '../../engine/decisions/items/submission.ts';
+import { checkItemHeaders, checkPath } from '../../engine/decisions/requests/check-item.ts';
+import { base64Rule, isBase64 } from '../../engine/decisions/requests/request-body/base64.ts';
+import type { KeySource } from '../../engine/model/jobs/job.ts';
 import type { Issue } from '../../system/errors.ts';
 import type { WrittenJson } from '../../system/json/json-reader.ts';
 import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';

@@ -5,8 +5,13 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import { type RequestFingerprint, requestFingerprint } from '../../engine/items/idempotency.ts';
-import { defaultQueue, maxItems, type Submission, type SubmittedItem } from '../../engine/items/submission.ts';
+import { type RequestFingerprint, requestFingerprint } from '../../engine/decisions/items/idempotency.ts';
+import {
+  defaultQueue,
+  maxItems,
+  type Submission,
+  type SubmittedItem,
+} from '../../engine/decisions/items/submission.ts';
 import { invalidJsonProblem } from '../../http/invalid-json.ts';
 import { batchLimits, limitProblem } from '../../http/json-limits.ts';
 import { ProblemError } from '../../system/errors.ts';

@@ -1,8 +1,8 @@
 /** The entry point of the threads in reading-threads.ts. Each message calls one of these functions and gets its result. */
 import { parentPort } from 'node:worker_threads';
-import { costsOfBytes, examineBody } from '../../engine/items/examine-body.ts';
-import type { RequestFingerprint } from '../../engine/items/idempotency.ts';
-import type { Submission, SubmittedItem } from '../../engine/items/submission.ts';
+import { costsOfBytes, examineBody } from '../../engine/decisions/items/examine-body.ts';
+import type { RequestFingerprint } from '../../engine/decisions/items/idempotency.ts';
+import type { Submission, SubmittedItem } from '../../engine/decisions/items/submission.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type AnswerForm, writeAnswer } from '../answers/answer-lines.ts';
 import { movableMemory } from './movable-memory.ts';

@@ -9,8 +9,8 @@ import type { FastifyInstance, FastifyRequest, FastifySerializerCompiler } from 
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
-import { keyFromHeader, keyIssue, needsRetry } from '../../engine/items/idempotency.ts';
-import type { BatchVerdict, ItemVerdict, Submission } from '../../engine/items/submission.ts';
+import { keyFromHeader, keyIssue, needsRetry } from '../../engine/decisions/items/idempotency.ts';
+import type { BatchVerdict, ItemVerdict, Submission } from '../../engine/decisions/items/submission.ts';
 import { closingSignal } from '../../http/closing-signal.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { answerSerializer } from '../../http/response-serializer.ts';

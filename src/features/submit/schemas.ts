@@ -3,9 +3,9 @@
  * rejected alone, but an invalid envelope fails the whole request.
  */
 import { z } from 'zod';
-import { definitionName, maxTimeoutMs } from '../../engine/definitions/definitions.ts';
-import { keyIssue } from '../../engine/items/idempotency.ts';
-import { maxItems } from '../../engine/items/submission.ts';
+import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
+import { maxItems } from '../../engine/decisions/items/submission.ts';
+import { definitionName, maxTimeoutMs } from '../../engine/model/definitions/definitions.ts';
 import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { instant, jobState, keySource, sample } from '../../http/schemas.ts';
 import { labelIssue, maxLabelLength } from '../../system/request/item-label.ts';

@@ -8,8 +8,8 @@
  */
 import { v4 as newHolder } from 'uuid';
 import { DatabaseUnavailableError } from '../../db/database.ts';
-import type { ItemVerdict, RequestKey, SubmittedItem } from '../../engine/items/submission.ts';
-import type { Callback } from '../../engine/jobs/callback.ts';
+import type { ItemVerdict, RequestKey, SubmittedItem } from '../../engine/decisions/items/submission.ts';
+import type { Callback } from '../../engine/model/jobs/callback.ts';
 import { type Clock, LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { FairTurns } from '../../system/fair-turns.ts';

@@ -1,6 +1,6 @@
 /** Reads submissions and lines of streams: small ones at once, large ones in a thread. */
 
-import type { SubmittedItem } from '../../engine/items/submission.ts';
+import type { SubmittedItem } from '../../engine/decisions/items/submission.ts';
 import { systemClock } from '../../system/clock.ts';
 import { FairTurns } from '../../system/fair-turns.ts';
 import { LoopShare } from '../../system/loop-share.ts';

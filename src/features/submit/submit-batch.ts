@@ -5,10 +5,10 @@
 
 import type { Database, Queryable } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
-import { readStored } from '../../engine/definitions/stored-definitions.ts';
-import type { BatchVerdict, RequestKey, Submission } from '../../engine/items/submission.ts';
-import { type Callback, callbackSecretName } from '../../engine/jobs/callback.ts';
-import type { WorkJournal } from '../../engine/journal/work-journal.ts';
+import type { BatchVerdict, RequestKey, Submission } from '../../engine/decisions/items/submission.ts';
+import { readStored } from '../../engine/io/definitions/stored-definitions.ts';
+import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
+import { type Callback, callbackSecretName } from '../../engine/model/jobs/callback.ts';
 import { endOfTurn } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { GroupCommits } from './store/group-commits.ts';

@@ -3,7 +3,7 @@
  * verdicts stay in memory. Later ones are read from the database when the client needs them. Memory does not grow with the
  * stream.
  */
-import type { ItemVerdict } from '../../engine/items/submission.ts';
+import type { ItemVerdict } from '../../engine/decisions/items/submission.ts';
 import type { Clock } from '../../system/clock.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 

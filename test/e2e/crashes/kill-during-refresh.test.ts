@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
-import { Vault } from '../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../src/engine/decisions/credentials/vault.ts';
 import { type FaultPoint, faultPointSpecs } from '../../../src/system/fault-points.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';

@@ -9,7 +9,7 @@ import { DatabaseUnavailableError, openDatabase } from '../../../src/db/database
 import { fn, keepFunctions } from '../../../src/db/functions.ts';
 import { grantsFor } from '../../../src/db/grants.ts';
 import { dropUnusedFunctions, migrate } from '../../../src/db/migrate.ts';
-import { readAgenda } from '../../../src/engine/duties/read-agenda.ts';
+import { readAgenda } from '../../../src/engine/io/duties/read-agenda.ts';
 import { takeSnapshot } from '../../../src/features/overview/read-snapshot.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import type { Logger } from '../../../src/system/logger.ts';

@@ -1,7 +1,7 @@
 /** The command in docs/reference/answers.md computes the key that Sluice sends to the upstream. */
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { outboundKey } from '../../../src/engine/outbound/outbound-key.ts';
+import { outboundKey } from '../../../src/engine/decisions/requests/outbound-key.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
 import { inherited } from '../../support/program.ts';
 

@@ -1,6 +1,6 @@
 /** Cases of the presets that run through a worker, and what the presets count as tokens. `cases.test.ts` judges all cases. */
 import t from 'tap';
-import { costsOf } from '../../../src/engine/items/estimate-cost.ts';
+import { costsOf } from '../../../src/engine/decisions/items/estimate-cost.ts';
 import { definitionsOf } from '../../support/api-presets.ts';
 import { expectError } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';

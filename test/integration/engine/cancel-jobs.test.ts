@@ -3,8 +3,8 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../../src/engine/jobs/cancel-jobs.ts';
-import { settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
+import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../../src/engine/io/jobs/cancel-jobs.ts';
+import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { type Claims, jobIds, settleRow, throttledFor, useClaims, waitsForALock } from '../../support/claims.ts';
 
 async function setup(t: Test, options: { max?: number } = {}): Promise<Claims> {

@@ -1,7 +1,7 @@
 /** What the head of a lane means to the jobs behind it, and to the lanes beside it. */
 
 import t from 'tap';
-import { cancelJobs } from '../../../src/engine/jobs/cancel-jobs.ts';
+import { cancelJobs } from '../../../src/engine/io/jobs/cancel-jobs.ts';
 import { setPaused } from '../../../src/features/definitions/manage-definitions.ts';
 import { putReceipt } from '../../../src/features/receipts/put-receipt.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';

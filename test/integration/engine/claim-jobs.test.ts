@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
+import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { deleteDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';
 import { newWorker, settleRow, useClaims } from '../../support/claims.ts';
 import { passTime } from '../../support/counted-clock.ts';

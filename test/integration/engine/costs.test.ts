@@ -1,8 +1,8 @@
 /** A job can cost something else under each rate limit: given with the item, estimated from its body, or its one `cost`. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { costsOf } from '../../../src/engine/items/estimate-cost.ts';
-import { algorithmNames } from '../../../src/engine/windows/rate-window.ts';
+import { costsOf } from '../../../src/engine/decisions/items/estimate-cost.ts';
+import { algorithmNames } from '../../../src/engine/model/windows/rate-window.ts';
 import { type Claims, neverLeft, useClaims } from '../../support/claims.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { strictly } from '../../support/patterns.ts';

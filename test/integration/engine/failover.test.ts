@@ -1,7 +1,7 @@
 /** After a failover that may have lost commits, rate limits wait until a window that was full then is empty. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { noticeRestore } from '../../../src/engine/definitions/restored.ts';
+import { noticeRestore } from '../../../src/engine/io/definitions/restored.ts';
 import { createTestApp } from '../../support/app.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
 import { strictly } from '../../support/patterns.ts';

@@ -2,7 +2,7 @@
 import pg from 'pg';
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { takeBatchEnds } from '../../../src/features/submit/store/callback-rows.ts';
 import { newWorker, useClaims, waitsForALock } from '../../support/claims.ts';
 import { useIntake } from '../../support/intake.ts';

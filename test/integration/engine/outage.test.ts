@@ -1,8 +1,8 @@
-/** Outages of an upstream (src/engine/targets/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
+/** Outages of an upstream (src/engine/decisions/targets/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
+import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { type Claims, heldUnknown, useClaims, waitsForALock } from '../../support/claims.ts';
 import { strictly } from '../../support/patterns.ts';
 

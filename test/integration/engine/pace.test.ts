@@ -1,10 +1,10 @@
-/** The pace as a gate, and what a 503 spends (sql/targets/pace.sql, src/engine/targets/pace.ts). test/system/simulation/pace.test.ts tests its rule. */
+/** The pace as a gate, and what a 503 spends (sql/targets/pace.sql, src/engine/decisions/targets/pace.ts). test/system/simulation/pace.test.ts tests its rule. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { resumeUpstreamNow } from '../../../src/engine/jobs/stopped-lanes.ts';
-import { causeOf } from '../../../src/engine/reports/cause.ts';
-import { readLaneObstacles } from '../../../src/engine/reports/read-obstacles.ts';
-import { settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
+import { causeOf } from '../../../src/engine/decisions/reports/cause.ts';
+import { resumeUpstreamNow } from '../../../src/engine/io/jobs/stopped-lanes.ts';
+import { readLaneObstacles } from '../../../src/engine/io/reports/read-obstacles.ts';
+import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { newWorker, settleRow, throttledFor, unavailable } from '../../support/claims.ts';
 import { countOf, type SteppedClaims, useSteppedClaims } from '../../support/stepped-claims.ts';
 

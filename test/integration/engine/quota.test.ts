@@ -1,9 +1,9 @@
 /** What an upstream says about its own quota closes it in time, and never opens more than the rate limits do. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
-import { costsByUnit, type QuotaLeft, readQuota } from '../../../src/engine/outcome/rate-headers.ts';
-import { readPlannedObstacles } from '../../../src/engine/reports/read-obstacles.ts';
+import { costsByUnit, type QuotaLeft, readQuota } from '../../../src/engine/decisions/outcome/rate-headers.ts';
+import { readPlannedObstacles } from '../../../src/engine/io/reports/read-obstacles.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { newWorker, throttledFor, useClaims } from '../../support/claims.ts';
 import { runInItsTime, SimulatedApi } from '../../support/simulated-api.ts';
 import { useSteppedClaims } from '../../support/stepped-claims.ts';

@@ -1,7 +1,7 @@
 /** What the settle does with a call that asked: verdicts on record, the ledger of the job, permits, cooldowns and ramps. */
 
 import t from 'tap';
-import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
+import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
 import { passTime } from '../../support/counted-clock.ts';
 import { strictly } from '../../support/patterns.ts';

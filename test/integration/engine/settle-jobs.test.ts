@@ -3,9 +3,9 @@
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
-import { findOrphanedJobs } from '../../../src/engine/claim/leases.ts';
-import { closeWindow } from '../../../src/engine/windows/steer-rate-windows.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
+import { findOrphanedJobs } from '../../../src/engine/io/claim/leases.ts';
+import { closeWindow } from '../../../src/engine/io/windows/steer-rate-windows.ts';
 import { type Claims, neverLeft, newWorker, throttledFor, useClaims } from '../../support/claims.ts';
 import { strictly } from '../../support/patterns.ts';
 
@@ -131,7 +131,7 @@ t.test('the reaper writes nothing while the lease holds', async (t) => {
   await store.putUpstream('api');
   await store.addJobs({ count: 1 });
   const { jobs } = await store.claim(1);
-  const { settleJobs } = await import('../../../src/engine/settle/settle-jobs.ts');
+  const { settleJobs } = await import('../../../src/engine/io/settle/settle-jobs.ts');
   const { settleRow } = await import('../../support/claims.ts');
   const row = settleRow(jobs[0]!, { next: { kind: 'ready' }, outcome: 'unknown' });
   t.same(await settleJobs(store.database, store.workerId, [row], { onlyExpired: true }), new Set());

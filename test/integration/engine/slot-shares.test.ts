@@ -1,7 +1,7 @@
 /** Who may use the free slots of a worker: reserved slots, weights, and an upstream that never answers (sql/claim/slots.sql). */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { useClaims } from '../../support/claims.ts';
 
 const size = 32;

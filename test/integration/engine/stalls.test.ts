@@ -1,6 +1,6 @@
 /** Jobs that could start do start: after a change, behind a job that cannot, and beside cheaper jobs. */
 import t from 'tap';
-import { cancelJobs } from '../../../src/engine/jobs/cancel-jobs.ts';
+import { cancelJobs } from '../../../src/engine/io/jobs/cancel-jobs.ts';
 import { jobIds, throttledFor } from '../../support/claims.ts';
 import { countOf, useSteppedClaims } from '../../support/stepped-claims.ts';
 

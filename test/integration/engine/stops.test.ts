@@ -2,9 +2,9 @@
 
 import { randomUUID } from 'node:crypto';
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
-import { type SettleRow, settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
+import { type SettleRow, settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { createTestApp } from '../../support/app.ts';
 import { heldUnknown, newWorker, settleRow, stoppedLane } from '../../support/claims.ts';
 import { type Answer, defaults, type Intake, type Item, useIntake } from '../../support/intake.ts';

@@ -1,15 +1,15 @@
 /** Sweeping takes what is idle and empty, and nothing else. */
 import t from 'tap';
 import { openDatabase } from '../../../src/db/database.ts';
-import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import {
   newSweepCursor,
   sweepLanes,
   sweepStalls,
   sweepTargets,
   sweepWindows,
-} from '../../../src/engine/claim/sweep.ts';
-import { settleJobs } from '../../../src/engine/settle/settle-jobs.ts';
+} from '../../../src/engine/io/claim/sweep.ts';
+import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { deleteDefinition } from '../../../src/features/definitions/manage-definitions.ts';
 import { newWorker, settleRow, throttledFor, useClaims, waitsForALock } from '../../support/claims.ts';
 import { definitionDependencies } from '../../support/definitions.ts';

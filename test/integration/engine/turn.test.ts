@@ -2,7 +2,7 @@
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { type Claims, duringClaim, throttledFor, useClaims, waitsForALock } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';

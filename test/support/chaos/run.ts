@@ -6,7 +6,7 @@
 import { copyFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { permitMs } from '../../../src/engine/windows/rate-window.ts';
+import { permitMs } from '../../../src/engine/model/windows/rate-window.ts';
 import type { FaultMix } from '../../../src/simulator/answers.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
 import { useOwnPostgres } from '../own-postgres.ts';

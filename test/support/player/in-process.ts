@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Command } from 'commander';
 import type { Test } from 'tap';
-import type { Sender } from '../../../src/engine/outbound/send-request.ts';
+import type { Sender } from '../../../src/engine/io/outbound/send-request.ts';
 import { type RunOptions, runOptions } from '../../../src/tables/commands/run/options.ts';
 import { runFile } from '../../../src/tables/commands/run.ts';
 import { createTestDatabase } from '../database.ts';

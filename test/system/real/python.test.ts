@@ -1,7 +1,7 @@
 /** The Python of docs/guides/other-languages.md and docs/guides/live-calls.md works against a real service. Needs python3. */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
-import { signWebhook } from '../../../src/engine/credentials/types/standard-webhooks.ts';
+import { signWebhook } from '../../../src/engine/decisions/credentials/types/standard-webhooks.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
 import { startService } from '../../support/service.ts';

@@ -3,8 +3,8 @@
  * SQL recalls it first. Some notifications are lost.
  */
 import type { Database } from '../../../src/db/database.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
-import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
+import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { neverLeft } from '../../support/claims.ts';
 import type { Dice } from './dice.ts';
 import { Violation } from './invariants.ts';

@@ -2,8 +2,8 @@
  * The workers and the clock of one run. The clock stands still, and jumps to the next event or claim. Throws a Violation for
  * a lost wake-up, a stall, a busy loop, jobs that never end, or obstacles that disagree with the claims.
  */
-import type { Claim } from '../../../src/engine/claim/claim-jobs.ts';
-import { registerWorker } from '../../../src/engine/claim/leases.ts';
+import type { Claim } from '../../../src/engine/io/claim/claim-jobs.ts';
+import { registerWorker } from '../../../src/engine/io/claim/leases.ts';
 import type { DefinitionDependencies } from '../../../src/features/definitions/manage-definitions.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import type { Claims } from '../../support/claims.ts';

@@ -2,7 +2,7 @@
 import pg from 'pg';
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { stoppedLane } from '../../support/claims.ts';
 import { readsOver } from '../../support/rows-read.ts';
 import { countOf, type SteppedClaims, useSteppedClaims } from '../../support/stepped-claims.ts';

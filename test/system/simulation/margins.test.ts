@@ -5,9 +5,9 @@
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
-import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
-import { resetWindow, withLimitLock } from '../../../src/engine/windows/steer-rate-windows.ts';
+import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
+import { resetWindow, withLimitLock } from '../../../src/engine/io/windows/steer-rate-windows.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { putDefinition } from '../../../src/features/definitions/manage-definitions.ts';
 import { getRateWindow } from '../../../src/features/rate-windows/rate-windows.ts';
 import { systemClock } from '../../../src/system/clock.ts';

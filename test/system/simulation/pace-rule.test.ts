@@ -1,6 +1,6 @@
 /** The controller against models of rate limiters, without a database. `pace.test.ts` runs some of them through the SQL. */
 import t from 'tap';
-import { nothingLearned } from '../../../src/engine/targets/pace-state.ts';
+import { nothingLearned } from '../../../src/engine/decisions/targets/pace-state.ts';
 import { Dice } from './dice.ts';
 import {
   atRandom,

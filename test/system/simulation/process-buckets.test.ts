@@ -1,7 +1,7 @@
 /** The bucket of one process: never more than its size plus the rate, and no token is lost while jobs wait. */
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
-import { type ClaimMemory, claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
+import { type ClaimMemory, claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { bucketLevels } from '../../../src/engine/worker/process-buckets.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { useClaims } from '../../support/claims.ts';

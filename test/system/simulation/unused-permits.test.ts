@@ -5,9 +5,9 @@
 
 import fc from 'fast-check';
 import t from 'tap';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
-import type { WindowRule } from '../../../src/engine/windows/rate-window.ts';
-import { horizonUs } from '../../../src/engine/windows/sliding-window.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
+import type { WindowRule } from '../../../src/engine/model/windows/rate-window.ts';
+import { horizonUs } from '../../../src/engine/model/windows/sliding-window.ts';
 import { coverAllBy, neverLeft, useClaims } from '../../support/claims.ts';
 import { seed } from '../../support/seed.ts';
 

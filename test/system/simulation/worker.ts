@@ -3,8 +3,8 @@
  */
 
 import type { Database } from '../../../src/db/database.ts';
-import { type Claim, type ClaimRequest, claimJobs } from '../../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
+import { type Claim, type ClaimRequest, claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { chooseBeat } from '../../../src/engine/worker/beat.ts';
 
 const never = Number.POSITIVE_INFINITY;

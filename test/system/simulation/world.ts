@@ -1,13 +1,13 @@
 /** Runs one scenario of the scheduler on the real SQL. */
 
 import { fn } from '../../../src/db/functions.ts';
-import { cancelJobs } from '../../../src/engine/jobs/cancel-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/jobs/job.ts';
-import { resumeLanesOfUpstream } from '../../../src/engine/jobs/stopped-lanes.ts';
-import type { SettleRow } from '../../../src/engine/settle/settle-jobs.ts';
-import { outlastSizes } from '../../../src/engine/windows/account-sizes.ts';
-import { permitsLastMs } from '../../../src/engine/windows/read-rate-windows.ts';
-import { setWindowPaused, withLimitLock } from '../../../src/engine/windows/steer-rate-windows.ts';
+import { cancelJobs } from '../../../src/engine/io/jobs/cancel-jobs.ts';
+import { resumeLanesOfUpstream } from '../../../src/engine/io/jobs/stopped-lanes.ts';
+import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
+import { outlastSizes } from '../../../src/engine/io/windows/account-sizes.ts';
+import { permitsLastMs } from '../../../src/engine/io/windows/read-rate-windows.ts';
+import { setWindowPaused, withLimitLock } from '../../../src/engine/io/windows/steer-rate-windows.ts';
+import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { putDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';
 import { type Claims, heldUnknown, stoppedLane, throttledFor } from '../../support/claims.ts';
 import { recalled } from './departures.ts';

@@ -4,14 +4,14 @@ import { resolve } from 'node:path';
 import t from 'tap';
 import type { z } from 'zod';
 import { type Config, loadConfig } from '../../../src/config.ts';
-import { checkConfigFile } from '../../../src/engine/definitions/check-definitions.ts';
+import { checkConfigFile } from '../../../src/engine/decisions/definitions/check-definitions.ts';
 import {
   queueSchema,
   rateLimitSchema,
   retryPolicySchema,
   upstreamSchema,
-} from '../../../src/engine/definitions/definitions.ts';
-import { transitions } from '../../../src/engine/jobs/state-machine.ts';
+} from '../../../src/engine/model/definitions/definitions.ts';
+import { transitions } from '../../../src/engine/model/jobs/state-machine.ts';
 import { fences, readDocument, section, tableRows } from '../../support/documents.ts';
 
 const configuration = readDocument('docs/reference/configuration.md');

@@ -1,6 +1,6 @@
 import t from 'tap';
-import type { JobState } from '../../../src/engine/jobs/job.ts';
-import { isEnded, isLegalTransition, transitions } from '../../../src/engine/jobs/state-machine.ts';
+import type { JobState } from '../../../src/engine/model/jobs/job.ts';
+import { isEnded, isLegalTransition, transitions } from '../../../src/engine/model/jobs/state-machine.ts';
 
 const states: readonly JobState[] = [
   'scheduled',

@@ -1,6 +1,6 @@
 /** What `sluice presets NAME --gateway` prints. */
 import t from 'tap';
-import { checkDefinition, checkDefinitions } from '../../../src/engine/definitions/check-definitions.ts';
+import { checkDefinition, checkDefinitions } from '../../../src/engine/decisions/definitions/check-definitions.ts';
 import { findPreset, forGateway, listPresets } from '../../../src/features/definitions/presets.ts';
 
 t.test('every preset is a valid file with streams and a reserve', async (t) => {

@@ -1,10 +1,10 @@
 /** What `sluice presets NAME --packs` prints, judged with responses in the shapes that the providers document. */
 import t from 'tap';
-import { checkConfigFile } from '../../../src/engine/definitions/check-definitions.ts';
-import { upstreamSchema } from '../../../src/engine/definitions/definitions.ts';
-import { decidePack } from '../../../src/engine/packs/decide-pack.ts';
-import { findPackEntry, onlyElementOf, packKeyOf } from '../../../src/engine/packs/pack-element.ts';
-import { packWarnings } from '../../../src/engine/packs/pack-warnings.ts';
+import { checkConfigFile } from '../../../src/engine/decisions/definitions/check-definitions.ts';
+import { decidePack } from '../../../src/engine/decisions/packs/decide-pack.ts';
+import { findPackEntry, onlyElementOf, packKeyOf } from '../../../src/engine/decisions/packs/pack-element.ts';
+import { packWarnings } from '../../../src/engine/decisions/packs/pack-warnings.ts';
+import { upstreamSchema } from '../../../src/engine/model/definitions/definitions.ts';
 import {
   findPreset,
   forAccounts,

@@ -1,6 +1,6 @@
 /** What `sluice presets NAME --unattended` prints. */
 import t from 'tap';
-import { checkDefinitions } from '../../../src/engine/definitions/check-definitions.ts';
+import { checkDefinitions } from '../../../src/engine/decisions/definitions/check-definitions.ts';
 import { forAccounts, forGateway, forUnattended, listPresets } from '../../../src/features/definitions/presets.ts';
 
 t.test('every form of every preset is a valid file that tries for a day', async (t) => {

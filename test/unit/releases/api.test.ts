@@ -1,7 +1,7 @@
 /** The OpenAPI document keeps everything that a release has promised. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { newFeatures } from '../../../src/engine/definitions/new-features.ts';
+import { newFeatures } from '../../../src/engine/io/definitions/new-features.ts';
 import { lostFrom, surfaceOf } from '../../support/releases/api-surface.ts';
 import { readRecording, releases } from '../../support/releases/recordings.ts';
 

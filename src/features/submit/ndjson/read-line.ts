@@ -5,8 +5,8 @@
 
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import { requestFingerprint } from '../../../engine/items/idempotency.ts';
-import { maxNesting, maxValues, type SubmittedItem } from '../../../engine/items/submission.ts';
+import { requestFingerprint } from '../../../engine/decisions/items/idempotency.ts';
+import { maxNesting, maxValues, type SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import type { Issue } from '../../../system/errors.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../../system/json/json-reader.ts';
 import { exceededLimit } from '../../../system/json/json-source.ts';

@@ -5,9 +5,9 @@
 
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { maxTimeoutMs } from '../../../engine/definitions/definitions.ts';
-import { defaultQueue } from '../../../engine/items/submission.ts';
-import { type Callback, type CallbackEvent, callbackEvents } from '../../../engine/jobs/callback.ts';
+import { defaultQueue } from '../../../engine/decisions/items/submission.ts';
+import { maxTimeoutMs } from '../../../engine/model/definitions/definitions.ts';
+import { type Callback, type CallbackEvent, callbackEvents } from '../../../engine/model/jobs/callback.ts';
 import { integerParameter } from '../../../http/list-schemas.ts';
 import { ProblemError } from '../../../system/errors.ts';
 import { callbackSchema } from '../callback-schemas.ts';

@@ -5,7 +5,7 @@
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { ItemVerdict } from '../../../engine/items/submission.ts';
+import type { ItemVerdict } from '../../../engine/decisions/items/submission.ts';
 import { memoryIsFull } from '../../../http/memory-is-full.ts';
 import { problemLine } from '../../../http/problem-line.ts';
 import { markLineEnd } from '../../../http/slow-clients.ts';

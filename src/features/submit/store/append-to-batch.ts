@@ -5,7 +5,7 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import type { ItemVerdict, SubmittedItem } from '../../../engine/items/submission.ts';
+import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import { inIntake } from './begin-intake.ts';
 import { examineAhead } from './examine-ahead.ts';
 import { storeItems } from './store-items.ts';

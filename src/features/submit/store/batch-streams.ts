@@ -12,7 +12,7 @@ import { fn } from '../../../db/functions.ts';
 import { clockTime, hex, inSeconds, orm } from '../../../db/orm.ts';
 import { batches, batchStreams as streams } from '../../../db/schema.ts';
 import { inTransaction, RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
-import type { RequestKey } from '../../../engine/items/submission.ts';
+import type { RequestKey } from '../../../engine/decisions/items/submission.ts';
 import { newId } from './ascending-ids.ts';
 
 export interface StreamToBegin {

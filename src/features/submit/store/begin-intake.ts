@@ -18,7 +18,7 @@ import {
   namesOfGroups,
   readLaneGroups,
   withLaneGroups,
-} from '../../../engine/definitions/lane-groups.ts';
+} from '../../../engine/io/definitions/lane-groups.ts';
 
 export interface Intake {
   readonly client: PipelinedClient;

@@ -6,7 +6,7 @@ import { fn } from '../../../db/functions.ts';
 import { orm } from '../../../db/orm.ts';
 import { actionCallbacks, batchEnds } from '../../../db/schema.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import type { Callback } from '../../../engine/jobs/callback.ts';
+import type { Callback } from '../../../engine/model/jobs/callback.ts';
 import type { Reported, Wait } from '../needed-actions.ts';
 
 export interface PendingCallback extends Pick<Callback, 'upstream' | 'path'> {

@@ -1,7 +1,10 @@
 /** Checks items against the definitions that they name. */
 
 import type { Queryable } from '../../../db/database.ts';
-import { withAccountRules } from '../../../engine/accounts/rules-of-accounts.ts';
+import { examineBody } from '../../../engine/decisions/items/examine-body.ts';
+import { createItemCheck } from '../../../engine/decisions/items/item-issues.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import { withAccountRules } from '../../../engine/io/accounts/rules-of-accounts.ts';
 import {
   findLaneGroups,
   groupName,
@@ -9,11 +12,8 @@ import {
   type LaneGroup,
   type LaneGroupKey,
   LaneGroupsMissing,
-} from '../../../engine/definitions/lane-groups.ts';
-import { readNamesNear } from '../../../engine/definitions/stored-definitions.ts';
-import { examineBody } from '../../../engine/items/examine-body.ts';
-import { createItemCheck } from '../../../engine/items/item-issues.ts';
-import type { SubmittedItem } from '../../../engine/items/submission.ts';
+} from '../../../engine/io/definitions/lane-groups.ts';
+import { readNamesNear } from '../../../engine/io/definitions/stored-definitions.ts';
 import { refuseLateStarts, withInheritedOrder } from './order-jobs.ts';
 
 export interface CheckedItems {

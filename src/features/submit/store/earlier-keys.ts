@@ -7,8 +7,8 @@
 
 import type { Queryable } from '../../../db/database.ts';
 import { keyRow } from '../../../db/key-row.ts';
-import { derivedKey } from '../../../engine/items/idempotency.ts';
-import type { ItemVerdict, SubmittedItem } from '../../../engine/items/submission.ts';
+import { derivedKey } from '../../../engine/decisions/items/idempotency.ts';
+import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 
 /** Gives each item that an earlier release has accepted its key and fingerprint of that time, so that it is a duplicate. */
 export async function withEarlierKeys(

@@ -5,9 +5,9 @@
  */
 
 import type { Database } from '../../../db/database.ts';
-import { findOrMakeLaneGroups, groupName, type LaneGroup } from '../../../engine/definitions/lane-groups.ts';
-import { examineBody, readsBody } from '../../../engine/items/examine-body.ts';
-import type { SubmittedItem } from '../../../engine/items/submission.ts';
+import { examineBody, readsBody } from '../../../engine/decisions/items/examine-body.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import { findOrMakeLaneGroups, groupName, type LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
 import { LongWork } from '../../../system/clock.ts';
 import { rulesOfItems } from './check-items.ts';
 

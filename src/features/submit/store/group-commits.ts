@@ -4,7 +4,7 @@
  */
 
 import { type Database, DatabaseUnavailableError } from '../../../db/database.ts';
-import type { BatchVerdict } from '../../../engine/items/submission.ts';
+import type { BatchVerdict } from '../../../engine/decisions/items/submission.ts';
 import { endOfTurn, systemClock } from '../../../system/clock.ts';
 import { deadlines } from '../../../system/deadlines.ts';
 import { hasCode } from '../../../system/error-code.ts';

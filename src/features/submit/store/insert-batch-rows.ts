@@ -10,10 +10,10 @@ import type { ColumnValue } from '../../../db/column.ts';
 import { fn } from '../../../db/functions.ts';
 import { RowSource, type SourceColumn } from '../../../db/row-source.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import type { IgnoredField } from '../../../engine/items/placement.ts';
-import type { RequestedJob, RequestKey } from '../../../engine/items/submission.ts';
-import type { KeySource, Verdict } from '../../../engine/jobs/job.ts';
-import type { StoredState } from '../../../engine/jobs/job-state.ts';
+import type { RequestedJob, RequestKey } from '../../../engine/decisions/items/submission.ts';
+import type { StoredState } from '../../../engine/io/jobs/job-state.ts';
+import type { KeySource, Verdict } from '../../../engine/model/jobs/job.ts';
+import type { IgnoredField } from '../../../engine/model/jobs/placement.ts';
 import type { Issue } from '../../../system/errors.ts';
 
 /** The job of an item. */

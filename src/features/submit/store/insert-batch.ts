@@ -3,7 +3,7 @@ import pg from 'pg';
 import type { Database, Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
-import type { BatchVerdict, RequestKey, Submission } from '../../../engine/items/submission.ts';
+import type { BatchVerdict, RequestKey, Submission } from '../../../engine/decisions/items/submission.ts';
 import { ascendingIds } from './ascending-ids.ts';
 import { type Intake, type IntakeOptions, inIntake, RequestKeysStored } from './begin-intake.ts';
 import { examineAhead } from './examine-ahead.ts';

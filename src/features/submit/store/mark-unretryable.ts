@@ -4,8 +4,8 @@
  */
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { needsRetry } from '../../../engine/items/idempotency.ts';
-import type { ItemVerdict } from '../../../engine/items/submission.ts';
+import { needsRetry } from '../../../engine/decisions/items/idempotency.ts';
+import type { ItemVerdict } from '../../../engine/decisions/items/submission.ts';
 
 export async function markUnretryable<T extends ItemVerdict>(client: Queryable, verdicts: T[]): Promise<T[]> {
   const ended = verdicts.filter(({ verdict, jobState }) => needsRetry(verdict, jobState)).map(({ jobId }) => jobId);

@@ -3,11 +3,11 @@
  * names, it is a duplicate of that job. Uses only primary keys.
  */
 import type { Queryable } from '../../../db/database.ts';
-import type { KeyVerdict } from '../../../engine/items/idempotency.ts';
-import type { Placement } from '../../../engine/items/placement.ts';
-import type { SubmittedItem } from '../../../engine/items/submission.ts';
-import type { JobState } from '../../../engine/jobs/job.ts';
-import { jobRows, stateOfRows } from '../../../engine/jobs/job-state.ts';
+import type { KeyVerdict } from '../../../engine/decisions/items/idempotency.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import { jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
+import type { JobState } from '../../../engine/model/jobs/job.ts';
+import type { Placement } from '../../../engine/model/jobs/placement.ts';
 import { placementOfRows } from './find-ignored.ts';
 
 export async function withNamedJobs(

@@ -9,7 +9,7 @@ import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { release1_1, takeOverFor, whyNotYet } from '../../../db/take-over.ts';
 import type { PipelinedClient, TransactionClient } from '../../../db/transaction.ts';
-import type { RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
+import type { RequestedJob, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import type { BatchRow } from './insert-batch-rows.ts';
 
 /** An item with `replaces` and without an ordering key gets the key of the replaced job. Otherwise it could overwrite a newer call. */

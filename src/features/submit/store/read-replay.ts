@@ -8,7 +8,7 @@ import { commitNothing } from '../../../db/check-writable.ts';
 import type { Database } from '../../../db/database.ts';
 import { hex, orm } from '../../../db/orm.ts';
 import { batches, batchItems, storedItems } from '../../../db/schema.ts';
-import type { BatchVerdict, ItemVerdict, RequestKey } from '../../../engine/items/submission.ts';
+import type { BatchVerdict, ItemVerdict, RequestKey } from '../../../engine/decisions/items/submission.ts';
 import { withExactNumbers } from './earlier-keys.ts';
 import { markUnretryable } from './mark-unretryable.ts';
 

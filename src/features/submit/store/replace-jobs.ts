@@ -7,8 +7,8 @@
 
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import type { SubmittedItem } from '../../../engine/items/submission.ts';
-import type { JobState } from '../../../engine/jobs/job.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import type { JobState } from '../../../engine/model/jobs/job.ts';
 import type { Issue } from '../../../system/errors.ts';
 import type { BatchRow } from './insert-batch-rows.ts';
 

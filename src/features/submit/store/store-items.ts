@@ -11,11 +11,11 @@
  * - `job_seq` numbers the accepted items in their order.
  */
 
-import type { LaneGroup } from '../../../engine/definitions/lane-groups.ts';
-import type { LaneKey } from '../../../engine/definitions/lanes.ts';
-import { needsRetry } from '../../../engine/items/idempotency.ts';
-import type { ItemVerdict, RequestedJob, SubmittedItem } from '../../../engine/items/submission.ts';
-import type { Callback } from '../../../engine/jobs/callback.ts';
+import { needsRetry } from '../../../engine/decisions/items/idempotency.ts';
+import type { ItemVerdict, RequestedJob, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import type { LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
+import type { LaneKey } from '../../../engine/io/definitions/lanes.ts';
+import type { Callback } from '../../../engine/model/jobs/callback.ts';
 import type { Issue } from '../../../system/errors.ts';
 import type { Intake } from './begin-intake.ts';
 import { insertCallback } from './callback-rows.ts';

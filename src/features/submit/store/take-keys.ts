@@ -9,10 +9,15 @@ import { textArray, uuidArray } from '../../../db/binary-array.ts';
 import { fn } from '../../../db/functions.ts';
 import { keyRow } from '../../../db/key-row.ts';
 import { RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
-import { askForLanes, type LaneKey, type LanesRequest } from '../../../engine/definitions/lanes.ts';
-import { firstOfEachKey, type KeyVerdict, type KnownKey, keyVerdicts } from '../../../engine/items/idempotency.ts';
-import type { SubmittedItem } from '../../../engine/items/submission.ts';
-import { jobRows, stateOfRows } from '../../../engine/jobs/job-state.ts';
+import {
+  firstOfEachKey,
+  type KeyVerdict,
+  type KnownKey,
+  keyVerdicts,
+} from '../../../engine/decisions/items/idempotency.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import { askForLanes, type LaneKey, type LanesRequest } from '../../../engine/io/definitions/lanes.ts';
+import { jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import { ascendingIds } from './ascending-ids.ts';
 import { isInIntake } from './begin-intake.ts';
 import { placementOfRows } from './find-ignored.ts';

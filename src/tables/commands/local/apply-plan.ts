@@ -1,7 +1,7 @@
 /** Replaces the definitions that earlier runs to the same origin have stored. Windows, paces and waits for a quota continue. */
 import { isDeepStrictEqual } from 'node:util';
-import { listStored, readStored } from '../../../engine/definitions/stored-definitions.ts';
-import { resumeUpstreamNow } from '../../../engine/jobs/stopped-lanes.ts';
+import { listStored, readStored } from '../../../engine/io/definitions/stored-definitions.ts';
+import { resumeUpstreamNow } from '../../../engine/io/jobs/stopped-lanes.ts';
 import {
   type DefinitionDependencies,
   deleteDefinition,

@@ -6,7 +6,7 @@ import { and, eq } from 'drizzle-orm';
 import type { Database } from '../../../db/database.ts';
 import { orm } from '../../../db/orm.ts';
 import { doneJobs, jobs } from '../../../db/schema.ts';
-import { readStored } from '../../../engine/definitions/stored-definitions.ts';
+import { readStored } from '../../../engine/io/definitions/stored-definitions.ts';
 import type { LocalPlan } from './plan.ts';
 
 /** Call it before the plan is applied. undefined: there is nothing to warn of. */

@@ -1,5 +1,5 @@
 /** What cures the error of a call in a run without a service, whose user has options instead of definitions. */
-import { lastingFailure, untrustedCertificate } from '../../../engine/outbound/connection-failure.ts';
+import { lastingFailure, untrustedCertificate } from '../../../engine/model/jobs/connection-failure.ts';
 
 export const certificateAdvice =
   'If a private authority has signed the certificate, set NODE_EXTRA_CA_CERTS to the PEM file of that authority.';

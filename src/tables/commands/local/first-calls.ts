@@ -2,7 +2,7 @@
  * Lets the first calls of a run through with care, because a wrong address or body fails for every row. The first call goes alone.
  * Until one succeeds, at most ten may have failed or be in flight. Throttled calls do not count.
  */
-import { messageOfRow, type SettleRow } from '../../../engine/settle/settle-row.ts';
+import { messageOfRow, type SettleRow } from '../../../engine/decisions/outcome/settle-row.ts';
 import type { Valve } from '../../../engine/worker/outcomes.ts';
 
 /** The number of failed calls, and the last of them. */

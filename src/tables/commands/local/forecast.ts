@@ -3,9 +3,9 @@
  * the engine's estimate the limits of the plan, and the calls as one lane.
  */
 import type { LineDefaults } from '../../../client/index.ts';
-import { type BodyRules, examineBody } from '../../../engine/items/examine-body.ts';
-import { type CountedCalls, countCalls, type PackRules } from '../../../engine/packs/count-calls.ts';
-import type { StoredWindow } from '../../../engine/windows/read-rate-windows.ts';
+import { type CountedCalls, countCalls, type PackRules } from '../../../engine/decisions/items/count-calls.ts';
+import { type BodyRules, examineBody } from '../../../engine/decisions/items/examine-body.ts';
+import type { StoredWindow } from '../../../engine/io/windows/read-rate-windows.ts';
 import { type BatchLane, projectEnd } from '../../../features/batches/eta.ts';
 import { readItem } from '../../../features/submit/read-item.ts';
 import { systemClock } from '../../../system/clock.ts';

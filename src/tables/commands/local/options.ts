@@ -1,8 +1,8 @@
 /** The options of `run` that apply without a service. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { maxPeriodSeconds, maxTimeoutMs } from '../../../engine/definitions/definitions.ts';
-import { largestCost } from '../../../engine/items/estimate-cost.ts';
-import { durationMs } from '../../../engine/outcome/duration.ts';
+import { largestCost } from '../../../engine/decisions/items/estimate-cost.ts';
+import { durationMs } from '../../../engine/decisions/outcome/duration.ts';
+import { maxPeriodSeconds, maxTimeoutMs } from '../../../engine/model/definitions/definitions.ts';
 
 export interface Rate {
   readonly limit: number;

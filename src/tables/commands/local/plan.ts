@@ -2,14 +2,14 @@
 
 import { UsageError } from '../../../cli/run-client-command.ts';
 import { type Environment, inheritedEnvironment } from '../../../config.ts';
+import { largestCost } from '../../../engine/decisions/items/estimate-cost.ts';
 import {
   type RateLimit,
   rateLimitSchema,
   type Upstream,
   upstreamSchema,
-} from '../../../engine/definitions/definitions.ts';
-import type { RunTerms } from '../../../engine/definitions/run-terms.ts';
-import { largestCost } from '../../../engine/items/estimate-cost.ts';
+} from '../../../engine/model/definitions/definitions.ts';
+import type { RunTerms } from '../../../engine/model/definitions/run-terms.ts';
 import {
   findPreset,
   forPacks,

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import type { z } from 'zod';
 import { UsageError } from '../../../cli/run-client-command.ts';
-import { answerText } from '../../../engine/outcome/answer-text.ts';
-import { type Rule, ruleSchema, rulesSchema } from '../../../engine/outcome/rules.ts';
-import { type PackEntry, packEntrySchema, packsSchema } from '../../../engine/packs/pack-entry.ts';
+import { answerText } from '../../../engine/decisions/outcome/answer-text.ts';
+import { type Rule, ruleSchema, rulesSchema } from '../../../engine/decisions/outcome/rules.ts';
+import { type PackEntry, packEntrySchema, packsSchema } from '../../../engine/model/definitions/pack-entry.ts';
 import { codeOf } from '../../../system/error-code.ts';
 import { quoted } from '../../../system/errors.ts';
 import { jsonPointerOrRootSchema } from '../../../system/json/pointer-schemas.ts';

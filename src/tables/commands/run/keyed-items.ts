@@ -1,6 +1,6 @@
 /** Finds the key that the service will give each item of a file. */
 import type { LineDefaults } from '../../../client/index.ts';
-import { keyIssue } from '../../../engine/items/idempotency.ts';
+import { keyIssue } from '../../../engine/decisions/items/idempotency.ts';
 import { type ItemContext, readItem } from '../../../features/submit/read-item.ts';
 import { parseJson } from '../../../system/json/json-pointer.ts';
 import { JsonReader, writtenMember } from '../../../system/json/json-reader.ts';

@@ -1,5 +1,5 @@
 /** Without a service, the upstream and its limits have made-up names. Texts for people show the address and the options instead. */
-import { untrustedCertificate } from '../../../engine/outbound/connection-failure.ts';
+import { untrustedCertificate } from '../../../engine/model/jobs/connection-failure.ts';
 import { certificateAdvice } from '../local/error-advice.ts';
 import type { RunOptions } from './options.ts';
 import type { Target } from './target.ts';

@@ -1,7 +1,7 @@
 /** Finds the rows of each group of suspect successes. The service names only one job of a group, so this reads the answers. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Answer, SuspectGroup } from '../../../client/index.ts';
-import { findSuspect } from '../../../engine/outcome/suspect.ts';
+import { findSuspect } from '../../../engine/decisions/outcome/suspect.ts';
 import { asElementRule } from '../../../features/failures/element-rule.ts';
 import type { Run } from './send-calls.ts';
 

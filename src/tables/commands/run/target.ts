@@ -5,7 +5,7 @@ import { openClient, UsageError } from '../../../cli/run-client-command.ts';
 import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../../client/index.ts';
 import { usualPatienceMs } from '../../../client/patience.ts';
 import { loadClientConfig } from '../../../config.ts';
-import type { StoredWindow } from '../../../engine/windows/read-rate-windows.ts';
+import type { StoredWindow } from '../../../engine/io/windows/read-rate-windows.ts';
 import { systemClock } from '../../../system/clock.ts';
 import type { Calls } from '../../calls/calls.ts';
 import { hasPlaceholder } from '../../calls/template.ts';

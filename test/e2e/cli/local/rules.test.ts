@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { withEvents } from '../../../../src/engine/attempt/with-events.ts';
-import { withQuerySecrets } from '../../../../src/engine/outbound/query-secrets.ts';
-import { readAnswer } from '../../../../src/engine/outcome/meaning.ts';
+import { withQuerySecrets } from '../../../../src/engine/decisions/credentials/query-secrets.ts';
+import { readAnswer } from '../../../../src/engine/decisions/outcome/meaning.ts';
+import { withEvents } from '../../../../src/engine/io/attempt/with-events.ts';
 import { type LocalRequest, planLocal } from '../../../../src/tables/commands/local/plan.ts';
 import { checkOptions } from '../../../../src/tables/commands/run/options.ts';
 import { builtFile } from '../../../support/built.ts';

@@ -10,7 +10,7 @@ import { loadConfig } from '../../../../src/config.ts';
 import { isDatabaseOfRuns } from '../../../../src/db/database-of-runs.ts';
 import { startEmbedded } from '../../../../src/db/embedded/embedded.ts';
 import { needsMigration } from '../../../../src/db/migrate.ts';
-import type { Method } from '../../../../src/engine/jobs/job.ts';
+import type { Method } from '../../../../src/engine/model/jobs/job.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { type LocalRequest, planLocal } from '../../../../src/tables/commands/local/plan.ts';

@@ -1,7 +1,7 @@
 /** What the calls of accounts carry, which calls are not made, and what is kept of their responses. */
 import t from 'tap';
-import { valueForms } from '../../../../src/engine/credentials/secret-forms.ts';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { valueForms } from '../../../../src/engine/decisions/credentials/secret-forms.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError, testLogger } from '../../../support/log.ts';

@@ -1,6 +1,6 @@
 /** A secret in the path of an upstream's `base_url`. */
 import t from 'tap';
-import { fillPathSecrets, hasPlainReference } from '../../../../src/engine/credentials/path-secrets.ts';
+import { fillPathSecrets, hasPlainReference } from '../../../../src/engine/decisions/credentials/path-secrets.ts';
 import { rewriteUrl } from '../../../../src/features/gateway/urls.ts';
 import { recordingServer, useVault } from '../../../support/vault-api.ts';
 

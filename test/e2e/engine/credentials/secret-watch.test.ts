@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { loadConfig } from '../../../../src/config.ts';
-import { SecretWatch } from '../../../../src/engine/credentials/secret-watch.ts';
+import { SecretWatch } from '../../../../src/engine/io/credentials/secret-watch.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError, testLogger } from '../../../support/log.ts';

@@ -9,9 +9,13 @@ import { Webhook } from 'standardwebhooks';
 import t, { type Test } from 'tap';
 import { type OldestVersion, selectOldestVersion } from '../../../../src/db/program-version.ts';
 import { release1_1 } from '../../../../src/db/take-over.ts';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
-import { buildGet, buildLiveRequest, buildReconcileRequest } from '../../../../src/engine/outbound/build-request.ts';
-import type { OutboundRequest } from '../../../../src/engine/outbound/outbound-request.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
+import {
+  buildGet,
+  buildLiveRequest,
+  buildReconcileRequest,
+} from '../../../../src/engine/decisions/requests/build-request.ts';
+import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { listen } from '../../../support/listen.ts';

@@ -1,6 +1,6 @@
 /** The types `bearer` and `query`, and the prefix of an access token. */
 import t from 'tap';
-import { fillCredentials } from '../../../../src/engine/credentials/fill-secrets.ts';
+import { fillCredentials } from '../../../../src/engine/decisions/credentials/fill-secrets.ts';
 import { recordingServer, useVault } from '../../../support/vault-api.ts';
 
 const query = (value: string, name = 'key') => ({ credentials: { type: 'query', name, value } });

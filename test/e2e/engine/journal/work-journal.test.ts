@@ -1,6 +1,6 @@
 /** One run with every kind of answer: what a person reads in the log, and what Prometheus reads, tell the same story. */
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -2,10 +2,10 @@
 import t, { type Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { repairJobLimits } from '../../../../src/engine/definitions/repair-job-limits.ts';
-import { isTicket } from '../../../../src/engine/live/ticket.ts';
-import { postTickets } from '../../../../src/engine/live/ticket-store.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { repairJobLimits } from '../../../../src/engine/io/definitions/repair-job-limits.ts';
+import { isTicket } from '../../../../src/engine/io/live/ticket.ts';
+import { postTickets } from '../../../../src/engine/io/live/ticket-store.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { containing, strictly } from '../../../support/patterns.ts';

@@ -1,7 +1,7 @@
 /** Live calls through a real worker. Their attempts send nothing, and return the outcomes that a test gives them. */
 import t, { type Test } from 'tap';
-import type { LiveCall, LiveEnd } from '../../../../src/engine/live/ticket.ts';
-import type { SettleRow } from '../../../../src/engine/settle/settle-row.ts';
+import type { SettleRow } from '../../../../src/engine/decisions/outcome/settle-row.ts';
+import type { LiveCall, LiveEnd } from '../../../../src/engine/io/live/ticket.ts';
 import { neverLeft, settleRow, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { Gate, startWorker } from '../../../support/worker.ts';

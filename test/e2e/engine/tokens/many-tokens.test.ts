@@ -2,7 +2,7 @@
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { leaseTokens } from '../../../../src/engine/tokens/token-store.ts';
+import { leaseTokens } from '../../../../src/engine/io/tokens/token-store.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { thisFile } from '../../../support/this-file.ts';
 

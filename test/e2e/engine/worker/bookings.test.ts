@@ -1,9 +1,9 @@
 /** Booked calls leave at their time, or go back unspent. A worker whose clock stands still keeps its bookings for ever. */
 import t, { type Test } from 'tap';
 import { Notices } from '../../../../src/db/notices.ts';
-import type { AttemptTerms, Booking, CallTracer } from '../../../../src/engine/attempt/run-attempt.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import type { Sender } from '../../../../src/engine/outbound/send-request.ts';
+import type { AttemptTerms, Booking, CallTracer } from '../../../../src/engine/io/attempt/run-attempt.ts';
+import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { setPaused } from '../../../../src/features/definitions/manage-definitions.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';

@@ -1,7 +1,7 @@
 /** Real calls that cannot connect, as the overview shows them. */
 import { createServer } from 'node:https';
 import t, { type Test } from 'tap';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import type { Problem } from '../../../../src/features/overview/schemas.ts';
 import { createAuthority } from '../../../support/certificates.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -1,9 +1,9 @@
 /** A worker opens connections before their permits, for as many calls as the database forecasts. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import type { Sender } from '../../../../src/engine/outbound/send-request.ts';
-import type { SpareConnections } from '../../../../src/engine/outbound/spare-connections.ts';
-import { forecastCalls } from '../../../../src/engine/windows/forecast-calls.ts';
+import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
+import type { SpareConnections } from '../../../../src/engine/io/outbound/spare-connections.ts';
+import { forecastCalls } from '../../../../src/engine/io/windows/forecast-calls.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { setupDistantServer } from '../../../support/distant-server.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -1,6 +1,6 @@
 /** A rate limit with the scope `process`: each worker keeps its own, and no rate window is touched. */
 import t from 'tap';
-import { readUpstreamObstacles } from '../../../../src/engine/reports/read-obstacles.ts';
+import { readUpstreamObstacles } from '../../../../src/engine/io/reports/read-obstacles.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { openDatabase } from '../../../../src/db/database.ts';
-import { DutyLoop } from '../../../../src/engine/duties/duty-loop.ts';
+import { DutyLoop } from '../../../../src/engine/io/duties/duty-loop.ts';
 import { maintenanceDuties } from '../../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { useClaims } from '../../../support/claims.ts';

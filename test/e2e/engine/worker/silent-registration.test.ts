@@ -1,7 +1,7 @@
 /** A worker whose connection falls silent while it registers finds out within seconds, so that it can try again. */
 import t from 'tap';
 import { DatabaseUnavailableError, openDatabase } from '../../../../src/db/database.ts';
-import { registerWorker } from '../../../../src/engine/claim/leases.ts';
+import { registerWorker } from '../../../../src/engine/io/claim/leases.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { testLogger } from '../../../support/log.ts';

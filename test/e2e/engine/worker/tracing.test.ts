@@ -2,7 +2,7 @@
 import { SpanKind, trace } from '@opentelemetry/api';
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import t from 'tap';
-import { traceCalls } from '../../../../src/engine/attempt/trace-calls.ts';
+import { traceCalls } from '../../../../src/engine/io/attempt/trace-calls.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

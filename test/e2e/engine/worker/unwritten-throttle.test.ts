@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Sender } from '../../../../src/engine/outbound/send-request.ts';
+import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { useUpstream } from '../../../support/upstream.ts';

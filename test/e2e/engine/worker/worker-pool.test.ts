@@ -1,7 +1,7 @@
 /** What a worker does with what it claimed when time, lease, database or process turn against it. */
 import t from 'tap';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import type { Sender } from '../../../../src/engine/outbound/send-request.ts';
+import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
 import { ClaimLoop } from '../../../../src/engine/worker/claim-loop.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import type { FaultPoint, FaultPoints } from '../../../../src/system/fault-points.ts';

@@ -1,8 +1,8 @@
 /** A PATCH changes only what it names, with the checks and the effects of a PUT. */
 import t, { type Test } from 'tap';
-import { readCredentialStates } from '../../../../src/engine/accounts/credential-states.ts';
-import { openCredentials } from '../../../../src/engine/credentials/store-credentials.ts';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
+import { openCredentials } from '../../../../src/engine/io/credentials/store-credentials.ts';
+import { readCredentialStates } from '../../../../src/engine/io/definitions/credential-states.ts';
 import { type AccountAnswer, accountsOf, headerCredentials } from '../../../support/accounts.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -4,9 +4,9 @@ import pg from 'pg';
 import t, { type Test } from 'tap';
 import type { BatchProgress, EndedCallback } from '../../../../src/client/index.ts';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
-import type { SettleRow } from '../../../../src/engine/settle/settle-row.ts';
+import type { SettleRow } from '../../../../src/engine/decisions/outcome/settle-row.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { beginStream, closeSilentStreams, endStream } from '../../../../src/features/submit/store/batch-streams.ts';
 import {

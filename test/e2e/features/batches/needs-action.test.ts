@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { type BatchProgress, type NeedsActionCallback, SluiceClient } from '../../../../src/client/index.ts';
 import { fn } from '../../../../src/db/functions.ts';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { accountsOf } from '../../../support/accounts.ts';
 import type { TestApp } from '../../../support/app.ts';

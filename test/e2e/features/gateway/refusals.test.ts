@@ -1,7 +1,7 @@
 /** Which live calls a limit, a throttle or a 401 affects, with and without `routes`, and what their callers read. */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
-import { publishAccount } from '../../../../src/engine/accounts/account-jobs.ts';
+import { publishAccount } from '../../../../src/engine/io/accounts/account-jobs.ts';
 import { findProblems } from '../../../../src/features/overview/problems.ts';
 import { takeSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { useComposedService } from '../../../support/composed-service.ts';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { noticeRestore } from '../../../../src/engine/definitions/restored.ts';
+import { noticeRestore } from '../../../../src/engine/io/definitions/restored.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -1,7 +1,7 @@
 /** Which worker deletes what is past its retention, and whether it soon goes on. */
 import { deepStrictEqual } from 'node:assert';
 import t from 'tap';
-import { newSweepCursor, sweepLanes, sweepWindows } from '../../../../src/engine/claim/sweep.ts';
+import { newSweepCursor, sweepLanes, sweepWindows } from '../../../../src/engine/io/claim/sweep.ts';
 import { retentionDuty } from '../../../../src/features/retention/retention-duty.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { newWorker } from '../../../support/claims.ts';

@@ -3,7 +3,7 @@
  * declared or submitted, where it can be known then, else when the call connects, and with nothing sent.
  */
 import t from 'tap';
-import { createSender } from '../../../../src/engine/outbound/send-request.ts';
+import { createSender } from '../../../../src/engine/io/outbound/send-request.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import type { Job, VerdictItem } from '../../../support/client.ts';
 import { waitFor } from '../../../support/client.ts';

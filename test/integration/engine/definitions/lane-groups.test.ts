@@ -1,7 +1,11 @@
 import t, { type Test } from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { ensureLaneGroups, type LaneGroupKey, makeLaneGroups } from '../../../../src/engine/definitions/lane-groups.ts';
+import {
+  ensureLaneGroups,
+  type LaneGroupKey,
+  makeLaneGroups,
+} from '../../../../src/engine/io/definitions/lane-groups.ts';
 import { deleteDefinition, putDefinition, setPaused } from '../../../../src/features/definitions/manage-definitions.ts';
 import { useClaims, waitsForALock } from '../../../support/claims.ts';
 import { createTestDatabase } from '../../../support/database.ts';

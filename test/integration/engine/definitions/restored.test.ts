@@ -1,6 +1,6 @@
 /** After a restore from a backup, no claim gives a job until an operator resumes. */
 import t from 'tap';
-import { noticeRestore } from '../../../../src/engine/definitions/restored.ts';
+import { noticeRestore } from '../../../../src/engine/io/definitions/restored.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { jobIds, useClaims } from '../../../support/claims.ts';
 import { createTestDatabase } from '../../../support/database.ts';

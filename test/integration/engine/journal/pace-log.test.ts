@@ -1,6 +1,6 @@
 /** The log says once that calls are slowed, and does not describe a rate limiter's 503s as failing calls. */
 import t from 'tap';
-import { WorkJournal } from '../../../../src/engine/journal/work-journal.ts';
+import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
 import { settleRow, useClaims } from '../../../support/claims.ts';

@@ -2,10 +2,10 @@
 import t, { type Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { WorkJournal } from '../../../../src/engine/journal/work-journal.ts';
-import { isTicket } from '../../../../src/engine/live/ticket.ts';
-import { postTickets } from '../../../../src/engine/live/ticket-store.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
+import { isTicket } from '../../../../src/engine/io/live/ticket.ts';
+import { postTickets } from '../../../../src/engine/io/live/ticket-store.ts';
 import { reap } from '../../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';

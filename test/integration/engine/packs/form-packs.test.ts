@@ -1,8 +1,8 @@
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { findPackEntry } from '../../../../src/engine/packs/pack-element.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
-import { returnUnstarted } from '../../../../src/engine/settle/settle-row.ts';
+import { returnUnstarted } from '../../../../src/engine/decisions/outcome/settle-row.ts';
+import { findPackEntry } from '../../../../src/engine/decisions/packs/pack-element.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { codesOf } from '../../../support/intake.ts';
 import { accepting, element, elements, entry, response, usePackedJobs } from '../../../support/packed-jobs.ts';
 

@@ -1,8 +1,8 @@
 /** Reports that mean calls count a pack once, and reports that mean jobs count its jobs. */
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { WorkJournal } from '../../../../src/engine/journal/work-journal.ts';
-import { forecastCalls } from '../../../../src/engine/windows/forecast-calls.ts';
+import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
+import { forecastCalls } from '../../../../src/engine/io/windows/forecast-calls.ts';
 import { HistoryWriter } from '../../../../src/features/history/history-writer.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';

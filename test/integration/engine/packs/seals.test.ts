@@ -1,5 +1,5 @@
 import t from 'tap';
-import { markUncalled } from '../../../../src/engine/claim/leases.ts';
+import { markUncalled } from '../../../../src/engine/io/claim/leases.ts';
 import { reap } from '../../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { element, elements, lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';

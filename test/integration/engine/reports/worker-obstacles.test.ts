@@ -1,6 +1,6 @@
 /** All views name the slots, or a limit with the scope `process`, when jobs wait for them. */
 import t, { type Test } from 'tap';
-import { renewLease } from '../../../../src/engine/claim/leases.ts';
+import { renewLease } from '../../../../src/engine/io/claim/leases.ts';
 import { bucketLevels } from '../../../../src/engine/worker/process-buckets.ts';
 import { glanceAtQueues, glanceAtUpstreams, glanceAtWindows } from '../../../../src/features/overview/glance.ts';
 import { findProblems } from '../../../../src/features/overview/problems.ts';

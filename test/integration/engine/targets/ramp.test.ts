@@ -1,6 +1,6 @@
 /** How calls return after a throttle, on a real store with the clock given. */
 import t, { type Test } from 'tap';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { throttledFor } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 

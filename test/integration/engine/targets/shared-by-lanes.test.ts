@@ -1,9 +1,9 @@
 /** Several lanes obey one target, or use one token. What happens in one of them counts in the others. */
 import t, { type Test } from 'tap';
-import { readPlannedObstacles } from '../../../../src/engine/reports/read-obstacles.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
-import { returnUnstarted } from '../../../../src/engine/settle/settle-row.ts';
-import { endFetch, leaseTokens } from '../../../../src/engine/tokens/token-store.ts';
+import { returnUnstarted } from '../../../../src/engine/decisions/outcome/settle-row.ts';
+import { readPlannedObstacles } from '../../../../src/engine/io/reports/read-obstacles.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import { endFetch, leaseTokens } from '../../../../src/engine/io/tokens/token-store.ts';
 import { settleRow, stoppedLane, throttledFor, unavailable } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 

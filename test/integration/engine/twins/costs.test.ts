@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { rateLimitSchema } from '../../../../src/engine/definitions/definitions.ts';
-import { examineBody } from '../../../../src/engine/items/examine-body.ts';
+import { examineBody } from '../../../../src/engine/decisions/items/examine-body.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { rateLimitSchema } from '../../../../src/engine/model/definitions/definitions.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { numberToken, writtenJson } from '../../../support/json-texts.ts';

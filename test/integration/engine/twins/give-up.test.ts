@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { hasTime } from '../../../../src/engine/outcome/give-up.ts';
+import { hasTime } from '../../../../src/engine/decisions/outcome/give-up.ts';
 import { readFailureGroups } from '../../../../src/features/failures/queries.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { paceOf } from '../../../../src/engine/targets/pace.ts';
-import { parseState } from '../../../../src/engine/targets/stored-state.ts';
+import { paceOf } from '../../../../src/engine/decisions/targets/pace.ts';
+import { parseState } from '../../../../src/engine/decisions/targets/stored-state.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { seed } from '../../../support/seed.ts';
 

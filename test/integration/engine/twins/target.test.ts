@@ -1,7 +1,7 @@
 /** The database keeps the state of each target. A worker remembers its own successes by target, so it must group jobs alike. */
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { targetOf } from '../../../../src/engine/worker/seen-responses.ts';
 import { accountsOf } from '../../../support/accounts.ts';
 import { newWorker } from '../../../support/claims.ts';

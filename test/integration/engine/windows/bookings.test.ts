@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { permitsLastMs, sentCalls } from '../../../../src/engine/windows/read-rate-windows.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { permitsLastMs, sentCalls } from '../../../../src/engine/io/windows/read-rate-windows.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';
 import { neverLeft, unavailable } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';

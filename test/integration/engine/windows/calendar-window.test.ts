@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { checkDefinition } from '../../../../src/engine/definitions/check-definitions.ts';
-import { rateLimitSchema } from '../../../../src/engine/definitions/definitions.ts';
-import { readStored, writeStored } from '../../../../src/engine/definitions/stored-definitions.ts';
+import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
+import { readStored, writeStored } from '../../../../src/engine/io/definitions/stored-definitions.ts';
+import { rateLimitSchema } from '../../../../src/engine/model/definitions/definitions.ts';
 import {
   chargeWindow,
   emptyWindow,
@@ -14,7 +14,7 @@ import {
   windowOpensAtUs,
   windowPermitMs,
   windowRoom,
-} from '../../../../src/engine/windows/rate-window.ts';
+} from '../../../../src/engine/model/windows/rate-window.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,7 +1,7 @@
 import pg from 'pg';
 import t from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { settleRow, useClaims } from '../../../support/claims.ts';
 
 const beginUs = Date.parse('2050-01-01T00:00:00Z') * 1_000;

@@ -16,7 +16,7 @@ import {
   windowOpensAtUs,
   windowPermitMs,
   windowRoom,
-} from '../../../../src/engine/windows/rate-window.ts';
+} from '../../../../src/engine/model/windows/rate-window.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { earlierVersion } from '../../../support/earlier-sliding-window.ts';
 import { seed } from '../../../support/seed.ts';

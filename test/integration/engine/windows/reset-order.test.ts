@@ -1,7 +1,7 @@
 // cspell:ignore indexscan datname transactionid
 import pg from 'pg';
 import t from 'tap';
-import { resetWindow, withLimitLock } from '../../../../src/engine/windows/steer-rate-windows.ts';
+import { resetWindow, withLimitLock } from '../../../../src/engine/io/windows/steer-rate-windows.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 

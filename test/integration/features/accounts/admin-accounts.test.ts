@@ -1,6 +1,6 @@
 /** Accounts and credentials through the admin API. */
 import t from 'tap';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { type AccountAnswer, accountsOf, headerCredentials } from '../../../support/accounts.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { useIntake } from '../../../support/intake.ts';

@@ -1,10 +1,10 @@
 /** Accounts and credentials in the config file follow the rules of other definitions, and no value is stored or logged in clear. */
 import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
-import { readCredentialStates } from '../../../../src/engine/accounts/credential-states.ts';
-import { openCredentials } from '../../../../src/engine/credentials/store-credentials.ts';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
-import { checkConfigFile } from '../../../../src/engine/definitions/check-definitions.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
+import { checkConfigFile } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
+import { openCredentials } from '../../../../src/engine/io/credentials/store-credentials.ts';
+import { readCredentialStates } from '../../../../src/engine/io/definitions/credential-states.ts';
 import { deleteAccount, getAccount, putAccount } from '../../../../src/features/accounts/manage-accounts.ts';
 import { applyConfigFile } from '../../../../src/features/definitions/apply-config-file.ts';
 import { deleteDefinition, putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';

@@ -1,9 +1,9 @@
 /** Lists of batches and their cancel over HTTP. */
 
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { listBatches } from '../../../../src/features/batches/list-batches.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';

@@ -1,7 +1,7 @@
 /** GET of batches, their items, and jobs. */
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { getBatch, listBatchItems } from '../../../../src/features/batches/batches.ts';
 import { getJob } from '../../../../src/features/jobs/jobs.ts';
 import { newWorker, settleRow, throttledFor } from '../../../support/claims.ts';

@@ -3,8 +3,8 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';

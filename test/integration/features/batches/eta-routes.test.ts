@@ -2,9 +2,9 @@
 
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { resumeRestored } from '../../../../src/engine/definitions/restored.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { resumeRestored } from '../../../../src/engine/io/definitions/restored.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { newWorker, settleRow, throttledFor } from '../../../support/claims.ts';
 import { emptyTables } from '../../../support/empty-tables.ts';
 import { defaults, type Intake, useIntake } from '../../../support/intake.ts';

@@ -1,7 +1,7 @@
 /** Which upstreams count as the same account of the same API. */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { useIntake } from '../../../support/intake.ts';
 
 t.test('an alias has the same address, headers and credentials', async (t) => {

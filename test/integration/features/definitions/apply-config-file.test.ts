@@ -1,10 +1,10 @@
 /** A start applies the edits of the config file, keeps the changes of operators, and says where the two differ. */
 import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
-import type { DefinitionKind } from '../../../../src/engine/definitions/definitions.ts';
-import { compareDefinitions } from '../../../../src/engine/definitions/difference.ts';
-import { forgetDifferences } from '../../../../src/engine/definitions/filed-definitions.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
+import { compareDefinitions } from '../../../../src/engine/decisions/definitions/difference.ts';
+import { forgetDifferences } from '../../../../src/engine/io/definitions/filed-definitions.ts';
+import type { DefinitionKind } from '../../../../src/engine/model/definitions/definitions.ts';
 import { putAccount } from '../../../../src/features/accounts/manage-accounts.ts';
 import { applyConfigFile } from '../../../../src/features/definitions/apply-config-file.ts';
 import {

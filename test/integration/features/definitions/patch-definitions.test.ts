@@ -1,9 +1,9 @@
 /** A PATCH changes only what it names, and no change ends a pause in silence. */
 import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
-import { readCredentialStates } from '../../../../src/engine/accounts/credential-states.ts';
-import { openCredentials } from '../../../../src/engine/credentials/store-credentials.ts';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
+import { openCredentials } from '../../../../src/engine/io/credentials/store-credentials.ts';
+import { readCredentialStates } from '../../../../src/engine/io/definitions/credential-states.ts';
 import { applyConfigFile } from '../../../../src/features/definitions/apply-config-file.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';

@@ -1,8 +1,8 @@
 /** `POST /admin/upstreams/{name}/resume`: what it ends, what it leaves, and how many calls follow at once. */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { newWorker, settleRow, throttledFor } from '../../../support/claims.ts';
 import { type Item, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,8 +1,8 @@
 /** Failures over HTTP: dead letters and failures of a batch, by cause, and what a person does about many of them. */
 
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { actOnFailures } from '../../../../src/features/failures/failures.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';

@@ -1,10 +1,10 @@
 /** On their way again: from where, with which budgets, key and place; and what keeps a job where it is. */
 import t, { type Test } from 'tap';
 import { v7 as newId } from 'uuid';
-import { newSweepCursor, sweepLanes } from '../../../../src/engine/claim/sweep.ts';
-import { cancelJobs } from '../../../../src/engine/jobs/cancel-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import type { SettleRow } from '../../../../src/engine/settle/settle-jobs.ts';
+import { newSweepCursor, sweepLanes } from '../../../../src/engine/io/claim/sweep.ts';
+import { cancelJobs } from '../../../../src/engine/io/jobs/cancel-jobs.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { type RetryOutcome, type RetryRequest, retryJobs } from '../../../../src/features/failures/retry-jobs.ts';
 import { readSubmission } from '../../../../src/features/submit/read-submission.ts';
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';

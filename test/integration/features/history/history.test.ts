@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import type { History } from '../../../../src/client/api-types.ts';
 import type { Database } from '../../../../src/db/database.ts';
 import { fn } from '../../../../src/db/functions.ts';
-import { CallCounts } from '../../../../src/engine/journal/call-counts.ts';
+import { CallCounts } from '../../../../src/engine/io/journal/call-counts.ts';
 import { HistoryWriter } from '../../../../src/features/history/history-writer.ts';
 import { refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { systemClock } from '../../../../src/system/clock.ts';

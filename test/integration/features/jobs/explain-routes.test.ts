@@ -2,7 +2,7 @@
 
 import t, { type Test } from 'tap';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { closeWindow, setWindowPaused } from '../../../../src/engine/windows/steer-rate-windows.ts';
+import { closeWindow, setWindowPaused } from '../../../../src/engine/io/windows/steer-rate-windows.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, throttledFor, useClaims } from '../../../support/claims.ts';
 import { databaseNowMs } from '../../../support/counted-clock.ts';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

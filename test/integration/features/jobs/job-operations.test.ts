@@ -1,7 +1,7 @@
 /** Cancel, retry and lists of jobs over HTTP: shapes, refusals with their state, and what a list leaves out. */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
 import { type Answer, type Intake, type Problem, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,6 +1,6 @@
 /** Lists of jobs: order, filters alone and together, and pages without gap or repeat. */
 import t, { type Test } from 'tap';
-import type { JobState } from '../../../../src/engine/jobs/job.ts';
+import type { JobState } from '../../../../src/engine/model/jobs/job.ts';
 import { type JobFilter, listJobs, type WalkBounds } from '../../../../src/features/jobs/list-jobs.ts';
 import { readJob } from '../../../../src/features/jobs/read-jobs.ts';
 import { type Claims, type settleRow, useClaims } from '../../../support/claims.ts';

@@ -1,7 +1,7 @@
 /** Which live calls without a valid API key need a person, and so raise an alert. */
 
 import t, { type Test } from 'tap';
-import { WorkJournal } from '../../../../src/engine/journal/work-journal.ts';
+import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
 import { createApiKey, deleteApiKey } from '../../../../src/features/access/api-keys.ts';
 import { HistoryWriter } from '../../../../src/features/history/history-writer.ts';
 import { findProblems } from '../../../../src/features/overview/problems.ts';

@@ -1,7 +1,7 @@
 /** Receipts by key, from the job's own rows and from what is kept when these go. */
 import t from 'tap';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import type { SettleRow } from '../../../../src/engine/settle/settle-jobs.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { putReceipt } from '../../../../src/features/receipts/put-receipt.ts';
 import { readReceipts, type StoredReceipt } from '../../../../src/features/receipts/queries.ts';
 import { type Claims, useClaims } from '../../../support/claims.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { lookUpReceipts } from '../../../../src/features/receipts/receipts.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { type Answer, type Intake, type Problem, useIntake } from '../../../support/intake.ts';

@@ -1,7 +1,7 @@
 /** A cell that takes over an upstream recognises what was submitted to the other cell. */
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { copyKeys } from '../../../../src/features/retention/copy-keys.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';

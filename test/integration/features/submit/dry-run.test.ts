@@ -1,8 +1,8 @@
 /** POST /v1/batches?dry_run=true: what a submission would be told, and nothing of it stored. */
 
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import type { BatchAnswer } from '../../../support/client.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';

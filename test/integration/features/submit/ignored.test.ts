@@ -1,7 +1,7 @@
 /** A duplicate says what it leaves undone, and derived keys keep accounts apart on request. */
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { defaults, type Intake, useIntake } from '../../../support/intake.ts';
 import { retain } from '../../../support/old-rows.ts';

@@ -2,9 +2,9 @@
 import t from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { ensureLaneGroups } from '../../../../src/engine/definitions/lane-groups.ts';
-import { holdLanes } from '../../../../src/engine/definitions/lanes.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { ensureLaneGroups } from '../../../../src/engine/io/definitions/lane-groups.ts';
+import { holdLanes } from '../../../../src/engine/io/definitions/lanes.ts';
 import { readBatchItems } from '../../../../src/features/batches/read-batches.ts';
 import { type JobPage, type ListedJob, listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';

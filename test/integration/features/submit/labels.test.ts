@@ -1,8 +1,8 @@
 /** A label is shown with its item and its job, and does not decide whether two requests are the same. */
 import t from 'tap';
 import { SluiceClient } from '../../../../src/client/index.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { readLine } from '../../../../src/features/submit/ndjson/read-line.ts';
 import { readSubmission } from '../../../../src/features/submit/read-submission.ts';
 import { canonicalJson } from '../../../../src/system/json/canonical-json.ts';

@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
 import { codesOf, type Intake, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

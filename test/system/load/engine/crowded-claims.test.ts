@@ -1,5 +1,5 @@
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { type Claims, useClaims } from '../../../support/claims.ts';
 
 const once = ({ database, workerId }: Claims, slots: number, memory = {}) =>

@@ -2,7 +2,7 @@
 import pg from 'pg';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/claim/claim-jobs.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { newWorker } from '../../../support/claims.ts';
 import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { readsOver } from '../../../support/rows-read.ts';

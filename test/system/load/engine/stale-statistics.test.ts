@@ -6,8 +6,8 @@
 
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { cancelJobs } from '../../../../src/engine/jobs/cancel-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import { cancelJobs } from '../../../../src/engine/io/jobs/cancel-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { countBatchJobs } from '../../../../src/features/batches/count-batch-jobs.ts';
 import { type JobFilter, listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import { readJob } from '../../../../src/features/jobs/read-jobs.ts';

@@ -1,6 +1,6 @@
 /** A model of an API. It sees only the requests, and honours an idempotency key for a day. */
-import type { OutboundRequest } from '../../../../src/engine/outbound/outbound-request.ts';
-import type { CallResult } from '../../../../src/engine/outcome/outcome.ts';
+import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
+import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import type { Reply } from '../targets/scenario.ts';
 import { dayS, type Outage, probePath, type QuietScenario } from './scenario.ts';
 

@@ -1,6 +1,6 @@
 /** What the application does: it declares its API and submits events, through the real use cases. */
 import type { Database } from '../../../../src/db/database.ts';
-import { Vault } from '../../../../src/engine/credentials/vault.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { putAccount } from '../../../../src/features/accounts/manage-accounts.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { readSubmission } from '../../../../src/features/submit/read-submission.ts';

@@ -3,14 +3,14 @@
  * It has one worker, and checks nothing: `judge.ts` reads the result. A run may span a day, so it makes as few claims as it can.
  */
 import type { Database } from '../../../../src/db/database.ts';
-import { runAttempt } from '../../../../src/engine/attempt/run-attempt.ts';
-import { newSweepCursor, sweepLanes, sweepOrders, sweepTargets } from '../../../../src/engine/claim/sweep.ts';
-import type { Upstream } from '../../../../src/engine/definitions/definitions.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import type { Sender } from '../../../../src/engine/outbound/send-request.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
-import { fetchToken } from '../../../../src/engine/tokens/fetch-token.ts';
-import { endFetch, leaseTokens } from '../../../../src/engine/tokens/token-store.ts';
+import { runAttempt } from '../../../../src/engine/io/attempt/run-attempt.ts';
+import { newSweepCursor, sweepLanes, sweepOrders, sweepTargets } from '../../../../src/engine/io/claim/sweep.ts';
+import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import { fetchToken } from '../../../../src/engine/io/tokens/fetch-token.ts';
+import { endFetch, leaseTokens } from '../../../../src/engine/io/tokens/token-store.ts';
+import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { KnownUpstreams } from '../../../../src/engine/worker/known-upstreams.ts';
 import { SeenResponses, targetOf } from '../../../../src/engine/worker/seen-responses.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';

@@ -1,5 +1,5 @@
 /** Writes down the claims of one run, and draws from its seed what other runs leave to chance. */
-import type { Claim } from '../../../../src/engine/claim/claim-jobs.ts';
+import type { Claim } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import type { Claims } from '../../../support/claims.ts';
 import { Dice } from '../dice.ts';
 import type { Fleet, Recorder } from '../fleet.ts';

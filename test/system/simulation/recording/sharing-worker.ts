@@ -3,8 +3,8 @@
  * A prefetched job starts at once and needs no slot, and every call counts as a success. That is enough to vary the requests.
  */
 import type { Database } from '../../../../src/db/database.ts';
-import type { Claim, ClaimRequest } from '../../../../src/engine/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import type { Claim, ClaimRequest } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import type { ClaimedCall } from '../../../../src/engine/worker/claimed-calls.ts';
 import { SlotShares } from '../../../../src/engine/worker/slot-shares.ts';
 import { systemClock } from '../../../../src/system/clock.ts';

@@ -1,7 +1,7 @@
-/** Gives live calls their tickets, as src/engine/live/tickets.ts would. A caller makes one call, and never repeats it. */
+/** Gives live calls their tickets, as src/engine/io/live/tickets.ts would. A caller makes one call, and never repeats it. */
 import type { Database } from '../../../../src/db/database.ts';
-import { refusalOf } from '../../../../src/engine/live/ticket-refusal.ts';
-import { postTickets, readProspects } from '../../../../src/engine/live/ticket-store.ts';
+import { refusalOf } from '../../../../src/engine/io/live/ticket-refusal.ts';
+import { postTickets, readProspects } from '../../../../src/engine/io/live/ticket-store.ts';
 import type { Fleet } from '../fleet.ts';
 import type { Job } from './history.ts';
 

@@ -1,6 +1,6 @@
 /** One worker sends jobs to a model of an API, through the real SQL and with a stepped clock. Tests judge the API's log. */
 import type { Test } from 'tap';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { upstream } from '../../../support/claimed-job.ts';

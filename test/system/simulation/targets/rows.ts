@@ -1,12 +1,13 @@
-/** Turns an answer of the model into the row that a worker would write (see src/engine/attempt/run-attempt.ts). */
-import type { Upstream } from '../../../../src/engine/definitions/definitions.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { failedAsInOutage } from '../../../../src/engine/outcome/outage.ts';
-import type { CallResult } from '../../../../src/engine/outcome/outcome.ts';
-import { readQuota } from '../../../../src/engine/outcome/rate-headers.ts';
-import { ifRefused } from '../../../../src/engine/outcome/refusal.ts';
-import { decideSettlement } from '../../../../src/engine/outcome/settle.ts';
-import type { SettleRow } from '../../../../src/engine/settle/settle-jobs.ts';
+/** Turns an answer of the model into the row that a worker would write (see src/engine/io/attempt/run-attempt.ts). */
+
+import { failedAsInOutage } from '../../../../src/engine/decisions/outcome/outage.ts';
+import { readQuota } from '../../../../src/engine/decisions/outcome/rate-headers.ts';
+import { ifRefused } from '../../../../src/engine/decisions/outcome/refusal.ts';
+import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import { settleRow } from '../../../support/claims.ts';
 import type { Reply } from './scenario.ts';
 

@@ -1,8 +1,8 @@
-/** Fetches tokens from the model when src/engine/tokens/token-loop.ts would. It never polls. */
+/** Fetches tokens from the model when src/engine/worker/token-loop.ts would. It never polls. */
 import type { Database } from '../../../../src/db/database.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { readTokenResponse } from '../../../../src/engine/tokens/token-response.ts';
-import { endFetch, leaseTokens, type TokenLease } from '../../../../src/engine/tokens/token-store.ts';
+import { readTokenResponse } from '../../../../src/engine/decisions/outcome/token-response.ts';
+import { endFetch, leaseTokens, type TokenLease } from '../../../../src/engine/io/tokens/token-store.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import type { Fleet } from '../fleet.ts';
 import type { Api } from './api.ts';
 import type { History } from './history.ts';

@@ -1,14 +1,14 @@
 /** Runs one scenario of troubles on the real claims, settles and token leases, against the model of an API. */
 import { fn } from '../../../../src/db/functions.ts';
-import type { Claim } from '../../../../src/engine/claim/claim-jobs.ts';
-import type { Upstream } from '../../../../src/engine/definitions/definitions.ts';
-import { cancelJobs } from '../../../../src/engine/jobs/cancel-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { resumeLanesOfBatch } from '../../../../src/engine/jobs/stopped-lanes.ts';
-import { rowOfTicket } from '../../../../src/engine/live/ticket-row.ts';
-import { readBatchObstacles } from '../../../../src/engine/reports/read-obstacles.ts';
-import { heldByOf } from '../../../../src/engine/reports/states.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/settle/settle-jobs.ts';
+import { heldByOf } from '../../../../src/engine/decisions/reports/states.ts';
+import type { Claim } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { cancelJobs } from '../../../../src/engine/io/jobs/cancel-jobs.ts';
+import { resumeLanesOfBatch } from '../../../../src/engine/io/jobs/stopped-lanes.ts';
+import { rowOfTicket } from '../../../../src/engine/io/live/ticket-row.ts';
+import { readBatchObstacles } from '../../../../src/engine/io/reports/read-obstacles.ts';
+import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { systemClock } from '../../../../src/system/clock.ts';

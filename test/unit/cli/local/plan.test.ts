@@ -1,7 +1,7 @@
 /** From the options of a run without a service to its definitions. */
 import { join } from 'node:path';
 import t from 'tap';
-import { checkDefinitions } from '../../../../src/engine/definitions/check-definitions.ts';
+import { checkDefinitions } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
 import { hasCredentials, listPresets } from '../../../../src/features/definitions/presets.ts';
 import { parseRate, parseTimeout } from '../../../../src/tables/commands/local/options.ts';
 import { type LocalPlan, type LocalRequest, planLocal } from '../../../../src/tables/commands/local/plan.ts';

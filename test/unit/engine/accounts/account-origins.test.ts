@@ -1,5 +1,5 @@
 import t from 'tap';
-import { hasAllowedOrigin } from '../../../../src/engine/accounts/account-origins.ts';
+import { hasAllowedOrigin } from '../../../../src/engine/model/definitions/account-origins.ts';
 
 t.test('* stands for exactly one label, and scheme and port must match', async (t) => {
   const allows = (url: string) => hasAllowedOrigin(url, ['https://*.shops.example']);

@@ -3,7 +3,7 @@ import {
   checkConfigFile,
   checkDefinition,
   checkDefinitions,
-} from '../../../../src/engine/definitions/check-definitions.ts';
+} from '../../../../src/engine/decisions/definitions/check-definitions.ts';
 import type { Issue } from '../../../../src/system/errors.ts';
 import { containing } from '../../../support/patterns.ts';
 

@@ -1,7 +1,7 @@
 /** The checks of an upstream's `tls`, as PUT (without the secrets' values) and `sluice check` (with them) run them. */
 import t from 'tap';
-import { upstreamIssues } from '../../../../src/engine/definitions/check-upstream.ts';
-import type { Tls } from '../../../../src/engine/definitions/pem-issues.ts';
+import { upstreamIssues } from '../../../../src/engine/decisions/definitions/check-upstream.ts';
+import type { Tls } from '../../../../src/engine/decisions/definitions/pem-issues.ts';
 import { createAuthority } from '../../../support/certificates.ts';
 
 const authority = createAuthority();

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { loadSecrets } from '../../../../src/config.ts';
-import { checkConfigFile } from '../../../../src/engine/definitions/check-definitions.ts';
-import { expandVariables } from '../../../../src/engine/definitions/expand-variables.ts';
+import { checkConfigFile } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
+import { expandVariables } from '../../../../src/engine/decisions/definitions/expand-variables.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const variables = loadSecrets({

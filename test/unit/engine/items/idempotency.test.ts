@@ -11,7 +11,7 @@ import {
   keyIssue,
   keyVerdicts,
   needsRetry,
-} from '../../../../src/engine/items/idempotency.ts';
+} from '../../../../src/engine/decisions/items/idempotency.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const request = {

@@ -2,10 +2,10 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import type { Test } from 'tap';
-import type { AttemptTerms } from '../../../../src/engine/attempt/run-attempt.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { openExchange } from '../../../../src/engine/live/attempt.ts';
-import type { LiveRequest, LiveResponse, ResponseCut } from '../../../../src/engine/live/exchange.ts';
+import type { AttemptTerms } from '../../../../src/engine/io/attempt/run-attempt.ts';
+import { openExchange } from '../../../../src/engine/io/live/attempt.ts';
+import type { LiveRequest, LiveResponse, ResponseCut } from '../../../../src/engine/io/live/exchange.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import type { Logger } from '../../../../src/system/logger.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';

@@ -1,7 +1,7 @@
 /** The cause that a caller gets when the wait of its live call is over. */
 import t from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
-import { Tickets } from '../../../../src/engine/live/tickets.ts';
+import { Tickets } from '../../../../src/engine/io/live/tickets.ts';
 import { deadlines } from '../../../../src/system/deadlines.ts';
 import { expectError, testLogger } from '../../../support/log.ts';
 import { SteppedClock } from '../../../support/stepped-clock.ts';

@@ -1,7 +1,7 @@
 import type { LookupAddress } from 'node:dns';
 import net from 'node:net';
 import t from 'tap';
-import { allowedAddresses } from '../../../../src/engine/outbound/address-guard.ts';
+import { allowedAddresses } from '../../../../src/engine/io/outbound/address-guard.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../support/setup-sender.ts';

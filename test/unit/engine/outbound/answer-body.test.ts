@@ -1,7 +1,7 @@
 /** The stored part of a response has no secret, however JSON escapes it. */
 import t from 'tap';
-import { AnswerBody } from '../../../../src/engine/outbound/answer-body.ts';
-import { longEnough } from '../../../../src/engine/outbound/redact-secrets.ts';
+import { longEnough } from '../../../../src/engine/decisions/credentials/redact-secrets.ts';
+import { AnswerBody } from '../../../../src/engine/decisions/outcome/answer-body.ts';
 
 function kept(text: string, limit?: number): string {
   const body = new AnswerBody(longEnough(['top/secret+key']), limit);

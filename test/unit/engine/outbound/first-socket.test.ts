@@ -1,7 +1,7 @@
 /** The race between the addresses of a host, with sockets that open when the test says so. */
 import { Socket } from 'node:net';
 import t from 'tap';
-import { firstSocket } from '../../../../src/engine/outbound/first-socket.ts';
+import { firstSocket } from '../../../../src/engine/io/outbound/first-socket.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { strictly } from '../../../support/patterns.ts';

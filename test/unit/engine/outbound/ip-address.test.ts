@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { isPublicAddress } from '../../../../src/engine/outbound/ip-address.ts';
+import { isPublicAddress } from '../../../../src/engine/decisions/requests/ip-address.ts';
 
 /** First and last address of each refused block, and the neighbours that are public. */
 const blocks: readonly [what: string, refused: readonly string[], publicNeighbours: readonly string[]][] = [

@@ -1,7 +1,7 @@
 import diagnostics from 'node:diagnostics_channel';
 import type net from 'node:net';
 import t, { type Test } from 'tap';
-import { decideSettlement } from '../../../../src/engine/outcome/settle.ts';
+import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { claimedJob, upstream as upstreamDefinition } from '../../../support/claimed-job.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';

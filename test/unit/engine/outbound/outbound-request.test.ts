@@ -2,12 +2,15 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import t from 'tap';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
-import { buildOutboundRequest, buildReconcileRequest } from '../../../../src/engine/outbound/build-request.ts';
-import { checkItemHeaders, checkPath } from '../../../../src/engine/outbound/check-item.ts';
-import { outboundKey } from '../../../../src/engine/outbound/outbound-key.ts';
-import type { OutboundRequest } from '../../../../src/engine/outbound/outbound-request.ts';
-import { userAgent } from '../../../../src/engine/outbound/user-agent.ts';
+import {
+  buildOutboundRequest,
+  buildReconcileRequest,
+} from '../../../../src/engine/decisions/requests/build-request.ts';
+import { checkItemHeaders, checkPath } from '../../../../src/engine/decisions/requests/check-item.ts';
+import { outboundKey } from '../../../../src/engine/decisions/requests/outbound-key.ts';
+import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
+import { userAgent } from '../../../../src/engine/decisions/requests/user-agent.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { isConnectionHeader } from '../../../../src/system/request/request-rules.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { proxyFor, readProxies } from '../../../../src/engine/outbound/proxies.ts';
+import { proxyFor, readProxies } from '../../../../src/engine/io/outbound/proxies.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const through = (env: Record<string, string>, url: string) => proxyFor(readProxies(env, []), new URL(url))?.origin;

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { PieceRedactor } from '../../../../src/engine/outbound/redact-pieces.ts';
-import { longEnough, redactBytes } from '../../../../src/engine/outbound/redact-secrets.ts';
+import { PieceRedactor } from '../../../../src/engine/decisions/credentials/redact-pieces.ts';
+import { longEnough, redactBytes } from '../../../../src/engine/decisions/credentials/redact-secrets.ts';
 
 const secret = 'key/with+a%25&sign';
 const secrets = longEnough([secret, 'plain-secret', 'id:plain-secret:more', 'schlüssel-ü']);

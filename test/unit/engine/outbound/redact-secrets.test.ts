@@ -1,5 +1,5 @@
 import t from 'tap';
-import { longEnough, redactText } from '../../../../src/engine/outbound/redact-secrets.ts';
+import { longEnough, redactText } from '../../../../src/engine/decisions/credentials/redact-secrets.ts';
 
 t.test('a secret as long as a field is found in any escapes, and only as a whole', async (t) => {
   const secret = `${'+'.repeat(8_000)}end`;

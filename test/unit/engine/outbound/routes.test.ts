@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import t from 'tap';
-import type { OutboundRequest } from '../../../../src/engine/outbound/outbound-request.ts';
-import { maxRoutes, type Route, Routes } from '../../../../src/engine/outbound/routes.ts';
-import { createSender } from '../../../../src/engine/outbound/send-request.ts';
+import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
+import { maxRoutes, type Route, Routes } from '../../../../src/engine/io/outbound/routes.ts';
+import { createSender } from '../../../../src/engine/io/outbound/send-request.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 
 t.test('beyond the most routes, the oldest one without a call is closed', async (t) => {

@@ -1,6 +1,6 @@
 /** Connections that are opened before their calls: who gets them, and when they are closed. */
 import t, { type Test } from 'tap';
-import type { SpareConnections } from '../../../../src/engine/outbound/spare-connections.ts';
+import type { SpareConnections } from '../../../../src/engine/io/outbound/spare-connections.ts';
 import { setupDistantServer } from '../../../support/distant-server.ts';
 import { eventually } from '../../../support/eventually.ts';
 import type { Call } from '../../../support/setup-sender.ts';

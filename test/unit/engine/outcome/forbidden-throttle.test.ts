@@ -1,5 +1,5 @@
 import t from 'tap';
-import { readAnswer } from '../../../../src/engine/outcome/meaning.ts';
+import { readAnswer } from '../../../../src/engine/decisions/outcome/meaning.ts';
 import { upstream } from '../../../support/claimed-job.ts';
 
 function meaningOf(content: object | string, { headers = {}, definition = {}, status = 403 } = {}) {

@@ -1,8 +1,8 @@
 import t from 'tap';
-import type { CallResult } from '../../../../src/engine/outcome/outcome.ts';
-import { decidePathProbe } from '../../../../src/engine/outcome/path-probe.ts';
-import { decideReconciliation } from '../../../../src/engine/outcome/reconcile.ts';
-import { decideSettlement, refuseLateResend } from '../../../../src/engine/outcome/settle.ts';
+import { decidePathProbe } from '../../../../src/engine/decisions/outcome/path-probe.ts';
+import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
+import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
+import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];

@@ -1,11 +1,11 @@
 /** Responses that are not JSON: `contains`, and pages in place of JSON. */
 import t from 'tap';
-import type { Reconcile } from '../../../../src/engine/definitions/definitions.ts';
-import { maxParsedBytes } from '../../../../src/engine/outcome/answer-json.ts';
-import type { UpstreamAnswer } from '../../../../src/engine/outcome/outcome.ts';
-import { findVerdict } from '../../../../src/engine/outcome/reconcile-verdict.ts';
-import { findRuling, ruleSchema } from '../../../../src/engine/outcome/rules.ts';
-import { findSuspect } from '../../../../src/engine/outcome/suspect.ts';
+import { maxParsedBytes } from '../../../../src/engine/decisions/outcome/answer-json.ts';
+import { findVerdict } from '../../../../src/engine/decisions/outcome/reconcile-verdict.ts';
+import { findRuling, ruleSchema } from '../../../../src/engine/decisions/outcome/rules.ts';
+import { findSuspect } from '../../../../src/engine/decisions/outcome/suspect.ts';
+import type { Reconcile } from '../../../../src/engine/model/definitions/definitions.ts';
+import type { UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';
 
 const answer = (body: string | Buffer, type = 'text/html; charset=utf-8', more: object = {}) =>
   ({ status: 200, headers: { 'content-type': type }, body: Buffer.from(body), ...more }) as UpstreamAnswer;

@@ -1,7 +1,7 @@
 import t from 'tap';
-import { checkDefinition } from '../../../../src/engine/definitions/check-definitions.ts';
-import { buildReconcileRequest } from '../../../../src/engine/outbound/build-request.ts';
-import { decideReconciliation } from '../../../../src/engine/outcome/reconcile.ts';
+import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
+import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
+import { buildReconcileRequest } from '../../../../src/engine/decisions/requests/build-request.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 
 const path = '/issues?q={key}';

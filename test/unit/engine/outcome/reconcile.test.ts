@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import t from 'tap';
-import type { Upstream } from '../../../../src/engine/definitions/definitions.ts';
-import { isLegalTransition } from '../../../../src/engine/jobs/state-machine.ts';
-import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../src/engine/outcome/outcome.ts';
-import { decideReconciliation } from '../../../../src/engine/outcome/reconcile.ts';
+import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
 import {
   asksFirst,
   decideSettlement,
   type SettledCall,
   type SettledJob,
   type Settlement,
-} from '../../../../src/engine/outcome/settle.ts';
+} from '../../../../src/engine/decisions/outcome/settle.ts';
+import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
+import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';
+import { isLegalTransition } from '../../../../src/engine/model/jobs/state-machine.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { strictly } from '../../../support/patterns.ts';
 

@@ -1,7 +1,7 @@
 import t from 'tap';
-import type { Method } from '../../../../src/engine/jobs/job.ts';
-import { decideSettlement } from '../../../../src/engine/outcome/settle.ts';
-import { messageOfAnswer } from '../../../../src/engine/outcome/upstream-message.ts';
+import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
+import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/upstream-message.ts';
+import type { Method } from '../../../../src/engine/model/jobs/job.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 
 function settle(

@@ -1,7 +1,7 @@
 /** The tokens that a response reports are divided by the cost that they count. */
 import t from 'tap';
-import { runAttempt } from '../../../../src/engine/attempt/run-attempt.ts';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import { runAttempt } from '../../../../src/engine/io/attempt/run-attempt.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { testLogger } from '../../../support/log.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';

@@ -1,7 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from 'tap';
-import { parseHttpDate, parseRetryAfter, type RetryAfter } from '../../../../src/engine/outcome/retry-after.ts';
+import {
+  parseHttpDate,
+  parseRetryAfter,
+  type RetryAfter,
+} from '../../../../src/engine/decisions/outcome/retry-after.ts';
 
 const now = Date.parse('2026-01-01T00:00:00Z');
 const dayMs = 86_400_000;

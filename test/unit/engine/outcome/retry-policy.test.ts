@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { backoffMs } from '../../../../src/engine/outcome/retry-policy.ts';
+import { backoffMs } from '../../../../src/engine/decisions/outcome/retry-policy.ts';
 
 const policy = { base_ms: 500, cap_ms: 30_000 };
 

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { countCalls } from '../../../../src/engine/packs/count-calls.ts';
-import { packEntrySchema } from '../../../../src/engine/packs/pack-entry.ts';
+import { countCalls } from '../../../../src/engine/decisions/items/count-calls.ts';
+import { packEntrySchema } from '../../../../src/engine/model/definitions/pack-entry.ts';
 
 const entry = { method: 'POST', path: '/bulk/*', items: '/inputs', max_items: 10, key: '/id', unlisted: 'success' };
 

@@ -1,6 +1,6 @@
 /** The warnings about valid entries of `packs`. */
 import t from 'tap';
-import { packWarnings } from '../../../../src/engine/packs/pack-warnings.ts';
+import { packWarnings } from '../../../../src/engine/decisions/packs/pack-warnings.ts';
 
 const entry = { method: 'POST', path: '/bulk', items: '', max_items: 50, unlisted: 'success' };
 const warnings = (idempotency_header: string | null | undefined, ...entries: object[]) =>

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { packEntrySchema } from '../../../../src/engine/packs/pack-entry.ts';
-import { readResults } from '../../../../src/engine/packs/read-results.ts';
+import { readResults } from '../../../../src/engine/decisions/packs/read-results.ts';
+import { packEntrySchema } from '../../../../src/engine/model/definitions/pack-entry.ts';
 
 function read(fields: object, keys: readonly string[], body: string) {
   const entry = packEntrySchema.parse({ method: 'POST', path: '/', items: '', max_items: 99, key: '/id', ...fields });

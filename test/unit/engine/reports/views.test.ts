@@ -1,21 +1,21 @@
 /** Every obstacle through every view. Each member of `Obstacle` needs a row here. */
 import t from 'tap';
-import { causeOf } from '../../../../src/engine/reports/cause.ts';
+import { causeOf } from '../../../../src/engine/decisions/reports/cause.ts';
 import {
   type Condition,
   limitCondition,
   sampledCondition,
   unfinishedCondition,
   upstreamCondition,
-} from '../../../../src/engine/reports/condition.ts';
-import { hasEta, type Obstacle, traitsOf } from '../../../../src/engine/reports/obstacle.ts';
+} from '../../../../src/engine/decisions/reports/condition.ts';
+import { hasEta, type Obstacle, traitsOf } from '../../../../src/engine/decisions/reports/obstacle.ts';
 import {
   heldByOf,
   type UpstreamState,
   upstreamState,
   type WindowState,
   windowState,
-} from '../../../../src/engine/reports/states.ts';
+} from '../../../../src/engine/decisions/reports/states.ts';
 import { explainWait, type WaitKind } from '../../../../src/features/jobs/explain.ts';
 import { problemOf } from '../../../../src/features/overview/problem-of.ts';
 import type { Problem } from '../../../../src/features/overview/schemas.ts';

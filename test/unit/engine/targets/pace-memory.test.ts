@@ -1,7 +1,7 @@
 /** When a pace is forgotten. */
 import t from 'tap';
-import { stepPace } from '../../../../src/engine/targets/pace-rule.ts';
-import { nothingLearned, type Pace, type PaceEvent } from '../../../../src/engine/targets/pace-state.ts';
+import { stepPace } from '../../../../src/engine/decisions/targets/pace-rule.ts';
+import { nothingLearned, type Pace, type PaceEvent } from '../../../../src/engine/decisions/targets/pace-state.ts';
 
 function event(status: 200 | 429, nowS: number): PaceEvent {
   const times = { admittedS: nowS, sentS: nowS, endedS: nowS, nowS, seenSuccessS: nowS, retryAfterS: null };

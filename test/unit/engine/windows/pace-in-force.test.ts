@@ -1,5 +1,5 @@
 import t from 'tap';
-import { describePace } from '../../../../src/engine/windows/pace-in-force.ts';
+import { describePace } from '../../../../src/engine/model/windows/pace-in-force.ts';
 
 t.test('a pace is described in the shortest period that has a call', async (t) => {
   t.equal(

@@ -7,7 +7,7 @@ import {
   type WindowRule,
   windowPermitMs,
   windowRoom,
-} from '../../../../src/engine/windows/rate-window.ts';
+} from '../../../../src/engine/model/windows/rate-window.ts';
 
 const startUs = 1_790_000_000_000_000;
 const [limit, periods] = [50, 100];

@@ -15,8 +15,8 @@ import {
   windowOpensAtUs,
   windowPermitMs,
   windowRoom,
-} from '../../../../src/engine/windows/rate-window.ts';
-import { horizonUs, slotUs } from '../../../../src/engine/windows/sliding-window.ts';
+} from '../../../../src/engine/model/windows/rate-window.ts';
+import { horizonUs, slotUs } from '../../../../src/engine/model/windows/sliding-window.ts';
 import { histories, rulesOf, type Try } from '../../../support/window-rules.ts';
 
 const start = 1_790_000_000_000_000;

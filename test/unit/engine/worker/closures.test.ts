@@ -1,7 +1,7 @@
 /** Which calls a closure recalls. */
 import t from 'tap';
 import type { Recall } from '../../../../src/db/notices.ts';
-import type { SettleRow } from '../../../../src/engine/settle/settle-row.ts';
+import type { SettleRow } from '../../../../src/engine/decisions/outcome/settle-row.ts';
 import type { ClaimedCall } from '../../../../src/engine/worker/claimed-calls.ts';
 import { Closures } from '../../../../src/engine/worker/closures.ts';
 import { systemClock } from '../../../../src/system/clock.ts';

@@ -1,6 +1,6 @@
 /** What a worker asks for, how far it books, and when it claims again. */
 import t from 'tap';
-import type { ClaimedJob } from '../../../../src/engine/jobs/job.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { chooseBeat, noTurn, turnAfter } from '../../../../src/engine/worker/beat.ts';
 import { type Load, nextClaim } from '../../../../src/engine/worker/next-claim.ts';
 import { type AfterClaim, nextWakeUpMs } from '../../../../src/engine/worker/next-wake-up.ts';

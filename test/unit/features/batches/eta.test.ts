@@ -1,6 +1,6 @@
 import t from 'tap';
-import { type RateLimit, rateLimitSchema } from '../../../../src/engine/definitions/definitions.ts';
-import { type Obstacle, ofService } from '../../../../src/engine/reports/obstacle.ts';
+import { type Obstacle, ofService } from '../../../../src/engine/decisions/reports/obstacle.ts';
+import { type RateLimit, rateLimitSchema } from '../../../../src/engine/model/definitions/definitions.ts';
 import {
   chargeWindow,
   emptyWindow,
@@ -8,7 +8,7 @@ import {
   type WindowState,
   windowOpensAtUs,
   windowRoom,
-} from '../../../../src/engine/windows/rate-window.ts';
+} from '../../../../src/engine/model/windows/rate-window.ts';
 import {
   admittedUs,
   type BatchLane,

@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers';
 import fc from 'fast-check';
 import t from 'tap';
-import type { LiveResponse } from '../../../../src/engine/live/exchange.ts';
+import type { LiveResponse } from '../../../../src/engine/io/live/exchange.ts';
 import { rewriteBodyLinks, rewriteHeaderLinks } from '../../../../src/features/gateway/links.ts';
 import { json } from '../../../support/recording-api.ts';
 

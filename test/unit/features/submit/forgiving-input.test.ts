@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import fastify from 'fastify';
 import t from 'tap';
 import type { BatchInput, StreamLineInput } from '../../../../src/client/api-types.ts';
-import { givenCredentialsIssues } from '../../../../src/engine/accounts/given-credentials.ts';
+import { givenCredentialsIssues } from '../../../../src/engine/decisions/definitions/given-credentials.ts';
 import { readLine } from '../../../../src/features/submit/ndjson/read-line.ts';
 import { readSubmission } from '../../../../src/features/submit/read-submission.ts';
 import { itemSchema } from '../../../../src/features/submit/schemas.ts';

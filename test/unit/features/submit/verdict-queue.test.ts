@@ -1,6 +1,6 @@
 /** Verdicts in order at the reader's pace, with little in memory. */
 import t from 'tap';
-import type { ItemVerdict } from '../../../../src/engine/items/submission.ts';
+import type { ItemVerdict } from '../../../../src/engine/decisions/items/submission.ts';
 import { VerdictQueue } from '../../../../src/features/submit/verdict-queue.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 

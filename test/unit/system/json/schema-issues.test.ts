@@ -1,6 +1,6 @@
 import t from 'tap';
 import { z } from 'zod';
-import { packEntrySchema } from '../../../../src/engine/packs/pack-entry.ts';
+import { packEntrySchema } from '../../../../src/engine/model/definitions/pack-entry.ts';
 import { checkShape, issuesInWords } from '../../../../src/system/json/schema-issues.ts';
 
 t.test('a line of faults names the fields', async (t) => {

@@ -1,7 +1,7 @@
 /** Rows become requests: templates, types, keys, and the check before anything is sent. */
 import fc from 'fast-check';
 import t from 'tap';
-import { encodeForm } from '../../../../src/engine/outbound/request-body/form.ts';
+import { encodeForm } from '../../../../src/engine/decisions/requests/request-body/form.ts';
 import { readItem } from '../../../../src/features/submit/read-item.ts';
 import { itemSchema } from '../../../../src/features/submit/schemas.ts';
 import { FileError } from '../../../../src/system/text-file/file-error.ts';

@@ -1,8 +1,8 @@
 /** GET /v1/batches/{batch_id}/events. */
 import pg from 'pg';
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../../src/engine/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../../src/engine/settle/settle-jobs.ts';
+import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { BatchCounts } from '../../../../../src/features/batches/batch-counts.ts';
 import { followBatch } from '../../../../../src/features/batches/batch-events.ts';
 import { BatchWatches } from '../../../../../src/features/batches/batch-watches.ts';

@@ -1,0 +1,74 @@
+/** Opens the credentials of a claimed job for one call. Nothing that was opened is kept. */
+
+import { missingKeyCode } from '../../model/jobs/connection-failure.ts';
+import type { ClaimedAccount } from '../../model/jobs/job.ts';
+import { cancelledCode, missingSecretCode } from '../../model/jobs/outcome.ts';
+import type { FinalCall, Proof, Tokens } from './credential-type.ts';
+import {
+  expandSecrets,
+  fillCredentials,
+  type Listed,
+  type NotSent,
+  type ReadSecret,
+  secretsIn,
+} from './fill-secrets.ts';
+import { refreshTokensIn } from './grants.ts';
+import { type Credentials, headerNameOf, typeOf } from './schema.ts';
+import { Vault } from './vault.ts';
+
+/** Where a call gets what it must not leave without. */
+export interface SecretSources {
+  /** Called at the time of the call. */
+  readonly readSecret: ReadSecret;
+  /** Default: no keys. */
+  readonly vault?: Vault | undefined;
+}
+
+export interface CredentialOptions extends SecretSources {
+  /** Beside a secret password, the user name of `basic` is not redacted. An SDK needs it, as in Twilio's link to the next page. */
+  readonly showsUserName?: boolean;
+}
+
+export interface CallCredentials {
+  /** The header that carries them, in lower case; empty: the URL carries them. */
+  readonly header: string;
+  apply(call: FinalCall): Proof | NotSent;
+}
+
+const withoutKeys = new Vault([]);
+
+/** @param secrets the values that were filled in are added */
+export function openForCall(
+  holder: ClaimedAccount,
+  upstream: string,
+  { readSecret, vault = withoutKeys, showsUserName = false }: CredentialOptions,
+  secrets: string[],
+  listed: Listed,
+): CallCredentials | NotSent {
+  const open = (base64: string): string | NotSent => {
+    const sealed = Buffer.from(base64, 'base64');
+    const text = vault.open(sealed, { upstream, partitionKey: holder.partitionKey });
+    return (
+      text ?? { kind: 'not_sent', code: missingSecretCode, error: `${vault.whyClosed(sealed)} (${missingKeyCode})` }
+    );
+  };
+  const text = open(holder.credentials!);
+  if (typeof text !== 'string') return text;
+  const stored = JSON.parse(text) as Credentials;
+  const isUserPublic = showsUserName && stored.type === 'basic' && secretsIn(stored.password, listed).length > 0;
+  const credentials = fillCredentials(stored, readSecret, isUserPublic ? [] : secrets, listed);
+  if ('kind' in credentials) return credentials;
+  if (isUserPublic) expandSecrets(stored.password, readSecret, secrets, listed);
+  const tokens: Tokens = {
+    // Another call got a 401 while this job was claimed. The job goes back, and its lane waits for the next token.
+    access: () =>
+      holder.accessToken === undefined
+        ? { kind: 'not_sent', code: cancelledCode, error: 'no access token' }
+        : open(holder.accessToken),
+    rotated() {
+      const grants = holder.refreshToken && open(holder.refreshToken);
+      return typeof grants === 'string' ? refreshTokensIn(grants) : [];
+    },
+  };
+  return { header: headerNameOf(credentials), apply: (call) => typeOf(credentials).apply(credentials, call, tokens) };
+}

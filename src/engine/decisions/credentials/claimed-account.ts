@@ -1,0 +1,21 @@
+/** Decides which of the accounts that a claim returns (`fn.accounts_of` in sql/claim/lease.sql) applies to each job. */
+import { isIsolated } from '../../model/definitions/written-by.ts';
+import type { ClaimedAccount, ClaimedJob } from '../../model/jobs/job.ts';
+
+/** Gives each job of the upstream its account, and the row whose credentials it uses. Changes the jobs. */
+export function assignAccounts(jobs: readonly ClaimedJob[], upstream: string, rows: readonly ClaimedAccount[]): void {
+  const byKey = new Map(rows.map((row) => [row.partitionKey, row]));
+  for (const job of jobs) {
+    if ((job.routedFrom ?? job.upstream) !== upstream) continue;
+    const account = job.partitionKey === null ? undefined : byKey.get(job.partitionKey);
+    const holder = [account, isIsolated(account) ? undefined : byKey.get('')].find(
+      (row) => row?.credentials !== undefined,
+    );
+    const token = holder?.accessToken === undefined ? undefined : tokenOf(holder);
+    Object.assign(job, { account, holder, token });
+  }
+}
+
+function tokenOf({ tokenVersion = 0, usableUntilMs }: ClaimedAccount): ClaimedJob['token'] {
+  return { version: tokenVersion, usableUntilMs: usableUntilMs ?? null };
+}

@@ -1,0 +1,69 @@
+/** Replaces each `${NAME}` with the value that the secret has now. */
+import { secretPattern } from '../../../system/request/request-rules.ts';
+import { type CallResult, missingSecretCode } from '../../model/jobs/outcome.ts';
+import type { Credentials } from './schema.ts';
+
+/** A call that cannot be made. `decideSettlement` handles it like a call that failed before it was sent. */
+export type NotSent = Extract<CallResult, { kind: 'not_sent' }>;
+export type ReadSecret = (name: string) => string | undefined;
+
+/** `account_secrets` for the texts of an account. null or undefined: every `${NAME}` is a secret. */
+export type Listed = readonly string[] | null | undefined;
+
+/** If not, `${name}` is plain text. */
+export function isSecret(name: string, listed: Listed): boolean {
+  return listed?.includes(name) ?? true;
+}
+
+/** The names of the secrets in a text. */
+export function secretsIn(text: string, listed?: Listed): string[] {
+  return Array.from(text.matchAll(secretPattern), ([, name]) => name!).filter((name) => isSecret(name, listed));
+}
+
+/** @param partitionKey of the row that has the texts; empty: the upstream's own credentials, which may use every secret */
+export function listedFor(partitionKey: string, { account_secrets }: { readonly account_secrets?: Listed }): Listed {
+  return partitionKey === '' ? null : account_secrets;
+}
+
+/** @param secrets the values that were filled in are added */
+export function expandSecrets(
+  template: string,
+  readSecret: ReadSecret,
+  secrets: string[],
+  listed?: Listed,
+): string | NotSent {
+  if (!template.includes('${')) return template;
+  let missing: string | undefined;
+  const expanded = template.replace(secretPattern, (whole, name: string) => {
+    if (!isSecret(name, listed)) return whole;
+    const value = readSecret(name);
+    if (value === undefined) missing ??= name;
+    else if (value !== '') secrets.push(value);
+    return value ?? '';
+  });
+  if (missing === undefined) return expanded;
+  const error = `the environment variable ${missing}, which the upstream uses, is not set in this process (${missingSecretCode})`;
+  return { kind: 'not_sent', code: missingSecretCode, error };
+}
+
+/** Fills in every text of the credentials. @param secrets the values that were filled in are added */
+export function fillCredentials<C extends Credentials>(
+  credentials: C,
+  readSecret: ReadSecret,
+  secrets: string[],
+  listed: Listed,
+): C | NotSent {
+  let missing: NotSent | undefined;
+  const fill = (value: unknown): unknown => {
+    if (Array.isArray(value)) return value.map(fill);
+    if (typeof value === 'object' && value !== null) {
+      return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, fill(each)]));
+    }
+    if (typeof value !== 'string') return value;
+    const text = expandSecrets(value, readSecret, secrets, listed);
+    if (typeof text !== 'string') missing ??= text;
+    return text;
+  };
+  const filled = fill(credentials) as C;
+  return missing ?? filled;
+}

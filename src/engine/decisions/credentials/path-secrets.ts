@@ -1,0 +1,46 @@
+/**
+ * The secrets in the path of an upstream's `base_url`. Only a `${NAME}` that SLUICE_SECRETS lists is one. Any other `${` is plain
+ * text and causes a warning, because release 1.0.0 has stored and sent such addresses.
+ */
+import { secretPattern } from '../../../system/request/request-rules.ts';
+import { expandSecrets, type NotSent, type ReadSecret, secretsIn } from './fill-secrets.ts';
+import { encodeParameter } from './secret-forms.ts';
+
+/** @param allowed the names in SLUICE_SECRETS; undefined: every name counts */
+export function pathSecretsIn(baseUrl: string, allowed?: ReadonlySet<string>): string[] {
+  return secretsIn(partsOf(baseUrl).path, allowed && [...allowed]);
+}
+
+/** A slash in a value stays, and nothing in it can end the path. @param secrets the forms to redact are added */
+export function fillPathSecrets(
+  baseUrl: string,
+  readSecret: ReadSecret,
+  allowed: ReadonlySet<string>,
+  secrets: string[],
+): string | NotSent {
+  const readEncoded = (name: string) => {
+    const value = readSecret(name);
+    if (value === undefined) return undefined;
+    secrets.push(value, encodeParameter(value));
+    return encodeURI(value).replace(/[?#]/g, encodeURIComponent);
+  };
+  const { origin, path, query } = partsOf(baseUrl);
+  const filled = expandSecrets(path, readEncoded, secrets, [...allowed]);
+  return typeof filled === 'string' ? `${origin}${filled}${query}` : filled;
+}
+
+export const plainTextWarning =
+  'base_url has a ${ that is sent as plain text. A secret ${NAME} works only in the path of an upstream, and SLUICE_SECRETS must list NAME';
+
+/** Whether `base_url` has a `${` that begins no secret. @param allowed empty for an account */
+export function hasPlainReference(baseUrl: string, allowed: ReadonlySet<string>): boolean {
+  const { origin, path, query } = partsOf(baseUrl);
+  const rest = path.replace(secretPattern, (whole, name: string) => (allowed.has(name) ? '' : whole));
+  return `${origin}${rest}${query}`.includes('${');
+}
+
+/** As written, because `URL` escapes braces. It reads a backslash as a slash, and skips all slashes before the host. */
+function partsOf(baseUrl: string) {
+  const [, origin = '', path = '', query = ''] = /^([^:]*:[/\\]*[^/\\?#]*)([^?#]*)(.*)$/s.exec(baseUrl) ?? [];
+  return { origin, path, query };
+}

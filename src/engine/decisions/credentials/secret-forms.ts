@@ -1,0 +1,39 @@
+/** The parts of a credential that an API may repeat on their own. `redact-secrets.ts` adds their escaped spellings. */
+import { shortestSecret } from './redact-secrets.ts';
+
+/** Of the value of a header, such as `Bearer abc`, `Token token="abc"`, `session=abc; user=def` or `id:abc`. */
+export function valueForms(value: string): string[] {
+  const whole = value.trim();
+  const [, scheme = '', rest = whole] = /^([A-Za-z][\w-]*) +(.+)$/.exec(whole) ?? [];
+  if (rest.length < shortestSecret) return [whole];
+  const parts = rest.split(/[\s;,:]+/).map((part) => part.replace(/^[\w.-]+=(?=[^=])/, '').replace(/^"|"$|=+$/g, ''));
+  const pair = /^basic$/i.test(scheme) ? Buffer.from(rest, 'base64').toString() : '';
+  return [rest, ...parts, ...(pair.includes(':') ? basicForms(pair) : [])];
+}
+
+/**
+ * Of `user:password`. A user name is often a public id that answers need. But beside a password such as `x` or none, it is the key.
+ */
+export function basicForms(pair: string): string[] {
+  const at = pair.indexOf(':');
+  const password = pair.slice(at + 1);
+  const base64 = Buffer.from(pair).toString('base64');
+  const isPlaceholder = password.length < shortestSecret || password === 'api_token' || password === 'x-oauth-basic';
+  return [base64, base64.replace(/=+$/, ''), password, ...(isPlaceholder ? [pair, pair.slice(0, at)] : [])];
+}
+
+/**
+ * Of a parameter of the URL. A link or a redirect can hold the whole URL, encoded once more. With its name, a value is long enough
+ * to be redacted even if it is too short alone.
+ */
+export function parameterForms(name: string, value: string): string[] {
+  const sent = encodeParameter(value);
+  const asForm = new URLSearchParams({ '': value }).toString().slice(1);
+  const values = [value, sent, asForm, sent.replace(/%../g, (escaped) => escaped.toLowerCase())];
+  return value.length < shortestSecret ? values.map((each) => `${encodeParameter(name)}=${each}`) : values;
+}
+
+/** As a URL sends it. */
+export function encodeParameter(text: string): string {
+  return encodeURIComponent(text).replaceAll("'", '%27');
+}

@@ -1,0 +1,90 @@
+/**
+ * Compares a definition in the config file with the stored one, and words the result for the log and the overview. Pure.
+ * A difference never contains a value of `headers`, `credentials` or `tls`, at whatever depth.
+ */
+import { jsonPointer } from '../../../system/json/schema-issues.ts';
+import { type DefinitionKind, kindWords } from '../../model/definitions/definitions.ts';
+import { isObject } from '../../model/definitions/sound-fields.ts';
+import type { AccountRef } from '../credentials/vault.ts';
+
+export interface FieldDifference {
+  /** `retry/max_attempts` */
+  readonly field: string;
+  /** The values as JSON text, or a word in parentheses. */
+  readonly file: string;
+  readonly stored: string;
+}
+
+export type FiledKind = DefinitionKind | 'accounts';
+
+export interface Difference {
+  readonly kind: FiledKind;
+  /** Of an account: its upstream, a slash, and its partition key. */
+  readonly name: string;
+  /** null: the definition was deleted through the API. */
+  readonly fields: readonly FieldDifference[] | null;
+  /** The lowest revision with which the file would overwrite the definition. */
+  readonly revision: number;
+}
+
+const secretFields = new Set(['headers', 'credentials', 'tls']);
+const hidden = '(hidden)';
+/** A list of rules can be long. The admin API shows the whole list. */
+const maxValueLength = 300;
+/** More fields make a sentence that is too long to read. */
+const maxFieldsInSentence = 8;
+
+/** The fields in which two definitions differ. Objects are compared member by member, and lists as a whole. */
+export function compareDefinitions(file: unknown, stored: unknown, path: readonly string[] = []): FieldDifference[] {
+  if (isObject(file) && isObject(stored)) {
+    const names = new Set([...Object.keys(file), ...Object.keys(stored)]);
+    return [...names].flatMap((name) => compareDefinitions(own(file, name), own(stored, name), [...path, name]));
+  }
+  const areEqual =
+    Array.isArray(file) && Array.isArray(stored)
+      ? compareDefinitions({ ...file }, { ...stored }).length === 0
+      : file === stored;
+  if (areEqual) return [];
+  const isSecret = path.some((name) => secretFields.has(name));
+  return [{ field: jsonPointer(path).slice(1), file: show(file, isSecret), stored: show(stored, isSecret) }];
+}
+
+export function describeDifference({ kind, name, fields }: Difference): string {
+  const subject = `The ${kind === 'accounts' ? 'account' : kindWords[kind]} ${name}`;
+  if (fields === null) return `${subject} is in the config file, but it was deleted through the API and stays deleted.`;
+  const parts = fields
+    .slice(0, maxFieldsInSentence)
+    .map(({ field, file, stored }) => `${field} is ${file} in the file and ${stored} in use`);
+  const more = fields.length > parts.length ? `; and ${fields.length - parts.length} more` : '';
+  return `${subject} differs from the config file: ${parts.join('; ')}${more}.`;
+}
+
+export function remedyOf({ kind, name, fields, revision }: Difference): string {
+  const path = adminPathOf(kind, name);
+  const keep = fields === null ? 'remove it from the file' : 'write the stored values into the file';
+  return `To apply the file, set "revision": ${revision} in it and restart, or PUT its definition to ${path}; otherwise ${keep} and restart.`;
+}
+
+export function adminPathOf(kind: FiledKind, name: string): string {
+  const { upstream, partitionKey } = accountRefOfFiled(name);
+  return kind === 'accounts'
+    ? `/admin/upstreams/${upstream}/accounts/${encodeURIComponent(partitionKey)}`
+    : `/admin/${kind.replace('_', '-')}/${name}`;
+}
+
+/** The account or upstream with this name. The name of an upstream has no slash. */
+export function accountRefOfFiled(name: string): AccountRef {
+  const [upstream, ...key] = name.split('/');
+  return { upstream: upstream!, partitionKey: key.join('/') };
+}
+
+function show(value: unknown, isSecret: boolean): string {
+  if (value === undefined) return '(not set)';
+  if (isSecret && value !== null) return hidden;
+  const text = JSON.stringify(value, (name, member) => (secretFields.has(name) ? hidden : member));
+  return text.length > maxValueLength ? `${[...text].slice(0, maxValueLength).join('')}…` : text;
+}
+
+function own(object: Record<string, unknown>, name: string): unknown {
+  return Object.hasOwn(object, name) ? object[name] : undefined;
+}

@@ -1,0 +1,47 @@
+/**
+ * The member `credentials` of an upstream or an account. It is write-only, so it is taken out before the rest of the definition
+ * is parsed, compared or stored. If it is omitted, the stored credentials stay. null removes them.
+ */
+import type { z } from 'zod';
+import type { Issue } from '../../../system/errors.ts';
+import { checkShape } from '../../../system/json/schema-issues.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { isObject } from '../../model/definitions/sound-fields.ts';
+import { type Credentials, credentialsSchema } from '../credentials/schema.ts';
+import { checkCredentials } from './check-credentials.ts';
+import type { CheckOptions } from './check-upstream.ts';
+
+/** undefined: keep the stored ones. null: remove them. */
+export type GivenCredentials = Credentials | null | undefined;
+
+export const aboutGivenCredentials =
+  'Stored encrypted, and never returned. Omit the member to keep the stored credentials; null removes them';
+const givenSchema = credentialsSchema.nullable().optional().describe(aboutGivenCredentials);
+
+/** A definition as the config file has it. */
+export function withCredentialsSchema<Shape extends z.ZodRawShape>(schema: z.ZodObject<Shape, z.core.$strict>) {
+  return schema.extend({ credentials: givenSchema });
+}
+
+/** Accepts an unchecked definition. */
+export function withoutCredentials(definition: unknown): unknown {
+  if (!isObject(definition)) return definition;
+  const { credentials: _writeOnly, ...rest } = definition;
+  return rest;
+}
+
+/** The credentials of a checked definition. */
+export function credentialsIn(definition: unknown): GivenCredentials {
+  return givenSchema.parse((definition as Record<string, unknown>).credentials);
+}
+
+/** Pointers count from the definition. No message repeats a value. */
+export function givenCredentialsIssues(
+  { credentials }: Record<string, unknown>,
+  upstream: Partial<Upstream>,
+  options: CheckOptions,
+): Issue[] {
+  if (credentials == null) return [];
+  const { value, issues } = checkShape(credentialsSchema, credentials, '/credentials');
+  return issues ?? checkCredentials(value, upstream, options);
+}

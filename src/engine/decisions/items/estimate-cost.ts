@@ -1,0 +1,101 @@
+/**
+ * What a job costs under each rate limit. The costs that an item names come first, then the estimates of limits with
+ * `cost_from`, then its `cost`. Estimates are made once, when the item is stored; `sql/windows/cost.sql` makes them for jobs that are
+ * older than the rule.
+ */
+import { z } from 'zod';
+import { jsonAt } from '../../../system/json/json-spans.ts';
+import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+import { measureInlineFiles } from './inline-files.ts';
+
+/** The largest capacity of a rate limit. */
+export const largestCost = 2_147_483_647;
+
+export const costFromSchema = z
+  .strictObject({
+    bytes_per_unit: z
+      .number()
+      .min(0.001)
+      .max(1_000_000)
+      .optional()
+      .describe('The length of the body is divided by this'),
+    per_file: z
+      .number()
+      .int()
+      .min(0)
+      .max(largestCost)
+      .optional()
+      .describe('Each base64 file in the body counts this much, instead of its length'),
+    add: z
+      .array(jsonPointerSchema)
+      .min(1)
+      .max(16)
+      .optional()
+      .describe('JSON pointers to numbers in the body, which are added'),
+  })
+  .refine((from) => Object.keys(from).length > 0, 'must have bytes_per_unit, per_file or add');
+
+export type CostFrom = z.output<typeof costFromSchema>;
+
+/** Costs by rate limit. */
+export type Costs = Readonly<Record<string, number>>;
+
+export interface PricingLimit {
+  readonly name: string;
+  readonly cost_from?: CostFrom | null | undefined;
+  /** The largest cost that it admits. Default: any. */
+  readonly capacity?: number | null;
+}
+
+export interface PricedJob {
+  readonly costs: Costs | null;
+  /** JSON text of the body, or of the text to send as a JSON string; null: no body. */
+  readonly body: string | null;
+  readonly bodyIsText: boolean;
+  readonly bodyIsBase64?: boolean;
+}
+
+/** The costs of the job that are not its `cost`, with those that its limits estimate. null: there are none. */
+export function costsOf(
+  { costs, body, bodyIsText, bodyIsBase64 }: PricedJob,
+  limits: readonly PricingLimit[],
+): Costs | null {
+  return withEstimates(costs, limits, () => {
+    const text = body !== null && bodyIsText ? (JSON.parse(body) as string) : (body ?? '');
+    return Buffer.from(text, bodyIsBase64 ? 'base64' : 'utf8');
+  });
+}
+
+/** Adds the estimates of the limits that `costs` does not name. `readBody` is called only if there are any. */
+export function withEstimates(
+  costs: Costs | null,
+  limits: readonly PricingLimit[],
+  readBody: () => Buffer,
+): Costs | null {
+  const estimating = limits.filter(({ name, cost_from }) => cost_from && !Object.hasOwn(costs ?? {}, name));
+  if (estimating.length === 0) return costs;
+  const sent = readBody();
+  const estimates = estimating.map((limit) => [limit.name, estimateCost(limit, sent)] as const);
+  return { ...costs, ...Object.fromEntries(estimates) };
+}
+
+/** The length and the files add only as much as fits into the limit, because their cost is a guess. */
+function estimateCost(limit: PricingLimit, sent: Buffer): number {
+  const { bytes_per_unit, per_file, add } = limit.cost_from!;
+  const files = per_file === undefined ? { count: 0, bytes: 0 } : measureInlineFiles(sent);
+  const ofFiles = files.count * (per_file ?? 0);
+  const ofLength = bytes_per_unit === undefined ? 0 : Math.ceil((sent.length - files.bytes) / bytes_per_unit);
+  // The JSON text of any other type gives NaN.
+  const members = add && jsonAt(sent, add)?.map((json) => Number(json?.toString('latin1')));
+  const ofMembers = sumOfNumbers(members ?? []);
+  const fitting = Math.min(ofMembers + ofLength + ofFiles, limit.capacity ?? largestCost);
+  return Math.min(Math.max(1, ofMembers, fitting), largestCost);
+}
+
+/** Rounds each number up. Negative numbers and other types count as 0. */
+export function sumOfNumbers(values: readonly unknown[]): number {
+  return values.reduce<number>(
+    (sum, value) => (typeof value === 'number' && value > 0 ? sum + Math.ceil(value) : sum),
+    0,
+  );
+}

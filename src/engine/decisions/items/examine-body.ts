@@ -1,0 +1,74 @@
+/**
+ * The checks of an item that need both its body and the definitions: its estimated costs, whether its content type can
+ * carry it, and whether a pack can. They take time in proportion to the body, so the intake runs them in a thread if the body is long.
+ */
+import type { Issue } from '../../../system/errors.ts';
+import type { PackEntry } from '../../model/definitions/pack-entry.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import { type WindowRule, windowCapacity } from '../../model/windows/rate-window.ts';
+import { findPackEntry, onlyElementOf, packKeyOf } from '../packs/pack-element.ts';
+import { BodyError } from '../requests/request-body/body-error.ts';
+import { encodeBody, isForm } from '../requests/request-body/encode-body.ts';
+import { type Costs, costsOf, type PricedJob, type PricingLimit, withEstimates } from './estimate-cost.ts';
+
+export interface BodyRules {
+  /** The rate limits that cover the item. */
+  readonly limits: ReadonlyArray<PricingLimit & WindowRule>;
+  /** The content type in the headers of the upstream, which replaces the item's; null: it has none. */
+  readonly contentType: string | null;
+  /** Absent or null: the items share no calls. */
+  readonly packs?: readonly PackEntry[] | null;
+}
+
+export interface ExaminedBody {
+  readonly costs: Costs | null;
+  /** The pointer starts at the item. */
+  readonly issue: Issue | null;
+}
+
+interface ExaminedJob extends PricedJob, Pick<ClaimedJob, 'method' | 'path'> {
+  readonly headers: Readonly<Record<string, string>> | null;
+}
+
+export function examineBody(job: ExaminedJob, rules: BodyRules): ExaminedBody {
+  const type = formTypeOf(job, rules);
+  const encoded = type === undefined ? undefined : encodeBody(job.body!, job, type);
+  const issue = encoded instanceof BodyError ? { pointer: '/body', code: 'invalid', message: encoded.message } : null;
+  return { costs: costsOf(job, withCapacities(rules.limits)), issue: issue ?? packKeyIssue(job, rules) };
+}
+
+function packKeyIssue(job: ExaminedJob, rules: BodyRules): Issue | null {
+  const entry = keyedEntryOf(job, rules);
+  const element = entry && onlyElementOf(Buffer.from(job.body!), entry);
+  if (!element || packKeyOf(element, entry) !== null) return null;
+  const message = `the element needs a text or a number at "${entry.key}", by which a pack tells its elements apart`;
+  return { pointer: `/body${entry.items}/0${entry.key}`, code: 'missing_pack_key', message };
+}
+
+function keyedEntryOf(job: ExaminedJob, { packs }: BodyRules): PackEntry | undefined {
+  const entry = packs && job.body !== null && !job.bodyIsText ? findPackEntry(packs, job) : undefined;
+  return entry?.key === undefined ? undefined : entry;
+}
+
+/** The costs of a live call, whose body is sent as these bytes. */
+export function costsOfBytes(costs: Costs | null, body: Uint8Array, limits: BodyRules['limits']): Costs | null {
+  return withEstimates(costs, withCapacities(limits), () => Buffer.from(body.buffer, body.byteOffset, body.length));
+}
+
+function withCapacities(limits: BodyRules['limits']): PricingLimit[] {
+  return limits.map((limit) => (limit.cost_from ? { ...limit, capacity: windowCapacity(limit) } : limit));
+}
+
+/** Whether `examineBody` may read the body. */
+export function readsBody(job: ExaminedJob, rules: BodyRules): boolean {
+  return (
+    (formTypeOf(job, rules) ?? keyedEntryOf(job, rules)) !== undefined ||
+    rules.limits.some(({ cost_from }) => cost_from)
+  );
+}
+
+/** undefined: the body is sent as it is stored. */
+function formTypeOf({ body, bodyIsText, headers }: ExaminedJob, { contentType }: BodyRules): string | undefined {
+  const type = contentType ?? headers?.['content-type'];
+  return body !== null && !bodyIsText && isForm(type) ? type : undefined;
+}

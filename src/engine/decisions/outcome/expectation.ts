@@ -1,0 +1,51 @@
+/**
+ * `--expect` of a run: a 2xx must have a value at each pointer. It is no rule, because it also refuses a body that is not JSON,
+ * and because a response that meets it can still be suspect.
+ */
+import { parseJson } from '../../../system/json/json-pointer.ts';
+import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { answerJson, maxParsedBytes } from './answer-json.ts';
+import { answerText, contentTypeOf } from './answer-text.ts';
+import { matchesBody } from './conditions.ts';
+import { searchEvents } from './event-stream.ts';
+import { messageOfAnswer } from './upstream-message.ts';
+
+export interface Expectation {
+  readonly pointers: readonly string[];
+  /** So many rules at the start of the list are the user's own. They can also declare an empty response a success. */
+  readonly ownRules: number;
+}
+
+/**
+ * Why a response that would succeed does not meet the expectation; null: it does, or it is cut.
+ * @param rule the index of the rule that declares it a success
+ */
+export function unmetExpectation(
+  answer: UpstreamAnswer,
+  { pointers, ownRules }: Expectation,
+  rule: number | null,
+): string | null {
+  const { status, complete } = answer;
+  if (status < 200 || status > 299 || !complete || (rule !== null && rule < ownRules)) return null;
+  const lack = answer.events === undefined ? lackOfBody(answer, pointers) : lackOfEvents(answer, pointers);
+  return lack === null ? null : [lack, messageOfAnswer(answer, null) ?? []].flat().join(': ');
+}
+
+function lackOfBody(answer: UpstreamAnswer, pointers: readonly string[]): string | null {
+  const { body } = answer;
+  // A run has its process to itself, so it can take the time for a long body.
+  const json = body.length > maxParsedBytes ? parseJson(answerText(body, contentTypeOf(answer))) : answerJson(answer);
+  if (json === undefined) return `${pointers[0]} is expected, but the answer is not JSON`;
+  const empty = pointers.find((pointer) => matchesBody({ [pointer]: { empty: true } }, json));
+  return empty === undefined ? null : `${empty} is empty`;
+}
+
+function lackOfEvents(answer: UpstreamAnswer, pointers: readonly string[]): string | null {
+  const rules = pointers.map((pointer) => ({ body: { [pointer]: { empty: false } }, then: 'success' as const }));
+  const search = searchEvents(answer, { rules, pointers: [] });
+  let step = search.next();
+  while (!step.done) step = search.next();
+  const found = step.value?.dataByRule;
+  const empty = pointers.find((_, at) => !found?.has(at));
+  return empty === undefined ? null : `${empty} is empty in every event`;
+}

@@ -1,0 +1,82 @@
+/**
+ * Decides what a response means, by the rules of the upstream, or else by the usual meaning of its status. `settle.ts`
+ * decides what this does to the job.
+ */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { RunTerms } from '../../model/definitions/run-terms.ts';
+import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { unmetExpectation } from './expectation.ts';
+import { parseRetryAfter, type RetryAfter, waitsInHeaders } from './retry-after.ts';
+import { findRuling, type Meaning } from './rules.ts';
+import { saysRateLimit } from './says-rate-limit.ts';
+
+export interface Reading {
+  readonly meaning: Meaning;
+  /** The rule of the upstream that decided, by its index in the list; null: none did. */
+  readonly rule: number | null;
+  readonly retryAfter: RetryAfter;
+  /** The status that the response counts as. */
+  readonly status: number;
+  /** The upstream's definition names this response, by a rule or in `retry_statuses`. */
+  readonly declared: boolean;
+  /** Why the response fails the `--expect` of a run. */
+  readonly unmet?: string;
+}
+
+const absent: RetryAfter = { kind: 'absent' };
+
+/** @param nowWallMs the time of day of this process, for an HTTP-date in a response without Date */
+export function readAnswer(answer: UpstreamAnswer, upstream: Upstream & RunTerms, nowWallMs: number): Reading {
+  const reading = readByDefinition(answer, upstream, nowWallMs);
+  if (upstream.expectation === undefined || reading.meaning !== 'success') return reading;
+  const unmet = unmetExpectation(answer, upstream.expectation, reading.rule);
+  return unmet === null ? reading : { ...reading, meaning: 'fail', rule: null, unmet };
+}
+
+function readByDefinition(answer: UpstreamAnswer, upstream: Upstream, nowWallMs: number): Reading {
+  const { headers } = answer;
+  const status = countedStatus(answer);
+  const ruling = upstream.rules.length === 0 ? null : findRuling(upstream.rules, answer, status);
+  // Most responses end here.
+  if (ruling === null && status !== 429 && isSuccess(status, upstream)) {
+    return { meaning: 'success', rule: null, retryAfter: absent, status, declared: false };
+  }
+  // The longest wait applies, of the rule and of all headers.
+  const waits = [...(ruling?.waits ?? []), ...waitsInHeaders(headers)];
+  const capMs = upstream.retry.retry_after_cap_s * 1000;
+  const retryAfter = parseRetryAfter(waits, { responseDate: headers.date, nowMs: nowWallMs, capMs });
+  return {
+    meaning: ruling?.meaning ?? usualMeaning(status, answer.excerpt, upstream, retryAfter),
+    rule: ruling?.rule ?? null,
+    retryAfter,
+    status,
+    declared: ruling !== null || upstream.retry_statuses?.includes(status) === true,
+  };
+}
+
+/** A stream sends its status before the work is done, so it reports a failure as an event. */
+export function countedStatus({ status, events }: UpstreamAnswer): number {
+  return events !== undefined && events.errorData !== null && status >= 200 && status <= 299 ? 500 : status;
+}
+
+/** The wait that the response asks for, in milliseconds; null: none, or 0. */
+export function requestedDelayMs(retryAfter: RetryAfter): number | null {
+  return retryAfter.kind === 'delay' && retryAfter.ms > 0 ? retryAfter.ms : null;
+}
+
+function isSuccess(status: number, { success_statuses }: Upstream): boolean {
+  return success_statuses === null ? status >= 200 && status <= 299 : success_statuses.includes(status);
+}
+
+/** The meaning of a response that is not a success. */
+function usualMeaning(status: number, excerpt: string, { retry_statuses }: Upstream, retryAfter: RetryAfter): Meaning {
+  if (status === 429 || (status === 503 && requestedDelayMs(retryAfter) !== null)) return 'throttle';
+  if (retry_statuses?.includes(status) === true) return 'retry';
+  if (status === 403 && (requestedDelayMs(retryAfter) !== null || saysRateLimit(excerpt))) return 'throttle';
+  // Unauthorized (RFC 9110, 15.5.2): every call with these credentials would be refused.
+  if (status === 401) return 'stop';
+  if (retry_statuses !== null) return 'fail';
+  // A request that is too large (413) may succeed later only if there is a Retry-After (RFC 9110, 15.5.14).
+  const mayPass = status === 408 || status === 425 || (status === 413 && retryAfter.kind === 'delay');
+  return mayPass || (status >= 500 && status <= 599) ? 'retry' : 'fail';
+}

@@ -1,0 +1,35 @@
+/**
+ * Decides what the response to a GET of `outage.probe_path` means. In an outage, this GET takes the place of a job's call, with the
+ * same permits. The job spends nothing, records no attempt, and returns to its position.
+ */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { cancelledCode } from '../../model/jobs/outcome.ts';
+import { readAnswer } from './meaning.ts';
+import { lacksResponse } from './outage.ts';
+import {
+  type SettleContext,
+  type SettledCall,
+  type SettledJob,
+  type Settlement,
+  spendNothing,
+  throttleOf,
+} from './settle.ts';
+
+export function decidePathProbe(
+  job: SettledJob,
+  upstream: Upstream,
+  result: SettledCall,
+  { nowWallMs }: SettleContext,
+): Settlement {
+  const returned = spendNothing(job, null);
+  const isWithdrawn = result.kind === 'permit_expired' || (result.kind === 'not_sent' && result.code === cancelledCode);
+  if (isWithdrawn) return returned;
+  if (result.kind !== 'answered') {
+    // If Sluice cannot even build the GET, the call of a job shows why.
+    return { ...returned, pathProbe: result.kind !== 'not_sent' || lacksResponse(result) ? 'failed' : 'passed' };
+  }
+  const { meaning, status, retryAfter } = readAnswer(result.answer, upstream, nowWallMs);
+  if (meaning === 'throttle')
+    return { ...returned, pathProbe: 'throttled', throttle: throttleOf(retryAfter, upstream) };
+  return { ...returned, pathProbe: meaning === 'unavailable' || status >= 500 ? 'failed' : 'passed' };
+}

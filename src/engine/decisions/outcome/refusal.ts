@@ -1,0 +1,24 @@
+/**
+ * Many rate limiters refuse a call with 503. Whether a 503 is such a refusal depends on the other calls of the fleet, so the
+ * controller decides it (src/engine/decisions/targets/pace.ts). This file decides what then becomes of the job.
+ */
+
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { isCallback } from '../../model/jobs/callback.ts';
+import { hasTime } from './give-up.ts';
+import type { SettledJob, Settlement } from './settle.ts';
+
+/** `repeat` and `end` spend a throttle instead of an attempt; `end`: it was the last one. `keep`: the settlement stays. */
+export type IfRefused = 'repeat' | 'end' | 'keep';
+
+/** null: the response cannot be a refusal. */
+export function ifRefused(
+  job: SettledJob,
+  { retry }: Upstream,
+  { outcome, rule }: Settlement,
+  status: number | null,
+): IfRefused | null {
+  if (status !== 503 || outcome !== 'error' || rule !== null) return null;
+  if (isCallback(job) || (job.maxAttempts ?? retry.max_attempts) === 1) return 'keep';
+  return job.throttles < retry.max_throttles || hasTime(job, { retry }) ? 'repeat' : 'end';
+}

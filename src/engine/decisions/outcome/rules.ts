@@ -1,0 +1,148 @@
+/**
+ * The rules of an upstream: what a response means where the API does not follow the usual meaning of its status. Finds the
+ * first rule that matches. What follows from it is decided in `settle.ts`.
+ */
+import { z } from 'zod';
+import { parseJson, valuesAt } from '../../../system/json/json-pointer.ts';
+import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { answerJson } from './answer-json.ts';
+import { conditionsSchema, matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
+import { durationMs } from './duration.ts';
+import { msAsRetryAfter, plainNumber } from './retry-after.ts';
+
+/** What a response does to its job. */
+export const meanings = ['success', 'fail', 'retry', 'unavailable', 'throttle', 'stop', 'hold'] as const;
+export type Meaning = (typeof meanings)[number];
+
+/** More than any known API needs. Each call is compared with all of them. */
+const maxRules = 50;
+/** 31 days. */
+const longestWaitSeconds = 2_678_400;
+/** The wait is stored with the cooldown. A date or a useful number has fewer characters. */
+const longestWait = 100;
+/** A pointer with `*` can find any number of waits. */
+const maxWaits = 20;
+
+export const ruleSchema = z
+  .strictObject({
+    ...conditionsSchema.shape,
+    then: z
+      .enum(meanings)
+      .describe(
+        'What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call',
+      ),
+    retry_after: z
+      .union(
+        [z.number().min(0).max(longestWaitSeconds), jsonPointerSchema],
+        'must be a number of seconds or a JSON pointer',
+      )
+      .optional()
+      .describe(
+        'For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s`',
+      ),
+    retry_after_ms: z
+      .union(
+        [
+          z
+            .number()
+            .min(0)
+            .max(longestWaitSeconds * 1000),
+          jsonPointerSchema,
+        ],
+        'must be a number of milliseconds or a JSON pointer',
+      )
+      .optional()
+      .describe('Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used'),
+    probe_s: z
+      .int()
+      .min(1)
+      .max(900)
+      .optional()
+      .describe('For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person'),
+  })
+  .refine(({ then, probe_s }) => then === 'stop' || probe_s === undefined, {
+    path: ['probe_s'],
+    message: 'is allowed only with "then": "stop"',
+  });
+
+export const rulesSchema = z.array(ruleSchema).max(maxRules);
+export type Rule = z.output<typeof ruleSchema>;
+
+export interface Ruling {
+  /** Index of the rule in the list. */
+  readonly rule: number;
+  readonly meaning: Meaning;
+  /** The waits that the rule names or finds in the response, as a Retry-After header would say them. */
+  readonly waits: readonly string[];
+}
+
+type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut' | 'events'>;
+
+/**
+ * The first rule that matches; null: none does, and the built-in rules decide.
+ * @param countsAs a second status that the rules can name
+ */
+export function findRuling(rules: readonly Rule[], answer: Judged, countsAs = answer.status): Ruling | null {
+  const { events } = answer;
+  const jsonFor = (at: number) => {
+    if (events === undefined) return answerJson(answer);
+    const data = events.dataByRule.get(at);
+    return data === undefined ? undefined : parseJson(data);
+  };
+  const at = rules.findIndex(
+    (rule, at) =>
+      (matchesStatus(rule.status, answer.status) || matchesStatus(rule.status, countsAs)) &&
+      matchesHeaders(rule.header, answer.headers) &&
+      matchesContains(rule.contains, answer) &&
+      (rule.body === undefined || matchesBody(rule.body, jsonFor(at))),
+  );
+  const rule = rules[at];
+  if (rule === undefined) return null;
+  return { rule: at, meaning: rule.then, waits: waitsOf(rule, pointsToWait(rule) ? jsonFor(at) : undefined) };
+}
+
+export function readsBody(rule: Rule): boolean {
+  return rule.contains !== undefined || readsJson(rule);
+}
+
+export function readsJson(rule: Rule): boolean {
+  return rule.body !== undefined || pointsToWait(rule);
+}
+
+/** Whether one event of a stream meets the rule's conditions on the body. A rule without any looks only for its wait. */
+export function findsInEvent({ body, retry_after, retry_after_ms }: Rule, json: unknown): boolean {
+  if (body !== undefined) return matchesBody(body, json);
+  return [retry_after, retry_after_ms].some((wait) => typeof wait === 'string' && findWaits(wait, json).length > 0);
+}
+
+function pointsToWait({ retry_after, retry_after_ms }: Rule): boolean {
+  return typeof retry_after === 'string' || typeof retry_after_ms === 'string';
+}
+
+function waitsOf({ retry_after, retry_after_ms }: Rule, json: unknown): string[] {
+  const inMs = findWaits(retry_after_ms, json).flatMap((wait) => millisecondsOf(wait) ?? []);
+  return inMs.length > 0 ? inMs.map(msAsRetryAfter) : findWaits(retry_after, json).map(asRetryAfter);
+}
+
+/** @param wait a number, or a pointer into `json` */
+function findWaits(wait: Rule['retry_after'], json: unknown): Array<string | number> {
+  return (typeof wait === 'string' ? valuesAt(json, wait) : [wait]).filter(isWait).slice(0, maxWaits);
+}
+
+function isWait(value: unknown): value is string | number {
+  return typeof value === 'string' || typeof value === 'number';
+}
+
+/** null: it is no wait. */
+function millisecondsOf(wait: string | number): number | null {
+  if (typeof wait === 'number') return wait >= 0 ? wait : null;
+  const text = wait.slice(0, longestWait).trim();
+  return plainNumber.test(text) ? Number(text) : durationMs(text);
+}
+
+function asRetryAfter(wait: string | number): string {
+  const text = String(wait).slice(0, longestWait);
+  const ms = durationMs(text);
+  return ms === null ? text : String(ms / 1000);
+}

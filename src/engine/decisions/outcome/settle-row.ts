@@ -1,0 +1,132 @@
+/** One ended call as the worker has judged it by itself. The controller (src/engine/targets) may still change where its job goes. */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { type ClaimedJob, jobsOfCall } from '../../model/jobs/job.ts';
+import type { Costs } from '../items/estimate-cost.ts';
+import type { QuotaLeft } from './rate-headers.ts';
+import type { IfRefused } from './refusal.ts';
+import { type Settlement, spendNothing } from './settle.ts';
+import type { Suspect } from './suspect.ts';
+import { upstreamMessage } from './upstream-message.ts';
+
+/** What is stored of a response besides its excerpt. */
+export interface ResponseToStore {
+  /** Its Content-Type; null: application/json. */
+  readonly contentType: string | null;
+  /** JSON text of the headers that an answer keeps; null: there are none. */
+  readonly headers?: string | null;
+  /** The result of `packBody`, which replaces the excerpt. null: the excerpt has the whole body. */
+  readonly packed: Buffer | null;
+  /** The text has another charset or a byte order mark. The excerpt is then stored too, because receipts keep no content type. */
+  readonly isConverted?: boolean;
+  /** What the upstream says about a call that did not succeed. */
+  readonly message?: string | null;
+  /** Of a success that no rule has decided: what looks like an error in it. */
+  readonly suspect?: Suspect | null | undefined;
+  /** `none`: the upstream's definition wants nothing stored. null: everything is. */
+  readonly missing: 'incomplete' | 'none' | null;
+}
+
+/** What the outcome of one job says about its pack. */
+export interface InPack {
+  readonly size: number;
+  /** Of the job's item. */
+  readonly maxAttempts: number | null;
+  readonly isRepeatable: boolean;
+  /** After and before this call. */
+  readonly isSealed: boolean;
+  readonly wasSealed: boolean;
+  /** The most jobs in its next pack. */
+  readonly cap?: number | undefined;
+  /** The `list` of the response from which the stored body comes. */
+  readonly list?: string | undefined;
+}
+
+/** One ended call, and what was decided about it. Durations start before the claim query left. */
+export interface SettleRow extends Settlement {
+  readonly jobId: string;
+  readonly epoch: number;
+  readonly upstream: string;
+  /** Absent: the outcome says nothing about the lane or its target. */
+  readonly laneId?: number;
+  /** The HTTP status of the response, also for a reconcile call. */
+  readonly status: number | null;
+  readonly sentAfterMs: number | null;
+  readonly endedAfterMs: number | null;
+  readonly excerpt: string | null;
+  readonly truncated: boolean;
+  /** In hex. */
+  readonly sha256: string | null;
+  /** null: there was no response, or it answered a reconcile call. */
+  readonly response: ResponseToStore | null;
+  /** The upstream's definition of an outage, if the call failed as calls do in an outage. */
+  readonly outage: Upstream['outage'];
+  /** What becomes of the job if its 503 is a refusal; null: it cannot be one. */
+  readonly ifRefused: IfRefused | null;
+  /** Of a call that failed or was refused: how long ago the target last accepted a call of this worker. */
+  readonly acceptedAgoMs?: number;
+  /** Of the OAuth token of the call, if it had one. */
+  readonly tokenVersion?: number;
+  /** It is the outcome of a live call, and ends no job. */
+  readonly isLive?: boolean;
+  /** It is a call of `sluice run` without a service, for which a person waits. */
+  readonly isOfRun?: boolean;
+  /** The call surely never left, so the permit goes back to its windows. */
+  readonly permitUnused: boolean;
+  /** What the call has cost, by rate limit. null: the response does not say it. */
+  readonly costs: Costs | null;
+  /** The quota that the response reports, or null. */
+  readonly quota: QuotaLeft | null;
+  /** Of a pack: the rows of its jobs, which are written in the place of this one (`packs/riders.ts`). */
+  readonly jobRows?: readonly SettleRow[];
+  /** Of such a row, if the call was made. */
+  readonly inPack?: InPack;
+}
+
+/** The fields of a row without a response. */
+export const noResponse = {
+  status: null,
+  sentAfterMs: null,
+  endedAfterMs: null,
+  excerpt: null,
+  truncated: false,
+  sha256: null,
+  response: null,
+  outage: null,
+  ifRefused: null,
+  permitUnused: false,
+  costs: null,
+  quota: null,
+} as const;
+
+/** Returns a job to its position as if it had not been claimed. */
+export function returnUnstarted(
+  job: Pick<ClaimedJob, 'jobId' | 'epoch' | 'upstream' | 'outcomeUnknown' | 'pack'>,
+): SettleRow {
+  const { jobId, epoch, upstream } = job;
+  return forAllJobs(job, { ...noResponse, ...spendNothing(job, null), jobId, epoch, upstream, permitUnused: true });
+}
+
+/** Gives each job of a pack the row of its leader, whose call was not made. */
+export function forAllJobs(
+  leader: Pick<ClaimedJob, 'jobId' | 'epoch' | 'outcomeUnknown' | 'pack'>,
+  row: SettleRow,
+): SettleRow {
+  if (!leader.pack) return row;
+  const jobRows = jobsOfCall(leader).map(({ jobId, epoch, outcomeUnknown }) => ({
+    ...row,
+    jobId,
+    epoch,
+    outcomeUnknown,
+  }));
+  return { ...row, jobRows };
+}
+
+/** The bytes of the long bodies that a call stores. */
+export function bodyBytesOf({ response, jobRows }: SettleRow): number {
+  return jobRows?.reduce((sum, row) => sum + bodyBytesOf(row), 0) ?? response?.packed?.length ?? 0;
+}
+
+/** The upstream's own message about the call; null: there is none. */
+export function messageOfRow({ response, excerpt }: SettleRow): string | null {
+  return response?.message ?? upstreamMessage(excerpt);
+}

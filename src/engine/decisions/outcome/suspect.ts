@@ -1,0 +1,67 @@
+/**
+ * Finds a suspect success: a 2xx whose JSON body has a common form of an error, or that is a page in place of JSON. It knows
+ * forms, not providers, and it changes no outcome. Most responses are only scanned, and never parsed.
+ * `suspect-forms.ts` has the forms, `suspect-signs.ts` tells errors from data, and `suspect-rule.ts` proposes the rule.
+ * `suspect-page.ts` does all three for pages.
+ */
+
+import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { answerJson, maxParsedBytes } from './answer-json.ts';
+import { answerText, contentTypeOf } from './answer-text.ts';
+import type { Rule } from './rules.ts';
+import { hasErrorForm, textOf } from './suspect-forms.ts';
+import { anyPageRule, asksOnlyForJson, findPage } from './suspect-page.ts';
+import { pointerOf, proposeRule, wordsOfError } from './suspect-rule.ts';
+import { findSigns } from './suspect-signs.ts';
+import { firstCharacters } from './upstream-message.ts';
+
+export interface Suspect {
+  /** Where the response has the form of an error. */
+  readonly pointer: string;
+  /** The API's own words, if it has any. */
+  readonly message: string;
+  /** Would decide this response and others like it. Equal rules make one group. */
+  readonly rule: Rule;
+  /** Takes the place of `rule`. Release 1.0.0 fails to list suspects whose `rule` has `contains` or `unavailable`. */
+  readonly pageRule?: Rule;
+}
+
+type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut'>;
+
+/** Both are stored with the job. */
+const longestMessage = 300;
+const longestPointer = 512;
+/** A page or a picture is not decoded further than this. */
+const leadingBytes = 256;
+
+/** The caller checks that no rule has matched. @param accept that header of the call */
+export function findSuspect(answer: Judged, accept?: string): Suspect | null {
+  if (!mayBeSuspect(answer)) return findSuspectPage(answer, accept);
+  const signs = findSigns(answerJson(answer));
+  const [sign] = signs;
+  if (sign === undefined) return null;
+  const message = wordsOfError(signs) ?? `${sign.path.at(-1)} is ${textOf(sign.value) || 'not empty'}`;
+  return {
+    pointer: firstCharacters(pointerOf(sign.path), longestPointer),
+    message: firstCharacters(message.trim(), longestMessage),
+    rule: proposeRule(signs, answer.status),
+  };
+}
+
+function findSuspectPage(answer: Judged, accept: string | undefined): Suspect | null {
+  const page = answer.status >= 200 && answer.status <= 299 ? findPage(answer) : null;
+  if (page === null || (page.trouble === null && !asksOnlyForJson(accept))) return null;
+  const message = firstCharacters(page.title || 'an HTML page in place of JSON', longestMessage);
+  return { pointer: '', message, rule: anyPageRule, pageRule: page.rule };
+}
+
+/** The scan that spares most responses the parser. */
+export function mayBeSuspect(answer: Judged): boolean {
+  const { status, body, uncut = body } = answer;
+  // If no byte of the body is kept, its words must not be stored either.
+  if (status < 200 || status > 299 || body.length === 0 || uncut.length > maxParsedBytes) return false;
+  // The forms are ASCII, and Latin-1 is the fastest to decode. In UTF-16, the second byte is 0.
+  if ((uncut[0] === 0x7b || uncut[0] === 0x5b) && uncut[1] !== 0) return hasErrorForm(uncut.toString('latin1'));
+  const type = contentTypeOf(answer);
+  return /^\s*[[{]/.test(answerText(uncut.subarray(0, leadingBytes), type)) && hasErrorForm(answerText(uncut, type));
+}

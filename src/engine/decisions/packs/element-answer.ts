@@ -1,0 +1,38 @@
+/** Lets the code for whole responses judge and store one element of the response to a pack. Pure. */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { ResultList } from '../../model/definitions/pack-entry.ts';
+import type { RunTerms } from '../../model/definitions/run-terms.ts';
+import type { ResponseHead, UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { AnswerBody, keptBytesOf } from '../outcome/answer-body.ts';
+import { contentTypeOf } from '../outcome/answer-text.ts';
+
+/** The jobs of a pack that have no element store the response itself. Together they store about this much … */
+const sharedBytes = 1_048_576;
+/** … but each has enough for the message of an error. */
+const minShareBytes = 2_000;
+
+/** The element as a response of its own, with the status and the headers of the whole one. */
+export function elementAnswer({ status, headers }: ResponseHead, element: Buffer, keptBytes: number): UpstreamAnswer {
+  const type = 'application/json';
+  return { status, headers: { ...headers, 'content-type': type }, ...cut(element, keptBytes, type) };
+}
+
+/** The upstream with the rules of a list in place of its own. The last one matches every element. */
+export function withListRules<U extends Upstream & RunTerms>(upstream: U, { rules = [], then }: ResultList): U {
+  const expectation = upstream.expectation && { ...upstream.expectation, ownRules: 0 };
+  return { ...upstream, rules: [...rules, { then }], reconcile: null, expectation };
+}
+
+/** As much of a response as each of so many jobs stores. */
+export function sharedAnswer(answer: UpstreamAnswer, jobs: number, upstream: Upstream): UpstreamAnswer {
+  const share = jobs === 1 ? Infinity : Math.max(minShareBytes, Math.floor(sharedBytes / jobs));
+  const limit = Math.min(share, keptBytesOf(upstream));
+  if (answer.body.length <= limit) return answer;
+  const { body, excerpt } = cut(answer.body, limit, contentTypeOf(answer));
+  return { ...answer, body, excerpt, complete: false, truncated: true };
+}
+
+function cut(bytes: Buffer, limit: number, contentType: string): Omit<UpstreamAnswer, keyof ResponseHead> {
+  const body = new AnswerBody([], limit, true, contentType);
+  return body.finish(body.add(bytes));
+}

@@ -1,0 +1,27 @@
+/** Joins the bodies of a pack's jobs. The same jobs in the same order always give the same bytes. */
+
+import type { PackEntry } from '../../model/definitions/pack-entry.ts';
+import { onlyElementOf, packKeyOf } from './pack-element.ts';
+
+export interface PackBody {
+  /** The first body, with the elements of all in its array. */
+  readonly text: string;
+  /** Of the elements, in their order. */
+  readonly keys: readonly (string | null)[];
+}
+
+const comma = Buffer.from(',');
+
+/** null: a body does not have exactly one element. */
+export function joinBodies(entry: PackEntry, texts: readonly (string | null)[]): PackBody | null {
+  const bodies = texts.map((text) => Buffer.from(text ?? ''));
+  const elements = bodies.flatMap((body) => onlyElementOf(body, entry) ?? []);
+  const [around, first] = [bodies[0], elements[0]];
+  if (around === undefined || first === undefined || elements.length < bodies.length) return null;
+  const end = first.byteOffset - around.byteOffset + first.length;
+  const added = elements.slice(1).flatMap((element) => [comma, element]);
+  return {
+    text: Buffer.concat([around.subarray(0, end), ...added, around.subarray(end)]).toString(),
+    keys: elements.map((element) => packKeyOf(element, entry)),
+  };
+}

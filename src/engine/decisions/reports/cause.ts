@@ -1,0 +1,151 @@
+/** The sentence for each obstacle. Conditions, problems, callbacks and `run` use the same ones. */
+import { maxSlots } from '../../../system/max-slots.ts';
+import { lastingFailure } from '../../model/jobs/connection-failure.ts';
+import { describePace } from '../../model/windows/pace-in-force.ts';
+import type { Obstacle, ObstacleOf } from './obstacle.ts';
+
+/** The accounts that a sentence names. */
+const maxNamed = 3;
+/** Accounts and failed jobs are counted up to this number. */
+export const maxCounted = 1_000;
+
+export function causeOf(obstacle: Obstacle, now: Date): string {
+  const { name, until } = obstacle;
+  const { words } = accountsOf(obstacle);
+  const untilThen = until === null ? '' : ` until ${timeOfDay(until, now)}`;
+  switch (obstacle.is) {
+    case 'commits_hang':
+      return 'PostgreSQL does not confirm commits, so no call is made and no batch is accepted.';
+    case 'disk_full':
+      return 'The disk of PostgreSQL is full.';
+    case 'outcomes_unwritten':
+      return `The outcomes of ${numberOfJobs(obstacle.outcomes)} cannot be written to PostgreSQL.`;
+    case 'restored':
+      return 'The database was restored from a backup, so all calls are paused.';
+    case 'no_workers':
+      return 'No worker is running, so no call is made.';
+    case 'no_slots': {
+      const { slots, kept } = obstacle;
+      const taken =
+        kept === 0
+          ? `All ${slots} worker slots are in use`
+          : `${slots - kept} of ${slots} worker slots are in use, and the rest are kept for other work`;
+      return `${taken}: ${slotAdvice(obstacle)}.`;
+    }
+    case 'process_limit':
+      return `Calls wait for the rate limit ${name}, which allows each process ${obstacle.limit} per ${obstacle.per} s.`;
+    case 'paused':
+      return `The ${obstacle.kind === 'limit' ? 'rate limit' : obstacle.kind} ${name} is paused${words}.`;
+    case 'stop':
+      return obstacle.refused
+        ? `The token endpoint of ${name} gives no token${words}.`
+        : `${name} refuses all calls${words}${refusalOf(obstacle)}.`;
+    case 'checking':
+      return `${name} has refused a call${words}${refusalOf(obstacle)}. One more call checks whether all fail.`;
+    case 'no_token':
+      return obstacle.error === null
+        ? `Sluice is fetching a token for ${name}${words}.`
+        : `Sluice gets no token for ${name}${words}. ${obstacle.error}.`;
+    case 'unsent':
+      return `Sluice cannot connect to ${name}${words}: ${lastingFailure(obstacle.error)?.cause ?? obstacle.error}.`;
+    case 'outage':
+      return `${name} is down${words}: many calls in a row have failed${because(obstacle.status, obstacle.error)}.`;
+    case 'cooldown':
+      return `${name} is cooling${words}${untilThen} (${evidenceOf(obstacle)}).`;
+    case 'probing':
+      return obstacle.after_cooldown
+        ? `Calls to ${name}${words} start again step by step after a cooldown (${evidenceOf(obstacle)}).`
+        : `Calls to ${name}${words} wait for the API to report how much of its quota is left.`;
+    case 'pace':
+    case 'concurrency':
+      return `Calls to ${name}${obstacle.partitions > 1 ? ' for the slowest account' : words} are ${describePace(obstacle)}.`;
+    case 'full':
+      return `The quota of ${name} is used up${words}${untilThen}.`;
+    case 'in_flight':
+      return `${obstacle.calls} calls are in flight${words}, as many as max_in_flight of the rate limit ${name}.`;
+    case 'saved':
+      return `The rate limit ${name} saves its room for a job whose turn is earlier.`;
+    case 'order': {
+      if (obstacle.head === undefined) return `An earlier job in the queue ${name}${words} is unfinished.`;
+      const state = {
+        held: 'is held, and needs your decision',
+        obstructed: 'cannot start',
+        scheduled: `is scheduled for ${until === null ? 'later' : timeOfDay(until, now)}`,
+        ended: 'has a receipt, but its call is still running',
+      }[obstacle.head];
+      return `The earlier job ${obstacle.job_id} with the same ordering key ${state}.`;
+    }
+    case 'failing': {
+      const { jobs, has_more } = obstacle;
+      const subject = `${has_more ? 'At least ' : ''}${numberOfJobs(jobs)} for ${name}`;
+      return `${subject} ${jobs === 1 ? 'has been failing' : 'have been failing, the oldest'} ${failingSince(obstacle, now)}.`;
+    }
+  }
+}
+
+/** Continues "has been failing". */
+export function failingSince({ since, status, message }: ObstacleOf<'failing'>, now: Date): string {
+  return `since ${timeOfDay(since!, now)}${because(status, message)}`;
+}
+
+/** An outage spends no attempts, so a job can outlast its time. */
+export function giveUpOf({ gives_up_at, jobs }: ObstacleOf<'failing'>, now: Date): string {
+  const job = jobs === 1 ? 'it' : 'that job';
+  if (gives_up_at === null) return `Sluice tries ${job} until its attempts are spent.`;
+  const time = timeOfDay(gives_up_at, now);
+  return Date.parse(gives_up_at) > now.getTime()
+    ? `Sluice tries ${job} until ${time}.`
+    : `Its time ended at ${time}, so Sluice tries ${job} only until its attempts are spent.`;
+}
+
+export function slotAdvice({ name, needed, workers }: ObstacleOf<'no_slots'>): string {
+  if (needed === null) return 'start more processes, or raise SLUICE_CONCURRENCY';
+  const processes = Math.ceil((needed * workers) / Math.min(needed, maxSlots));
+  const where = processes === 1 ? '' : ` in each of ${processes} processes`;
+  return `the quota of ${name} needs SLUICE_CONCURRENCY=${Math.min(needed, maxSlots)}${where}`;
+}
+
+/** null: the stop waits for a person. */
+export function nextTryOf({ until }: ObstacleOf<'stop'>, now: Date): string | null {
+  if (until === null) return null;
+  return `Sluice tries again ${Date.parse(until) > now.getTime() ? `at ${timeOfDay(until, now)}` : 'as soon as it can'}.`;
+}
+
+export function heldCause(jobs: number): string {
+  return `${numberOfJobs(jobs)} ${jobs === 1 ? 'needs' : 'need'} your decision.`;
+}
+
+function refusalOf({ status, message }: ObstacleOf<'stop' | 'checking'>): string {
+  return because(status, message === null ? null : [...message].slice(0, 200).join(''));
+}
+
+function evidenceOf({ status, header, reason, message }: ObstacleOf<'cooldown' | 'probing'>): string {
+  // The header of a quota includes its name.
+  const said = header === null ? '' : `, ${reason === 'quota_used' ? '' : 'Retry-After '}${header}`;
+  return status === null ? reason : `${status}${said}${message === null ? '' : `: ${message}`}`;
+}
+
+/** @returns `words` for a sentence, and the partition key if there is only one */
+export function accountsOf({ partitions, partition_keys, has_more }: Obstacle): { words: string; only: string | null } {
+  const named = partition_keys.filter((key) => key !== '').slice(0, maxNamed);
+  if (partitions <= 1) return { words: named.length === 0 ? '' : ` for ${named[0]}`, only: named[0] ?? null };
+  const examples =
+    named.length === 0 ? '' : `${named.length < partitions || has_more ? ', such as' : ':'} ${named.join(', ')}`;
+  const count = `${Math.min(partitions, maxCounted).toLocaleString('en-US')}${partitions < maxCounted && !has_more ? '' : ' or more'}`;
+  return { words: ` for ${count} accounts${examples}`, only: null };
+}
+
+export function because(first: number | string | null, second: string | null): string {
+  const known = [first, second].filter((text) => text !== null);
+  return known.length === 0 ? '' : ` (${known.join(': ')})`;
+}
+
+export function numberOfJobs(count: number): string {
+  return `${count.toLocaleString('en-US')} ${count === 1 ? 'job' : 'jobs'}`;
+}
+
+/** With the day if it is another one. */
+export function timeOfDay(at: string, now: Date): string {
+  const [day, time] = new Date(at).toISOString().split('T') as [string, string];
+  return `${now.toISOString().startsWith(day) ? '' : `${day} `}${time.slice(0, 5)} UTC`;
+}

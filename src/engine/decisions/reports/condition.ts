@@ -1,0 +1,262 @@
+/** The one rule for the condition of an upstream, a limit and a batch: the gravest obstacle in its way decides. Pure. */
+import type { JobState } from '../../model/jobs/job.ts';
+import { causeOf, giveUpOf, heldCause, maxCounted, nextTryOf, numberOfJobs } from './cause.ts';
+import { type Obstacle, traitsOf } from './obstacle.ts';
+
+/** The gravest first. */
+export const conditionStates = [
+  'paused',
+  'stopped',
+  'outage',
+  'cooling',
+  'waiting',
+  'exhausted',
+  'slowed',
+  'probing',
+  'held',
+  'open',
+  'incomplete',
+  'processing',
+  'completed_with_failures',
+  'completed',
+  'cancelled',
+] as const;
+
+/** Field names match the API response. */
+export interface Condition {
+  readonly state: (typeof conditionStates)[number];
+  /** Why, in a sentence. null: nothing is in the way. */
+  readonly cause: string | null;
+  /** When it ends by itself. */
+  readonly until: string | null;
+}
+
+/** A rate limit, and the upstreams whose calls it covers. */
+export interface CoveringLimit {
+  readonly name: string;
+  readonly by_partition: boolean;
+  readonly upstreams: readonly string[];
+}
+
+/** A window that opens sooner lets its calls flow. */
+const flowingMs = 2_000;
+
+/** null: calls flow as usual. `open`: they flow, and the cause says what limits them. */
+export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
+  const is = (state: Condition['state'], until: string | null = null) =>
+    condition(state, causeOf(obstacle, now), until);
+  switch (obstacle.is) {
+    case 'restored':
+    case 'paused':
+      return is('paused');
+    case 'stop': {
+      const more = obstacle.refused ? `${obstacle.message}.` : nextTryOf(obstacle, now);
+      return condition('stopped', `${causeOf(obstacle, now)}${more === null ? '' : ` ${more}`}`);
+    }
+    case 'unsent':
+      return traitsOf(obstacle).ends === 'itself' ? null : is('outage');
+    case 'outage':
+      return is('outage');
+    case 'cooldown':
+      return is('cooling', obstacle.until);
+    case 'commits_hang':
+    case 'disk_full':
+    case 'outcomes_unwritten':
+    case 'no_workers':
+      return is('waiting');
+    case 'no_token':
+      return obstacle.failures > 0 ? is('waiting') : null;
+    case 'full':
+      return Date.parse(obstacle.until!) > now.getTime() + flowingMs ? is('exhausted', obstacle.until) : null;
+    case 'pace':
+    case 'concurrency':
+      return obstacle.busy && obstacle.status !== null ? is('slowed') : null;
+    case 'probing':
+      return obstacle.busy && obstacle.after_cooldown ? is('probing') : null;
+    case 'no_slots':
+    case 'process_limit':
+      return is('open');
+    case 'checking':
+    case 'in_flight':
+    case 'saved':
+      return null;
+    case 'order': {
+      if (obstacle.head === 'held') return is('waiting');
+      const ofHead = gravest(obstacle.obstacles?.filter((each) => traitsOf(each).blocks) ?? [], now);
+      return ofHead && { ...ofHead, cause: `${causeOf(obstacle, now)} ${ofHead.cause}` };
+    }
+    case 'failing':
+      return condition(obstacle.is_ahead ? 'waiting' : 'open', `${causeOf(obstacle, now)} ${giveUpOf(obstacle, now)}`);
+  }
+}
+
+/** The obstacles that have a condition, the gravest first. A ramp with room gives way to what limits the workers. */
+function byGravity(obstacles: readonly Obstacle[], now: Date): Obstacle[] {
+  const areWorkersFull = obstacles.some(({ is }) => is === 'no_slots' || is === 'process_limit');
+  return (
+    obstacles
+      .filter((each) => !(areWorkersFull && each.is === 'probing' && !traitsOf(each).blocks))
+      .flatMap((obstacle) => {
+        const shown = conditionOf(obstacle, now);
+        return shown === null ? [] : [{ obstacle, shown }];
+      })
+      // A failure to connect explains an outage.
+      .sort(
+        (a, b) => compare(a.shown, b.shown) || Number(b.obstacle.is === 'unsent') - Number(a.obstacle.is === 'unsent'),
+      )
+      .map(({ obstacle }) => obstacle)
+  );
+}
+
+/** The obstacles of an upstream or a limit. A lack of workers closes neither. */
+export function obstaclesOf(obstacles: readonly Obstacle[], kind: 'upstream' | 'limit', name: string): Obstacle[] {
+  return obstacles.filter((each) => each.is === 'restored' || (each.kind === kind && each.name === name));
+}
+
+/** Whether only the credentials of some accounts fail, which says nothing about their upstream. */
+export function isOfAccounts(obstacle: Obstacle): boolean {
+  return obstacle.is === 'stop' ? obstacle.of_account : obstacle.is === 'no_token' && obstacle.partitions > 0;
+}
+
+/** While only the credentials of accounts fail, the upstream is open, and the cause names them. */
+export function upstreamCondition(obstacles: readonly Obstacle[], name: string, now: Date): Condition {
+  const own = obstaclesOf(obstacles, 'upstream', name);
+  const ofWhole = gravest(
+    own.filter((each) => !isOfAccounts(each)),
+    now,
+  );
+  return ofWhole !== null && ofWhole.state !== 'open' ? ofWhole : condition('open', gravest(own, now)?.cause);
+}
+
+/** @param isOneWindow the obstacles were read for one partition of the limit */
+export function limitCondition(
+  obstacles: readonly Obstacle[],
+  limit: CoveringLimit,
+  now: Date,
+  isOneWindow = false,
+): Condition {
+  const { own, ofUpstreams } = obstaclesOverLimit(obstacles, limit, isOneWindow);
+  const open = condition('open');
+  const mildest = ofUpstreams
+    .map((each) => gravest(each, now) ?? open)
+    .sort(compare)
+    .at(-1);
+  return [gravest(own, now) ?? open, mildest ?? open].sort(compare)[0]!;
+}
+
+/** A limit is closed by its own obstacles, and by its upstreams if none of these is open. */
+export function obstaclesOverLimit(obstacles: readonly Obstacle[], limit: CoveringLimit, isOneWindow: boolean) {
+  const counts = (each: Obstacle) =>
+    limit.by_partition ? isOneWindow || !isOfAccounts(each) : each.partitions === 0 || each.partition_keys.includes('');
+  return {
+    own: obstaclesOf(obstacles, 'limit', limit.name),
+    ofUpstreams: limit.upstreams.map((name) => obstaclesOf(obstacles, 'upstream', name).filter(counts)),
+  };
+}
+
+/** The condition of a batch whose jobs have all ended. @param failed its failed and expired jobs */
+export function endedCondition(status: 'completed' | 'cancelled', failed: number): Condition {
+  if (failed === 0) return condition(status);
+  const jobs = failed < maxCounted ? numberOfJobs(failed) : `At least ${numberOfJobs(maxCounted)}`;
+  return condition(status === 'completed' ? 'completed_with_failures' : status, `${jobs} failed.`);
+}
+
+/** The condition of an unfinished batch. @param obstacles of the lanes in which its jobs wait */
+export function unfinishedCondition(
+  status: 'incomplete' | 'processing',
+  { scheduled, ready, running, held }: Readonly<Record<JobState, number>>,
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition {
+  const inTheWay = scheduled + ready > 0 ? obstacleOfBatch(obstacles, now) : null;
+  if (inTheWay !== null) return inTheWay;
+  if (held > 0) return condition(scheduled + ready + running > 0 ? status : 'held', heldCause(held));
+  return (
+    (running === 0 ? blockedCondition(status, obstacles, now) : null) ??
+    (ready > 0 ? limitedCondition(status, obstacles, now) : null) ??
+    failingCondition(status, ready + running > 0, obstacles, now) ??
+    flowingCondition(status, ready + running > 0, numberOfJobs(scheduled))
+  );
+}
+
+/** The same for a batch that was not counted, but is known to have waiting jobs. */
+export function sampledCondition(
+  status: 'incomplete' | 'processing',
+  hasDue: boolean,
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition {
+  return (
+    obstacleOfBatch(obstacles, now) ??
+    blockedCondition(status, obstacles, now) ??
+    (hasDue ? limitedCondition(status, obstacles, now) : null) ??
+    failingCondition(status, hasDue, obstacles, now) ??
+    flowingCondition(status, hasDue, 'its jobs')
+  );
+}
+
+/** No job of the batch is due, because some wait behind a job of their ordering key that will move by itself. */
+function blockedCondition(
+  status: 'incomplete' | 'processing',
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition | null {
+  const order = obstacles.find((each) => each.is === 'order' && (each.head === 'scheduled' || each.head === 'ended'));
+  return order === undefined || status === 'incomplete' ? null : condition('waiting', causeOf(order, now), order.until);
+}
+
+/** Names the slots or a limit for each process, unless the jobs would wait without them too. */
+function limitedCondition(
+  status: 'incomplete' | 'processing',
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition | null {
+  if (status === 'incomplete' || obstacles.some((each) => each.partitions === 0 && traitsOf(each).blocks)) return null;
+  return condition(status, gravest(obstacles, now)?.cause);
+}
+
+function failingCondition(
+  status: 'incomplete' | 'processing',
+  hasDue: boolean,
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition | null {
+  const failing = obstacles.find(({ is }) => is === 'failing');
+  if (failing === undefined) return null;
+  return condition(hasDue || status === 'incomplete' ? status : 'waiting', conditionOf(failing, now)?.cause);
+}
+
+function flowingCondition(status: 'incomplete' | 'processing', hasDue: boolean, scheduled: string): Condition {
+  if (status === 'incomplete') return condition(status, 'More items may come.');
+  return hasDue
+    ? condition(status)
+    : condition('waiting', `The start time or the next attempt of ${scheduled} has not come yet.`);
+}
+
+function obstacleOfBatch(obstacles: readonly Obstacle[], now: Date): Condition | null {
+  const [first] = byGravity(obstacles, now);
+  if (first === undefined || conditionOf(first, now)?.state === 'open') return null;
+  if (first.is !== 'stop' || first.has_untried) return gravest(obstacles, now);
+  const nextTry = nextTryOf(first, now);
+  const advice =
+    nextTry !== null
+      ? `${nextTry} Resume the batch to try at once, or cancel it to end the refused jobs.`
+      : 'No other job is left to try. Correct the cause and resume the batch, or cancel it to end the refused jobs.';
+  return condition('stopped', `${causeOf(first, now)} ${advice}`);
+}
+
+function condition(state: Condition['state'], cause: string | null = null, until: string | null = null): Condition {
+  return { state, cause, until: until === null ? null : new Date(until).toISOString() };
+}
+
+function gravest(obstacles: readonly Obstacle[], now: Date): Condition | null {
+  const [first] = byGravity(obstacles, now);
+  return first === undefined ? null : conditionOf(first, now);
+}
+
+/** Of two with the same state, the one that ends later is graver. */
+function compare(a: Condition, b: Condition): number {
+  return (
+    conditionStates.indexOf(a.state) - conditionStates.indexOf(b.state) || (b.until ?? '').localeCompare(a.until ?? '')
+  );
+}

@@ -1,0 +1,190 @@
+/**
+ * What keeps calls from starting (sql/reports/obstacles.sql). Every view of waiting work is an exhaustive switch over `Obstacle`.
+ * Instants are texts, as PostgreSQL writes them into JSON.
+ */
+import { lastingFailure } from '../../model/jobs/connection-failure.ts';
+import type { PaceRate } from '../../model/windows/pace-in-force.ts';
+
+/** Equal obstacles of several partitions are gathered into one, with the details of the one that ends last or is newest. */
+interface Common {
+  /** What it belongs to. `name` is empty for the service. */
+  readonly kind: 'service' | 'upstream' | 'queue' | 'limit';
+  readonly name: string;
+  /** How many partitions it concerns, up to 1,000. 0: the whole. */
+  readonly partitions: number;
+  /** Of up to 20 of them. An empty key: the jobs without one. */
+  readonly partition_keys: readonly string[];
+  /** Only a sample of the lanes was read, so more partitions may have it. */
+  readonly has_more?: true;
+  readonly since: string | null;
+  /** When it ends by itself; null: unknown. */
+  readonly until: string | null;
+  /** The job whose response caused it, or that is in the way. It may be another tenant's. */
+  readonly job_id: string | null;
+}
+
+/** The response that closed a target. */
+interface Evidence {
+  /** `throttled`, `quota_used`, `outage`, `failover`, or the words of an operator. */
+  readonly reason: string;
+  readonly status: number | null;
+  readonly header: string | null;
+  /** The end of the cooldown, which may have passed. */
+  readonly closed_until: string;
+  /** The API's own words. */
+  readonly message: string | null;
+}
+
+/** The response that stopped a lane. */
+interface Refusal {
+  readonly status: number | null;
+  readonly message: string | null;
+  /** The calls that may start all the same, such as one of a later job with other headers. */
+  readonly room: number;
+}
+
+/** The fields of each member, besides the common ones. */
+interface Details {
+  /** Only a process can know of these three, because the database cannot record them. */
+  commits_hang: unknown;
+  disk_full: unknown;
+  outcomes_unwritten: { readonly outcomes: number };
+  /** The database was restored from a backup. */
+  restored: unknown;
+  /** `host`: of the last worker. */
+  no_workers: { readonly host: string | null };
+  /** No worker has a slot for the jobs of this upstream in `queue`. */
+  no_slots: {
+    readonly queue: string;
+    readonly workers: number;
+    readonly slots: number;
+    /** Free slots that only other upstreams, queues or accounts may use. */
+    readonly kept: number;
+    /** The slots of each worker that the quota needs. null: unknown, or no more than they have. */
+    readonly needed: number | null;
+  };
+  /** The workers have used up their buckets of a limit with the scope `process`, as of their last renewals. */
+  process_limit: { readonly limit: number; readonly per: number };
+  /** `is_zero`: it is a limit of 0. */
+  paused: { readonly by: string | null; readonly reason: string | null; readonly is_zero: boolean };
+  stop: Refusal & {
+    /** The token endpoint has refused the credentials. */
+    readonly refused: boolean;
+    /** They are the credentials of an account. */
+    readonly of_account: boolean;
+    /** Of the lanes; null: they may be of several. */
+    readonly tenant?: string | null;
+    /** In up to 20 of the lanes. */
+    readonly jobs: number;
+    /** The lane has a job that was not refused. */
+    readonly has_untried: boolean;
+  };
+  /** After a refusal or a resume, one call at a time checks whether all calls fail. */
+  checking: Refusal & { readonly is_resumed: boolean };
+  /** `failures`: of fetches in a row. `until`: the next fetch. */
+  no_token: { readonly failures: number; readonly error: string | null };
+  /** The newest call that could not be sent. */
+  unsent: { readonly error: string };
+  /** `until`: the next probe. `error`: of a call without a response. `room`: the probes that may start now. */
+  outage: Evidence & { readonly error: string | null; readonly room: number };
+  cooldown: Evidence;
+  /** After a cooldown, or near the end of a reported quota, only `room` more calls may start. `busy`: jobs are due or running. */
+  probing: Evidence & {
+    readonly room: number;
+    readonly busy: boolean;
+    readonly after_cooldown: boolean;
+    readonly is_answered: boolean;
+  };
+  /** `until`: the next start. */
+  pace: PaceRate & { readonly busy: boolean };
+  /** The pace limits the calls in flight instead of spacing them. `room`: the calls that may start now. */
+  concurrency: PaceRate & { readonly max_in_flight: number; readonly room: number; readonly busy: boolean };
+  /** A window has no room for the next job. `until`: when the first such window opens. */
+  full: unknown;
+  in_flight: { readonly calls: number };
+  /** A window saves its room for a job whose turn is earlier. */
+  saved: unknown;
+  /** An earlier job of a FIFO lane is unfinished. With `head`, only for a batch: `job_id` blocks an ordering key instead. */
+  order: {
+    /** `obstructed`: its lane has `obstacles`. `scheduled`: until `until`. `ended`: by a receipt, but its call still runs. */
+    readonly head?: 'held' | 'obstructed' | 'scheduled' | 'ended';
+    readonly obstacles?: readonly Obstacle[];
+  };
+  /** Jobs whose calls keep failing (sql/reports/failing-jobs.sql). The details are of the oldest, and of its last failed call. */
+  failing: {
+    readonly tenant: string;
+    readonly jobs: number;
+    readonly status: number | null;
+    readonly message: string | null;
+    /** null: only its attempts count. */
+    readonly gives_up_at: string | null;
+    /** A job that was asked about waits behind one of them. */
+    readonly is_ahead: boolean;
+  };
+}
+
+export type ObstacleOf<Is extends keyof Details> = { readonly is: Is } & Common & Details[Is];
+export type Obstacle = { [Is in keyof Details]: ObstacleOf<Is> }[keyof Details];
+
+export interface Traits {
+  /** No call of the lane starts. Otherwise it only slows or thins the calls. */
+  readonly blocks: boolean;
+  /** `itself`: at `until`, or within moments. `unknown`: when something outside recovers. `person`: when a person acts. */
+  readonly ends: 'itself' | 'unknown' | 'person';
+}
+
+export function traitsOf(obstacle: Obstacle): Traits {
+  switch (obstacle.is) {
+    case 'restored':
+    case 'no_workers':
+    case 'paused':
+      return { blocks: true, ends: 'person' };
+    case 'stop':
+      return { blocks: obstacle.room < 1, ends: 'person' };
+    case 'commits_hang':
+      return { blocks: true, ends: 'unknown' };
+    case 'disk_full':
+    case 'outcomes_unwritten':
+    case 'failing':
+      return { blocks: false, ends: 'unknown' };
+    case 'no_token':
+      return { blocks: true, ends: obstacle.failures === 0 ? 'itself' : 'unknown' };
+    case 'unsent':
+      return { blocks: false, ends: lastingFailure(obstacle.error) === undefined ? 'itself' : 'person' };
+    case 'outage':
+      return { blocks: obstacle.room < 1, ends: 'unknown' };
+    case 'checking':
+    case 'probing':
+    case 'concurrency':
+      return { blocks: obstacle.room < 1, ends: 'itself' };
+    case 'cooldown':
+    case 'full':
+    case 'in_flight':
+      return { blocks: true, ends: 'itself' };
+    case 'order': {
+      const ends = obstacle.obstacles?.map((each) => traitsOf(each).ends).find((each) => each !== 'itself');
+      return { blocks: true, ends: obstacle.head === 'held' ? 'person' : (ends ?? 'itself') };
+    }
+    case 'no_slots':
+    case 'process_limit':
+    case 'pace':
+    case 'saved':
+      return { blocks: false, ends: 'itself' };
+  }
+}
+
+/** Whether the end of work behind these obstacles can be estimated. */
+export function hasEta(obstacles: readonly Obstacle[]): boolean {
+  return obstacles.every((each) => traitsOf(each).ends === 'itself');
+}
+
+/** An obstacle of the service that a process has noticed by itself. */
+export const ofService = {
+  kind: 'service',
+  name: '',
+  partitions: 0,
+  partition_keys: [],
+  since: null,
+  until: null,
+  job_id: null,
+} as const satisfies Common;

@@ -1,0 +1,149 @@
+/**
+ * Builds the request of a job or pack, a reconcile call, a probe and a live call. Each builder chooses the method, the path, the
+ * body and Sluice's own headers. All end in `finishRequest`, which applies the credentials.
+ */
+import { randomUUID } from 'node:crypto';
+import { defaultTenant } from '../../../system/access.ts';
+import { hasParentSegment } from '../../../system/request/path-segments.ts';
+import { splitQuery } from '../../../system/request/request-rules.ts';
+import type { Reconcile, Upstream } from '../../model/definitions/definitions.ts';
+import { isCallback } from '../../model/jobs/callback.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { NotSent } from '../credentials/fill-secrets.ts';
+import { declareHeaders, preparedOf } from './declare-headers.ts';
+import { finishRequest, type RequestSources } from './finish-request.ts';
+import { refuseOtherOrganisation } from './other-organisation.ts';
+import { derivedPrefix, keyPlaceholder, outboundKey, outboundKeyOf } from './outbound-key.ts';
+import type { OutboundRequest } from './outbound-request.ts';
+import { BodyError } from './request-body/body-error.ts';
+import { encodeBody, isForm } from './request-body/encode-body.ts';
+
+/**
+ * Builds the request of one attempt. The service's headers override the account's, the upstream's and the item's.
+ * If a secret is not set or credentials do not open, the result is `NotSent`, so no call leaves without its credentials.
+ *
+ * @param traceparent W3C Trace Context value, for an item without its own
+ */
+export function buildOutboundRequest(
+  job: ClaimedJob,
+  upstream: Upstream,
+  sources: RequestSources,
+  traceparent: string,
+): OutboundRequest | NotSent {
+  const headers: Record<string, string> = { traceparent };
+  const declared = declareHeaders(headers, job, upstream, sources);
+  if ('kind' in declared) return declared;
+  // A callback is JSON, even if its upstream takes forms.
+  const type = isCallback(job) && isForm(headers['content-type']) ? undefined : headers['content-type'];
+  const encoded = job.body === null ? null : encodeBody(job.body, job, type);
+  // The intake has checked the body, so the content type of the upstream has changed since.
+  if (encoded instanceof BodyError)
+    return { kind: 'not_sent', code: 'invalid_body', error: `the body ${encoded.message}` };
+  if (encoded !== null) headers['content-type'] = encoded.contentType;
+  const { keyHeader } = preparedOf(upstream);
+  if (keyHeader !== null) headers[keyHeader] = outboundKeyOf(job);
+  headers['sluice-job-id'] = job.jobId;
+  headers['sluice-attempt'] = String(job.calls + 1);
+  if (job.payloadVersion !== null) headers['sluice-payload-version'] = job.payloadVersion;
+  const { method, path, timeoutMs } = job;
+  return finishRequest(job, upstream, sources, {
+    method,
+    path,
+    headers,
+    body: encoded?.body ?? null,
+    declared,
+    timeoutMs: timeoutMs ?? upstream.timeout_ms,
+    key: outboundKeyOf,
+    isCallback: isCallback(job),
+  });
+}
+
+/**
+ * Builds a reconcile call: a GET of the path in `reconcile`, with the key percent-encoded. It has the headers of the job's
+ * own call, except the idempotency header, the number of the attempt and the content type.
+ */
+export function buildReconcileRequest(
+  job: ClaimedJob,
+  upstream: Upstream & { readonly reconcile: Reconcile },
+  sources: RequestSources,
+  traceparent: string,
+): OutboundRequest | NotSent {
+  const { idempotencyKey: key } = job;
+  // A function, because `$&` in a replacement text has a special meaning.
+  const encoded = encodeURIComponent(outboundKeyOf(job));
+  const path = upstream.reconcile.path.replaceAll(keyPlaceholder, () => encoded);
+  const [pathname] = splitQuery(path);
+  // URL parsers also remove a single dot between slashes.
+  if (hasParentSegment(pathname) || /\/(?:\.|%2e)(?:\/|$)/i.test(pathname)) {
+    const error = `the key ${key} as a part of the path of reconcile would lead to another path; put {key} into its query`;
+    return { kind: 'not_sent', code: 'invalid_path', error };
+  }
+  const request = buildGet(job, upstream, path, { traceparent, 'sluice-job-id': job.jobId }, sources);
+  // Even a bare status depends on the body, which may be an empty list.
+  return 'kind' in request ? request : { ...request, parsesBody: true };
+}
+
+/** A GET of Sluice's own, with the address and the credentials of a job's call. */
+export function buildGet(
+  job: ClaimedJob,
+  upstream: Upstream,
+  path: string,
+  ownHeaders: Readonly<Record<string, string>>,
+  sources: RequestSources,
+): OutboundRequest | NotSent {
+  const headers = { ...ownHeaders };
+  const declared = declareHeaders(headers, job, upstream, sources);
+  if ('kind' in declared) return declared;
+  delete headers['content-type'];
+  const call = { method: 'GET', path, headers, body: null, declared, timeoutMs: upstream.timeout_ms } as const;
+  // Under the job's key, a receiver could take the job's own call for a repeat of this one.
+  return finishRequest(job, upstream, sources, { ...call, key: () => `${derivedPrefix}${randomUUID()}` });
+}
+
+export interface LiveRequest {
+  /** Any method except CONNECT and TRACE. */
+  readonly method: string;
+  /** With its query. It is checked, and is appended to `base_url`. The part before the query may be empty. */
+  readonly path: string;
+  /** Names in lower case. Without the headers of the connection, the caller's key, cookies and `Sluice-*`. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** null: the request has none. */
+  readonly body: Buffer | null;
+}
+
+/** Builds the request of a live call. It gets no idempotency key or other header of Sluice's own. */
+export function buildLiveRequest(
+  { method, path, headers: given, body }: LiveRequest,
+  job: ClaimedJob,
+  upstream: Upstream,
+  sources: RequestSources,
+): OutboundRequest | NotSent {
+  const own = withScopedKey(given, job.tenant, upstream);
+  const headers: Record<string, string> = {};
+  const declared = declareHeaders(
+    headers,
+    { ...job, headers: own },
+    upstream,
+    { ...sources, showsUserName: true },
+    own,
+  );
+  if ('kind' in declared) return declared;
+  const { timeout_ms: timeoutMs } = upstream;
+  const key = () =>
+    own[preparedOf(upstream).keyHeader ?? ''] || own['idempotency-key'] || `${derivedPrefix}${job.jobId}`;
+  const request = finishRequest(job, upstream, sources, { method, path, headers, body, declared, timeoutMs, key });
+  if ('kind' in request) return request;
+  return refuseOtherOrganisation(own, request.headers, request.secrets) ?? request;
+}
+
+/** Also scopes the standard header, because an API may honour it although the upstream does not say so. */
+function withScopedKey(headers: LiveRequest['headers'], tenant: string, upstream: Upstream): LiveRequest['headers'] {
+  const scoped = { ...headers };
+  for (const [name, key] of Object.entries(headers)) {
+    const isKey = key !== '' && (name === 'idempotency-key' || name === preparedOf(upstream).keyHeader);
+    if (isKey && (tenant !== defaultTenant || key.startsWith(derivedPrefix))) {
+      scoped[name] = outboundKey({ tenant, key, keySource: 'given' });
+    }
+  }
+  return scoped;
+}

@@ -1,0 +1,125 @@
+/**
+ * The last step of every request to an upstream: of a job, a pack, a probe, a reconcile call and a live call.
+ *
+ * Invariant: credentials are applied when the URL, the headers and the bytes are final, and for each call anew. So a signature
+ * covers what is sent, and never ages in the queue.
+ */
+
+import type { Clock } from '../../../system/clock.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { RunTerms } from '../../model/definitions/run-terms.ts';
+import { callbackSecretName } from '../../model/jobs/callback.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import { missingSecretCode } from '../../model/jobs/outcome.ts';
+import type { SecretSources } from '../credentials/call-credentials.ts';
+import type { FinalCall, Proof } from '../credentials/credential-type.ts';
+import { expandSecrets, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
+import { fillPathSecrets } from '../credentials/path-secrets.ts';
+import { querySecretForms, withQuerySecrets } from '../credentials/query-secrets.ts';
+import { signWebhook } from '../credentials/types/standard-webhooks.ts';
+import { keptBytesOf } from '../outcome/answer-body.ts';
+import { readsBody } from '../outcome/rules.ts';
+import type { Declared } from './declare-headers.ts';
+import { withoutDot } from './outbound-key.ts';
+import type { OutboundRequest } from './outbound-request.ts';
+import { targetUrl } from './target-url.ts';
+
+/** The response to a pack is read whole, whatever is stored of its elements. 100 large embeddings have 7 MB. */
+const packResponseBytes = 33_554_432;
+
+export interface RequestSources extends SecretSources {
+  readonly clock: Pick<Clock, 'wallMs'>;
+  /** The names in SLUICE_SECRETS. Default: none. */
+  readonly secretNames?: ReadonlySet<string> | undefined;
+}
+
+export interface Draft extends Pick<OutboundRequest, 'method' | 'headers' | 'body' | 'timeoutMs'> {
+  readonly path: string;
+  readonly declared: Declared;
+  /** Names the call in a signature. */
+  key(job: ClaimedJob): string;
+  readonly isCallback?: boolean;
+}
+
+export function finishRequest(
+  job: ClaimedJob,
+  upstream: Upstream & RunTerms,
+  sources: RequestSources,
+  draft: Draft,
+): OutboundRequest | NotSent {
+  const { method, path, headers, body, timeoutMs, declared } = draft;
+  const tls = upstream.tls && expandTls(upstream.tls, sources.readSecret);
+  if (tls !== null && 'kind' in tls) return tls;
+  const { querySecrets } = upstream;
+  const { secrets } = declared;
+  const target = querySecrets === undefined ? path : withQuerySecrets(path, querySecrets);
+  const baseUrl = job.account?.baseUrl ?? withPathSecrets(upstream, sources, secrets);
+  if (typeof baseUrl === 'object') return baseUrl;
+  const url = targetUrl(upstream, baseUrl, target);
+  const request: OutboundRequest = {
+    tls,
+    proxy: upstream.proxy,
+    method,
+    headers,
+    body,
+    secrets: querySecrets === undefined ? secrets : [...secrets, ...querySecretForms(querySecrets)],
+    timeoutMs,
+    url,
+    idleTimeoutMs: upstream.idle_timeout_ms,
+    connectTimeoutMs: upstream.connect_timeout_ms,
+    keepBytes: job.pack ? packResponseBytes : keptBytesOf(upstream),
+    parsesBody: job.settleFrom !== null || upstream.rules.some(readsBody),
+    allowPrivateAddresses: upstream.allow_private_addresses,
+  };
+  return declared.credentials === undefined && !draft.isCallback ? request : withProofs(request, draft, job, sources);
+}
+
+/** undefined: `base_url` stays as it is written. */
+function withPathSecrets(
+  { base_url }: Upstream,
+  { readSecret, secretNames }: RequestSources,
+  secrets: string[],
+): string | NotSent | undefined {
+  if (secretNames === undefined || !base_url.includes('${')) return undefined;
+  return fillPathSecrets(base_url, readSecret, secretNames, secrets);
+}
+
+function withProofs(
+  request: OutboundRequest,
+  { declared: { credentials, isReplaced }, key, isCallback }: Draft,
+  job: ClaimedJob,
+  { readSecret, clock }: RequestSources,
+): OutboundRequest | NotSent {
+  const { method, url, headers, body } = request;
+  const call: FinalCall = { method, url, headers, body, id: () => withoutDot(key(job)), nowMs: () => clock.wallMs() };
+  const proof = credentials?.apply(call) ?? { secrets: [] };
+  if ('kind' in proof) return proof;
+  const proven = withProof(request, isReplaced ? { secrets: proof.secrets } : proof);
+  if (!isCallback) return proven;
+  const secret = readSecret(callbackSecretName);
+  if (secret !== undefined) return withProof(proven, signWebhook(secret, { ...call, id: () => job.idempotencyKey }));
+  const error = `the environment variable ${callbackSecretName} is not set in this process (${missingSecretCode})`;
+  return { kind: 'not_sent', code: missingSecretCode, error };
+}
+
+function withProof(request: OutboundRequest, proof: Proof): OutboundRequest {
+  const headers = { ...request.headers };
+  for (const [name, value] of Object.entries(proof.headers ?? {})) {
+    if (value === null) delete headers[name];
+    else headers[name] = value;
+  }
+  return { ...request, headers, url: proof.url ?? request.url, secrets: [...request.secrets, ...proof.secrets] };
+}
+
+export function expandTls(
+  tls: NonNullable<Upstream['tls']>,
+  readSecret: ReadSecret,
+): NonNullable<Upstream['tls']> | NotSent {
+  const texts: Record<string, string> = {};
+  for (const [name, template] of Object.entries(tls)) {
+    const text = expandSecrets(template ?? '', readSecret, []);
+    if (typeof text !== 'string') return text;
+    texts[name] = text;
+  }
+  return texts;
+}

@@ -1,0 +1,52 @@
+/**
+ * The key by which an API recognises a repeat.
+ *
+ * Invariant: every attempt of a job or a pack has the same key, and no two tenants share one.
+ */
+import { createHash } from 'node:crypto';
+import { defaultTenant } from '../../../system/access.ts';
+import type { ClaimedJob, KeySource } from '../../model/jobs/job.ts';
+
+export const derivedPrefix = 'sluice-';
+
+/** The outbound key replaces this text in the path of `reconcile`. */
+export const keyPlaceholder = '{key}';
+
+/**
+ * The value of the upstream's idempotency header. This is the job's key, unless it has unsafe characters or could equal a
+ * derived key or the key of another tenant. In these cases, it is a hash of tenant and key. It changes only if a person
+ * asks for a fresh key.
+ * @param freshKeys how many times a person has asked for a fresh key
+ */
+export function outboundKey({
+  tenant,
+  key,
+  keySource,
+  freshKeys = 0,
+}: {
+  readonly tenant: string;
+  readonly key: string;
+  readonly keySource: KeySource;
+  readonly freshKeys?: number;
+}): string {
+  const bare = /^[\x21-\x7e]{1,255}$/.test(key) && (keySource === 'derived' || !key.startsWith(derivedPrefix));
+  if (tenant === defaultTenant && bare && freshKeys === 0) return key;
+  return hashedKey(tenant, key, freshKeys);
+}
+
+/** The id in a signature, where a dot separates the signed parts. Only a plain key of the default tenant can have one. */
+export function withoutDot(outbound: string): string {
+  return outbound.includes('.') ? hashedKey(defaultTenant, outbound, 0) : outbound;
+}
+
+function hashedKey(tenant: string, key: string, freshKeys: number): string {
+  // With the lengths, so that two different pairs never give the same text.
+  const pair = `${Buffer.byteLength(tenant)}:${tenant}${Buffer.byteLength(key)}:${key}`;
+  const named = freshKeys === 0 ? pair : `${pair}${freshKeys}`;
+  return `${derivedPrefix}${createHash('sha256').update(named, 'utf8').digest('hex')}`;
+}
+
+/** The key of a job's call. A pack has a key of its own. */
+export function outboundKeyOf({ pack, tenant, idempotencyKey: key, keySource, freshKeys }: ClaimedJob): string {
+  return pack ? `${derivedPrefix}pack-${pack.id}` : outboundKey({ tenant, key, keySource, freshKeys });
+}

@@ -1,0 +1,27 @@
+/** A request that is ready to be sent. `build-request.ts` makes it, and `send-request.ts` sends it. */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+
+export interface OutboundRequest {
+  readonly url: URL;
+  readonly method: string;
+  /** Names in lower case. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** A text is sent as UTF-8; null: no body. */
+  readonly body: string | Buffer | null;
+  /** For the whole call, until the end of the body. */
+  readonly timeoutMs: number;
+  /** The longest time between two bytes of the response; null: only `timeoutMs` applies. */
+  readonly idleTimeoutMs: number | null;
+  readonly connectTimeoutMs: number;
+  /** How much of the response's body is kept. */
+  readonly keepBytes: number;
+  /** Rules, `reconcile` or `settle_from` read the body, also beyond `keepBytes`. */
+  readonly parsesBody?: boolean;
+  readonly allowPrivateAddresses: boolean;
+  /** PEM texts, with their secrets filled in; null: public authorities, and no client certificate. */
+  readonly tls: Upstream['tls'];
+  /** The call may go through a proxy. */
+  readonly proxy: boolean;
+  /** Values to redact in the response. */
+  readonly secrets: readonly string[];
+}

@@ -1,0 +1,4 @@
+/** How Sluice names itself to upstreams. */
+import { version } from '../../../system/version.ts';
+
+export const userAgent = `sluice/${version}`;

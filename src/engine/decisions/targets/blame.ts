@@ -1,0 +1,117 @@
+/**
+ * Is the job or the API to blame? One rule answers this for throttles, failures, stops and tokens: a job is to blame if it is
+ * refused again, although a call that was admitted after its refusal has succeeded. A throttle needs more evidence (`isOwnThrottle`).
+ *
+ * A healthy target has no row, so no success is stored. Instead, a refusal is stored until a success has followed it. A refusal
+ * that is older than all stored ones was therefore followed by a success.
+ */
+import type { SettleRow } from '../outcome/settle-row.ts';
+import type { Pace } from './pace-state.ts';
+import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
+
+/** How long after the start of a successful call the API surely worked. Most calls take less time. */
+export const surelyWorkedMs = 250;
+
+/** @param unprovenFromMs the first refusal that no success has followed; undefined: there is none */
+export function isToBlame({ firstRefusals }: Call, kind: RefusalKind, unprovenFromMs: number | undefined): boolean {
+  const first = firstRefusals?.[kind];
+  return first !== undefined && refusedMs(kind, first) < (unprovenFromMs ?? Infinity);
+}
+
+/**
+ * A plain quota also refuses a job again after others have succeeded, if more jobs were refused than it admits at a time. But
+ * then some of those succeed. So since the job's last throttle, a job must have succeeded, and none that was throttled too.
+ */
+export function isOwnThrottle({ memory }: Target, call: Call): boolean {
+  if (call.row.pathProbe !== undefined || !isToBlame(call, 'throttle', memory.unproven?.[0])) return false;
+  const { lastEndedMs } = call.firstRefusals!.throttle!;
+  return lastEndedMs < (memory.throttledMs ?? Infinity) && lastEndedMs - 0.01 > (memory.recoveredMs ?? 0);
+}
+
+/**
+ * Whether the pace leaves this refusal out. A limiter that answers 503 refuses good jobs twice while its rate is being found. So
+ * a job is to blame from its third 503 on, unless a known limiter has also refused one of the last three calls.
+ */
+export function isOwnRefusal(target: Target, call: Call, { status, longest_gap_s, noise, in_row }: Pace): boolean {
+  if (call.row.throttle !== null) return isOwnThrottle(target, call);
+  const knowsLimiter = status !== null || longest_gap_s > 0 || noise > 0;
+  return call.spent >= 2 && (!knowsLimiter || in_row >= 3);
+}
+
+/**
+ * No call follows the last jobs of a batch, so none can prove their blame. It is `likely` if the API has worked since the job was
+ * accepted, and if a job can cause such a failure.
+ */
+export function blameForFailure({ memory }: Target, call: Call): Blame {
+  if (isToBlame(call, 'failure', memory.unproven?.[0])) return 'sure';
+  const { row, lane, nowMs, createdMs, jobId } = call;
+  // Another worker may have seen the success, at an earlier failure of this job.
+  const hasWorked =
+    nowMs - (row.acceptedAgoMs ?? Infinity) > (createdMs ?? Infinity) ||
+    memory.failures?.some((each) => each.jobId === jobId && each.blame === 'likely');
+  return hasWorked && !findsApiDown(refusalOf(call)) && !lane.isFifo ? 'likely' : 'none';
+}
+
+/** For a throttle that closes the target. */
+export function noteThrottle(target: Target, call: Call, isOwn: boolean): void {
+  target.memory.throttledMs = Math.min(target.memory.throttledMs ?? Infinity, refusalOf(call).endedMs - 0.01);
+  if (!isOwn) noteRefusal(target, call, 'throttle');
+}
+
+export function noteRefusal({ memory }: Target, call: Call, kind: RefusalKind): void {
+  const atMs = refusedMs(kind, refusalOf(call));
+  const [firstMs, lastMs] = memory.unproven ?? [atMs, atMs];
+  // The attempt stores this time in whole microseconds.
+  memory.unproven = [Math.min(firstMs, atMs - 0.01), Math.max(lastMs, atMs)];
+}
+
+export function noteSuccess({ memory, ramp }: Target, { admittedMs, nowMs, throttles }: Call): void {
+  memory.throttledMs = undefined;
+  // Throttled jobs keep their position. So after the ramp, a job without a throttle shows that they have had their turn.
+  if (throttles > 0) memory.recoveredMs = nowMs;
+  else if (ramp === null) memory.recoveredMs = undefined;
+  if (memory.unproven === undefined) return;
+  const [firstMs, lastMs] = memory.unproven;
+  memory.unproven = admittedMs >= lastMs ? undefined : [Math.max(firstMs, admittedMs + 0.01), lastMs];
+}
+
+export function refusalOf({ calls, admittedMs, row }: Call): Refusal {
+  const endedMs = admittedMs + (row.endedAfterMs ?? 0);
+  // A response that a rule declares `unavailable` counts as no connection.
+  const isAnswer = row.code !== 'unavailable';
+  return {
+    number: calls + 1,
+    status: isAnswer ? row.status : null,
+    wasSent: isAnswer && row.sentAfterMs !== null,
+    admittedMs,
+    endedMs,
+    lastEndedMs: endedMs,
+  };
+}
+
+/** A 502, 503, 504 or no connection. A job can cause a 500 or a timeout, but hardly one of these. */
+export function isUnavailable({ status, wasSent }: Pick<Refusal, 'status' | 'wasSent'>): boolean {
+  return status === null ? !wasSent : status >= 502 && status <= 504;
+}
+
+/** A 502, 503 or no connection. A 504 may be a job that takes too long. */
+export function findsApiDown(refusal: Pick<Refusal, 'status' | 'wasSent'>): boolean {
+  return refusal.status !== 504 && isUnavailable(refusal);
+}
+
+/** null: the call was not refused. */
+export function refusalKindOf({ throttle, outage, next, outcome, charge }: SettleRow): RefusalKind | null {
+  if (throttle !== null) return 'throttle';
+  if (next.kind === 'stopped' || (outcome === 'rejected' && charge === 'none')) return 'stop';
+  return outage === null ? null : 'failure';
+}
+
+export function isSuccess({ outcome, reconciliation }: SettleRow): boolean {
+  return outcome === 'success' || reconciliation === 'applied' || reconciliation === 'absent';
+}
+
+/** A small batch has no later call. So a failure is dated back to its claim, and further if the job may have caused it. */
+function refusedMs(kind: RefusalKind, refusal: Refusal): number {
+  if (kind !== 'failure') return refusal.endedMs;
+  return refusal.admittedMs - (isUnavailable(refusal) ? 0 : surelyWorkedMs);
+}

@@ -1,0 +1,176 @@
+/**
+ * The controller: one pure function from the stored state and the new outcomes to the next state. It decides all that a
+ * response means for other calls, and has the last word on the job itself. The settle stores its result if the state is unchanged.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { SettleRow } from '../outcome/settle-row.ts';
+import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
+import { forgetBlame, grow, throttle } from './cooldown.ts';
+import { excuse, fail, notePathProbe, succeed } from './outage.ts';
+import { adjustPace } from './pace.ts';
+import { noteQuota } from './quota.ts';
+import {
+  type Call,
+  type Failure,
+  healthyTarget,
+  type Lane,
+  type State,
+  type Stop,
+  startOf,
+  type Target,
+  type TargetKey,
+  type Token,
+} from './state.ts';
+import { accept, refuse, refuseLiveCall } from './stop.ts';
+
+export interface Reaction {
+  /** The outcomes to write, in their order. */
+  readonly rows: readonly SettleRow[];
+  readonly targets: readonly { readonly before: Target; readonly after: Target }[];
+  /** `stop` null: the lane is open. */
+  readonly stops: readonly { readonly lane: Lane; readonly stop: Stop | null }[];
+  readonly tokens: readonly Token[];
+  /** Jobs that get back the attempts that they have spent in an outage. */
+  readonly refunds: readonly Failure[];
+  /** Refused jobs that fail, because another job of their lane was accepted. */
+  readonly failed: readonly string[];
+  /** Targets whose pace a refusal has begun or lowered. */
+  readonly slowed: readonly Target[];
+}
+
+export function react(state: State, rows: readonly SettleRow[], random: () => number): Reaction {
+  const leases = new Map(state.leases.map((lease) => [`${lease.jobId}/${lease.epoch}`, lease]));
+  // Jobs that go back unstarted are ready after this settle.
+  const refilled = new Set(
+    rows
+      .filter(({ laneId }) => laneId === undefined)
+      .map(({ jobId, epoch }) => leases.get(`${jobId}/${epoch}`)?.laneId),
+  );
+  const lanes = new Map(
+    state.lanes.map((lane) => [lane.id, { ...lane, hasUntried: lane.hasUntried || refilled.has(lane.id) }]),
+  );
+  const callOfRow = rows.map((row): Call | undefined => {
+    const lease = leases.get(`${row.jobId}/${row.epoch}`);
+    return lease === undefined || row.laneId === undefined
+      ? undefined
+      : { ...lease, lane: lanes.get(lease.laneId)!, nowMs: state.nowMs, random01: random(), row };
+  });
+  const calls = callOfRow.filter((call) => call !== undefined);
+  const ofTargets = reactAtTargets(state, calls);
+  const ofLanes = reactInLanes(calls);
+  return { rows: rows.map((row, nth) => callOfRow[nth]?.row ?? row), ...ofTargets, ...ofLanes };
+}
+
+function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 'targets' | 'refunds' | 'slowed'> {
+  const targets = new Drafts(state.targets);
+  // What the old address has answered says nothing about the new one. Only its throttles still hold.
+  const current = new Set(calls.filter(({ lane, admittedMs }) => (lane.movedMs ?? 0) <= admittedMs));
+  const byTarget = new Map<Target, Call[]>();
+  for (const call of current) {
+    const target = targets.ofLane(call.lane);
+    byTarget.set(target, [...(byTarget.get(target) ?? []), call]);
+  }
+  const slowed = [...byTarget].filter(([target, own]) => adjustPace(target, own)).map(([target]) => target);
+  const excused = new Map<string, Failure>();
+  const down = new Set<Target>();
+  for (const [nth, call] of calls.entries()) {
+    const { lane, row } = call;
+    const [target, host] = [targets.ofLane(lane), targets.hostOf(lane)];
+    const kind = refusalKindOf(row);
+    if (kind === 'throttle') {
+      const sharing = lane.limits.flatMap((limit) => (limit.sharesCooldown ? targets.get(limit) : []));
+      throttle(target, sharing, call);
+      continue;
+    }
+    if (row.answeredWithoutThrottle) forgetBlame(target, call);
+    if (!current.has(call)) continue;
+    if (row.pathProbe !== undefined) notePathProbe(target, host, call);
+    if (isSuccess(row)) {
+      noteSuccess(target, call);
+      for (const level of [target, host]) succeed(level, call);
+    }
+    const inOutage =
+      kind === 'failure' ? fail(target, lane.scope === '' ? null : host, call, isFollowed(calls, nth)) : null;
+    if (inOutage !== null) down.add(target);
+    for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
+    if (inOutage === null && row.answeredWithoutThrottle) {
+      // A live call is no probe of an outage. Only its success counts.
+      for (const level of targets.over(lane)) {
+        if (!row.isLive || level.reason !== 'outage' || (isSuccess(row) && level.outage_since === null))
+          grow(level, call);
+      }
+    }
+  }
+  for (const call of current) {
+    noteQuota(targets.ofLane(call.lane), targets.hostOf(call.lane), call, state.slots);
+    const isInOutage = excused.has(call.jobId) || down.has(targets.ofLane(call.lane));
+    if (isInOutage && refusalKindOf(call.row) === 'failure') excuse(call);
+  }
+  return {
+    targets: targets.changes(),
+    refunds: [...excused.values()].filter(({ firstCall }) => firstCall !== null),
+    slowed,
+  };
+}
+
+/** Errors often come back faster than successes, so a run of them within one settle shows nothing. */
+function isFollowed(calls: readonly Call[], nth: number): boolean {
+  const { lane, nowMs } = calls[nth]!;
+  const isSameTarget = (other: Lane) => other.upstream === lane.upstream && other.scope === lane.scope;
+  return calls.some(
+    (call, at) => at > nth && isSameTarget(call.lane) && isSuccess(call.row) && startOf(call) + surelyWorkedMs >= nowMs,
+  );
+}
+
+function reactInLanes(calls: readonly Call[]): Pick<Reaction, 'stops' | 'tokens' | 'failed'> {
+  const stops = new Map(calls.map(({ lane }) => [lane, lane.stop]));
+  const tokens = new Map<string, Token>();
+  const failed: string[] = [];
+  for (const call of calls) {
+    const { lane, row } = call;
+    const key = `${lane.token?.upstream}/${lane.token?.partition_key}`;
+    const token = row.tokenVersion === undefined ? null : (tokens.get(key) ?? (lane.token && { ...lane.token }));
+    const stop = stops.get(lane) ?? null;
+    if (refusalKindOf(row) !== 'stop') stops.set(lane, accept(stop, token, call, failed));
+    else if (!row.isLive) stops.set(lane, refuse(stop, token, call));
+    else if (token !== null) refuseLiveCall(token, call);
+    if (token !== null && !isDeepStrictEqual(token, lane.token)) tokens.set(key, token);
+  }
+  const changed = [...stops].filter(([lane, stop]) => stop !== lane.stop).map(([lane, stop]) => ({ lane, stop }));
+  return { stops: changed, tokens: [...tokens.values()], failed };
+}
+
+/** Copies of the targets, which the rules change. */
+class Drafts {
+  readonly #drafts = new Map<string, { before: Target; after: Target }>();
+
+  constructor(stored: readonly Target[]) {
+    for (const target of stored) this.get(target, target);
+  }
+
+  ofLane({ upstream, scope }: Lane): Target {
+    return this.get({ kind: 'upstream', name: upstream, partition_key: scope });
+  }
+
+  hostOf({ upstream, host }: Lane): Target {
+    return this.get({ kind: 'host', name: upstream, partition_key: host });
+  }
+
+  /** All that the lane obeys. */
+  over(lane: Lane): Target[] {
+    return [this.ofLane(lane), this.hostOf(lane), ...lane.limits.map((limit) => this.get(limit))];
+  }
+
+  get(key: TargetKey, stored?: Target): Target {
+    const name = `${key.kind}/${key.name}/${key.partition_key}`;
+    if (!this.#drafts.has(name)) {
+      const before = stored ?? healthyTarget(key);
+      this.#drafts.set(name, { before, after: { ...before, memory: { ...before.memory } } });
+    }
+    return this.#drafts.get(name)!.after;
+  }
+
+  changes(): Reaction['targets'] {
+    return [...this.#drafts.values()].filter(({ before, after }) => JSON.stringify(before) !== JSON.stringify(after));
+  }
+}

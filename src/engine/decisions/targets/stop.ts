@@ -1,0 +1,178 @@
+/**
+ * Stopped lanes. After a 401, or another response that means `stop`, probably no call of the lane can succeed.
+ *
+ * - `asking`: one job that was not refused may try. If it succeeds, only the refused jobs fail.
+ * - `stopped`: it was refused too. The stop holds the refused batches, and a later job with other headers may try once.
+ * - `resumed`: the credentials may be new, so one call goes out at a time until one succeeds. No job fails for the old refusals.
+ *   A job in `refused` has its last chance: it fails if the new token is refused too.
+ *
+ * At `probe_at`, one job of a closed lane tries again: the probe.
+ *
+ * With OAuth, a refusal first replaces the token. Only the refusal of a new token stops the lane. A live call stops nothing.
+ */
+
+import { messageOfRow } from '../outcome/settle-row.ts';
+import { amend } from '../packs/riders.ts';
+import { isSuccess, isToBlame, surelyWorkedMs } from './blame.ts';
+import { excuse } from './outage.ts';
+import type { Call, Stop, Token } from './state.ts';
+
+/** After a job was refused while others succeeded with the same token, such refusals fetch no token for this time … */
+const quietMs = 60_000;
+/** … unless this many tries in a row are refused too. */
+const triesOfOldToken = 3;
+/** … or, for live calls, unless no call has succeeded and no token has come for this time. */
+const liveQuietMs = 3_000;
+/** A claim reads past these jobs to find one that was never refused. */
+const maxSuspects = 512;
+/** The longest wait for a probe on the first day of a stop. After that, it is a day. */
+const earlyProbeSeconds = 900;
+const daySeconds = 86_400;
+
+export const rejected = {
+  kind: 'done',
+  state: 'failed',
+  reason: 'rejected_by_upstream',
+  evidence: 'response',
+} as const;
+
+/** The stop after a refusal. null: the lane stays open. */
+export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop | null {
+  const { jobId, row, nowMs, lane } = call;
+  if (stop !== null && isProbe(stop, call)) {
+    // The next probe gets a new token.
+    if (token !== null && !hasOldCredentials(token, call) && (token.quietUntilMs ?? 0) <= nowMs)
+      Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: nowMs + quietMs });
+    // `fn.first_refusals` reads the code. Release 1.0.0 reads the end of the sentence, so that must stay as it is.
+    if (!stop.refused.includes(jobId))
+      amend(call, (each) => ({ ...each, code: 'stop_probe', error: 'the lane is still stopped (stop_probe)' }));
+    return firstProbe(call).probe_at === null ? { ...stop, probe_at: null } : postponeProbe(stop, call);
+  }
+  if (stop?.state === 'stopped') {
+    if (call.seq <= (stop.last_seq ?? Infinity)) return stop;
+    return { ...stop, job_id: jobId, later_jobs_pass: false, holds: [stop.job_id, jobId] };
+  }
+  if (row.next.kind !== 'stopped' || hasOldCredentials(token, call) || token?.isFetching) {
+    if (stop?.state === 'asking') return { ...stop, suspects: suspectsAfter(stop, call) };
+    return resumed(stop, call, stop?.at ?? nowMs);
+  }
+  const wasRefusedBefore = isToBlame(call, 'stop', stop === null ? undefined : -Infinity);
+  // A token can end at any time, so only a new one, or one that has just worked, shows that the job is to blame.
+  const isTokenGood = token === null || token.isNew || (row.acceptedAgoMs ?? Infinity) < surelyWorkedMs;
+  const hadLastChance = stop?.state === 'resumed' && stop.refused.includes(jobId) && token?.isNew === true;
+  if ((wasRefusedBefore && isTokenGood) || hadLastChance) {
+    amend(call, (each) => ({ ...each, next: rejected }));
+    if (token !== null) token.quietUntilMs = nowMs + quietMs;
+    return null;
+  }
+  if (wasRefusedBefore && token !== null && (token.quietUntilMs ?? 0) <= nowMs) {
+    Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: nowMs + quietMs });
+    return { ...resumed(stop, call, nowMs), refused: [jobId] };
+  }
+  const isTry = stop !== null && call.admittedMs >= stop.at;
+  if (stop?.state === 'resumed' && !isTry) return resumed(stop, call, stop.at);
+  const asking =
+    stop?.state === 'asking' ? stop : { ...resumed(stop, call, nowMs), ...evidenceOf(call), state: 'asking' as const };
+  // A job of a refused record is no second witness.
+  const tries = asking.tries + Number(isTry && asking === stop && !call.isRefusedRecord);
+  const holds = asking.refused.length > 0 && { holds: [asking.job_id, jobId] };
+  const next = {
+    ...asking,
+    ...holds,
+    ...firstProbe(call),
+    refused: [...asking.refused, jobId].slice(-maxSuspects),
+    tries,
+  };
+  if (token === null || token.isNew) return tries === 0 ? next : { ...next, state: 'stopped' };
+  const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
+  if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
+  else if (lane.hasUntried) return isTry ? { ...next, at: nowMs } : next;
+  // No other job can show who is to blame, so this one waits until a token may be fetched.
+  else amend(call, (each) => ({ ...each, next: { kind: 'scheduled', reason: null, delayMs: quietForMs } }));
+  return resumed(next, call, nowMs);
+}
+
+/** Repeats a refused live call once, if it can get another token. Otherwise its caller gets the response. */
+export function refuseLiveCall(token: Token, call: Call): void {
+  const { row, lane, nowMs, firstRefusals } = call;
+  if (firstRefusals?.stop !== undefined) {
+    token.quietUntilMs = nowMs + quietMs;
+    return;
+  }
+  if (!hasOldCredentials(token, call)) {
+    const seemsValid = Math.min(row.acceptedAgoMs ?? Infinity, nowMs - (lane.credentialsMs ?? 0)) < liveQuietMs;
+    if (seemsValid && (token.quietUntilMs ?? 0) > nowMs && !token.isFetching) return;
+    Object.assign(token, { isDropped: true, isUnproven: true });
+  }
+  call.row = { ...row, next: { kind: 'ready' } };
+}
+
+/** The stop after a response that is no refusal. Adds to `failed` the refused jobs that it shows to be to blame. */
+export function accept(stop: Stop | null, token: Token | null, call: Call, failed: string[]): Stop | null {
+  const { row, lane, seq } = call;
+  // A 5xx, a throttle or a timeout says nothing about the credentials.
+  const isAccepted =
+    isSuccess(row) ||
+    (row.answeredWithoutThrottle &&
+      (row.outcome === 'rejected' || row.outcome === 'error') &&
+      (row.status ?? 500) < 500 &&
+      row.outage === null);
+  const hasProbed = stop !== null && isProbe(stop, call) && (row.outcome ?? row.reconciliation) !== null;
+  if (hasProbed && (!isAccepted || row.outcome === 'error')) excuse(call);
+  if (hasProbed && !isAccepted) return postponeProbe(stop, call);
+  if (!isAccepted || hasOldCredentials(token, call)) return stop;
+  if (token !== null) Object.assign(token, { isNew: false, isUnproven: false });
+  if (hasProbed) return null;
+  if (stop?.state === 'stopped' || (stop?.state === 'asking' && call.passesStop)) {
+    const opens = !stop.later_jobs_pass && seq > (stop.last_seq ?? Infinity);
+    return opens ? { ...stop, state: 'stopped', holds: undefined, later_jobs_pass: true, last_seq: seq - 1 } : stop;
+  }
+  if (stop === null || call.admittedMs < stop.at) return stop;
+  // The credentials may have been corrected since, by a PUT or, before a later submission, by a restart. The refused jobs then get
+  // one more call, unless that would break their order.
+  const isLater = !lane.isFifo && (call.createdMs ?? 0) > stop.at;
+  const mayBeCorrected = (lane.credentialsMs ?? 0) > stop.at || isLater;
+  const blamed = mayBeCorrected ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
+  if (token !== null && blamed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
+  failed.push(...blamed);
+  return null;
+}
+
+function isProbe({ state, probe_at, refused }: Stop, { admittedMs, passesStop, jobId }: Call): boolean {
+  return admittedMs >= (probe_at ?? Infinity) && (state === 'stopped' ? passesStop === false : refused.includes(jobId));
+}
+
+function firstProbe({ row: { next }, nowMs }: Call): Pick<Stop, 'probe_at' | 'probe_s'> {
+  const probe_s = next.kind === 'stopped' ? (next.probeSeconds ?? null) : null;
+  return { probe_s, probe_at: probe_s && Math.floor(nowMs) + probe_s * 1000 };
+}
+
+function postponeProbe(stop: Stop, call: Call): Stop {
+  const probe_s = Math.min(
+    2 * stop.probe_s!,
+    call.nowMs - stop.at < daySeconds * 1000 ? earlyProbeSeconds : daySeconds,
+  );
+  return { ...stop, suspects: suspectsAfter(stop, call), probe_s, probe_at: Math.floor(call.nowMs) + probe_s * 1000 };
+}
+
+function hasOldCredentials(token: Token | null, { lane, admittedMs, row }: Call): boolean {
+  return (
+    (lane.credentialsMs ?? 0) > admittedMs ||
+    (token !== null && (token.isDropped || token.version !== row.tokenVersion))
+  );
+}
+
+/** `fn.resume_lanes` in sql/targets/resume.sql writes the same state for a person. */
+function resumed(stop: Stop | null, call: Call, at: number): Stop {
+  const { job_id, status, message } = stop ?? evidenceOf(call);
+  const fresh = { state: 'resumed', last_seq: null, later_jobs_pass: false, refused: [], tries: 0 } as const;
+  return { job_id, status, message, ...fresh, suspects: suspectsAfter(stop, call), at };
+}
+
+function suspectsAfter(stop: Stop | null, { jobId }: Call): string[] {
+  return [...new Set([...(stop?.suspects ?? []), ...(stop?.refused ?? []), jobId])].slice(-maxSuspects);
+}
+
+function evidenceOf({ jobId, row }: Call): Pick<Stop, 'job_id' | 'status' | 'message'> {
+  return { job_id: jobId, status: row.status, message: messageOfRow(row) };
+}

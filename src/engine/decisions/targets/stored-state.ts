@@ -1,0 +1,56 @@
+/** The controller's state as the functions in sql/targets/targets.sql give and take it. */
+import { storable } from '../../../system/storable-text.ts';
+import type { Reaction } from './controller.ts';
+import { holdsCalls, isHealthy, type State } from './state.ts';
+
+/** The columns of targets and stops that are times. */
+const times = new Set(
+  'until at outage_since quota_until quota_at quota_from pace_since pace_until last_start_at probe_at'.split(' '),
+);
+
+/** @param text the result of `fn.read_state` */
+export function parseState(text: string): State {
+  return JSON.parse(text, (key, value: unknown) => {
+    // Release ac26aa64 has stored this member of `memory`, which would keep a healthy target's row for ever.
+    if (key === 'isolation') return undefined;
+    return times.has(key) && typeof value === 'string' ? toMs(value) : value;
+  }) as State;
+}
+
+/** The argument `p_changes` of `fn.settle`. @param overwrites it is stored even if the state has changed since it was read */
+export function writeChanges(
+  { targets, stops, tokens, refunds, failed }: Reaction,
+  nowMs: number,
+  overwrites: boolean,
+): string {
+  const changes = {
+    overwrites,
+    targets: targets.map(({ before, after }) => ({
+      ...after,
+      is_healthy: isHealthy(after, nowMs),
+      holds_calls: holdsCalls(before, nowMs) || holdsCalls(after, nowMs),
+      begins_count:
+        (before.quota_until === null && after.quota_until !== null) ||
+        (before.pace_in_flight === null && after.pace_in_flight !== null),
+    })),
+    stops: stops.map(({ lane, stop }) => ({ ...stop, lane_id: lane.id, version: lane.stopVersion })),
+    tokens,
+    refunds,
+    failed,
+  };
+  return JSON.stringify(changes, (key, value: unknown) => {
+    if (typeof value === 'string') return storable(value);
+    return times.has(key) && typeof value === 'number' ? toTimestamp(value) : value;
+  });
+}
+
+/** With the microseconds, which a Date lacks. */
+function toMs(timestamp: string): number {
+  const fraction = /\.\d+/.exec(timestamp)?.[0] ?? '';
+  return Date.parse(timestamp.replace(fraction, '')) + Number(`0${fraction}`) * 1000;
+}
+
+function toTimestamp(ms: number): string {
+  const us = Math.round(ms * 1000);
+  return new Date(Math.floor(us / 1000)).toISOString().replace('Z', `${String(us % 1000).padStart(3, '0')}Z`);
+}

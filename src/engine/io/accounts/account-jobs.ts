@@ -1,0 +1,76 @@
+/** The jobs of an account while the account changes. The statements are in sql/definitions/accounts.sql. */
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+import type { AccountRef } from '../../decisions/credentials/vault.ts';
+import { isSameAddress } from '../../model/definitions/definitions.ts';
+import { readStored } from '../definitions/stored-definitions.ts';
+
+/** Also counts jobs of an earlier tenant, because without the account they would use the credentials of the upstream. */
+export async function hasUnfinishedJobs(
+  client: TransactionClient,
+  { upstream, partitionKey }: AccountRef,
+): Promise<boolean> {
+  const [row] = await client.query<{ used: boolean }>(`select ${fn}.account_has_jobs($1, $2) as used`, [
+    upstream,
+    partitionKey,
+  ]);
+  return row!.used;
+}
+
+/**
+ * If the address of an account changes, holds its jobs that may already have taken effect. A settle holds the running ones. The
+ * caller has locked the account. Claims at the upstream pause only if the account has unfinished jobs.
+ * @param from its stored `base_url`; null: that of the upstream
+ */
+export async function moveAccount(
+  client: TransactionClient,
+  accountRef: AccountRef,
+  from: string | null,
+  to: string | null,
+): Promise<void> {
+  if (from === to) return;
+  const key = [accountRef.upstream, accountRef.partitionKey];
+  const locked = await client.query(`select ${fn}.lock_upstream($1) where ${fn}.account_has_jobs($1, $2)`, key);
+  const { base_url } = (await readStored(client, 'upstreams', accountRef.upstream))!.definition;
+  const hasMoved = !isSameAddress(from ?? base_url, to ?? base_url);
+  // An account that now names the address that it had before still counts the last move of the upstream.
+  await client.query(
+    `update sluice.accounts a
+        set target_changed_at = case when $3 then clock_timestamp() when a.base_url is not null then a.target_changed_at
+                                     else greatest(a.target_changed_at, u.target_changed_at) end
+       from sluice.upstreams u where u.name = a.upstream and a.upstream = $1 and a.partition_key = $2`,
+    [...key, hasMoved],
+  );
+  if (hasMoved) await client.query(`select ${fn}.forget_address($1, $2)`, key);
+  if (hasMoved && locked.length > 0)
+    await client.query(`select ${fn}.hold_sent_jobs(${fn}.lanes_of_account($1, $2))`, key);
+}
+
+/** Follows the commit: resumes and wakes the lanes. Returns for how many milliseconds calls may start under the old account. */
+export async function publishAccount(database: Database, { upstream, partitionKey }: AccountRef): Promise<number> {
+  const [row] = await database.query<{ ms: number }>(`select ${fn}.publish_account($1, $2) as ms`, [
+    upstream,
+    partitionKey,
+  ]);
+  return row!.ms;
+}
+
+/**
+ * Whether another tenant has unfinished jobs with this key, or an account that would share a window or a route with the new one.
+ * A new account would hold those jobs, spend that quota, or block those routed calls. The key stays locked until the commit.
+ */
+export async function isUsedByOthers(
+  client: TransactionClient,
+  { upstream, partitionKey }: AccountRef,
+  tenant: string,
+): Promise<boolean> {
+  // In a statement of its own, so that the next one sees the account of the transaction that had the lock.
+  await client.query(`select ${fn}.lock_account_key($1)`, [partitionKey]);
+  const [row] = await client.query<{ used: boolean }>(`select ${fn}.is_key_of_others($1, $2, $3) as used`, [
+    upstream,
+    partitionKey,
+    tenant,
+  ]);
+  return row!.used;
+}

@@ -1,0 +1,33 @@
+/**
+ * Remembers that accounts were deleted, because their ended jobs can be retried. A claim reads these rows (sql/claim/lease.sql), so a job
+ * from before the deletion is held instead of using the upstream's address and credentials.
+ */
+import type { TransactionClient } from '../../../db/transaction.ts';
+
+/** Each deletion removes up to this many rows that no job needs, so the table shrinks faster than it grows. */
+const maxForgotten = 1_000;
+
+/**
+ * Precedes the deletion, in its transaction. The caller has locked out submissions for these accounts.
+ * @param partitionKey null: all accounts of the upstream
+ */
+export async function noteDeletedAccounts(
+  client: TransactionClient,
+  upstream: string,
+  partitionKey: string | null,
+): Promise<void> {
+  await client.query(
+    `insert into sluice.deleted_accounts (upstream, partition_key)
+     select upstream, partition_key from sluice.accounts
+      where upstream = $1 and partition_key <> '' and ($2::text is null or partition_key = $2)
+         on conflict (upstream, partition_key) do update set deleted_at = excluded.deleted_at`,
+    [upstream, partitionKey],
+  );
+  // The lowest id is the oldest job, except that the clocks of replicas differ. A day covers that.
+  await client.query(
+    `delete from sluice.deleted_accounts where ctid = any (array(
+       select d.ctid from sluice.deleted_accounts d
+        where d.deleted_at < least(now(), (select j.created_at from sluice.jobs j order by j.id limit 1)) - interval '1 day'
+        order by d.deleted_at limit ${maxForgotten} for update skip locked))`,
+  );
+}

@@ -1,0 +1,138 @@
+/**
+ * Guards upstreams without `account_secrets`, whose accounts may name any secret. A secret is foreign if only other upstreams use
+ * it. A change must not take a foreign secret to an origin that those upstreams do not use. Only what a change adds is judged, so
+ * a stored account keeps working. A message names the secret, and repeats nothing else of the account's values.
+ */
+import type { Queryable } from '../../../db/database.ts';
+import { type Issue, quoted } from '../../../system/errors.ts';
+import { isSecret } from '../../decisions/credentials/fill-secrets.ts';
+import type { Vault } from '../../decisions/credentials/vault.ts';
+import {
+  originOf,
+  type SecretHolder,
+  type SecretUse,
+  type UpstreamUses,
+  usesOfAccount,
+  usesOfUpstream,
+} from '../../decisions/definitions/secret-uses.ts';
+import { type Upstream, upstreamSchema } from '../../model/definitions/definitions.ts';
+import { openCredentials } from '../credentials/store-credentials.ts';
+
+const pageRows = 1_000;
+
+/** The upstream that a change concerns. */
+export interface SecretScope {
+  readonly database: Queryable;
+  readonly vault: Vault | undefined;
+  readonly name: string;
+  /** After the change. */
+  readonly upstream: Upstream;
+}
+
+/**
+ * For a PUT of an account, before it is written. The caller has locked the account. Pointers count from the account.
+ * @param given without `credentials`, the stored ones stay
+ */
+export async function foreignSecretsOfAccount(
+  scope: SecretScope,
+  partitionKey: string,
+  given: SecretHolder,
+): Promise<Issue[]> {
+  const { upstream } = scope;
+  if (upstream.account_secrets !== null) return [];
+  if (given.credentials !== undefined && usesOfAccount(given, upstream).length === 0) return [];
+  const [stored] = await readHolders(scope, '=', partitionKey);
+  const credentials = given.credentials === undefined ? stored?.credentials : given.credentials;
+  const uses = usesOfAccount({ ...given, credentials }, upstream);
+  const added = without(uses, stored === undefined ? [] : usesOfAccount(stored, upstream));
+  if (added.length === 0) return [];
+  const users = await readUsers(scope);
+  const refused = new Map(added.filter((use) => isRefused(use, scope, users)).map((use) => [use.pointer, use]));
+  return Array.from(refused, ([pointer, use]) => ({ pointer, code: 'secret_not_allowed', message: whyRefused(use) }));
+}
+
+/**
+ * For a change of an upstream, after it is written. Its accounts can move with it, and without `account_secrets` their plain text
+ * becomes secrets. Only these two changes read the accounts. Reports the first account, with a pointer from the upstream.
+ * @param isExempt whether the operator has written the account with this partition key
+ */
+export async function foreignSecretsOfUpstream(
+  scope: SecretScope,
+  before: Upstream,
+  isExempt: (partitionKey: string) => boolean = () => false,
+): Promise<Issue[]> {
+  const { upstream } = scope;
+  const listed = before.account_secrets;
+  if (upstream.account_secrets !== null) return [];
+  if (listed === null && originOf(before.base_url) === originOf(upstream.base_url)) return [];
+  let users: Users | undefined;
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const page: StoredHolder[] = await readHolders(scope, '>', after);
+    for (const account of page.filter(({ partitionKey }) => !isExempt(partitionKey))) {
+      const earlier = usesOfAccount(account, before).filter(({ secret }) => isSecret(secret, listed));
+      for (const use of without(usesOfAccount(account, upstream), earlier)) {
+        users ??= await readUsers(scope);
+        if (!isRefused(use, scope, users)) continue;
+        const message = `in the account ${quoted(account.partitionKey)}, ${whyRefused(use)}`;
+        return [{ pointer: '/account_secrets', code: 'secret_not_allowed', message }];
+      }
+    }
+    after = page[pageRows - 1]?.partitionKey;
+  }
+  return [];
+}
+
+function without(uses: readonly SecretUse[], earlier: readonly SecretUse[]): SecretUse[] {
+  const known = new Set(earlier.map(({ secret, origin }) => `${secret} ${origin}`));
+  return uses.filter(({ secret, origin }) => !known.has(`${secret} ${origin}`));
+}
+
+/** The upstreams that use each secret. */
+type Users = ReadonlyMap<string, ReadonlyArray<UpstreamUses & { readonly name: string }>>;
+
+function isRefused({ secret, origin }: SecretUse, scope: SecretScope, users: Users): boolean {
+  return users.get(secret)?.every(({ name, origins }) => name !== scope.name && !origins.includes(origin)) ?? false;
+}
+
+function whyRefused({ secret }: SecretUse): string {
+  return `\${${secret}} is a secret of another upstream, and would reach an origin which that upstream does not use. Set account_secrets on this upstream: a listed name is allowed, and any other is plain text`;
+}
+
+interface StoredHolder extends SecretHolder {
+  readonly partitionKey: string;
+}
+
+async function readHolders(scope: SecretScope, comparison: '=' | '>', key: string): Promise<StoredHolder[]> {
+  const rows = await scope.database.query<Omit<StoredHolder, 'credentials'> & { sealed: Buffer | null }>(
+    `select partition_key as "partitionKey", base_url, coalesce(headers, '{}') as headers, credentials as sealed
+       from sluice.accounts where upstream = $1 and partition_key ${comparison} $2 and written_by is null
+      order by partition_key limit ${pageRows}`,
+    [scope.name, key],
+  );
+  return rows.map((row) => ({ ...row, credentials: open(scope, row.sealed, scope.name, row.partitionKey) }));
+}
+
+async function readUsers(scope: SecretScope): Promise<Users> {
+  const rows = await scope.database.query<{ name: string; definition: unknown; sealed: Buffer | null }>(
+    `select u.name, u.definition, a.credentials as sealed from sluice.upstreams u
+       left join lateral (select x.credentials from sluice.accounts x where x.upstream = u.name and x.partition_key = '' offset 0) a on true
+      where a.credentials is not null or strpos(u.definition::text, '\${') > 0 or u.definition -> 'account_secrets' -> 0 is not null`,
+  );
+  const schema = upstreamSchema.strip();
+  const users = new Map<string, Array<UpstreamUses & { name: string }>>();
+  for (const { name, definition, sealed } of rows) {
+    const user = { name, ...usesOfUpstream(schema.parse(definition), open(scope, sealed, name, '')) };
+    for (const secret of user.secrets) {
+      const all = users.get(secret) ?? [];
+      all.push(user);
+      users.set(secret, all);
+    }
+  }
+  return users;
+}
+
+function open({ vault }: SecretScope, sealed: Buffer | null, upstream: string, partitionKey: string) {
+  return sealed === null || vault === undefined
+    ? undefined
+    : openCredentials(vault, sealed, { upstream, partitionKey });
+}

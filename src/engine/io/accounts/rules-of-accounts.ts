@@ -1,0 +1,86 @@
+/**
+ * What accounts change about the rules for items: who may name a partition key, the content type, and the sizes of limits.
+ * One statement serves a whole batch, and none is needed without accounts. It locks the accounts FOR KEY SHARE, so they cannot
+ * be deleted before the jobs are stored.
+ */
+import { column } from '../../../db/column.ts';
+import type { Queryable } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { isIsolated, type WrittenBy } from '../../model/definitions/written-by.ts';
+import type { LaneGroup } from '../definitions/lane-groups.ts';
+import { type WindowSize, windowSizeJson } from '../windows/account-sizes.ts';
+
+/** Where an item goes. */
+export interface ItemDestination {
+  readonly group: LaneGroup;
+  /** null: it has none; undefined: it has an illegal one. */
+  readonly partitionKey: string | null | undefined;
+}
+
+interface AccountRow {
+  /** null: there is no account. */
+  readonly tenant: string | null;
+  /** The tenants that have an account with this key at an upstream whose routes lead here. null: none. */
+  readonly routedOwners: readonly string[] | null;
+  readonly writtenBy: WrittenBy | null;
+  readonly contentType: string | null;
+  readonly sizes: Record<string, WindowSize> | null;
+}
+
+/** The rules for each destination. Where no account changes them, they are the object `group` itself. */
+export async function withAccountRules(
+  client: Queryable,
+  tenant: string,
+  destinations: ReadonlyArray<ItemDestination | undefined>,
+): Promise<Array<LaneGroup | undefined>> {
+  const asked: ItemDestination[] = [];
+  const numbers = new Map<string, number>();
+  const numberOf = destinations.map((destination) => {
+    if (destination === undefined || !destination.group.dependsOnAccounts || destination.partitionKey === undefined)
+      return undefined;
+    const name = `${destination.group.id}/${destination.partitionKey ?? ''}`;
+    const number = numbers.get(name) ?? asked.push(destination) - 1;
+    numbers.set(name, number);
+    return number;
+  });
+  const rows = asked.length === 0 ? [] : await readAccountRows(client, asked);
+  const rules = asked.map(({ group }, at) => rulesOf(group, rows[at]!, tenant));
+  return numberOf.map((number, at) => (number === undefined ? destinations[at]?.group : rules[number]));
+}
+
+function rulesOf(group: LaneGroup, row: AccountRow, tenant: string): LaneGroup {
+  const { tenant: owner, routedOwners, contentType, sizes } = row;
+  const needsAccount = group.requiresAccount || (routedOwners !== null && !routedOwners.includes(tenant));
+  // Nothing of another tenant's account may show in the errors of an item.
+  if (owner === null ? needsAccount : owner !== tenant) return { ...group, lacksAccount: true };
+  if (contentType === null && sizes === null && !isIsolated(row)) return group;
+  const limits = group.limits.map((limit) => ({ ...limit, ...sizes?.[limit.name] }));
+  return { ...group, contentType: contentType ?? (isIsolated(row) ? null : group.contentType), limits };
+}
+
+/** The statement has no EXISTS, because PostgreSQL may answer that with a hash table of all accounts. */
+function readAccountRows(client: Queryable, destinations: readonly ItemDestination[]): Promise<AccountRow[]> {
+  return client.query<AccountRow>(
+    `select a.tenant, a.written_by as "writtenBy",
+            case when g.id = any ($3::int[]) and k.partition_key <> ''
+                 then (select json_agg(o.tenant) from unnest(${fn}.route_sources(g.upstream)) s (name)
+                        cross join lateral (select x.tenant from sluice.accounts x
+                                             where x.upstream = s.name and x.partition_key = k.partition_key offset 0) o) end as "routedOwners",
+            (select h.value from jsonb_each_text(a.headers) h where lower(h.key) = 'content-type') as "contentType",
+            case when (select true from sluice.accounts x where x.partition_key = k.partition_key and x.limits is not null limit 1)
+                 then (select json_object_agg(r.name, ${windowSizeJson('r', 'k.partition_key')})
+                         from sluice.rate_limits r where r.name = any (g.partition_limits)) end as sizes
+       from unnest($1::int[], $2::text[]) with ordinality k (group_id, partition_key, ordinal)
+       left join sluice.lane_groups g on g.id = k.group_id
+       left join lateral (select x.tenant, x.headers, x.written_by from sluice.accounts x
+                           where x.upstream = g.upstream and x.partition_key = k.partition_key and k.partition_key <> ''
+                             for key share) a on true
+      order by k.ordinal`,
+    [
+      column(destinations.map(({ group }) => group.id)),
+      column(destinations.map(({ partitionKey }) => partitionKey ?? '')),
+      [...new Set(destinations.filter(({ group }) => group.countsRoutedAccounts).map(({ group }) => group.id))],
+    ],
+    'find-accounts',
+  );
+}

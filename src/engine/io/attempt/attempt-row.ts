@@ -1,0 +1,105 @@
+/** Turns the end of one job's call, and the decision about it, into the row for the settle. */
+
+import { headersToKeep } from '../../decisions/outcome/answer-headers.ts';
+import { contentTypeOf, isReadAsIs } from '../../decisions/outcome/answer-text.ts';
+import { costsInAnswer } from '../../decisions/outcome/costs-in-answer.ts';
+import { excerptBytes, upToCharacter } from '../../decisions/outcome/excerpt.ts';
+import { failedAsInOutage, gaveUpEarly } from '../../decisions/outcome/outage.ts';
+import { ifRefused } from '../../decisions/outcome/refusal.ts';
+import type { Settlement } from '../../decisions/outcome/settle.ts';
+import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
+import { findSuspect } from '../../decisions/outcome/suspect.ts';
+import { messageOfAnswer } from '../../decisions/outcome/upstream-message.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { isCallback } from '../../model/jobs/callback.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { packBody } from '../settle/packed-body.ts';
+
+export interface EndedCall {
+  /** null: no call was made. */
+  readonly result: CallResult | null;
+  readonly response: ResponseToStore | null;
+  readonly endedAfterMs: number | null;
+  /** The same time without the wait for a booked start. */
+  readonly callMs?: number;
+}
+
+export const noCall: EndedCall = { result: null, response: null, endedAfterMs: null };
+
+export function toRow(
+  job: ClaimedJob,
+  upstream: Upstream,
+  settlement: Settlement,
+  { result, response, endedAfterMs, callMs = 0 }: EndedCall,
+): SettleRow {
+  const answer = result?.kind === 'answered' ? result.answer : null;
+  const failed =
+    result !== null && failedAsInOutage(result, settlement) && !gaveUpEarly(job, upstream, settlement, callMs);
+  const { outcome, reconciliation, pathProbe, code } = settlement;
+  const row: SettleRow = {
+    jobId: job.jobId,
+    epoch: job.epoch,
+    upstream: job.upstream,
+    laneId: job.laneId,
+    status: answer?.status ?? null,
+    sentAfterMs: result !== null && 'sentAfterMs' in result ? result.sentAfterMs : null,
+    endedAfterMs,
+    excerpt: response?.missing === 'none' ? null : (answer?.excerpt ?? null),
+    truncated: answer?.truncated ?? false,
+    sha256: answer?.sha256 ?? null,
+    response,
+    // The response to a reconcile call or a probe contains no costs.
+    costs: answer === null || outcome === null ? null : costsInAnswer(job.settleFrom, answer),
+    quota: null,
+    outage: failed ? upstream.outage : null,
+    ifRefused: ifRefused(job, upstream, settlement, answer?.status ?? null),
+    permitUnused: outcome === null && reconciliation === null && pathProbe === undefined,
+    // Written out, because a spread takes longer than all the rest here.
+    next: settlement.next,
+    outcome,
+    charge: settlement.charge,
+    throttle: settlement.throttle,
+    rule: settlement.rule,
+    retryAfterMs: settlement.retryAfterMs,
+    retryAfterCapped: settlement.retryAfterCapped,
+    answeredWithoutThrottle: settlement.answeredWithoutThrottle,
+    mayHaveHadEffect: settlement.mayHaveHadEffect,
+    outcomeUnknown: settlement.outcomeUnknown,
+    reconciliation,
+    error: settlement.error,
+  };
+  if (outcome === 'success') return row;
+  const isOfRun = 'mayIgnoreKeys' in upstream;
+  return { ...row, ...(code && { code }), ...(pathProbe && { pathProbe }), ...(isOfRun && { isOfRun }) };
+}
+
+/**
+ * The part of a response to store, as the upstream's definition demands. If the response does not end or hold the job, this is at
+ * most its start.
+ */
+export async function responseToStore(
+  answer: UpstreamAnswer,
+  { answers }: Upstream,
+  { next, outcome, rule, unmet }: Settlement,
+  { job, accept }: { readonly job: ClaimedJob; readonly accept: string | undefined },
+): Promise<ResponseToStore> {
+  const headers = headersToKeep(answer, answers);
+  if (answers.keep === 'none') return { contentType: null, headers, packed: null, missing: 'none' };
+  const type = contentTypeOf(answer).slice(0, longestContentType);
+  // The response that holds a job can be judged again.
+  const isLast = next.kind === 'done' || next.kind === 'held';
+  const isConverted = !isReadAsIs(answer.body, type);
+  return {
+    contentType: type === 'application/json' ? null : type,
+    headers,
+    isConverted,
+    message: outcome === 'success' ? null : (unmet ?? messageOfAnswer(answer, rule, outcome)),
+    suspect: outcome === 'success' && rule === null && !isCallback(job) ? findSuspect(answer, accept) : null,
+    packed: await packBody(isLast ? answer.body : upToCharacter(answer.body, excerptBytes), isConverted),
+    missing: answer.complete ? null : 'incomplete',
+  };
+}
+
+/** Longer than any registered media type with its parameters. */
+const longestContentType = 255;

@@ -1,0 +1,224 @@
+/**
+ * Asks the database which jobs a worker may start now; sql/claim/claim.sql makes the decision. One statement, and so one
+ * round trip and one transaction.
+ */
+import { v7 as newId } from 'uuid';
+import { type Database, queryAlone, withClient } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { assignAccounts } from '../../decisions/credentials/claimed-account.ts';
+import type { ClaimedAccount, ClaimedJob } from '../../model/jobs/job.ts';
+
+export interface ClaimRequest {
+  readonly workerId: string;
+  /** Free slots. */
+  readonly slots: number;
+  /** Groups of lanes that have slots now. */
+  readonly groups?: readonly GroupSlots[];
+  /** From the last claim of this worker. */
+  readonly memory?: ClaimMemory;
+  /**
+   * How long it takes from the claim to the start of a call. Permits last at least as long, where the limit allows it.
+   */
+  readonly permitMs?: number;
+  /** undefined: the claim books only the next starts of a pace. */
+  readonly beat?: Beat;
+  /** Memory that the worker has for bodies, in bytes; it gets one job at least. */
+  readonly bytes?: number;
+  /** false: each new pack has only one job. Default: true. */
+  readonly takesRiders?: boolean;
+  /** A function, because most requests are only made to see whether the worker can take anything. */
+  readonly shares?: () => Shares;
+  /** Of the live calls that wait in this worker (`live/tickets.ts`). undefined: there are none. */
+  readonly tickets?: () => readonly string[];
+}
+
+/** A claim books the starts until `leadMs` after the next multiple of `lengthMs` (sql/claim/beat.sql). Both together are at most 250. */
+export interface Beat {
+  readonly lengthMs: number;
+  readonly leadMs: number;
+}
+
+/** How the targets of upstreams use the slots of a worker (`worker/slot-shares.ts`). */
+export interface Shares {
+  /** By group: 1 if its calls are so fast that the worker prefetches its jobs. */
+  readonly prefetching: Record<number, 1>;
+  /** By lane: its jobs in this worker, and for how many seconds its oldest call has run. */
+  readonly lanes: Record<number, { readonly jobs: number; readonly seconds: number }>;
+  /** By upstream, if it has slow and fast calls. */
+  readonly slow: Record<string, SlowLanes>;
+}
+
+export interface SlowLanes {
+  /** A lane is slow if its calls take this many seconds, unless it is the fastest. */
+  readonly fromS: number;
+  readonly fastest: number;
+  /** The share of the slots that slow lanes may hold together. */
+  readonly share: number;
+}
+
+/** A queue at an upstream, and what a worker has for it. */
+export interface GroupSlots {
+  readonly groupId: number;
+  readonly slots: number;
+  /** Jobs that may come in addition, for calls that start within milliseconds. */
+  readonly prefetch: number;
+}
+
+export interface Claim {
+  /** One for each call. The riders of a pack are nested in its leader. */
+  readonly jobs: ClaimedJob[];
+  /** Marks the prefetched jobs: they may be called once the mark is gone (leases.ts). null: there are none. */
+  readonly prefetchId: string | null;
+  /** For the next claim of this worker. */
+  readonly memory: ClaimMemory;
+  /** The definitions of the jobs' upstreams, as they are stored. */
+  readonly upstreams: readonly StoredUpstream[];
+  /** The time until another claim can return jobs, in milliseconds; null: nothing is known to wait for a time. */
+  readonly nextInMs: number | null;
+  /** That time is a beat, so the claim may come later by a part of the lead. */
+  readonly nextIsBeat: boolean;
+  /** How long the database worked on it. */
+  readonly tookMs: number;
+  /** When it began, by the database's clock; null: it has read no lane. */
+  readonly beganAtMs: number | null;
+  /** A time of that clock before the result was sent. */
+  readonly endedAtMs: number | null;
+  /** Another claim held what this one wanted: come back after a moment. */
+  readonly busy: boolean;
+  /** Another claim would return more jobs at once. */
+  readonly more: boolean;
+  /** Jobs wait for a slot. */
+  readonly short: boolean;
+  /** The worker's lease has run out: nothing was claimed, and its jobs may be another worker's by now. */
+  readonly leaseLost: boolean;
+  /** The claim has asked for an OAuth token to be fetched. */
+  readonly wantsToken?: boolean | null;
+  /** The groups of these jobs in which each partition is a target. */
+  readonly partitioned: readonly number[];
+}
+
+/**
+ * What belongs to one worker: its buckets for limits with the scope `process`, the virtual times at its slots, and which checks of
+ * ordering keys it reads. Only claims change it.
+ */
+export interface ClaimMemory {
+  readonly buckets?: Readonly<Record<string, Bucket>>;
+}
+
+export interface Bucket {
+  /** null: no limit. */
+  readonly limit: number | null;
+  /** Seconds. */
+  readonly per: number;
+  readonly size: number;
+  /** The tokens at `anchor_at`, by the database's clock. */
+  readonly level: number;
+  readonly anchor_at: string;
+}
+
+export interface StoredUpstream {
+  readonly name: string;
+  /** Changes with each change of the definition. */
+  readonly updatedAt: number;
+  readonly definition: unknown;
+  /** Those that the claimed jobs need; null: none. */
+  readonly accounts?: readonly ClaimedAccount[] | null;
+}
+
+/** What a claim reports if it has read no lane. */
+const emptyClaim: Claim = {
+  jobs: [],
+  prefetchId: null,
+  memory: {},
+  upstreams: [],
+  nextInMs: null,
+  nextIsBeat: false,
+  tookMs: 0,
+  beganAtMs: null,
+  endedAtMs: null,
+  busy: false,
+  more: false,
+  short: false,
+  leaseLost: false,
+  partitioned: [],
+};
+
+/** The most body bytes in one claim, so that it does not hold up the process or the connection for long. */
+const usualBytes = 16 * 1024 * 1024;
+
+/** Claims jobs for a worker that holds a live lease. */
+export async function claimJobs(database: Database, request: ClaimRequest): Promise<Claim> {
+  const claimId = newId();
+  const rows = await withClient(database, async (client) => {
+    const text = `select * from ${fn}.claim($1::jsonb)`;
+    const claimed = await queryAlone<Row>(database, client, text, [requestJson(request, claimId)], 'claim');
+    if (claimed.length > 1) await database.faultPoints.pass('claim.after');
+    return claimed;
+  });
+  const about = rows.pop()?.about;
+  if (about === undefined) throw new Error('the claim returned no row about itself');
+  const jobs = nestRiders(jobsOf(rows));
+  for (const { name, accounts } of about.upstreams ?? []) if (accounts) assignAccounts(jobs, name, accounts);
+  return { ...emptyClaim, ...about, jobs, prefetchId: jobs.some(({ prefetched }) => prefetched) ? claimId : null };
+}
+
+/** As `fn.new_claim` reads it. */
+function requestJson(request: ClaimRequest, claimId: string): string {
+  const { workerId, slots, groups = [], permitMs = 0, memory = {} } = request;
+  const byGroup = (field: keyof GroupSlots) => Object.fromEntries(groups.map((group) => [group.groupId, group[field]]));
+  const bytes = Math.floor(Math.max(1, Math.min(usualBytes, request.bytes ?? usualBytes)));
+  return JSON.stringify({
+    workerId,
+    claimId,
+    slots,
+    permitMs,
+    beat: request.beat,
+    bytes,
+    takesRiders: request.takesRiders,
+    memory,
+    used: byGroup('slots'),
+    prefetch: byGroup('prefetch'),
+    ...request.shares?.(),
+    tickets: request.tickets?.(),
+  });
+}
+
+/** `fn.claimed`. */
+interface Row extends Pick<ClaimedJob, 'jobId' | 'idempotencyKey' | 'partitionKey' | 'laneId' | 'path' | 'body'> {
+  /** The other fields of the job; null: as in the row before. */
+  readonly shared: ClaimedJob | null;
+  readonly about: Partial<Claim>;
+}
+
+function jobsOf(rows: readonly Row[]): ClaimedJob[] {
+  let last: ClaimedJob;
+  return rows.map(({ shared, jobId, idempotencyKey, partitionKey, laneId, path, body: stored }) => {
+    const body = bodyToSend(stored, (shared ?? last).bodyIsText);
+    // A spread is fast only if it adds no member.
+    last =
+      shared === null
+        ? { ...last, jobId, idempotencyKey, partitionKey, laneId, path, body }
+        : Object.assign(shared, { jobId, idempotencyKey, partitionKey, laneId, path, body });
+    return last;
+  });
+}
+
+/** The riders of a pack follow its leader. */
+function nestRiders(jobs: (ClaimedJob & { readonly rides?: boolean | null })[]): ClaimedJob[] {
+  if (!jobs.some(({ pack }) => pack)) return jobs;
+  const calls: ClaimedJob[] = [];
+  let riders: ClaimedJob[] = [];
+  for (const job of jobs) {
+    if (job.rides) riders.push(job);
+    else {
+      riders = [];
+      calls.push(job.pack ? { ...job, pack: { ...job.pack, riders } } : job);
+    }
+  }
+  return calls;
+}
+
+/** The text to send. @param body JSON text, as it is stored */
+export function bodyToSend(body: string | null, bodyIsText: boolean): string | null {
+  return body !== null && bodyIsText ? (JSON.parse(body) as string) : body;
+}

@@ -1,0 +1,111 @@
+/**
+ * Watches the secrets that come from files, so that a refusal of an old value stops nothing once the file has a new one. While no
+ * value changes, it does not use the database.
+ */
+import type { Database } from '../../../db/database.ts';
+import type { Clock } from '../../../system/clock.ts';
+import type { Logger } from '../../../system/logger.ts';
+import type { ReadSecret } from '../../decisions/credentials/fill-secrets.ts';
+import type { Vault } from '../../decisions/credentials/vault.ts';
+import { resumeLanesOfSecrets } from './stops-by-secret.ts';
+
+const intervalMs = 1_000;
+/** A refusal may be on its way to the database when a value changes. So the lanes are read again this many rounds later. */
+const roundsUntilSecondLook = 3;
+
+export interface SecretWatchOptions {
+  readonly database: Database;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly vault: Vault;
+  readonly readSecret: ReadSecret;
+  /** When the file of each secret was last written before the start, in milliseconds since 1970. */
+  readonly filesWrittenMs: ReadonlyMap<string, number>;
+  readonly onResumed: () => void;
+}
+
+/** Follows the secrets of one call. */
+export interface WatchedCall {
+  readonly readSecret: ReadSecret;
+  /** After the call: whether a value that it has used is outdated. Never throws. */
+  usedOldValue(): Promise<boolean>;
+}
+
+export class SecretWatch {
+  readonly #options: SecretWatchOptions;
+  readonly #secrets = new Map<string, { readonly value: string | undefined; readonly changedAtMs: number }>();
+  /** The last look at the stopped lanes. */
+  #looking: Promise<void> = Promise.resolve();
+  /** Rounds until the next look; 0 or less: none is planned. */
+  #roundsLeft = 0;
+
+  constructor(options: SecretWatchOptions) {
+    this.#options = options;
+    const { clock, readSecret, filesWrittenMs } = options;
+    for (const [name, writtenMs] of filesWrittenMs) {
+      const changedAtMs = clock.monotonicMs() - Math.max(0, clock.wallMs() - writtenMs);
+      this.#secrets.set(name, { value: readSecret(name), changedAtMs });
+    }
+    // Finds what has changed while no process ran.
+    this.#look();
+  }
+
+  /** Runs until `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      this.#notice(this.#secrets.keys());
+      this.#roundsLeft -= 1;
+      if (this.#roundsLeft === 0) this.#look();
+      await this.#looking;
+      await this.#options.clock.sleep(intervalMs, signal);
+    }
+  }
+
+  watchCall(): WatchedCall {
+    const used = new Map<string, string | undefined>();
+    return {
+      readSecret: (name) => {
+        const value = this.#options.readSecret(name);
+        if (this.#secrets.has(name)) used.set(name, value);
+        return value;
+      },
+      usedOldValue: async () => {
+        if (used.size === 0) return false;
+        this.#notice(used.keys());
+        // If a call with the new value succeeded in a lane that is still stopped, the job that was refused would fail.
+        await this.#looking;
+        return [...used].some(([name, value]) => value !== this.#secrets.get(name)!.value);
+      },
+    };
+  }
+
+  #notice(names: Iterable<string>): void {
+    const { clock, readSecret } = this.#options;
+    let hasChanged = false;
+    for (const name of names) {
+      const value = readSecret(name);
+      if (value === this.#secrets.get(name)!.value) continue;
+      this.#secrets.set(name, { value, changedAtMs: clock.monotonicMs() });
+      hasChanged = true;
+    }
+    if (!hasChanged) return;
+    this.#roundsLeft = roundsUntilSecondLook;
+    this.#look();
+  }
+
+  #look(): void {
+    const { database, clock, logger, vault, onResumed } = this.#options;
+    const changedAgoMs = (name: string) => clock.monotonicMs() - (this.#secrets.get(name)?.changedAtMs ?? -Infinity);
+    this.#looking = this.#looking
+      .then(async () => {
+        const lanes = await resumeLanesOfSecrets(database, vault, changedAgoMs);
+        if (lanes === 0) return;
+        logger.info({ lanes }, 'stopped lanes continue, because the file of a secret has changed');
+        onResumed();
+      })
+      .catch((err: unknown) => {
+        logger.warn({ err }, 'the lanes of a changed secret could not be resumed; trying again');
+        this.#roundsLeft = roundsUntilSecondLook;
+      });
+  }
+}

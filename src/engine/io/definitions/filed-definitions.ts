@@ -1,0 +1,171 @@
+/**
+ * Stores what the config file has said about each definition, and how it differs from the stored one. A start finds the
+ * differences. A later change through the API updates or ends them, and adds none. Credentials are never stored here: a
+ * mark takes their place.
+ */
+import { and, eq, gt, isNotNull, isNull, lt, not, or, sql } from 'drizzle-orm';
+import type { Queryable } from '../../../db/database.ts';
+import { anyOf, orm } from '../../../db/orm.ts';
+import { filedDefinitions as filed } from '../../../db/schema.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+import type { AccountRef } from '../../decisions/credentials/vault.ts';
+import {
+  accountRefOfFiled,
+  compareDefinitions,
+  type Difference,
+  type FiledKind,
+} from '../../decisions/definitions/difference.ts';
+import { accountSchema } from '../../model/definitions/account.ts';
+import { membersOf } from '../../model/definitions/sound-fields.ts';
+import { fromStoredForm, toStoredForm } from '../../model/definitions/stored-form.ts';
+import { readCredentialStates } from './credential-states.ts';
+import { allowNewFeatures } from './new-features.ts';
+import { asRead } from './stored-definitions.ts';
+
+export type Filed = typeof filed.$inferSelect;
+
+/**
+ * Stands for the credentials in the file. A number: they are the stored ones of this version. `other`: they are not the stored
+ * ones. null: the file removes them. undefined: the file leaves them alone.
+ */
+export type CredentialsMark = number | 'other' | null | undefined;
+
+/** A stored definition or account, to be compared with the file. */
+export interface Compared {
+  readonly definition: object;
+  readonly revision: number;
+  /** Their version; null: there are none. */
+  readonly credentials: number | null;
+}
+
+/** By name. */
+export async function readFiled(
+  client: TransactionClient,
+  kind: FiledKind,
+  names: readonly string[],
+): Promise<Map<string, Filed>> {
+  const rows = await orm(client)
+    .select()
+    .from(filed)
+    .where(and(eq(filed.kind, kind), anyOf(filed.name, names)));
+  return new Map(
+    rows.map((row) => [row.name, { ...row, wanted: fromStoredForm(row.wanted), agreed: fromStoredForm(row.agreed) }]),
+  );
+}
+
+export async function writeFiled(client: TransactionClient, given: Filed): Promise<void> {
+  await allowNewFeatures(client, given.kind as FiledKind, given.wanted);
+  const row = { ...given, wanted: toStoredForm(given.wanted), agreed: toStoredForm(given.agreed) };
+  await orm(client)
+    .insert(filed)
+    .values(row)
+    .onConflictDoUpdate({ target: [filed.kind, filed.name], set: row });
+}
+
+/** Notes that the file has only these names of a kind. The others keep `agreed`, in case they return to the file. */
+export async function releaseOthers(
+  client: TransactionClient,
+  kind: FiledKind,
+  names: readonly string[],
+): Promise<void> {
+  await orm(client)
+    .update(filed)
+    .set({ wanted: null, difference: null })
+    .where(and(eq(filed.kind, kind), isNotNull(filed.wanted), not(anyOf(filed.name, names))));
+}
+
+/** The names that the file once had and no longer has. Their definitions may be deleted. */
+export async function readReleased(client: TransactionClient, kind: FiledKind): Promise<string[]> {
+  const rows = await orm(client)
+    .select({ name: filed.name })
+    .from(filed)
+    .where(and(eq(filed.kind, kind), isNull(filed.wanted)));
+  return rows.map(({ name }) => name);
+}
+
+/** For a start without a config file. */
+export async function forgetDifferences(database: Queryable): Promise<void> {
+  await orm(database).update(filed).set({ difference: null }).where(isNotNull(filed.difference));
+}
+
+/** The name of an account in `filed_definitions`. */
+export function filedNameOf({ upstream, partitionKey }: AccountRef): string {
+  return `${upstream}/${partitionKey}`;
+}
+
+/** The fields of a definition as a read would return them, without `credentials`. */
+export function fieldsOf(kind: FiledKind, definition: unknown): object {
+  return kind === 'accounts' ? accountSchema.strip().parse(definition) : asRead(kind, definition);
+}
+
+export function withMark(fields: object, credentials: CredentialsMark): object {
+  return credentials === undefined ? fields : { ...fields, credentials };
+}
+
+export function markIn(definition: unknown): CredentialsMark {
+  return membersOf(definition).credentials as CredentialsMark;
+}
+
+/** null: the file and the stored definition agree. @param stored undefined: deleted */
+export function differenceOf(
+  kind: FiledKind,
+  { name, wanted, revision }: Pick<Filed, 'name' | 'wanted' | 'revision'>,
+  stored: Compared | undefined,
+): Difference | null {
+  if (stored === undefined) return { kind, name, fields: null, revision: revision + 1 };
+  const mark = markIn(wanted);
+  const fields = compareDefinitions(
+    withMark(fieldsOf(kind, wanted), mark),
+    withMark(stored.definition, mark === undefined ? undefined : stored.credentials),
+  );
+  return fields.length === 0 ? null : { kind, name, fields, revision: stored.revision + 1 };
+}
+
+/**
+ * Runs in the transaction of a change through the API.
+ * @param stored the new definition; undefined: deleted
+ * @param body of a PUT. If it has credentials, only the next start can compare them with those in the file
+ */
+export async function reviewDifferences(
+  client: TransactionClient,
+  kind: FiledKind,
+  name: string,
+  stored: Omit<Compared, 'credentials'> | undefined,
+  body?: unknown,
+): Promise<void> {
+  const row = (await readFiled(client, kind, [name])).get(name);
+  if (row !== undefined && row.wanted == null && body !== undefined) {
+    // The operator takes over a definition that the file no longer has.
+    await orm(client)
+      .delete(filed)
+      .where(and(eq(filed.kind, kind), eq(filed.name, name)));
+    return;
+  }
+  if (row?.difference == null) return;
+  const wanted = membersOf(body).credentials == null ? row.wanted : fieldsOf(kind, row.wanted);
+  const [state] = markIn(wanted) === undefined ? [] : await readCredentialStates(client, [accountRefOfFiled(name)]);
+  const difference = differenceOf(
+    kind,
+    { ...row, wanted },
+    stored && { ...stored, credentials: state?.version ?? null },
+  );
+  await writeFiled(client, { ...row, wanted, difference, agreed: difference === null ? wanted : row.agreed });
+}
+
+/** Versions start again after a DELETE, so an agreed one would stand for other credentials. An upstream includes its accounts. */
+export async function forgetAgreedCredentials(client: TransactionClient, accountRef: AccountRef): Promise<void> {
+  const { upstream, partitionKey } = accountRef;
+  const ofAccounts = eq(filed.kind, 'accounts');
+  const named =
+    partitionKey !== ''
+      ? and(ofAccounts, eq(filed.name, filedNameOf(accountRef)))
+      : or(
+          and(eq(filed.kind, 'upstreams'), eq(filed.name, upstream)),
+          // `0` is the character after the slash.
+          and(ofAccounts, gt(filed.name, `${upstream}/`), lt(filed.name, `${upstream}0`)),
+        );
+  await orm(client)
+    .update(filed)
+    .set({ agreed: sql`${filed.agreed} || '{"credentials": "other"}'` })
+    .where(and(named, sql`jsonb_typeof(${filed.agreed} -> 'credentials') = 'number'`));
+}

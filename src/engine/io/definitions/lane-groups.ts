@@ -1,0 +1,125 @@
+/**
+ * Lane groups. A lane group is a queue at an upstream, with the definitions that apply to it (sql/definitions/lane-groups.sql).
+ * Finding a group locks its queue and its upstream FOR KEY SHARE, so they cannot be deleted before the transaction
+ * ends.
+ */
+
+import type { Database, Queryable } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import {
+  inTransaction,
+  type PipelinedClient,
+  type TransactionClient,
+  type TransactionOptions,
+} from '../../../db/transaction.ts';
+import type { ItemRules } from '../../decisions/items/item-issues.ts';
+import { definitionNamePattern, type Upstream } from '../../model/definitions/definitions.ts';
+
+/** A queue at an upstream. */
+export interface LaneGroupKey {
+  readonly queue: string;
+  readonly upstream: string;
+}
+
+export interface LaneGroup extends ItemRules {
+  /** null: there is no group yet. */
+  readonly id: number | null;
+  readonly requiresAccount: boolean;
+  /** The upstream takes live calls. */
+  readonly isGateway: boolean;
+  readonly routes: Upstream['routes'];
+  /** Routes lead here, so the accounts of other upstreams have windows under its limits by partition. */
+  readonly countsRoutedAccounts: boolean;
+  /** Whether the rules for an item can depend on its partition key (rules-of-accounts.ts). */
+  readonly dependsOnAccounts: boolean;
+}
+
+/** In the order of `keys`. */
+export async function findLaneGroups(
+  client: Queryable,
+  keys: readonly LaneGroupKey[],
+  { locks = true } = {},
+): Promise<LaneGroup[]> {
+  if (keys.length === 0) return [];
+  const [row] = await client.query<{ groups: object[] }>(
+    `select ${fn}.find_lane_groups($1, $2, $3) as groups`,
+    [...namesOfGroups(keys), locks],
+    'find-lane-groups',
+  );
+  return readLaneGroups(keys, row!.groups);
+}
+
+/** The first two arguments of `fn.find_lane_groups`. */
+export function namesOfGroups(keys: readonly LaneGroupKey[]): [queues: string[], upstreams: string[]] {
+  return [keys.map(({ queue }) => legal(queue)), keys.map(({ upstream }) => legal(upstream))];
+}
+
+/** @param found the result of `fn.find_lane_groups` */
+export function readLaneGroups(keys: readonly LaneGroupKey[], found: readonly object[]): LaneGroup[] {
+  return keys.map(({ queue, upstream }, at) => ({ ...found[at], queue, upstream }) as LaneGroup);
+}
+
+/** Names have no slash. */
+export function groupName({ queue, upstream }: LaneGroupKey): string {
+  return `${queue}/${upstream}`;
+}
+
+/** No definition has an empty name. Some illegal names (with NUL) cannot be sent to PostgreSQL. */
+const legal = (name: string) => (definitionNamePattern.test(name) ? name : '');
+
+/** Thrown by work in `withLaneGroups`. */
+export class LaneGroupsMissing extends Error {
+  readonly keys: readonly LaneGroupKey[];
+  constructor(keys: readonly LaneGroupKey[]) {
+    super('lane groups are missing');
+    this.keys = keys;
+  }
+}
+
+/**
+ * Runs `work` in a transaction. If groups are missing, it creates them in a separate transaction and runs `work` again.
+ * This keeps the lock short: changes of definitions wait while a group is created, and an intake can take long.
+ */
+export async function withLaneGroups<T>(
+  database: Database,
+  work: (client: PipelinedClient) => Promise<T>,
+  options?: TransactionOptions,
+): Promise<T> {
+  while (true) {
+    try {
+      return await inTransaction(database, work, options);
+    } catch (error) {
+      if (!(error instanceof LaneGroupsMissing)) throw error;
+      await makeLaneGroups(database, error.keys);
+    }
+  }
+}
+
+/** Creates the groups that are missing. */
+export async function makeLaneGroups(client: Queryable, keys: readonly LaneGroupKey[]): Promise<void> {
+  await client.query(`select ${fn}.make_lane_groups($1, $2)`, [
+    keys.map(({ queue }) => queue),
+    keys.map(({ upstream }) => upstream),
+  ]);
+}
+
+/** The ids of these groups. Creates missing ones. null: the queue or the upstream does not exist. */
+export async function ensureLaneGroups(
+  client: TransactionClient,
+  keys: readonly LaneGroupKey[],
+): Promise<readonly (number | null)[]> {
+  const groups = await findOrMakeLaneGroups(client, keys);
+  return groups.map(({ id, queueExists, upstreamExists }) => (queueExists && upstreamExists ? id : null));
+}
+
+export async function findOrMakeLaneGroups(client: Queryable, keys: readonly LaneGroupKey[]): Promise<LaneGroup[]> {
+  const groups = await findLaneGroups(client, keys);
+  if (!groups.some(isMissing)) return groups;
+  await makeLaneGroups(client, groups.filter(isMissing));
+  return findLaneGroups(client, keys);
+}
+
+/** Whether the group does not exist but can be created. */
+export function isMissing({ id, queueExists, upstreamExists }: LaneGroup): boolean {
+  return id === null && queueExists && upstreamExists;
+}

@@ -1,0 +1,53 @@
+/** Finds and creates the lanes of new jobs; see sql/claim/lanes.sql. */
+import { column } from '../../../db/column.ts';
+import { fn } from '../../../db/functions.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+
+/** A lane of one tenant. */
+export interface LaneKey {
+  readonly groupId: number;
+  /** Empty: jobs without a partition key. */
+  readonly partitionKey: string;
+}
+
+/**
+ * The ids of these lanes, in the same order. Creates missing lanes, and locks all until the transaction ends, so that no
+ * claim closes them as empty in the meantime.
+ */
+export async function holdLanes(
+  client: TransactionClient,
+  tenant: string,
+  lanes: ReadonlyArray<LaneKey | null>,
+): Promise<Array<number | null>> {
+  const { values, idsOf } = askForLanes(lanes);
+  if (lanes.every((lane) => lane === null)) return idsOf([]);
+  const [row] = await client.query<{ ids: number[] }>(
+    `select to_json(${fn}.hold_lanes($1, $2::int[], $3::text[])) as ids`,
+    [tenant, ...values],
+    'hold-lanes',
+  );
+  return idsOf(row!.ids);
+}
+
+export interface LanesRequest {
+  /** The last two arguments of `fn.hold_lanes`. They name each lane once. */
+  readonly values: readonly [groups: unknown, partitions: unknown];
+  /** Turns the result of that function into an id for each lane that was asked for. */
+  idsOf(found: readonly number[]): Array<number | null>;
+}
+
+export function askForLanes(lanes: ReadonlyArray<LaneKey | null>): LanesRequest {
+  const indexByName = new Map<string, number>();
+  const keys: LaneKey[] = [];
+  const indexes = lanes.map((lane) => {
+    if (lane === null) return null;
+    const name = `${lane.groupId}/${lane.partitionKey}`;
+    const index = indexByName.get(name) ?? keys.push(lane) - 1;
+    indexByName.set(name, index);
+    return index;
+  });
+  return {
+    values: [column(keys.map(({ groupId }) => groupId)), column(keys.map(({ partitionKey }) => partitionKey))],
+    idsOf: (found) => indexes.map((index) => (index === null ? null : found[index]!)),
+  };
+}

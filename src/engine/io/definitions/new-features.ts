@@ -1,0 +1,72 @@
+/**
+ * The fields and values of definitions that release 1.0.0 cannot read. It reads `retry`, `outage` and rules strictly, so one
+ * unknown member stops its claims. It ignores an unknown field at the top, and would send calls without it.
+ * So a new field is optional in its schema, and is stored and shown only while it is in use.
+ */
+
+import { type Release, release1_1, takeOverFor } from '../../../db/take-over.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+import { valuesAt } from '../../../system/json/json-pointer.ts';
+import { pathSecretsIn } from '../../decisions/credentials/path-secrets.ts';
+import type { FiledKind } from '../../decisions/definitions/difference.ts';
+
+export interface NewFeature {
+  readonly kind: FiledKind | 'api_keys';
+  /** A segment `*` stands for any index. */
+  readonly pointer: string;
+  /** The new value of an old field. Absent: the field itself is new. */
+  readonly value?: string;
+  readonly since: Release;
+}
+
+/** test/unit/releases/api.test.ts fails if the API gains a field or a value that is not here. */
+export const newFeatures: readonly NewFeature[] = [
+  { kind: 'upstreams', pointer: '/retry/for_s', since: release1_1 },
+  { kind: 'upstreams', pointer: '/outage/probe_path', since: release1_1 },
+  { kind: 'upstreams', pointer: '/rules/*/then', value: 'unavailable', since: release1_1 },
+  { kind: 'upstreams', pointer: '/rules/*/contains', since: release1_1 },
+  { kind: 'upstreams', pointer: '/reconcile/applied_when/*/contains', since: release1_1 },
+  { kind: 'upstreams', pointer: '/reconcile/absent_when/*/contains', since: release1_1 },
+  { kind: 'upstreams', pointer: '/packs', since: release1_1 },
+  { kind: 'upstreams', pointer: '/account_origins', since: release1_1 },
+  { kind: 'api_keys', pointer: '/scopes/*', value: 'accounts', since: release1_1 },
+  { kind: 'rate_limits', pointer: '/per_item', since: release1_1 },
+  ...newCredentials(
+    'aws_sigv4',
+    ['access_key_id', 'secret_access_key', 'session_token', 'region', 'service'],
+    release1_1,
+  ),
+  ...newCredentials('standard_webhooks', ['secret'], release1_1),
+];
+
+/** A new type of credentials, with the fields that no older type has. */
+function newCredentials(type: string, fields: readonly string[], since: Release): NewFeature[] {
+  return (['upstreams', 'accounts'] as const).flatMap((kind) => [
+    { kind, pointer: '/credentials/type', value: type, since },
+    ...fields.map((field) => ({ kind, pointer: `/credentials/${field}`, since })),
+  ]);
+}
+
+/** Call it before a definition is stored anywhere. Throws as `takeOverFor` does. */
+export async function allowNewFeatures(
+  client: TransactionClient,
+  kind: NewFeature['kind'],
+  definition: unknown,
+  features = newFeatures,
+): Promise<void> {
+  for (const { pointer, value, since } of features.filter((feature) => feature.kind === kind)) {
+    const given = valuesAt(definition, pointer).filter((each) => each !== undefined);
+    if (value === undefined ? given.length === 0 : !given.includes(value)) continue;
+    await takeOverFor(client, value === undefined ? pointer : `"${value}" at ${pointer}`, since);
+  }
+}
+
+/** Release 1.0.0 would send the name of the secret. Throws as `takeOverFor` does. @param secrets the names in SLUICE_SECRETS */
+export async function allowPathSecrets(
+  client: TransactionClient,
+  definition: object,
+  secrets: ReadonlySet<string>,
+): Promise<void> {
+  if (!('base_url' in definition) || pathSecretsIn(String(definition.base_url), secrets).length === 0) return;
+  await takeOverFor(client, 'a secret in base_url', release1_1);
+}

@@ -1,0 +1,63 @@
+/**
+ * Reads and resumes lanes that a response has stopped. The statements are in sql/targets/batch-stops.sql and sql/targets/resume.sql.
+ */
+
+import { eq } from 'drizzle-orm';
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { orm } from '../../../db/orm.ts';
+import { blownFuses } from '../../../db/schema.ts';
+import type { HeldBy } from '../../decisions/reports/states.ts';
+import { jobRows, stateOfRows } from './job-state.ts';
+
+/** Whether every job of the batch that has not ended and is not held waits in a stopped lane. */
+export async function waitsOnlyInStoppedLanes(database: Database, batchId: string): Promise<boolean> {
+  const others = await database.query(
+    `select 1 from sluice.batch_items i ${jobRows('i.job_id')}
+      where i.batch_id = $1 and i.verdict in ('accepted', 'duplicate')
+        and case ${stateOfRows} when 'running' then true when 'held' then false
+            else done.job_id is null and job.lane_id not in (
+              select x.lane_id from ${fn}.batch_stops($1) x where ${fn}.reported_stop_state(x) = 'stopped') end
+      limit 1`,
+    [batchId],
+  );
+  return others.length === 0;
+}
+
+export async function resumeLanesOfBatch(database: Database, batchId: string): Promise<void> {
+  await database.query(`select ${fn}.resume_lanes(array(select s.lane_id from ${fn}.batch_stops($1) s))`, [batchId]);
+}
+
+export async function resumeLanesOfUpstream(database: Database, upstream: string): Promise<void> {
+  await database.query(`select ${fn}.resume_lanes(${fn}.stopped_lanes($1))`, [upstream]);
+}
+
+/** Also ends cooldowns, and lets one call through at once. @param partitionKey null: all partitions */
+export async function resumeUpstreamNow(
+  database: Database,
+  upstream: string,
+  partitionKey: string | null,
+): Promise<void> {
+  await database.query(`select ${fn}.resume_upstream($1, $2)`, [upstream, partitionKey]);
+}
+
+/** Whether a version before stopped lanes has put jobs of this batch on hold, with the reason `fuse`. */
+export async function wasHeldByFuse(database: Database, batchId: string): Promise<boolean> {
+  const rows = await orm(database).select().from(blownFuses).where(eq(blownFuses.batchId, batchId));
+  return rows.length > 0;
+}
+
+/** The response for which such a version holds jobs of this batch, as a stopped lane; null: it holds none any more. */
+export async function readBlownFuse(database: Database, batchId: string): Promise<HeldBy> {
+  const [fuse] = await database.query<NonNullable<HeldBy>>(
+    `select 'stopped' as reason, h.upstream, nullif(h.partition_key, '') as partition_key, f.job_id, f.status, null as message, f.at
+       from sluice.blown_fuses f cross join lateral (
+         select j.upstream, j.partition_key from sluice.jobs j join sluice.parked_jobs p on p.job_id = j.id
+          where j.batch_id = f.batch_id and p.state = 'held' and p.reason = 'fuse'
+          order by j.id = f.job_id desc limit 1) h
+      where f.batch_id = $1`,
+    [batchId],
+    'read-blown-fuse',
+  );
+  return fuse === undefined ? null : { ...fuse, at: new Date(fuse.at).toISOString() };
+}

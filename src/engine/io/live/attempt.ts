@@ -1,0 +1,127 @@
+/**
+ * The attempts of one live call. Each runs as the attempt of a job does, but with the caller's request, and its response goes to
+ * the caller (`relay.ts`) instead of the database. An attempt ends when the upstream's response has ended.
+ */
+
+import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
+import type { Costs } from '../../decisions/items/estimate-cost.ts';
+import { costsInAnswer } from '../../decisions/outcome/costs-in-answer.ts';
+import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
+import { messageOfAnswer } from '../../decisions/outcome/upstream-message.ts';
+import { buildLiveRequest } from '../../decisions/requests/build-request.ts';
+import { otherOrganisationCode } from '../../decisions/requests/other-organisation.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { ClaimedJob, Method } from '../../model/jobs/job.ts';
+import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { type AttemptTerms, type LiveSteps, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
+import { BodyQueue } from './body-queue.ts';
+import { type LiveExchange, type LiveFailure, type LiveRequest, type Respond, ResponseCut } from './exchange.ts';
+import { Relay } from './relay.ts';
+import { cutBySlowCaller, cutByTimeout, maxResponseMs, maxSilenceMs } from './response-time.ts';
+import type { LiveAttempt } from './ticket.ts';
+
+export function openExchange(request: LiveRequest, respond: Respond, deps: RunAttemptDependencies): LiveExchange {
+  let last: Relay | LiveFailure = { kind: 'not_sent', error: 'the call was cancelled before its start' };
+  return {
+    async attempt(job, upstream, terms): Promise<LiveAttempt> {
+      const { row, relay, result } = await makeCall(job, upstream, terms, { request, respond, deps });
+      if (relay !== undefined && (relay.isPassed || row.status !== null)) last = relay;
+      else if (row.outcome !== null) last = failureOf(row, result);
+      const message = row.throttle && result?.kind === 'answered' ? messageOfAnswer(result.answer, row.rule) : null;
+      return { row, isWithheld: relay?.isPassed !== true, message };
+    },
+    async finish() {
+      if (!(last instanceof Relay)) return last;
+      await last.pass();
+      return null;
+    },
+  };
+}
+
+interface Caller {
+  readonly request: LiveRequest;
+  readonly respond: Respond;
+  readonly deps: RunAttemptDependencies;
+}
+
+interface EndedCall {
+  readonly row: SettleRow;
+  /** undefined: no response came. */
+  readonly relay: Relay | undefined;
+  /** undefined: no call was tried. */
+  readonly result: CallResult | undefined;
+}
+
+async function makeCall(
+  job: ClaimedJob,
+  upstream: Upstream,
+  terms: AttemptTerms,
+  { request, respond, deps }: Caller,
+): Promise<EndedCall> {
+  const { clock } = deps;
+  const queue = new BodyQueue(clock);
+  let overdue: ResponseCut | undefined;
+  const whyBroken = (): Error => {
+    // A caller that has left also aborts the call, but gets no error.
+    if (terms.signal.aborted)
+      return new ResponseCut('the process stops or has lost its lease', 'SLUICE_SHUTDOWN_SECONDS');
+    return overdue ?? cutBySlowCaller(queue, upstream) ?? new Error('the response has broken off');
+  };
+  const context = { job, upstream, clock, queue, respond, whyBroken };
+  let relay: Relay | undefined;
+  let result: CallResult | undefined;
+  const options: AttemptTerms = {
+    ...terms,
+    signal: {
+      get aborted() {
+        return terms.signal.aborted || relay?.isAbandoned === true || cutBySlowCaller(queue, upstream) !== undefined;
+      },
+    },
+    mayGrow: (_bytes, readOn) => queue.hasRoom(readOn),
+    passOn: {
+      open: (head, secrets) => (relay = new Relay(head, secrets, context)),
+      pausedMs: () => queue.allPausesMs,
+      timeoutMs: maxResponseMs(upstream),
+      onTimeout: (kind) => (overdue = cutByTimeout(kind, upstream)),
+    },
+  };
+  const timed = { ...upstreamOfAccount(upstream, job.account), idle_timeout_ms: maxSilenceMs(upstream) };
+  const steps: LiveSteps = {
+    build: (sources) => buildLiveRequest(request, job, timed, sources),
+    read: (sent) => (result = withEvents(sent, relay, options.signal.aborted)),
+  };
+  // The method only names the span, and tells whether a repeat would be safe.
+  const asJob = { ...job, method: request.method as Method };
+  const row = await runAttempt(asJob, forLiveCalls(upstream), options, deps, steps);
+  const cut = result?.kind === 'answered' && result.answer.ended === false ? result.answer : null;
+  return { row: cut === null ? row : { ...row, costs: overruns(job, cut) }, relay, result };
+}
+
+/** The caller needs the whole body, and decides by itself what follows an error. */
+function forLiveCalls(upstream: Upstream): Upstream {
+  return { ...upstream, reconcile: null, on_unknown: 'resend', answers: { ...upstream.answers, keep: 'full' } };
+}
+
+function withEvents(sent: CallResult, relay: Relay | undefined, isAborted: boolean): CallResult {
+  if (sent.kind !== 'answered' || !relay?.events) return sent;
+  const { findings, hasLastEvent } = relay.events;
+  const answer = { ...sent.answer, events: findings };
+  if (!isAborted || !hasLastEvent) return { ...sent, answer };
+  // SDKs close the connection after the last event, often before the body has ended.
+  return { kind: 'answered', sentAfterMs: sent.sentAfterMs, answer: { ...answer, ended: true } };
+}
+
+/** A stream that is cut has cost at least what it has reported so far, and perhaps all of its estimate. */
+function overruns({ settleFrom, cost, costs }: ClaimedJob, answer: UpstreamAnswer): Costs | null {
+  const reported = Object.entries(costsInAnswer(settleFrom, { ...answer, ended: true }) ?? {});
+  const above = reported.filter(([limit, used]) => used > (costs?.[limit] ?? cost));
+  return above.length === 0 ? null : Object.fromEntries(above);
+}
+
+function failureOf({ outcome, next, error }: SettleRow, result: CallResult | undefined): LiveFailure {
+  const failure = (kind: LiveFailure['kind']) => ({ kind, error: error ?? '' });
+  if (next.kind === 'held' && next.reason === 'unknown_account') return failure('unknown_account');
+  if (result?.kind === 'not_sent' && result.code === otherOrganisationCode) return failure(otherOrganisationCode);
+  if (outcome === 'not_sent') return failure('not_sent');
+  return failure(result?.kind === 'no_answer' && result.reason === 'timeout' ? 'timeout' : 'lost');
+}

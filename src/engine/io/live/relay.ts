@@ -1,0 +1,183 @@
+/**
+ * One response on its way to the caller of a live call: redacts it, keeps what rules and costs need, and passes it on as
+ * soon as it is clear that the call is not repeated. The sender feeds it with decoded bytes.
+ *
+ * Invariant: once `isPassed` is true, the call is never repeated. A response that ends before stays here until `pass` is called.
+ */
+import type { TextDecoder } from 'node:util';
+import type { Clock } from '../../../system/clock.ts';
+import { PieceRedactor } from '../../decisions/credentials/redact-pieces.ts';
+import { AnswerBody, type BodyReader, type KeptBody } from '../../decisions/outcome/answer-body.ts';
+import { answerJson, maxParsedBytes } from '../../decisions/outcome/answer-json.ts';
+import { contentTypeOf, textDecoderOf } from '../../decisions/outcome/answer-text.ts';
+import { EventSearch, isEventStream } from '../../decisions/outcome/event-stream.ts';
+import { readAnswer } from '../../decisions/outcome/meaning.ts';
+import { type Meaning, readsBody } from '../../decisions/outcome/rules.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { ResponseHead } from '../../model/jobs/outcome.ts';
+import type { BodyQueue } from './body-queue.ts';
+import type { Respond } from './exchange.ts';
+import { bodyMayCauseRepeat, causesRepeat, rulesThatSearch } from './withhold.ts';
+
+/** How long a response may wait for the start of its body. The body of a throttle comes with its headers. */
+const maxUndecidedMs = 1_000;
+/** An object or a list, or white space or a byte order mark before one. */
+const startOfJson = /^[{[\s\xef]/;
+/** A comment or `retry:`. Servers send them while the first event is not ready. */
+const startOfFiller = /^[:r]/;
+const emptyBody = { body: Buffer.alloc(0), uncut: Buffer.alloc(0), excerpt: '', truncated: false, sha256: '' };
+
+export interface RelayContext {
+  readonly job: ClaimedJob;
+  readonly upstream: Upstream;
+  readonly clock: Clock;
+  readonly queue: BodyQueue;
+  readonly respond: Respond;
+  whyBroken(): Error;
+}
+
+export class Relay implements BodyReader {
+  /** The sender asks for room after each piece. */
+  readonly isLong = true;
+  /** null: the response is no event stream. */
+  readonly events: EventSearch | null;
+  /** The caller takes nothing more. */
+  isAbandoned = false;
+  readonly #head: ResponseHead;
+  readonly #context: RelayContext;
+  readonly #redactor: PieceRedactor;
+  /** Its status or headers say that the call is repeated, so it stays here until its end. */
+  readonly #isWithheld: boolean;
+  /** A rule searches the first MiB for a text, so those bytes are kept, whatever their form. */
+  readonly #isSearched: boolean;
+  /** That text can cause a repeat, and can stand anywhere in a body that is no event stream. */
+  readonly #awaitsText: boolean;
+  /** The start of the body. null: nothing reads it, or only as JSON, which it cannot be. */
+  #start: AnswerBody | null;
+  #decoder: TextDecoder | undefined;
+  #bytes = 0;
+  /** The pieces of the first line. null: it has ended. */
+  #firstLine: Buffer[] | null = [];
+  #timer: AbortController | undefined;
+  #passing: Promise<void> | undefined;
+
+  constructor(head: ResponseHead, secrets: readonly string[], context: RelayContext) {
+    const { job, upstream } = context;
+    const pointers = Object.values(job.settleFrom ?? {}).flat();
+    this.#head = head;
+    this.#context = context;
+    this.#redactor = new PieceRedactor(secrets);
+    this.events = isEventStream(contentTypeOf(head)) ? new EventSearch({ rules: upstream.rules, pointers }) : null;
+    const searching = rulesThatSearch(head, upstream);
+    this.#isSearched = searching.length > 0;
+    this.#awaitsText = this.events === null && searching.some(({ then }) => causesRepeat(then, job, upstream));
+    this.#start =
+      head.status === 403 || pointers.length > 0 || upstream.rules.some(readsBody)
+        ? new AnswerBody([], maxParsedBytes)
+        : null;
+    // A 407 may come from Sluice's own proxy. The sender knows that at the end.
+    this.#isWithheld = head.status === 407 || causesRepeat(this.#meaningSoFar(), job, upstream);
+    // A refusal quotes the message of a throttle.
+    if (this.#isWithheld) this.#start ??= new AnswerBody([], maxParsedBytes);
+    else if (bodyMayCauseRepeat(head, job, upstream)) void this.#passLater();
+    else this.#passEarly();
+  }
+
+  get isPassed(): boolean {
+    return this.#passing !== undefined;
+  }
+
+  /** False: the call is repeated, and the rest of this response is not needed. */
+  add(piece: Buffer): boolean {
+    const { job, upstream, queue } = this.#context;
+    const isFirst = this.#bytes === 0 && piece.length > 0;
+    const letter = piece.toString('latin1', 0, 1);
+    const isOther = isFirst && (this.events === null ? !startOfJson.test(letter) : startOfFiller.test(letter));
+    const redacted = this.#redactor.add(piece);
+    this.#take(redacted);
+    if (this.isPassed) return true;
+    if (this.#isWithheld) return !queue.isFull;
+    if (this.#awaitsText && !queue.isFull) return true;
+    if (!isOther && !queue.isFull && this.events?.findings === undefined) {
+      this.#passAfterJsonLine(redacted);
+      return true;
+    }
+    if (causesRepeat(this.#meaningSoFar(), job, upstream)) return false;
+    this.#passEarly();
+    return true;
+  }
+
+  finish(ended: boolean): KeptBody {
+    this.#timer?.abort();
+    this.#take(this.#redactor.end(ended));
+    this.events?.end();
+    this.#context.queue.end(ended ? 'whole' : this.#context.whyBroken());
+    const kept = this.#start?.finish(ended) ?? emptyBody;
+    this.#start = null;
+    return { ...kept, complete: ended };
+  }
+
+  /** Gives the response to the caller, unless that has begun. Resolves when the caller has the whole body, or has left. */
+  pass(): Promise<void> {
+    this.#passing ??= this.#respond();
+    return this.#passing;
+  }
+
+  #take(piece: Buffer): void {
+    if (piece.length === 0) return;
+    this.#bytes += piece.length;
+    if (this.events !== null) {
+      this.#decoder ??= textDecoderOf(piece, contentTypeOf(this.#head));
+      this.events.add(this.#decoder.decode(piece, { stream: true }));
+    }
+    const isNoJson = this.#bytes > maxParsedBytes || this.events?.findings !== undefined;
+    if (isNoJson && !this.#isSearched) this.#start = null;
+    if (this.#bytes - piece.length <= maxParsedBytes) this.#start?.add(piece);
+    this.#context.queue.push(piece);
+  }
+
+  /** By the status, the headers, and the events and searched bytes that have come. */
+  #meaningSoFar(): Meaning {
+    const { upstream, clock } = this.#context;
+    const uncut = (this.#isSearched ? this.#start?.soFar : undefined) ?? emptyBody.uncut;
+    const answer = { ...this.#head, ...emptyBody, uncut, complete: false, events: this.events?.findings };
+    return readAnswer(answer, upstream, clock.wallMs()).meaning;
+  }
+
+  /** A first line that is complete JSON is either the whole body or the start of NDJSON. Rules can find nothing in the rest. */
+  #passAfterJsonLine(piece: Buffer): void {
+    if (this.#firstLine === null || this.events !== null) return;
+    const end = piece.indexOf('\n');
+    this.#firstLine.push(end === -1 ? piece : piece.subarray(0, end));
+    if (end === -1) return;
+    const body = Buffer.concat(this.#firstLine);
+    this.#firstLine = null;
+    const { upstream, clock } = this.#context;
+    const answer = { ...this.#head, ...emptyBody, body, uncut: body, complete: true };
+    if (answerJson(answer) === undefined) return;
+    if (readAnswer(answer, upstream, clock.wallMs()).meaning === 'success') this.#passEarly();
+  }
+
+  async #passLater(): Promise<void> {
+    this.#timer = new AbortController();
+    await this.#context.clock.sleep(maxUndecidedMs, this.#timer.signal);
+    if (!this.#timer.signal.aborted) this.#passEarly();
+  }
+
+  /** Before the end of the response. */
+  #passEarly(): void {
+    this.#timer?.abort();
+    // The exchange calls `pass` again at its end, and gets the error then.
+    this.pass().catch(() => undefined);
+  }
+
+  async #respond(): Promise<void> {
+    const { respond, queue } = this.#context;
+    try {
+      await respond({ ...this.#head, body: queue.read() });
+    } finally {
+      this.isAbandoned = true;
+    }
+  }
+}

@@ -1,0 +1,33 @@
+/** How long the response of a live call may take, and which setting has cut it. The sender watches the time. */
+import { maxTimeoutMs, type Upstream } from '../../model/definitions/definitions.ts';
+import type { Timeout } from '../outbound/call.ts';
+import type { BodyQueue } from './body-queue.ts';
+import { ResponseCut } from './exchange.ts';
+
+/** How long a slow caller may hold up its call in all, unless the response may take longer. It holds a call in flight meanwhile. */
+const maxAllPausesMs = 600_000;
+
+export function maxResponseMs({ live_streams, timeout_ms }: Upstream): number {
+  return live_streams ? maxTimeoutMs : timeout_ms;
+}
+
+export function maxSilenceMs({ live_streams, timeout_ms, idle_timeout_ms }: Upstream): number | null {
+  return idle_timeout_ms ?? (live_streams ? timeout_ms : null);
+}
+
+export function cutByTimeout(kind: Timeout, upstream: Upstream): ResponseCut {
+  if (kind === 'deadline') return cutByLength(`the response took ${maxResponseMs(upstream)} ms`, upstream);
+  const setting = upstream.idle_timeout_ms === null ? 'timeout_ms' : 'idle_timeout_ms';
+  return new ResponseCut(`the API sent nothing for ${maxSilenceMs(upstream)} ms`, setting);
+}
+
+/** undefined: the caller is fast enough. */
+export function cutBySlowCaller({ pauseMs, allPausesMs }: BodyQueue, upstream: Upstream): ResponseCut | undefined {
+  const maxMs = maxResponseMs(upstream);
+  const isTooSlow = pauseMs >= maxMs || allPausesMs >= Math.max(maxAllPausesMs, maxMs);
+  return isTooSlow ? cutByLength('the caller read too slowly', upstream) : undefined;
+}
+
+function cutByLength(reason: string, { live_streams }: Upstream): ResponseCut {
+  return new ResponseCut(reason, live_streams ? 'live_streams' : 'timeout_ms');
+}

@@ -1,0 +1,96 @@
+/** Decides from its obstacles whether a waiting live call is refused at once, and with which words. */
+import { causeOf } from '../../decisions/reports/cause.ts';
+import { type Obstacle, ofService, traitsOf } from '../../decisions/reports/obstacle.ts';
+import type { Refusal } from './ticket.ts';
+import type { Prospect } from './ticket-store.ts';
+
+/** A window can open this much earlier than it says, because responses give back the margins of their calls. */
+const toleranceMs = 100;
+/** Retry-After counts whole seconds. */
+const shortestRetryMs = 1_000;
+
+export function late(retryAfterMs: number, cause = 'Other calls had their turn first.'): Refusal {
+  return { kind: 'late', retryAfterMs: Math.max(shortestRetryMs, retryAfterMs), cause };
+}
+
+const beforeQuote = ' The API said: ';
+
+export function quoting(cause: string, message: string | null): string {
+  return message === null || cause.includes(message) ? cause : `${cause}${beforeQuote}“${message}”`;
+}
+
+/** The part of a cause that may be stored. The quote can come from the response to a live call. */
+export function withoutQuote(cause: string): string {
+  return cause.split(beforeQuote, 1)[0]!;
+}
+
+/**
+ * `isCertain` false: the call goes on waiting, and gets this refusal if its time runs out.
+ * @param leftMs how much longer the call may wait
+ */
+export function refusalOf(
+  { now, obstacles, windows }: Prospect,
+  leftMs: number,
+): { readonly refusal: Refusal; readonly isCertain: boolean } {
+  const endsInMs = ({ until }: Obstacle) => (until === null ? null : Date.parse(until) - now.getTime());
+  for (const obstacle of obstacles) {
+    const reason = reasonToRefuse(obstacle);
+    if (reason === null) continue;
+    const cause = quoting(causeOf(obstacle, now), obstacle.is === 'stop' ? obstacle.message : null);
+    return { refusal: { kind: 'unavailable', reason, retryAfterMs: endsInMs(obstacle), cause }, isCertain: true };
+  }
+  const tooSmall = windows.find(({ until }) => until === 'infinity');
+  if (tooSmall !== undefined) {
+    const cause = `The call costs more than the rate limit ${tooSmall.name} ever admits.`;
+    return { refusal: { kind: 'too_costly', cause }, isCertain: true };
+  }
+  // The obstacle `full` is about the first ticket of the lane, which may have another cost.
+  const waits = [
+    ...obstacles
+      .filter((each) => !('closed_until' in each && each.reason === 'outage' && each.kind !== 'limit'))
+      .filter((each) => each.is === 'pace' || (each.is !== 'full' && each.is !== 'no_token' && traitsOf(each).blocks))
+      .map((obstacle) => ({ obstacle, isSure: true })),
+    ...windows.map(({ name, until, isSure }) => {
+      const obstacle: Obstacle = { ...ofService, is: 'full', kind: 'limit', name, until };
+      return { obstacle, isSure };
+    }),
+  ].map((wait) => ({ ...wait, ms: endsInMs(wait.obstacle) }));
+  const isCertain = waits.some(({ ms, isSure }) =>
+    ms === null || !isSure ? leftMs <= 0 : ms > Math.max(0, leftMs) + toleranceMs,
+  );
+  const [longest] = waits.toSorted((a, b) => (b.ms ?? 0) - (a.ms ?? 0));
+  const named = longest?.obstacle ?? obstacles.find(({ is }) => is === 'no_token');
+  return { refusal: late(longest?.ms ?? 0, named && causeOf(named, now)), isCertain };
+}
+
+/** null: waiting may help. */
+function reasonToRefuse(obstacle: Obstacle): 'stopped' | 'paused' | 'unreachable' | null {
+  switch (obstacle.is) {
+    case 'restored':
+    case 'paused':
+      return 'paused';
+    case 'stop':
+      return obstacle.refused ? 'stopped' : null;
+    case 'no_token':
+      return obstacle.failures > 0 && obstacle.until !== null ? 'unreachable' : null;
+    case 'commits_hang':
+    case 'disk_full':
+    case 'outcomes_unwritten':
+    case 'no_workers':
+    case 'no_slots':
+    case 'process_limit':
+    case 'checking':
+    case 'unsent':
+    case 'outage':
+    case 'cooldown':
+    case 'probing':
+    case 'pace':
+    case 'concurrency':
+    case 'full':
+    case 'in_flight':
+    case 'saved':
+    case 'order':
+    case 'failing':
+      return null;
+  }
+}

@@ -1,0 +1,42 @@
+/** The outcome of a live call as it is stored, and whether the call is repeated after it. */
+import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
+import { refusalKindOf } from '../../decisions/targets/blame.ts';
+import { rejected } from '../../decisions/targets/stop.ts';
+
+/** Without anything of the response but its status, so that no body reaches the database or the log. */
+export function rowOfTicket(row: SettleRow): SettleRow {
+  return {
+    ...row,
+    isLive: true,
+    excerpt: null,
+    sha256: null,
+    response: null,
+    error: row.status === null ? row.error : null,
+    // A live call never begins an outage or a stop.
+    outage: null,
+    next: row.next.kind === 'stopped' ? rejected : row.next,
+  };
+}
+
+/** Whether the call never left, or was throttled, or may only need a new token. */
+export function mayRepeat(row: SettleRow): boolean {
+  const kind = refusalKindOf(row);
+  return row.outcome === null || kind === 'throttle' || (kind === 'stop' && row.tokenVersion !== undefined);
+}
+
+/**
+ * How long a call that `mayRepeat` waits until it takes its turn again. null: it is not repeated.
+ * @param row as the controller has left it
+ */
+export function repeatInMs({ next, throttle }: SettleRow): number | null {
+  switch (next.kind) {
+    case 'ready':
+      return 0;
+    case 'scheduled':
+      return throttle === null ? null : next.delayMs;
+    case 'stopped':
+    case 'done':
+    case 'held':
+      return null;
+  }
+}

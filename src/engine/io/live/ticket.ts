@@ -1,0 +1,64 @@
+/** What the gateway and the worker say to each other about a live call. `tickets.ts` gives the call its turn. */
+
+import type { Costs } from '../../decisions/items/estimate-cost.ts';
+import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { AttemptTerms } from '../attempt/run-attempt.ts';
+
+export interface LiveCalls {
+  /** Resolves when the call has ended or is refused. Rejects if its ticket cannot be stored, or if `attempt` throws. */
+  run(call: LiveCall): Promise<LiveEnd>;
+}
+
+export interface LiveCall {
+  readonly tenant: string;
+  readonly queue: string;
+  readonly upstream: string;
+  /** The upstream under whose limits and target the call counts, if a route names another one. */
+  readonly routedTo?: string | undefined;
+  readonly partitionKey: string | null;
+  readonly cost: number;
+  /** With the estimates of `cost_from`, because the database has no body. */
+  readonly costs: Costs | null;
+  /** How long the call may wait for its start. */
+  readonly waitMs: number;
+  /** Aborts when the caller has left. */
+  readonly signal: AbortSignal;
+  /** Makes the call, once for each admission. Resolves when the response has ended. `job` has no request. */
+  attempt(job: ClaimedJob, upstream: Upstream, terms: AttemptTerms): Promise<LiveAttempt>;
+}
+
+export interface LiveAttempt {
+  readonly row: SettleRow;
+  /** Nothing has gone to the caller, so the call may be repeated. */
+  readonly isWithheld: boolean;
+  /** The API's words in a throttle. They are only for callers. */
+  readonly message?: string | null;
+}
+
+export type LiveEnd =
+  /** The last attempt is not repeated. If its response was withheld, the caller gets it now. */
+  | { readonly kind: 'ended' }
+  /** The caller left while the call waited. */
+  | { readonly kind: 'left' }
+  | Refusal;
+
+/** Why a call does not start. `cause` is a sentence. */
+export type Refusal =
+  | { readonly kind: 'late'; readonly retryAfterMs: number; readonly cause: string }
+  | {
+      readonly kind: 'unavailable';
+      /** `stopped`: the token endpoint has refused the credentials. `unreachable`: it fails. */
+      readonly reason: 'stopped' | 'paused' | 'unreachable' | 'shutting_down';
+      readonly retryAfterMs: number | null;
+      readonly cause: string;
+    }
+  | { readonly kind: 'too_costly' | 'no_gateway'; readonly cause: string };
+
+/** As `fn.ticket_batch`. */
+const ticketBatchId = '00000000-0000-0000-0000-000000000000';
+
+export function isTicket({ batchId }: Pick<ClaimedJob, 'batchId'>): boolean {
+  return batchId === ticketBatchId;
+}

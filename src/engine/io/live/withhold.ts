@@ -1,0 +1,40 @@
+/** Decides which responses of a live call stay away from its caller, because the call will probably be repeated. */
+
+import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
+import { matchesHeaders, matchesStatus } from '../../decisions/outcome/conditions.ts';
+import { isEventStream } from '../../decisions/outcome/event-stream.ts';
+import type { Meaning, Rule } from '../../decisions/outcome/rules.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { ResponseHead } from '../../model/jobs/outcome.ts';
+
+type LiveJob = Pick<ClaimedJob, 'throttles' | 'token'>;
+
+/** Only a throttle and a new token repeat a live call. */
+export function causesRepeat(meaning: Meaning, job: LiveJob, { retry }: Upstream): boolean {
+  if (meaning === 'throttle') return job.throttles < retry.max_throttles;
+  return meaning === 'stop' && job.token !== undefined;
+}
+
+/** Whether the body of this response could have the cause for a repeat. */
+export function bodyMayCauseRepeat(head: ResponseHead, job: LiveJob, upstream: Upstream): boolean {
+  if (head.status === 403 && causesRepeat('throttle', job, upstream)) return true;
+  const isStream = isEventStream(contentTypeOf(head));
+  return upstream.rules.some(({ then, status, header, body, contains }) => {
+    if (!causesRepeat(then, job, upstream) || !matchesHeaders(header, head.headers)) return false;
+    const asksBody = body !== undefined || contains !== undefined;
+    // A stream with an error event counts as a 500.
+    return (asksBody && matchesStatus(status, head.status)) || (isStream && matchesStatus(status, 500));
+  });
+}
+
+/** The rules with `contains` that the body of this response could meet. */
+export function rulesThatSearch(head: ResponseHead, { rules }: Upstream): Rule[] {
+  const isStream = isEventStream(contentTypeOf(head));
+  return rules.filter(
+    ({ status, header, contains }) =>
+      contains !== undefined &&
+      matchesHeaders(header, head.headers) &&
+      (matchesStatus(status, head.status) || (isStream && matchesStatus(status, 500))),
+  );
+}

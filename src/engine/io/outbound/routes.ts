@@ -1,0 +1,246 @@
+/**
+ * Keeps a pool of connections for each way to reach an origin. Calls share a connection only if they agree in everything that
+ * was decided when it opened: the address check, the proxy and the certificates. A renewed certificate thus gets new connections.
+ * A connection carries one request at a time, also in HTTP/2, so no request waits behind another after its permit was checked.
+ */
+import type { Socket } from 'node:net';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import { Agent, type Dispatcher } from 'undici';
+import type { Clock } from '../../../system/clock.ts';
+import { deadlines } from '../../../system/deadlines.ts';
+import { pemIssues, type Tls } from '../../decisions/definitions/pem-issues.ts';
+import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
+import {
+  invalidTlsCode,
+  proxyCredentialsCode,
+  proxyRefusedCode,
+  unprocessedCode,
+} from '../../model/jobs/connection-failure.ts';
+import type { CallResult } from '../../model/jobs/outcome.ts';
+import type { Lookup } from './address-guard.ts';
+import { Connector, type ConnectorOptions, proxyRefusal } from './connector.ts';
+import { type Proxies, type ProxyServer, proxyFor } from './proxies.ts';
+import { SpareConnections } from './spare-connections.ts';
+
+export interface RouteOptions {
+  readonly clock: Clock;
+  /**
+   * Sockets per origin; further calls wait. Set it to the number of concurrent calls. Without a limit (the default),
+   * back-to-back calls open extra sockets, because a socket becomes free one turn of the event loop late.
+   */
+  readonly connectionsPerOrigin?: number;
+  /** Resolver in place of `dns.lookup`. */
+  readonly lookup?: Lookup;
+  /** Default: none. */
+  readonly proxies?: Proxies;
+}
+
+/** After this time, calls go to new connections, so that they follow a changed DNS record. */
+const connectionLifetimeMs = 60_000;
+/** Routes of old certificates and definitions are closed after this time without a call. */
+const unusedMs = 60_000;
+/** Each account can have an origin of its own. Beyond this number, the oldest route without a call is closed. */
+export const maxRoutes = 1_000;
+
+export class Routes {
+  readonly #options: RouteOptions;
+  readonly #routes = new Map<string, Route>();
+  #sweptMs = 0;
+
+  constructor(options: RouteOptions) {
+    this.#options = options;
+  }
+
+  /** A text: the error of a call whose certificates cannot be used. */
+  of(request: OutboundRequest): Route | string {
+    const { url, allowPrivateAddresses, proxy, tls } = request;
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - this.#sweptMs > unusedMs) this.#closeUnused(nowMs);
+    const certificates = tls === null ? '' : `${tls.ca}\0${tls.cert}\0${tls.key}`;
+    const key = `${url.origin} ${allowPrivateAddresses} ${proxy} ${certificates}`;
+    let route = this.#routes.get(key);
+    if (route === undefined) {
+      const context = tls === null ? undefined : secureContextOf(tls);
+      if (typeof context === 'string') return `tls of the upstream cannot be used: ${context} (${invalidTlsCode})`;
+      if (this.#routes.size >= maxRoutes) this.#closeOldest();
+      route = new Route(request, context, this.#options);
+      this.#routes.set(key, route);
+    }
+    route.usedUntilMs = Math.max(route.usedUntilMs, nowMs + request.timeoutMs);
+    return route;
+  }
+
+  /** Closes every socket. */
+  async destroy(): Promise<void> {
+    await Promise.all([...this.#routes.values()].map((route) => route.destroy()));
+  }
+
+  #closeOldest(): void {
+    for (const [key, route] of this.#routes) {
+      if (route.calls > 0) continue;
+      this.#routes.delete(key);
+      void route.destroy();
+      if (this.#routes.size < maxRoutes) return;
+    }
+  }
+
+  #closeUnused(nowMs: number): void {
+    this.#sweptMs = nowMs;
+    for (const [key, route] of this.#routes) {
+      if (route.calls > 0 || nowMs - route.usedUntilMs < unusedMs) continue;
+      this.#routes.delete(key);
+      void route.destroy();
+    }
+  }
+}
+
+export class Route {
+  /** The latest deadline of its calls. */
+  usedUntilMs = 0;
+  /** In progress. */
+  calls = 0;
+  /** Only for connections to the origin. Requests that a proxy forwards have none. */
+  readonly spares: SpareConnections;
+  readonly #origin: URL;
+  readonly #options: RouteOptions;
+  readonly #proxy: ProxyServer | undefined;
+  readonly #terms: Omit<ConnectorOptions, 'timeoutMs'>;
+  /** By their time limit, which undici fixes when it builds a connector. */
+  readonly #connectors = new Map<number, Connector>();
+  /** Of the latest call. */
+  #connectTimeoutMs = 0;
+  #agent: Agent;
+  #renewedMs: number;
+  /** Sends requests to the proxy itself; undefined: the proxy has not refused a tunnel. */
+  #forwarding: Agent | undefined;
+
+  constructor(request: OutboundRequest, secureContext: SecureContext | undefined, options: RouteOptions) {
+    const { clock, lookup, proxies } = options;
+    this.#origin = new URL(request.url.origin);
+    this.#options = options;
+    this.#proxy = request.proxy && proxies !== undefined ? proxyFor(proxies, request.url) : undefined;
+    this.#terms = {
+      clock,
+      lookup,
+      secureContext,
+      proxy: this.#proxy,
+      allowPrivateAddresses: request.allowPrivateAddresses,
+    };
+    const connect = () => this.#connector().open();
+    this.spares = new SpareConnections(clock, connect, () => this.calls);
+    this.#agent = this.#openAgent(() => this.spares.take());
+    this.#renewedMs = clock.monotonicMs();
+  }
+
+  /**
+   * Makes a call. @param begin makes the handler of a request. It is called a second time only if the first request was not
+   * written, because the proxy opens no tunnel to a plain http origin.
+   */
+  send(
+    request: OutboundRequest,
+    begin: (request: OutboundRequest, end: (result: CallResult) => void) => Dispatcher.DispatchHandler,
+    end: (result: CallResult) => void,
+  ): void {
+    this.calls += 1;
+    if (this.#options.clock.monotonicMs() - this.#renewedMs >= connectionLifetimeMs) this.#renewConnections();
+    // An error page of the proxy can pass for the response, also within a tunnel that the proxy inspects.
+    const ofProxy = this.#proxy?.secrets;
+    const guarded = ofProxy === undefined ? request : { ...request, secrets: [...request.secrets, ...ofProxy] };
+    this.#dispatch(guarded, begin, (result) => {
+      this.calls -= 1;
+      if (result.kind === 'answered') this.spares.answered();
+      end(result);
+    });
+  }
+
+  #dispatch(...[request, begin, end]: Parameters<Route['send']>): void {
+    const proxy = this.#proxy;
+    this.#connectTimeoutMs = request.connectTimeoutMs;
+    const options = dispatchOptions(request);
+    if (proxy !== undefined && this.#forwarding !== undefined) {
+      const path = `${options.origin}${options.path}`;
+      const headers = { ...options.headers, 'proxy-authorization': proxy.authorization };
+      const call = begin(request, (result) => end(this.#withProxyRefusal(proxy, result)));
+      this.#forwarding.dispatch({ ...options, path, headers }, call);
+      return;
+    }
+    const call = begin(request, (result) => {
+      const mayForward = proxy !== undefined && this.#origin.protocol === 'http:';
+      if (!mayForward || result.kind !== 'not_sent' || result.code !== proxyRefusedCode)
+        return end(ifProcessed(result));
+      this.#forwarding ??= this.#openAgent(() => this.#connector().openProxy(proxy));
+      this.#dispatch(request, begin, end);
+    });
+    this.#agent.dispatch(options, call);
+  }
+
+  async destroy(): Promise<void> {
+    this.spares.close();
+    await Promise.all([this.#agent.destroy(), this.#forwarding?.destroy()]);
+  }
+
+  /** Each old connection closes when its call has ended. */
+  #renewConnections(): void {
+    this.#renewedMs = this.#options.clock.monotonicMs();
+    for (const agent of [this.#agent, this.#forwarding]) agent?.close().catch(() => undefined);
+    this.#agent = this.#openAgent(() => this.spares.take());
+    this.#forwarding &&= this.#openAgent(() => this.#connector().openProxy(this.#proxy!));
+  }
+
+  #connector(): Connector {
+    const timeoutMs = this.#connectTimeoutMs;
+    const connector = this.#connectors.get(timeoutMs) ?? new Connector(this.#origin, { ...this.#terms, timeoutMs });
+    this.#connectors.set(timeoutMs, connector);
+    return connector;
+  }
+
+  #openAgent(open: () => Promise<Socket>): Agent {
+    const { connectionsPerOrigin } = this.#options;
+    return new Agent({
+      connect: (_target, callback) =>
+        void open().then(
+          (socket) => callback(null, socket),
+          (error: Error) => callback(error, null),
+        ),
+      ...(connectionsPerOrigin === undefined ? {} : { connections: connectionsPerOrigin }),
+      pipelining: 1,
+      keepAliveTimeout: deadlines.idleSocketMs,
+      // These two measure only idle time, with a precision of 0.5 s. The deadline of the call replaces them.
+      headersTimeout: 0,
+      bodyTimeout: 0,
+    });
+  }
+
+  /** A 407 is the proxy's own response, so the request has not reached the upstream. */
+  #withProxyRefusal(proxy: ProxyServer, result: CallResult): CallResult {
+    if (result.kind !== 'answered' || result.answer.status !== 407) return result;
+    return { kind: 'not_sent', code: proxyCredentialsCode, error: proxyRefusal(proxy, this.#origin.host, 407).message };
+  }
+}
+
+function dispatchOptions({ url, method, headers, body }: OutboundRequest) {
+  const options = { origin: url.origin, path: `${url.pathname}${url.search}`, method, headers, body };
+  if (body === null || method !== 'DELETE') return options;
+  // In HTTP/2, undici 7 sends the body of a DELETE only from an iterable.
+  const bytes = Buffer.from(body);
+  const pieces = [bytes] as unknown as Buffer;
+  return { ...options, headers: { ...headers, 'content-length': String(bytes.length) }, body: pieces };
+}
+
+/** A request that the server has refused unread has no unknown outcome. */
+function ifProcessed(result: CallResult): CallResult {
+  if (result.kind !== 'no_answer') return result;
+  const code = unprocessedCode(result.error);
+  return code === undefined ? result : { kind: 'not_sent', code, error: result.error };
+}
+
+/** A text: why the certificates cannot be used. */
+function secureContextOf(tls: Tls): SecureContext | string {
+  const [issue] = pemIssues(tls);
+  if (issue !== undefined) return `${issue.field} ${issue.message}`;
+  try {
+    return createSecureContext(tls);
+  } catch (error) {
+    return (error as Error).message;
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Makes one HTTP call and returns how it ended. `src/engine/decisions/outcome/settle.ts` interprets the result. Never throws, never
+ * retries, never follows a redirect. Invariants: The permit is checked just before the first byte is written, and
+ * without a permit nothing is sent. A request is written at most once. Every call ends by its deadline and releases or
+ * closes its socket.
+ */
+
+import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
+import { isConnectionHeader } from '../../../system/request/request-rules.ts';
+import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
+import { invalidTlsCode } from '../../model/jobs/connection-failure.ts';
+import { type CallResult, cancelledCode } from '../../model/jobs/outcome.ts';
+import { Call, type CallContext, givenUpText, type SendOptions } from './call.ts';
+import { CallWatch } from './call-watch.ts';
+import { type RouteOptions, Routes } from './routes.ts';
+
+export type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
+export type { SendOptions } from './call.ts';
+
+export interface Sender {
+  send(request: OutboundRequest, options: SendOptions): Promise<CallResult>;
+  /** Aborts the calls in flight, as their signals would, and closes every socket. */
+  close(): Promise<void>;
+}
+
+export interface SenderOptions extends RouteOptions {
+  readonly faultPoints?: FaultPoints;
+}
+
+export function createSender({ faultPoints = noFaultPoints, ...routeOptions }: SenderOptions): Sender {
+  const { clock } = routeOptions;
+  const watch = new CallWatch(clock);
+  const routes = new Routes(routeOptions);
+  const closing = new AbortController();
+  const context: CallContext = { clock, watch, closing: closing.signal, faultPoints };
+
+  return {
+    send(request, options) {
+      return new Promise((resolve) => {
+        const refuse = (code: string, error: string) =>
+          new Call(request, options, context, resolve).endUnsent(code, error);
+        const issue = unsendableHeader(request);
+        if (issue !== null) return refuse('invalid_header', issue);
+        if (closing.signal.aborted || options.signal.aborted) return refuse(cancelledCode, givenUpText);
+        const route = routes.of(request);
+        if (typeof route === 'string') return refuse(invalidTlsCode, route);
+        options.onRoute?.(route.spares);
+        const begin = (routed: OutboundRequest, end: (result: CallResult) => void) => {
+          const call = new Call(routed, options, context, end);
+          watch.add(call);
+          return call;
+        };
+        route.send(request, begin, resolve);
+      });
+    },
+    async close() {
+      closing.abort();
+      watch.checkAll();
+      await routes.destroy();
+    },
+  };
+}
+
+/**
+ * Finds headers that undici would refuse, because its pool would then treat the client as busy for ever. Items' headers
+ * were checked at submission; these are the operator's, with secrets filled in.
+ */
+function unsendableHeader({ headers }: OutboundRequest): string | null {
+  for (const name of Object.keys(headers)) {
+    if (!sendableNames.has(name)) {
+      if (name !== 'host' && isConnectionHeader(name)) return `header ${name} belongs to the connection; remove it`;
+      if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(name)) return `${JSON.stringify(name)} is not a header name`;
+      if (sendableNames.size < maxNames) sendableNames.add(name);
+    }
+    if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(headers[name]!))
+      return `header ${name} has a value with characters that no header can hold`;
+  }
+  return null;
+}
+
+/** Nearly all calls have the same few names of headers. */
+const sendableNames = new Set<string>();
+const maxNames = 1000;

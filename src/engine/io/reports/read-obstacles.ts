@@ -1,0 +1,102 @@
+/**
+ * Reads obstacles from the tables, each time with one statement (sql/reports/obstacles.sql, sql/reports/obstacle-lanes.sql). The cost does not
+ * grow with the number of jobs or accounts.
+ */
+import { commitsHangSince, type Database, wasDiskFull } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import type { CoveringLimit } from '../../decisions/reports/condition.ts';
+import { type Obstacle, ofService } from '../../decisions/reports/obstacle.ts';
+
+export interface Obstacles {
+  /** The database's clock. */
+  readonly now: Date;
+  readonly obstacles: readonly Obstacle[];
+}
+
+export interface BatchObstacles extends Obstacles {
+  /** `due`: a job of the sample is due. `scheduled`: only such jobs of the sample wait. null: none waits. */
+  readonly sampled: 'due' | 'scheduled' | null;
+}
+
+type Reader = Pick<Database, 'query'>;
+
+/** While a full disk holds up jobs, writes fail more often than this. */
+const fullDiskMs = 60_000;
+
+const withClock = `with clock as materialized (select ${fn}.at_us(${fn}.clock_us()) as now)`;
+
+/** @param job a job of the first lane, which may pass its stop, and the tenant who asks */
+export async function readLaneObstacles(
+  reader: Reader,
+  laneIds: readonly number[],
+  job?: { readonly jobId: string; readonly tenant: string },
+): Promise<Obstacles> {
+  const [row] = await reader.query<Obstacles>(
+    `${withClock} select now, ${fn}.obstacles(${fn}.lane_refs($1, array[$2::uuid]), $3, now) as obstacles from clock`,
+    [laneIds, job?.jobId ?? null, job?.tenant ?? null],
+    'obstacles-of-lanes',
+  );
+  return row!;
+}
+
+/** Of lanes that need not exist yet. */
+export async function readPlannedObstacles(
+  reader: Reader,
+  tenant: string,
+  lanes: ReadonlyArray<{ readonly queue: string; readonly upstream: string; readonly partitionKey: string }>,
+): Promise<Obstacles> {
+  const [row] = await reader.query<Obstacles>(
+    `${withClock} select now, ${fn}.obstacles(array(
+       select ${fn}.planned_lane(l.queue, l.upstream, l."partitionKey", $2)
+         from jsonb_to_recordset($1::jsonb) l (queue text, upstream text, "partitionKey" text)), $2, now) as obstacles from clock`,
+    [JSON.stringify(lanes), tenant],
+    'obstacles-of-planned-lanes',
+  );
+  return row!;
+}
+
+/** `isBrief`: from a small sample of its jobs. */
+export async function readBatchObstacles(
+  database: Database,
+  batchId: string,
+  { isBrief = false } = {},
+): Promise<BatchObstacles> {
+  const [row] = await database.query<BatchObstacles>(
+    `${withClock} select now, o.* from clock cross join lateral ${fn}.batch_obstacles($1, $2, now) o`,
+    [batchId, isBrief],
+    'obstacles-of-batch',
+  );
+  return { ...row!, obstacles: [...databaseObstacles(database, fullDiskMs), ...row!.obstacles] };
+}
+
+/** What this process has noticed of PostgreSQL. @param withinMs how long a write that met a full disk counts */
+export function databaseObstacles(database: Database, withinMs: number): Obstacle[] {
+  const since = commitsHangSince(database)?.toISOString();
+  const obstacles: Obstacle[] = wasDiskFull(database, withinMs) ? [{ ...ofService, is: 'disk_full' }] : [];
+  return since === undefined ? obstacles : [...obstacles, { ...ofService, is: 'commits_hang', since }];
+}
+
+export async function readUpstreamObstacles(reader: Reader, names: readonly string[]): Promise<Obstacles> {
+  const [row] = await reader.query<Obstacles>(
+    `${withClock} select now, ${fn}.obstacles(${fn}.troubled_lanes($1, '{}', null, now), null, now) as obstacles from clock`,
+    [names],
+    'obstacles-of-upstreams',
+  );
+  return row!;
+}
+
+/** The obstacles of each window and of the upstreams under it, in the same order. A partition key of null means all windows. */
+export function readWindowObstacles(
+  reader: Reader,
+  windows: ReadonlyArray<{ readonly limit: string; readonly partitionKey: string | null }>,
+): Promise<Array<Obstacles & CoveringLimit>> {
+  return reader.query(
+    `${withClock} select now, w.name, coalesce(c.by_partition, false) as by_partition, coalesce(c.upstreams, '{}') as upstreams,
+            ${fn}.obstacles(${fn}.troubled_lanes(c.upstreams, array[w.name], case when c.by_partition then w.key else '' end, now),
+                            null, now) as obstacles
+       from clock cross join unnest($1::text[], $2::text[]) with ordinality w (name, key, index)
+       left join ${fn}.limit_coverage() c on c.name = w.name collate "C" order by w.index`,
+    [windows.map(({ limit }) => limit), windows.map(({ partitionKey }) => partitionKey)],
+    'obstacles-of-windows',
+  );
+}

@@ -1,0 +1,51 @@
+/**
+ * Bodies of responses as they are stored. A short text is stored as the excerpt in the row of its attempt. Everything
+ * else goes compressed into the table `answers`, and the attempt has an excerpt only if the text must be converted. For the reasons, see:
+ * docs/internals/design.md.
+ */
+import { isUtf8 } from 'node:buffer';
+import { promisify } from 'node:util';
+import { constants, createInflateRaw, deflateRaw, inflateRaw, inflateRawSync, type ZlibOptions } from 'node:zlib';
+import { excerptBytes, excerptOf } from '../../decisions/outcome/excerpt.ts';
+
+/** PostgreSQL moves longer values out of the row anyway. */
+const maxInRow = 2_000;
+const deflate = promisify<Buffer, ZlibOptions, Buffer>(deflateRaw);
+const inflate = promisify<Buffer, Buffer>(inflateRaw);
+
+/** Returns null if the excerpt has the whole body. @param isConverted the excerpt has other bytes than the body */
+export async function packBody(body: Buffer, isConverted = false): Promise<Buffer | null> {
+  if (!isConverted && body.length <= maxInRow && isUtf8(body) && !body.includes(0)) return null;
+  return deflate(body, { level: constants.Z_BEST_SPEED });
+}
+
+/** Up to this size, it is faster to unpack it at once. A longer one could hold up the event loop for 50 ms. */
+const maxAtOnce = 16 * 1024;
+/** Most bodies fit into one piece of this size, and are not copied together from several. */
+const chunkSize = 64 * 1024;
+
+export async function unpackBody(packed: Buffer): Promise<Buffer> {
+  return packed.length <= maxAtOnce ? inflateRawSync(packed, { chunkSize }) : inflate(packed);
+}
+
+/**
+ * Bytes of a packed body that are enough for its excerpt: what cannot be compressed grows by 5 bytes in each 16 KiB.
+ */
+export const packedExcerptBytes = excerptBytes + 64;
+
+/**
+ * Unpacks only the excerpt, because the rest can be a thousand times longer.
+ * @param packed its first `packedExcerptBytes`
+ */
+export async function unpackExcerpt(packed: Buffer): Promise<string> {
+  const unpacking = createInflateRaw({ finishFlush: constants.Z_SYNC_FLUSH });
+  unpacking.end(packed);
+  const pieces: Buffer[] = [];
+  let bytes = 0;
+  for await (const piece of unpacking as AsyncIterable<Buffer>) {
+    pieces.push(piece);
+    bytes += piece.length;
+    if (bytes > excerptBytes) break;
+  }
+  return excerptOf(Buffer.concat(pieces), 'application/octet-stream');
+}

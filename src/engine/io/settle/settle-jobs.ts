@@ -1,0 +1,237 @@
+/**
+ * Writes the outcomes of ended calls, many in one statement, each fenced by (job, worker, epoch). What they do in the
+ * database is in sql/settle/settle.sql.
+ */
+
+import { byteaArray, textArray } from '../../../db/binary-array.ts';
+import { column } from '../../../db/column.ts';
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { recordWriter } from '../../../db/record-literal.ts';
+import { codeOf } from '../../../system/error-code.ts';
+import { asAscii, storableJson, untranslatableCharacter, withoutNul } from '../../../system/storable-text.ts';
+import { bodyBytesOf, messageOfRow, type SettleRow } from '../../decisions/outcome/settle-row.ts';
+import { jobRowsOf } from '../../decisions/packs/riders.ts';
+import { refusalKindOf } from '../../decisions/targets/blame.ts';
+import { type Reaction, react } from '../../decisions/targets/controller.ts';
+import { slotsToOverrun } from '../../decisions/targets/quota.ts';
+import { parseState, writeChanges } from '../../decisions/targets/stored-state.ts';
+import { packBody } from './packed-body.ts';
+
+export type { SettleRow };
+
+/** After this many conflicts with other replicas, a settle overwrites their changes, so that a distant replica is not starved. */
+const maxConflicts = 4;
+/** Longer bodies are not sent on the chance that the controller has nothing to decide. */
+const maxBytesOnChance = 262_144;
+
+export interface SettleOptions {
+  /** For the reaper: write only if the worker's lease has expired. */
+  readonly onlyExpired?: boolean;
+  /** Called after the write, if the controller has seen the outcomes. */
+  readonly onReaction?: (reaction: Reaction) => void;
+  /** Called after the write, if the next job of an ordering key may be able to start. */
+  readonly onNextInOrder?: (() => void) | undefined;
+  /** For the jitter of cooldowns. Default: `Math.random`. */
+  readonly random?: () => number;
+}
+
+/**
+ * Writes ended calls and returns the ids of the jobs that this worker still held or had already settled. A job that is
+ * missing from the answer was taken over: its result is kept as evidence on the attempt, and nothing else may be done
+ * with it.
+ */
+export async function settleJobs(
+  database: Database,
+  workerId: string,
+  rows: readonly SettleRow[],
+  options: SettleOptions = {},
+): Promise<Set<string>> {
+  try {
+    return await writeRows(database, workerId, rows, options);
+  } catch (error) {
+    // The settler halves a refused group, so the other rows keep their texts.
+    if (codeOf(error) !== untranslatableCharacter || rows.length > 1) throw error;
+    return writeRows(database, workerId, [await inAnyEncoding(rows[0]!)], options);
+  }
+}
+
+/** Every database can store this row. The body stays exact, because it is stored as bytes. Other texts are reduced to ASCII. */
+async function inAnyEncoding(row: SettleRow): Promise<SettleRow> {
+  const { response, excerpt, jobRows } = row;
+  if (jobRows !== undefined) return { ...row, jobRows: await Promise.all(jobRows.map(inAnyEncoding)) };
+  const ascii = (text: string | null | undefined) => (typeof text === 'string' ? asAscii(text) : null);
+  return {
+    ...row,
+    excerpt: ascii(excerpt),
+    error: ascii(row.error),
+    response: response && {
+      ...response,
+      contentType: ascii(response.contentType),
+      headers: ascii(response.headers),
+      message: ascii(messageOfRow(row)),
+      suspect: response.suspect && JSON.parse(asAscii(JSON.stringify(response.suspect))),
+      packed: response.packed ?? (excerpt === null ? null : await packBody(Buffer.from(excerpt), true)),
+    },
+  };
+}
+
+/** Most settles are one statement. If the outcomes can change a target or a stop, the controller decides between two. */
+async function writeRows(
+  database: Database,
+  workerId: string,
+  rows: readonly SettleRow[],
+  options: SettleOptions,
+): Promise<Set<string>> {
+  const request = requestOf(workerId, rows, options);
+  const bytes = rows.reduce((sum, row) => sum + bodyBytesOf(row), 0);
+  const readsFirst = request.refused.length > 0 || bytes > maxBytesOnChance;
+  let result = readsFirst ? await readState(database, request, rows) : await write(database, request, rows, null);
+  let reaction: Reaction | undefined;
+  for (let conflicts = 0; result.state !== null; conflicts += 1) {
+    const state = parseState(result.state);
+    reaction = react(state, rows, options.random ?? Math.random);
+    result = await write(
+      database,
+      request,
+      reaction.rows,
+      writeChanges(reaction, state.nowMs, conflicts >= maxConflicts),
+    );
+  }
+  if (reaction !== undefined) options.onReaction?.(reaction);
+  if (result.needs_claim) options.onNextInOrder?.();
+  return new Set(result.ids);
+}
+
+interface SettleRequest {
+  readonly workerId: string;
+  readonly onlyExpired: boolean;
+  readonly lanes: readonly number[];
+  /** Ids of the jobs whose calls were refused. */
+  readonly refused: readonly string[];
+  /** The lowest `slotsToOverrun` of the quotas that responses report; null: none does. */
+  readonly quota: number | null;
+  readonly hasTokens: boolean;
+}
+
+/** `state` is not null if nothing was written. */
+interface Result {
+  readonly ids: readonly string[] | null;
+  readonly state: string | null;
+  readonly needs_claim?: boolean | null;
+}
+
+function requestOf(
+  workerId: string,
+  rows: readonly SettleRow[],
+  { onlyExpired = false }: SettleOptions,
+): SettleRequest {
+  const lanes = new Set<number>();
+  const refused: string[] = [];
+  let quota: number | null = null;
+  let hasTokens = false;
+  for (const row of rows) {
+    if (row.laneId === undefined) continue;
+    lanes.add(row.laneId);
+    if (row.ifRefused !== null || refusalKindOf(row) !== null) refused.push(row.jobId);
+    if (row.quota !== null) quota = Math.min(quota ?? Infinity, slotsToOverrun(row.quota));
+    hasTokens ||= row.tokenVersion !== undefined;
+  }
+  return { workerId, onlyExpired, lanes: [...lanes], refused, quota, hasTokens };
+}
+
+async function readState(
+  database: Database,
+  { workerId, refused }: SettleRequest,
+  rows: readonly SettleRow[],
+): Promise<Result> {
+  const [result] = await database.query<Result>(
+    `select null as ids, ${fn}.read_state($1::uuid, $2::uuid[], $3::uuid[]) as state`,
+    [workerId, rows.map(({ jobId }) => jobId), refused],
+    'read-state',
+  );
+  return result!;
+}
+
+/** @param changes null: the controller has not seen these outcomes */
+async function write(
+  database: Database,
+  request: SettleRequest,
+  rows: readonly SettleRow[],
+  changes: string | null,
+): Promise<Result> {
+  const points = request.onlyExpired
+    ? ({ before: 'reaper.before_settle', after: 'reaper.after_settle' } as const)
+    : ({
+        before: 'settle.before',
+        after: rows.some((row) => row.throttle !== null) ? 'cooldown.after' : 'settle.after',
+      } as const);
+  const bodies: Buffer[] = [];
+  const outcomes = outcomeArrays(jobRowsOf(rows), bodies);
+  const [result] = await database.query<Result>(
+    `select * from ${fn}.settle($1::jsonb, ${fn}.outcomes_of(
+       p_shared => $4::text[]::${fn}.outcome[], p_jobs => $5, p_sent_after_ms => $6, p_ended_after_ms => $7, p_excerpts => $8,
+       p_digests => $9, p_headers => $10), $2::bytea[], $3::jsonb)`,
+    [JSON.stringify(request), byteaArray(bodies), changes, ...outcomes],
+    'settle',
+    points,
+  );
+  return result!;
+}
+
+/** The arguments of `fn.outcomes_of`. Adds the packed bodies to `bodies`. */
+function outcomeArrays(rows: readonly SettleRow[], bodies: Buffer[]): unknown[] {
+  const shared = rows.map((row) => writeOutcome(row, bodies));
+  const texts = (values: readonly (string | null)[]) => textArray(values.map((text) => text && withoutNul(text)));
+  return [
+    textArray(shared.map((text, at) => (text === shared[at - 1] ? null : text))),
+    column(rows.map((row) => row.jobId)),
+    column(rows.map((row) => row.sentAfterMs)),
+    column(rows.map((row) => row.endedAfterMs)),
+    texts(rows.map(({ response, excerpt }) => (!response?.packed || response.isConverted ? excerpt : null))),
+    column(rows.map((row) => row.sha256)),
+    texts(rows.map(({ response }) => response?.headers ?? null)),
+  ];
+}
+
+/** For a field that `outcomeArrays` sends by itself. */
+const inOwnArray = () => null;
+
+/** Writes a value of `fn.outcome`. Adds the packed body, if there is one, to `bodies`. */
+const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome', {
+  job_id: inOwnArray,
+  epoch: (row) => row.epoch,
+  upstream: (row) => row.upstream,
+  next: ({ next }) => (next.kind === 'stopped' ? 'ready' : next.kind),
+  state: ({ next }) => (next.kind === 'done' ? next.state : null),
+  reason: ({ next }) => ('reason' in next ? next.reason : null),
+  evidence: ({ next }) => (next.kind === 'done' ? next.evidence : null),
+  delay_ms: ({ next }) => (next.kind === 'scheduled' ? next.delayMs : null),
+  outcome: (row) => row.outcome,
+  charged: (row) => row.charge,
+  status: (row) => row.status,
+  sent_after_ms: inOwnArray,
+  ended_after_ms: inOwnArray,
+  retry_after_ms: (row) => row.retryAfterMs,
+  capped: (row) => row.retryAfterCapped,
+  excerpt: inOwnArray,
+  truncated: (row) => row.truncated,
+  sha256: inOwnArray,
+  error: (row) => row.error,
+  code: (row) => row.code ?? null,
+  message: (row) => (row.outcome === 'success' ? null : messageOfRow(row)),
+  rule: (row) => row.rule,
+  effect: (row) => row.mayHaveHadEffect,
+  unknown: (row) => row.outcomeUnknown,
+  unused: (row) => row.permitUnused,
+  verdict: (row) => row.reconciliation,
+  costs: ({ costs }) => costs && JSON.stringify(costs),
+  content_type: ({ response }) => response?.contentType ?? null,
+  missing: ({ response }) => response?.missing ?? null,
+  body: ({ response }, bodies) => (response?.packed ? bodies.push(response.packed) : null),
+  headers: inOwnArray,
+  suspect: ({ response }) => (response?.suspect ? storableJson(response.suspect) : null),
+  seals: ({ inPack }) => (inPack?.isSealed === inPack?.wasSealed ? null : inPack!.isSealed),
+  pack_cap: ({ inPack }) => inPack?.cap ?? null,
+  pack_list: ({ inPack }) => inPack?.list ?? null,
+});

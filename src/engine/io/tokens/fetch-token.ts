@@ -1,0 +1,117 @@
+/** One fetch of a token: opens the credentials, makes the call, and seals its result. It uses no database. */
+
+import { isDeepStrictEqual } from 'node:util';
+import type { Clock } from '../../../system/clock.ts';
+import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
+import { fillCredentials, listedFor, type ReadSecret } from '../../decisions/credentials/fill-secrets.ts';
+import { type Grants, refreshTokenToSend, withRotated } from '../../decisions/credentials/grants.ts';
+import type { OAuthCredentials } from '../../decisions/credentials/schema.ts';
+import { mayReach, upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
+import type { Vault } from '../../decisions/credentials/vault.ts';
+import { backoffMs } from '../../decisions/outcome/retry-policy.ts';
+import { delayed, type Failure, readTokenResponse } from '../../decisions/outcome/token-response.ts';
+import { buildTokenRequest, type SentCredentials, secretsOf } from '../../decisions/requests/token-request.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { openCredentials } from '../credentials/store-credentials.ts';
+import type { Sender } from '../outbound/send-request.ts';
+import { signAssertion } from './assertion.ts';
+import type { FetchEnd, TokenLease } from './token-store.ts';
+
+export interface FetchDependencies {
+  readonly sender: Sender;
+  readonly clock: Clock;
+  readonly vault: Vault;
+  readonly readSecret: ReadSecret;
+  readonly faultPoints?: FaultPoints;
+}
+
+/** A token must leave time for its write and for a claim. */
+const leastUseMs = 100;
+const backoff = { base_ms: 500, cap_ms: 60_000 };
+/** Time for a refresh that the provider still has in progress. */
+const confirmMs = 2_000;
+
+/** @param elapsedMs the time since before the lease was asked for */
+export async function fetchToken(
+  lease: TokenLease,
+  definition: Upstream,
+  elapsedMs: () => number,
+  { sender, clock, vault, readSecret, faultPoints = noFaultPoints }: FetchDependencies,
+): Promise<FetchEnd> {
+  const upstream = upstreamOfAccount(definition, lease);
+  const accountRef = { upstream: lease.upstream.name, partitionKey: lease.partitionKey };
+  const seal = (text: string) => vault.seal(text, accountRef).toString('base64');
+  const cannot = (why: string) => failed(lease, delayed(`No token can be fetched: ${why}`));
+  const sealed = Buffer.from(lease.credentials, 'base64');
+  const stored = openCredentials(vault, sealed, accountRef) as OAuthCredentials | undefined;
+  if (stored === undefined) return cannot(vault.whyClosed(sealed));
+  const secrets: string[] = [];
+  const listed = listedFor(lease.partitionKey, upstream);
+  const given = fillCredentials(stored, readSecret, secrets, listed);
+  if ('kind' in given) return cannot(given.error);
+  if (!mayReach(given.token_url, lease, upstream))
+    return cannot('account_origins of the upstream does not allow token_url');
+  const hasConsent = given.type === 'oauth2_refresh_token';
+  let grants: Grants = [];
+  if (hasConsent && lease.grants !== null) {
+    const sealedGrants = Buffer.from(lease.grants, 'base64');
+    const text = vault.open(sealedGrants, accountRef);
+    // Without them, the token of the PUT may be one that was replaced.
+    if (text === undefined) return cannot(vault.whyClosed(sealedGrants, 'PUT them with a new refresh_token'));
+    grants = JSON.parse(text) as Grants;
+  }
+  let sent: SentCredentials = hasConsent ? { ...given, refresh_token: refreshTokenToSend(grants, given) } : given;
+  if (given.type === 'oauth2_jwt_bearer') {
+    const assertion = await signAssertion(given, clock.wallMs());
+    if (typeof assertion !== 'string') return cannot(assertion.error);
+    sent = { ...given, assertion };
+  }
+
+  await faultPoints.pass('token.leased');
+  const request = buildTokenRequest(sent, upstream, readSecret, Math.ceil(lease.timeoutMs - elapsedMs()));
+  if ('kind' in request) return cannot(request.error);
+  const result = await sender.send(request, {
+    startedAtMs: clock.monotonicMs(),
+    signal: { aborted: false },
+    // A request that leaves late would have no time for its response.
+    mayStillSend() {
+      if (elapsedMs() > lease.timeoutMs / 2) return false;
+      void faultPoints.pass('token.sent');
+      return true;
+    },
+  });
+  const { refreshToken, ...read } = readTokenResponse(result, {
+    hasConsent,
+    // Some providers refuse a refresh only because it is early.
+    mayRefuse: lease.isUnconfirmed && lease.usableForMs <= elapsedMs(),
+    secrets: [...secrets, ...secretsOf(given), ...secretsOf(sent)],
+    nowWallMs: clock.wallMs(),
+    retryAfterCapMs: upstream.retry.retry_after_cap_s * 1000,
+  });
+  const isRotated = hasConsent && refreshToken !== undefined && refreshToken !== refreshTokenToSend(grants, given);
+  const rotated = isRotated ? { newGrants: seal(JSON.stringify(withRotated(grants, given, refreshToken))) } : {};
+  // The refusal of a secret that has changed since says nothing about its new value.
+  const isRefusal = read.kind === 'refused' || (read.kind === 'delayed' && read.code === 'unconfirmed_refusal');
+  if (isRefusal && !isDeepStrictEqual(given, fillCredentials(stored, readSecret, [], listed))) {
+    return failed(lease, delayed('A secret has changed during the token request', read.status));
+  }
+  if (read.kind !== 'success') return { ...failed(lease, read), ...rotated };
+  const token = { ...read, accessToken: seal(read.accessToken), ...rotated };
+  const tookMs = elapsedMs();
+  if (read.usableForMs === null || read.usableForMs - tookMs >= leastUseMs) return token;
+  if (lease.failures === 0) {
+    return { ...failed(lease, delayed('The token endpoint took longer than its token may be used')), ...rotated };
+  }
+  // An endpoint that is always this slow would hold its jobs for ever. Its tokens can only work if they begin with the response.
+  return { ...token, usableForMs: read.usableForMs + tookMs, refreshAfterMs: tookMs };
+}
+
+export function failed({ failures, isUnconfirmed, usableForMs }: TokenLease, failure: Failure): FetchEnd {
+  const random01 = 0.5 + Math.random() / 2;
+  let delayMs = backoffMs(backoff, failures + 1, random01);
+  // The request that decides comes soon after the first refusal, or when the old token ends.
+  if (failure.code === 'unconfirmed_refusal') {
+    delayMs = Math.max(confirmMs * random01, isUnconfirmed ? Math.min(delayMs, usableForMs) : 0);
+  }
+  return { ...failure, delayMs: Math.max(delayMs, failure.waitMs ?? 0) };
+}

@@ -1,0 +1,87 @@
+/** Leases wanted tokens, and writes how their fetches ended. The statements are in sql/targets/token.sql. */
+
+import { v7 as newId } from 'uuid';
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { codeOf } from '../../../system/error-code.ts';
+import { asAscii, untranslatableCharacter } from '../../../system/storable-text.ts';
+import type { Failure, Lifetime } from '../../decisions/outcome/token-response.ts';
+import type { WrittenBy } from '../../model/definitions/written-by.ts';
+import type { StoredUpstream } from '../claim/claim-jobs.ts';
+
+/** The right to fetch one token. Sealed values are in base64. */
+export interface TokenLease {
+  readonly id: string;
+  /** When it began, in microseconds by the database's clock. */
+  readonly atUs: number;
+  /** The token call must end within this time after that. The lease lasts longer. */
+  readonly timeoutMs: number;
+  readonly upstream: StoredUpstream;
+  readonly partitionKey: string;
+  readonly writtenBy?: WrittenBy | null;
+  readonly credentials: string;
+  readonly credentialsVersion: number;
+  /** null: no refresh token was rotated. */
+  readonly grants: string | null;
+  readonly rotations: number;
+  /** Fetches in a row that failed. */
+  readonly failures: number;
+  /** The last fetch got a refusal that this one can confirm. */
+  readonly isUnconfirmed: boolean;
+  /** How long after `atUs` the stored access token may be used, up to a day; 0: there is none. */
+  readonly usableForMs: number;
+}
+
+export interface TokenLeases {
+  readonly leases: readonly TokenLease[];
+  /** When the next token is wanted; null: none is. */
+  readonly nextInMs: number | null;
+}
+
+/** How a fetch ended. Sealed values are in base64. */
+export type FetchEnd = (
+  | ({ readonly kind: 'success'; readonly accessToken: string } & Lifetime)
+  | (Failure & { readonly delayMs: number })
+) & { readonly newGrants?: string };
+
+export interface Room {
+  readonly max: number;
+  readonly ofOneUpstream: number;
+  /** The fetches that this worker has in progress, by upstream. */
+  readonly busy: Readonly<Record<string, number>>;
+}
+
+export async function leaseTokens(database: Database, { max, ofOneUpstream, busy }: Room): Promise<TokenLeases> {
+  const [row] = await database.query<{ result: TokenLeases }>(
+    `select ${fn}.lease_tokens($1::uuid, $2::int, $3::int, $4::jsonb) as result`,
+    [newId(), max, ofOneUpstream, JSON.stringify(busy)],
+    'lease-tokens',
+  );
+  return row!.result;
+}
+
+/** May be repeated after an error. */
+export async function endFetch(database: Database, lease: TokenLease, end: FetchEnd): Promise<void> {
+  try {
+    await writeEnd(database, lease, end);
+  } catch (error) {
+    if (codeOf(error) !== untranslatableCharacter || end.kind === 'success') throw error;
+    await writeEnd(database, lease, { ...end, error: asAscii(end.error) });
+  }
+}
+
+async function writeEnd(database: Database, lease: TokenLease, end: FetchEnd): Promise<void> {
+  const { id, atUs, partitionKey, credentialsVersion, rotations } = lease;
+  const upstream = lease.upstream.name;
+  const [row] = await database.query<{ revived: boolean }>(
+    `select ${fn}.end_fetch($1::jsonb) as revived`,
+    [JSON.stringify({ ...end, id, atUs, upstream, partitionKey, credentialsVersion, rotations })],
+    'end-fetch',
+    { before: 'token.before_write', after: 'token.after_write' },
+  );
+  if (!row!.revived) return;
+  await database.query(`select ${fn}.resume_lanes(${fn}.stopped_lanes($1::text, nullif($2::text, '')))`, [
+    upstream,
+    partitionKey,
+  ]);
+}

@@ -1,0 +1,27 @@
+/** An account: what differs for the jobs with one partition key at an upstream. Owns its fields, defaults and bounds. */
+import { z } from 'zod';
+import { defaultTenant } from '../../../system/access.ts';
+import { baseUrlSchema, definitionName, headersSchema, int32Max } from './definitions.ts';
+
+const size = z.number().int().min(0).max(int32Max).optional();
+
+/** Without `credentials`, which are never stored beside these fields. */
+export const accountSchema = z.strictObject({
+  tenant: definitionName.default(defaultTenant).describe('The only tenant whose items may name the account'),
+  base_url: baseUrlSchema.nullable().default(null).describe("Replaces the upstream's; null: that of the upstream"),
+  headers: headersSchema.describe(
+    "Sent with every call, and replace the upstream's headers of the same names. Stored and shown as written",
+  ),
+  limits: z
+    .record(
+      definitionName,
+      z.strictObject({
+        limit: size.describe('Starts per period; 0 pauses the account. Default: that of the rate limit'),
+        burst: size.describe('For `token_bucket`: the size of the bucket. Default: that of the rate limit'),
+      }),
+    )
+    .default({})
+    .describe('The sizes that rate limits with `by_partition` have for this account, by their names'),
+});
+
+export type Account = z.output<typeof accountSchema>;

@@ -1,0 +1,432 @@
+/**
+ * What an operator declares: upstreams, rate limits and queues, in one shape for the config file and the admin API.
+ * Owns their fields, defaults and bounds (zod), and nothing that needs the other definitions: that is `check-definitions.ts`.
+ */
+
+import { z } from 'zod';
+import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+import { costFromSchema } from '../../decisions/items/estimate-cost.ts';
+import { conditionsSchema } from '../../decisions/outcome/conditions.ts';
+import { rateHeaderForms } from '../../decisions/outcome/rate-headers.ts';
+import { rulesSchema } from '../../decisions/outcome/rules.ts';
+import { algorithmFields, algorithmNames } from '../windows/rate-window.ts';
+import { accountOriginsSchema } from './account-origins.ts';
+import { packsSchema } from './pack-entry.ts';
+
+export const definitionNamePattern = /^[a-z0-9][a-z0-9._-]{0,62}$/;
+export const definitionName = z
+  .string()
+  .regex(definitionNamePattern, 'must match [a-z0-9][a-z0-9._-]{0,62}')
+  .describe('1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit');
+
+/** 31 days in seconds: the longest period of a rate limit. */
+export const maxPeriodSeconds = 2_678_400;
+/** Two hours: the longest calls of known APIs take one. */
+export const maxTimeoutMs = 7_200_000;
+/** 30 days. */
+const maxTrySeconds = 2_592_000;
+const maxConnectTimeoutMs = 900_000;
+/** What one call may hold in memory. */
+const maxAnswerBytes = 16_777_216;
+export const int32Max = 2_147_483_647;
+
+const status = z.number().int().min(100).max(599);
+const headerName = z.string().regex(/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/, 'must be a header name (RFC 9110 token)');
+
+/** A field that release 1.0.0 does not know is left out while it is false or empty (new-features.ts). */
+function unlessUnused<T>(value: T): T {
+  return (value === false || (Array.isArray(value) && value.length === 0) ? undefined : value) as T;
+}
+
+export const retryPolicySchema = z
+  .strictObject({
+    max_attempts: z
+      .number()
+      .int()
+      .min(1)
+      .max(1000)
+      .default(5)
+      .describe('Attempts a job may spend; throttles are counted separately'),
+    base_ms: z
+      .number()
+      .int()
+      .min(1)
+      .max(86_400_000)
+      .default(500)
+      .describe('First backoff, in milliseconds, before jitter'),
+    cap_ms: z.number().int().min(1).max(86_400_000).default(30_000).describe('Longest backoff, in milliseconds'),
+    max_throttles: z.number().int().min(0).max(1_000_000).default(100).describe('Throttled answers a job may get'),
+    retry_after_cap_s: z
+      .number()
+      .int()
+      .min(1)
+      .max(maxPeriodSeconds)
+      .default(86_400)
+      .describe('Upper limit for Retry-After, in seconds; longer waits are shortened to it'),
+    for_s: z
+      .int()
+      .min(0)
+      .max(maxTrySeconds)
+      .optional()
+      .describe(
+        'A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts`',
+      ),
+  })
+  .overwrite(({ for_s, ...retry }) => (for_s ? { ...retry, for_s } : retry));
+
+const reconcileEntry = z.union(
+  [status, conditionsSchema],
+  'must be a status such as 404, or conditions such as { "status": 200, "body": { "": { "empty": true } } }',
+);
+
+export const reconcileSchema = z.strictObject({
+  path: z
+    .string()
+    .regex(/^\//, 'must start with /')
+    .describe('Sluice sends a GET to this path; `{key}` is replaced by the outbound key, percent-encoded'),
+  applied_when: z
+    .array(reconcileEntry)
+    .min(1)
+    .default([200])
+    .describe(
+      'Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list',
+    ),
+  absent_when: z
+    .array(reconcileEntry)
+    .min(1)
+    .default([404])
+    .describe(
+      'Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses',
+    ),
+});
+
+export const answersSchema = z.strictObject({
+  keep: z
+    .enum(['full', 'excerpt', 'none'])
+    .default('full')
+    .describe(
+      '`full`: the whole response, and a success whose body breaks off has an unknown outcome. `excerpt`: the first 64 KiB. `none`: only the status',
+    ),
+  max_bytes: z
+    .number()
+    .int()
+    .min(1)
+    .max(maxAnswerBytes)
+    .default(4_194_304)
+    .describe('A longer response is cut to this many bytes, and the answer has `"complete": false`'),
+  headers: z
+    .array(headerName)
+    .max(32)
+    .default([])
+    .describe('Response headers to keep, in addition to those that every answer keeps'),
+});
+
+export const usualOutageFailures = 10;
+
+export const outageSchema = z
+  .strictObject({
+    failures: z
+      .number()
+      .int()
+      .min(1)
+      .max(1000)
+      .default(usualOutageFailures)
+      .describe('Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one'),
+    within_s: z.number().int().min(1).max(3600).default(30).describe('The time in which they fail, in seconds'),
+    max_s: z
+      .number()
+      .int()
+      .min(1)
+      .max(maxPeriodSeconds)
+      .default(86_400)
+      .describe('After an outage has lasted this many seconds without a success, failed calls spend attempts again'),
+    probe_path: z
+      .string()
+      .regex(/^\//, 'must start with /')
+      .nullish()
+      .describe(
+        'In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test',
+      ),
+  })
+  .overwrite(({ probe_path, ...outage }) => (probe_path ? { ...outage, probe_path } : outage));
+
+/** Longer than the bundle of all public certificate authorities. */
+const pem = z.string().min(1).max(524_288);
+
+export const tlsSchema = z.strictObject({
+  ca: pem.optional().describe('The certificate authorities to trust instead of the public ones: PEM text or `${NAME}`'),
+  cert: pem.optional().describe('The client certificate: PEM text or `${NAME}`'),
+  key: pem.optional().describe('The private key of the client certificate. It must be a secret: `${NAME}`'),
+});
+
+export const headersSchema = z.record(headerName, z.string().max(8192)).default({});
+export const baseUrlSchema = z.url({ protocol: /^https?$/, error: 'must be an http or https URL' });
+
+export const upstreamSchema = z.strictObject({
+  base_url: baseUrlSchema.describe("A job's path is appended and cannot leave it"),
+  headers: headersSchema.describe(
+    'Sent with every call. Stored and shown as written, so write credentials as `${NAME}`. Sluice reads that environment variable at the time of the call',
+  ),
+  idempotency_header: headerName
+    .nullable()
+    .default('Idempotency-Key')
+    .describe(
+      'Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning',
+    ),
+  key_ttl_s: z
+    .number()
+    .int()
+    .min(1)
+    .max(315_360_000)
+    .default(86_400)
+    .describe('How long the API remembers a key, in seconds'),
+  timeout_ms: z
+    .number()
+    .int()
+    .min(1)
+    .max(maxTimeoutMs)
+    .default(15_000)
+    .describe('Time limit for the whole call, including the body, in milliseconds'),
+  idle_timeout_ms: z
+    .number()
+    .int()
+    .min(1)
+    .max(maxTimeoutMs)
+    .nullable()
+    .default(null)
+    .describe('Longest time between two bytes of a response, in milliseconds; null: no limit but `timeout_ms`'),
+  live_streams: z
+    .boolean()
+    .default(false)
+    .describe(
+      'For live calls, `timeout_ms` limits the wait for the headers, and each silence unless `idle_timeout_ms` is set. A response may last for two hours',
+    ),
+  connect_timeout_ms: z
+    .number()
+    .int()
+    .min(1)
+    .max(maxConnectTimeoutMs)
+    .default(5_000)
+    .describe('Time limit for connecting, including TLS, in milliseconds'),
+  retry: retryPolicySchema
+    .default(() => retryPolicySchema.parse({}))
+    .describe('How often, and after which waits, a call is made again'),
+  cooldown_s: z
+    .number()
+    .min(0.1)
+    .max(maxPeriodSeconds)
+    .nullable()
+    .default(null)
+    .describe(
+      'How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random',
+    ),
+  success_statuses: z.array(status).nullable().default(null).describe('Replaces the default (2xx)'),
+  retry_statuses: z
+    .array(status)
+    .nullable()
+    .default(null)
+    .describe('Replaces the default (408, 425, 5xx); 429 is always a throttle'),
+  rules: rulesSchema
+    .default([])
+    .describe('Rules that override the usual meaning of a status. The first rule that matches decides'),
+  packs: packsSchema
+    .overwrite(unlessUnused)
+    .optional()
+    .describe(
+      'Bulk endpoints. Sluice joins waiting jobs for one of them into one call, and gives each job its own result',
+    ),
+  on_unknown: z
+    .enum(['resend', 'hold'])
+    .nullable()
+    .default(null)
+    .describe(
+      'What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend',
+    ),
+  outage: outageSchema
+    .nullable()
+    .default(() => outageSchema.parse({}))
+    .describe(
+      'Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection',
+    ),
+  reconcile: reconcileSchema
+    .nullable()
+    .default(null)
+    .describe(
+      'If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job',
+    ),
+  pace: z
+    .enum(['auto', 'even', 'off'])
+    .default('auto')
+    .describe(
+      '`auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. `off`: only limits and cooldowns apply',
+    ),
+  rate_headers: z
+    .enum(rateHeaderForms)
+    .default('off')
+    .describe('The rate-limit headers that are read from every response. They can close the upstream early'),
+  answers: answersSchema
+    .default(() => answersSchema.parse({}))
+    .describe('How much of each response is stored. A response is kept as long as its job'),
+  tls: tlsSchema.nullable().default(null).describe('A private certificate authority, or a client certificate'),
+  proxy: z.boolean().default(true).describe('false: connect directly, also if `HTTPS_PROXY` or `HTTP_PROXY` is set'),
+  gateway: z
+    .boolean()
+    .default(false)
+    .describe('Keys with the scope `submit` may make live calls, at `/gateway/{upstream}/{path}`'),
+  rewrite_urls: z
+    .boolean()
+    .default(false)
+    .describe('In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway'),
+  routes: z
+    .array(
+      z.strictObject({
+        path: z
+          .string()
+          .max(200)
+          .regex(/^\/[^?#\s]*$/, 'must start with / and have no query')
+          .describe('The whole path after `base_url`, without the query. `*` matches any characters, also `/`'),
+        upstream: definitionName,
+      }),
+    )
+    .max(500)
+    .default([])
+    .describe(
+      'Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins',
+    ),
+  accounts: z
+    .enum(['optional', 'required'])
+    .default('optional')
+    .describe('`required`: an item is rejected unless its partition key names an account of its tenant'),
+  account_secrets: z
+    .array(z.string().regex(/^[A-Za-z_][A-Za-z0-9_]*$/, 'must be the name of a secret, such as API_KEY'))
+    .nullable()
+    .default(null)
+    .describe(
+      'The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin',
+    ),
+  account_origins: accountOriginsSchema,
+  fuse: z
+    .strictObject({ statuses: z.array(status).default([401]).describe('Statuses that stop a lane') })
+    .default({ statuses: [401] })
+    .meta({ deprecated: true })
+    .describe(
+      'Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule',
+    ),
+  paused: z.boolean().default(false).describe('Its jobs wait'),
+  allow_private_addresses: z
+    .boolean()
+    .default(false)
+    .describe('Calls may go to loopback, private, link-local and metadata addresses'),
+});
+
+export const rateLimitSchema = z.strictObject({
+  limit: z.number().int().min(0).max(int32Max).nullable().describe('Starts per period; 0 pauses; null: no start limit'),
+  per: z
+    .number()
+    .int()
+    .min(1)
+    .max(maxPeriodSeconds)
+    .default(1)
+    .describe('Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1'),
+  algorithm: z
+    .enum(algorithmNames)
+    .default('sliding_window')
+    .describe('How starts are counted. docs/reference/limits.md compares the algorithms'),
+  ...algorithmFields,
+  slack_ms: z
+    .number()
+    .int()
+    .min(0)
+    .max(10_000)
+    .default(25)
+    .describe('Safety margin for varying network delay between sending and arrival, in milliseconds'),
+  max_in_flight: z
+    .number()
+    .int()
+    .min(1)
+    .max(1_000_000)
+    .nullable()
+    .default(null)
+    .describe('Maximum number of calls in flight across all replicas'),
+  live_reserve: z
+    .number()
+    .min(0)
+    .lt(1)
+    .default(0)
+    .describe('The share of `limit`, `burst` and `max_in_flight` that jobs leave to live calls'),
+  cost_from: costFromSchema
+    .nullable()
+    .default(null)
+    .describe('Estimates the cost of items that name none for this limit; null: their `cost` applies'),
+  settle_from: z
+    .array(jsonPointerSchema)
+    .min(1)
+    .max(16)
+    .nullable()
+    .default(null)
+    .describe(
+      'JSON pointers into the response. The sum of these members is what the call has cost, and corrects the window',
+    ),
+  per_item: z
+    .boolean()
+    .overwrite(unlessUnused)
+    .optional()
+    .describe(
+      'A pack costs the sum of its jobs. Default: as much as its most expensive job, unless `cost_from` is set',
+    ),
+  by_partition: z.boolean().default(false).describe('One window per partition key'),
+  scope: z
+    .enum(['fleet', 'process'])
+    .default('fleet')
+    .describe('`fleet`: all replicas share the limit. `process`: each process keeps a token bucket of its own'),
+  shares_cooldown: z.boolean().default(false).describe('A throttle under this limit closes everything under it'),
+  upstreams: z.array(definitionName).default([]).describe('It covers jobs of these upstreams'),
+  queues: z.array(definitionName).default([]).describe('It covers jobs of these queues'),
+});
+
+/** A limit with the scope `process` always counts as a token bucket. */
+export function algorithmOfLimit({ scope, algorithm }: Pick<RateLimit, 'scope' | 'algorithm'>): RateLimit['algorithm'] {
+  return scope === 'process' ? 'token_bucket' : algorithm;
+}
+
+export const queueSchema = z.strictObject({
+  paused: z.boolean().default(false).describe('Its jobs wait'),
+  ordering: z
+    .enum(['none', 'fifo'])
+    .default('none')
+    .describe('`fifo`: one unfinished job at a time per lane, in order of acceptance'),
+  reserved_slots: z
+    .number()
+    .int()
+    .min(0)
+    .max(10_000)
+    .default(0)
+    .describe('Worker slots of each process that only this queue may use'),
+  weight: z
+    .number()
+    .gt(0)
+    .max(1000)
+    .default(1)
+    .describe('Share of the other slots, compared with the weights of the queues that have work'),
+});
+
+export type Upstream = z.output<typeof upstreamSchema>;
+export type Reconcile = z.output<typeof reconcileSchema>;
+export type RetryPolicy = z.output<typeof retryPolicySchema>;
+export type RateLimit = z.output<typeof rateLimitSchema>;
+export type Queue = z.output<typeof queueSchema>;
+
+/** The three kinds, as paths of the admin API and members of the config file name them. */
+export type DefinitionKind = 'upstreams' | 'rate_limits' | 'queues';
+
+/** The names of the kinds in messages. */
+export const kindWords: Readonly<Record<DefinitionKind, string>> = {
+  upstreams: 'upstream',
+  rate_limits: 'rate limit',
+  queues: 'queue',
+};
+
+/** Whether two values of `base_url` lead to the same address. */
+export function isSameAddress(a: string, b: string): boolean {
+  return new URL(a).href.replace(/\/+$/, '') === new URL(b).href.replace(/\/+$/, '');
+}

@@ -1,0 +1,88 @@
+/**
+ * Failures to connect that waiting cannot cure, each with its cause and its remedy. They are recognised by the code in the
+ * error text of an attempt, so stored attempts can be read too. The codes come from Node, OpenSSL and `src/engine/outbound`.
+ * For missing secrets and keys, earlier releases have stored only a sentence.
+ */
+import { missingSecretCode } from './outcome.ts';
+
+export const missingKeyCode = 'missing_encryption_key';
+export const invalidTlsCode = 'invalid_tls';
+export const proxyCredentialsCode = 'proxy_credentials';
+export const proxyRefusedCode = 'proxy_refused';
+
+export const untrustedCertificate = 'the certificate is not trusted';
+
+export interface LastingFailure {
+  /** Continues "Sluice cannot connect to X: ". */
+  readonly cause: string;
+  readonly advice: string;
+}
+
+/** The alerts with which a server refuses a client certificate, or its absence (RFC 8446, 6.2). */
+const refusedCertificate = /ERR_SSL_\S*ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA|ACCESS_DENIED|DECRYPT_ERROR)/;
+
+/** The first that matches counts. */
+const failures: ReadonlyArray<readonly [code: RegExp, cause: string, advice: string]> = [
+  [
+    new RegExp(`${missingKeyCode}|^the stored credentials cannot be decrypted`),
+    'a worker cannot read the credentials',
+    'Give every worker the key in SLUICE_ENCRYPTION_KEYS, or store the credentials again.',
+  ],
+  [
+    new RegExp(`${missingSecretCode}|^the environment variable .+ is not set in this process`),
+    'a worker lacks a secret',
+    'Set the variable and restart the workers, or create the file that its _FILE variable names.',
+  ],
+  [
+    new RegExp(proxyCredentialsCode),
+    'the proxy asks for valid credentials',
+    'Correct the user and password in HTTPS_PROXY or HTTP_PROXY, and restart Sluice.',
+  ],
+  [
+    new RegExp(proxyRefusedCode),
+    'the proxy refuses the connection',
+    'Allow the host at the proxy, or set "proxy": false on the upstream.',
+  ],
+  [new RegExp(invalidTlsCode), 'its tls settings cannot be used', 'Correct tls of the upstream, or its secrets.'],
+  [refusedCertificate, 'the server refuses the client certificate', 'Correct tls.cert and tls.key of the upstream.'],
+  [
+    /ERR_TLS_CERT_ALTNAME_INVALID/,
+    'the certificate is for another host',
+    'Correct base_url of the upstream, or have the certificate replaced.',
+  ],
+  [
+    /\b(CERT_[A-Z_]+|\w*SELF_SIGNED_CERT\w*|UNABLE_TO_(GET_ISSUER|VERIFY)\w+|INVALID_(CA|PURPOSE)|PATH_LENGTH_EXCEEDED)\b/,
+    untrustedCertificate,
+    'If a private authority has signed it, set tls.ca of the upstream. Otherwise have the certificate replaced.',
+  ],
+  [
+    /ERR_SSL_\S*(WRONG_VERSION|PROTOCOL|HANDSHAKE_FAILURE|UNRECOGNIZED_NAME|PACKET_LENGTH|TOO_SMALL|LEGACY|INSUFFICIENT)/,
+    'the TLS handshake fails',
+    'Check the scheme and port of base_url, and whether the server needs a client certificate.',
+  ],
+  [
+    /\b(ENOTFOUND|EAI_AGAIN|EAI_FAIL)\b/,
+    'the host name is unknown',
+    'Check the name, and the DNS of the machines that run Sluice.',
+  ],
+  [
+    /\baddress_refused\b/,
+    'its address is not public',
+    'Set allow_private_addresses on the upstream if calls may go there.',
+  ],
+];
+
+/** @param error of an attempt that was not sent. undefined: the failure may end by itself */
+export function lastingFailure(error: string): LastingFailure | undefined {
+  const found = failures.find(([code]) => code.test(error));
+  return found && { cause: found[1], advice: found[2] };
+}
+
+/**
+ * The code of an error which proves that the server did not process a request that was already written; undefined: it may
+ * have. In TLS 1.3, a server judges the client certificate after the client has begun to write (RFC 8446, 4.4.2.4). In
+ * HTTP/2, a server can refuse a stream before any processing (RFC 9113, 8.7).
+ */
+export function unprocessedCode(error: string): string | undefined {
+  return (refusedCertificate.exec(error) ?? /NGHTTP2_REFUSED_STREAM/.exec(error))?.[0];
+}

@@ -1,0 +1,153 @@
+/** A claimed job, and the names of all job states. The legal transitions are in `state-machine.ts`. */
+
+import type { Costs } from '../../decisions/items/estimate-cost.ts';
+import type { PackEntry } from '../definitions/pack-entry.ts';
+import type { WrittenBy } from '../definitions/written-by.ts';
+
+export type JobState = 'scheduled' | 'ready' | 'running' | 'succeeded' | 'failed' | 'held' | 'cancelled' | 'expired';
+export type EndedState = 'succeeded' | 'failed' | 'cancelled' | 'expired';
+export type Verdict = 'accepted' | 'duplicate' | 'conflict' | 'rejected';
+export type KeySource = 'given' | 'derived';
+export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+
+/** Optional fields of an item that reach its call unchanged. */
+export interface CallOptions {
+  readonly payloadVersion: string | null;
+  /** null: the upstream's `retry.max_attempts`. */
+  readonly maxAttempts: number | null;
+  /** null: the upstream's `timeout_ms`. */
+  readonly timeoutMs: number | null;
+  /** The call carries the whole new value of its record, so it is safe to repeat. */
+  readonly supersede?: boolean;
+}
+
+export const noCallOptions: CallOptions = { payloadVersion: null, maxAttempts: null, timeoutMs: null };
+
+/** Which field of the item a body came from. */
+export interface BodyKind {
+  /** `body_text` or `body_base64`. */
+  readonly bodyIsText: boolean;
+  readonly bodyIsBase64?: boolean;
+}
+
+/** What a job has spent and sent so far. */
+export interface Ledger {
+  readonly epoch: number;
+  /** The number of calls before this one. */
+  readonly calls: number;
+  readonly attemptsUsed: number;
+  readonly throttles: number;
+  /**
+   * The age of the key: since the first call that the API may have handled, or since a person retried the job. null: no such
+   * call.
+   */
+  readonly firstSentAgeMs: number | null;
+  /** Since the start of its first failed call. Absent or null: no call has failed. */
+  readonly failingAgeMs?: number | null;
+  readonly outcomeUnknown: boolean;
+  /** With `outcomeUnknown`: since the end of the last call on which the API may still be working. */
+  readonly doubtAgeMs?: number | null;
+  /** Reconcile calls in a row without a clear result. */
+  readonly reconcileFailures: number;
+}
+
+/** The ledger of a job under its first lease. */
+export const firstLedger: Ledger = {
+  epoch: 1,
+  calls: 0,
+  attemptsUsed: 0,
+  throttles: 0,
+  firstSentAgeMs: null,
+  outcomeUnknown: false,
+  reconcileFailures: 0,
+};
+
+/** A row of `accounts` with its token. Sealed values are in base64. */
+export interface ClaimedAccount {
+  /** Empty: the credentials of the upstream itself. */
+  readonly partitionKey: string;
+  readonly tenant: string;
+  readonly writtenBy?: WrittenBy;
+  readonly baseUrl?: string;
+  /** `baseUrl` has another origin than the upstream, so the account is a target. */
+  readonly hasOwnOrigin?: boolean;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly credentials?: string;
+  readonly accessToken?: string;
+  readonly refreshToken?: string;
+  readonly tokenVersion?: number;
+  readonly usableUntilMs?: number;
+}
+
+/** The pack that a job leads (sql/claim/packs.sql). */
+export interface ClaimedPack {
+  readonly id: string;
+  readonly entry: PackEntry;
+  /** It is the repeat of a call that the API may have applied. */
+  readonly isSealed: boolean;
+  /** By rate limit; null: it has only one job, or no limit applies. */
+  readonly costs: Costs | null;
+  /** The other jobs, in the order of their elements. */
+  readonly riders: readonly ClaimedJob[];
+}
+
+/** A job that is leased to this process, with its request. */
+export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
+  readonly jobId: string;
+  readonly batchId: string;
+  readonly correlationId: string | null;
+  readonly tenant: string;
+  readonly queue: string;
+  readonly upstream: string;
+  /** Of a routed live call: the upstream in its URL, which supplies the definition and the account. */
+  readonly routedFrom?: string | null;
+  readonly partitionKey: string | null;
+  readonly idempotencyKey: string;
+  readonly keySource: KeySource;
+  /** How many times a person has asked for a new outbound key. */
+  readonly freshKeys: number;
+  readonly method: Method;
+  readonly path: string;
+  /** The item's own headers, names in lower case. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** JSON text, or the text of `body_text` or `body_base64`; null: no body. */
+  readonly body: string | null;
+  readonly cost: number;
+  /** Costs that differ from `cost`, by rate limit; null: none. */
+  readonly costs: Costs | null;
+  /** JSON pointers by rate limit, to where the response says what the call has cost; null: it does not say it. */
+  readonly settleFrom: Readonly<Record<string, readonly string[]>> | null;
+  /** How long after the claim was sent the call may start, in milliseconds; null: no rate limit applies. */
+  readonly permitMs: number | null;
+  /** The booked start, before which the call must not leave, in milliseconds since 1970 by the database's clock; null: at once. */
+  readonly startsAtMs: number | null;
+  readonly slotWaitMs: number;
+  readonly laneId: number;
+  /** The queue at the upstream (a lane group). */
+  readonly groupId: number;
+  /** How many calls the group may have at once in this worker. */
+  readonly groupSlots: number;
+  /** The job was claimed ahead of a free slot, and needs a release before its call starts. */
+  readonly prefetched: boolean;
+  /** Its call counts as in flight, so other jobs may have to wait until its outcome is written. */
+  readonly counted: boolean;
+  /** A GET of `outage.probe_path` takes the place of its call. */
+  readonly probesPath?: boolean | null;
+  /** It has an ordering key, so the next job of that key waits until its outcome is written. */
+  readonly isOrdered?: boolean;
+  /** Absent or null: its call is an ordinary one, or it rides in the pack of another job. */
+  readonly pack?: ClaimedPack | null;
+  /** It has or had an account, so the upstream's address and credentials are no substitute. */
+  readonly needsAccount?: boolean | null;
+  /** The account that its partition key names, which may be that of another tenant. */
+  readonly account?: ClaimedAccount | undefined;
+  /** Whose credentials the call carries: the account's, or else the upstream's. */
+  readonly holder?: ClaimedAccount | undefined;
+  /** Which access token the call carries, and until when by the database's clock (null: for ever). */
+  readonly token?: { readonly version: number; readonly usableUntilMs: number | null } | undefined;
+}
+
+/** The jobs of a call, in the order of their elements. */
+export function jobsOfCall<Job extends Pick<ClaimedJob, 'pack'>>(leader: Job): readonly (Job | ClaimedJob)[] {
+  return [leader, ...(leader.pack?.riders ?? [])];
+}

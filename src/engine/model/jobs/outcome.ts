@@ -1,0 +1,71 @@
+/**
+ * How a call ended. `settle.ts` decides what this means for the job. The outcome classes appear unchanged in attempts and
+ * metrics.
+ */
+
+export type OutcomeClass = 'success' | 'rejected' | 'throttled' | 'error' | 'timeout' | 'not_sent' | 'unknown';
+
+/** What an attempt spent: one of the job's attempts, one of its throttles, or nothing. */
+export type Charge = 'attempt' | 'throttle' | 'none';
+
+/** A response. Its body is read up to the limits of `src/engine/decisions/outcome/answer-body.ts`. */
+export interface UpstreamAnswer {
+  readonly status: number;
+  /** Names in lower case; a header sent twice is an array. */
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  /** The part that the upstream's definition keeps, without content codings and without secrets of the upstream. */
+  readonly body: Buffer;
+  /** More of the body, if `body` is cut and rules or `settle_from` need the rest. It is never stored. */
+  readonly uncut?: Buffer;
+  /** false: the body was not read to its end. */
+  readonly ended?: boolean;
+  /** Set after the call, if the body is an event stream. */
+  readonly events?: StreamFindings | undefined;
+  /** `body` has all that the upstream sent. */
+  readonly complete: boolean;
+  /** The first 64 KiB as text, without secrets of the upstream. */
+  readonly excerpt: string;
+  readonly truncated: boolean;
+  /** SHA-256 over the decoded bytes that were read, in hex. */
+  readonly sha256: string;
+}
+
+export type ResponseHead = Pick<UpstreamAnswer, 'status' | 'headers'>;
+
+/** What `event-stream.ts` has found in the events of a response. */
+export interface StreamFindings {
+  /** The data of the first event that is named `error`, or has no name and an `error` in its data; null: there is none. */
+  readonly errorData: string | null;
+  /** By the index of a rule: the data of the first event that has what the rule looks for. */
+  readonly dataByRule: ReadonlyMap<number, string>;
+  /** The last number at each pointer of `settle_from`. */
+  readonly numbers: ReadonlyMap<string, number>;
+}
+
+/** The `code` of a call that the worker cancelled before it was sent. */
+export const cancelledCode = 'cancelled';
+
+/** The `code` of a call that was not sent because a secret of the upstream is not set in this process. */
+export const missingSecretCode = 'missing_secret';
+
+/** How a call ended, before any rule is applied. */
+export type CallResult =
+  /** The permit expired before the request was sent. */
+  | { readonly kind: 'permit_expired' }
+  /** The request surely never left. `code`: from the system, or one of ours such as `cancelledCode`. */
+  | { readonly kind: 'not_sent'; readonly error: string; readonly code: string }
+  /** The request was sent, at least in part, and no response came. */
+  | {
+      readonly kind: 'no_answer';
+      readonly reason: 'timeout' | 'reset' | 'aborted';
+      readonly error: string;
+      readonly sentAfterMs: number;
+    }
+  /** A response came. `bodyError`: its body is incomplete. `bodyTimedOut`: because the time of the call was over. */
+  | {
+      readonly kind: 'answered';
+      readonly answer: UpstreamAnswer;
+      readonly sentAfterMs: number;
+      readonly bodyError?: string;
+      readonly bodyTimedOut?: boolean;
+    };

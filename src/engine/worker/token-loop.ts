@@ -1,0 +1,124 @@
+/**
+ * Fetches the tokens that claims have asked for, several at once. A claim of this worker wakes the loop. The duty loop
+ * wakes it for tokens that a dead worker has asked for or leased.
+ */
+import type { Database } from '../../db/database.ts';
+import type { Logger } from '../../system/logger.ts';
+import { WakeSignal } from '../../system/wake-signal.ts';
+import { delayed } from '../decisions/outcome/token-response.ts';
+import type { StoredUpstream } from '../io/claim/claim-jobs.ts';
+import type { WorkJournal } from '../io/journal/work-journal.ts';
+import { type FetchDependencies, failed, fetchToken } from '../io/tokens/fetch-token.ts';
+import { endFetch, type FetchEnd, leaseTokens, type TokenLease } from '../io/tokens/token-store.ts';
+import type { Upstream } from '../model/definitions/definitions.ts';
+
+/** The pause if another transaction holds a wanted token. */
+const busyMs = 20;
+const maxFetches = 64;
+/** So that a token endpoint that hangs leaves room for other upstreams. */
+const ofOneUpstream = 16;
+/** Well below the time that sql/targets/token.sql gives the holder of an expired lease. */
+const rewriteMs = 250;
+
+export interface TokenLoopOptions extends FetchDependencies {
+  readonly database: Database;
+  readonly logger: Logger;
+  readonly journal: WorkJournal;
+  readonly parse: (stored: StoredUpstream) => Upstream;
+  /** The result of a fetch is committed, and its lanes are open. */
+  readonly onWritten: () => void;
+}
+
+export class TokenLoop {
+  readonly #options: TokenLoopOptions;
+  readonly #wake: WakeSignal;
+  /** With the names of their upstreams. */
+  readonly #fetches = new Map<Promise<void>, string>();
+  #callsEndAtMs = 0;
+  #isAbandoned = false;
+
+  constructor(options: TokenLoopOptions) {
+    this.#options = options;
+    this.#wake = new WakeSignal(options.clock);
+  }
+
+  /** A token is wanted. */
+  wake(): void {
+    this.#wake.set();
+  }
+
+  /** Runs until `signal` aborts, and then until the results of all its fetches are written. */
+  async run(signal: AbortSignal): Promise<void> {
+    signal.addEventListener('abort', () => this.wake());
+    while (!signal.aborted) await this.#wake.wait(await this.#startWanted());
+    await Promise.all(this.#fetches.keys());
+  }
+
+  /** For how long a shutdown must wait at most until all token calls in progress have ended. */
+  get longestCallMs(): number {
+    return Math.max(0, this.#callsEndAtMs - this.#options.clock.monotonicMs());
+  }
+
+  /** The process ends, so a write that fails is not repeated. */
+  abandon(): void {
+    this.#isAbandoned = true;
+  }
+
+  /** Returns how long to pause. */
+  async #startWanted(): Promise<number> {
+    const { database, clock, logger } = this.#options;
+    const max = maxFetches - this.#fetches.size;
+    if (max === 0) return Infinity;
+    const busy: Record<string, number> = Object.create(null);
+    for (const upstream of this.#fetches.values()) busy[upstream] = (busy[upstream] ?? 0) + 1;
+    const [startedAtMs, startedWallMs] = [clock.monotonicMs(), clock.wallMs()];
+    // The monotonic clock stops while a machine is suspended.
+    const elapsedMs = () => Math.max(clock.monotonicMs() - startedAtMs, clock.wallMs() - startedWallMs);
+    try {
+      const { leases, nextInMs } = await leaseTokens(database, { max, ofOneUpstream, busy });
+      for (const lease of leases) {
+        this.#callsEndAtMs = Math.max(this.#callsEndAtMs, startedAtMs + lease.timeoutMs);
+        const fetch: Promise<void> = this.#fetch(lease, elapsedMs).finally(() => {
+          this.#fetches.delete(fetch);
+          this.wake();
+        });
+        this.#fetches.set(fetch, lease.upstream.name);
+      }
+      return Math.max(busyMs, nextInMs ?? Infinity);
+    } catch (err) {
+      logger.debug({ err }, 'wanted tokens could not be read');
+      return 1_000;
+    }
+  }
+
+  async #fetch(lease: TokenLease, elapsedMs: () => number): Promise<void> {
+    const { logger, journal, parse, onWritten } = this.#options;
+    let end: FetchEnd;
+    try {
+      end = await fetchToken(lease, parse(lease.upstream), elapsedMs, this.#options);
+    } catch (err) {
+      logger.error({ err, upstream: lease.upstream.name }, 'the fetch of a token ended with an internal error');
+      end = failed(lease, delayed('No token can be fetched: internal error; see the log of the service'));
+    }
+    journal.tokenFetched(lease, end);
+    await this.#write(lease, end);
+    onWritten();
+  }
+
+  /** A rotated refresh token exists only here until it is written. */
+  async #write(lease: TokenLease, end: FetchEnd): Promise<void> {
+    const { database, clock, logger } = this.#options;
+    const ids = { upstream: lease.upstream.name, partition_key: lease.partitionKey || undefined };
+    for (let tries = 1; ; tries += 1) {
+      try {
+        return await endFetch(database, lease, end);
+      } catch (err) {
+        if (tries === 1) logger.warn({ err, ...ids }, 'the result of a token request could not be written; retrying');
+      }
+      if (this.#isAbandoned) break;
+      await clock.sleep(rewriteMs);
+    }
+    if (end.newGrants !== undefined)
+      logger.error(ids, 'a rotated refresh token is lost; the account may need new consent');
+  }
+}

@@ -1,5 +1,6 @@
--- When the background work of a process is due (src/engine/io/duties/duty-loop.ts). An idle process sends little else, so
--- each look-up reads only the first entry of an index. The tables decide, so it also sees the work of older versions.
+-- When the background work of a process is due (src/engine/io/duties/duty-loop.ts). An idle process sends little else,
+-- so each look-up reads only the first entry of an index. The tables decide, so it also sees the work of older
+-- versions.
 
 -- Returns `Agenda` (src/engine/io/duties/read-agenda.ts). p_version: the row of the snapshot.
 -- p_commits: also writes to the log, as `commitNothing` does, so that an idle process notices commits that hang.

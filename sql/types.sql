@@ -295,8 +295,8 @@ create type fn.claim_state as (
   retry_at timestamptz    -- when an ordering key, or a group that stays open, may have a job
 );
 
--- A claimed job, with the names of ClaimedJob (src/engine/model/jobs/job.ts). The last row has only `about`, which describes
--- the claim itself.
+-- A claimed job, with the names of ClaimedJob (src/engine/model/jobs/job.ts). The last row has only `about`, which
+-- describes the claim itself.
 create type fn.claimed as (
   "jobId" uuid, "idempotencyKey" text, "partitionKey" text, "laneId" float8, path text, body text,
   shared json,            -- the other fields, which most jobs of a batch have in common; null: as in the row before

@@ -93,7 +93,8 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
       offset 0) job
 $$;
 
--- The accounts that the jobs name at this upstream, and its own credentials: ClaimedAccount (src/engine/model/jobs/job.ts).
+-- The accounts that the jobs name at this upstream, and its own credentials: ClaimedAccount
+-- (src/engine/model/jobs/job.ts).
 create function fn.accounts_of(p_upstream text, p_leases fn.leased[]) returns json language plpgsql stable as $$
 begin
   return (

@@ -12,7 +12,8 @@ create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.pa
   )::fn.packing end
 $$;
 
--- The first entry with the method and the path of a job, as in src/engine/decisions/packs/pack-element.ts. null: there is none.
+-- The first entry with the method and the path of a job, as in src/engine/decisions/packs/pack-element.ts. null: there
+-- is none.
 create function fn.pack_entry_of(j sluice.jobs, p_entries jsonb) returns jsonb language plpgsql immutable as $$
 begin
   if j.body_is_text or fn.is_callback(j.key_source, j.idempotency_key) then return null; end if;

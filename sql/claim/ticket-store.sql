@@ -68,7 +68,8 @@ begin
   return v_lane;
 end $$;
 
--- What keeps these tickets from starting, with one row for each lane: LaneProspects (src/engine/io/live/ticket-store.ts).
+-- What keeps these tickets from starting, with one row for each lane: LaneProspects
+-- (src/engine/io/live/ticket-store.ts).
 create function fn.read_prospects(p_tickets uuid[], p_now timestamptz) returns table (obstacles jsonb, tickets json)
 language plpgsql stable
 set sluice.plan = 'lookups generic' as $$

@@ -1,6 +1,6 @@
 -- Tickets: how live calls take their turn. A ticket is a job without a request, which stays in the process of its
--- caller (src/engine/io/live/tickets.ts). The tickets of all processes wait in one lane, beside the lane of the tenant's
--- jobs.
+-- caller (src/engine/io/live/tickets.ts). The tickets of all processes wait in one lane, beside the lane of the
+-- tenant's jobs.
 --
 -- A claim names the tickets of its process, and takes no others. It leaves the room for the others (other-tickets.sql).
 -- A ticket is ready, running or in no table of states: it is never parked and never done. A ready ticket expires within

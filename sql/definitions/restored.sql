@@ -20,8 +20,9 @@ $$;
 -- cspell:ignore reltype
 -- Whether a tool such as pg_repack wrote the row. It copies the rows, then swaps the files of the table and its index, and keeps
 -- the primary key. A restore adds the primary key after the rows, and a restore of only the data swaps no files after them.
--- A change of the owner also changes both, but it changes the table's type too. VACUUM FULL and CLUSTER swap files and keep the
--- row's writer. Their transaction first creates and fills a table, which takes two commands; pg_repack has done that earlier.
+-- A change of the owner also changes both, but it changes the table's type too. VACUUM FULL and CLUSTER swap files and
+-- keep the row's writer. Their transaction first creates and fills a table, which takes two commands; pg_repack has
+-- done that earlier.
 -- Whether the row is frozen proves nothing, because any older transaction prevents that.
 -- The oid alone proves nothing, because two restores into new servers can give a table the same oid.
 create function fn.is_repacked(p_table oid, p_writer xid, p_command cid) returns boolean language plpgsql stable as $$

@@ -1,7 +1,7 @@
 -- What keeps the heads of ordering keys from running, for the batch whose jobs wait behind them. A head has the
 -- upstream and the partition key of these jobs, but it can have another queue, and so another lane.
 
--- A JSON array of the obstacle `order` with a `head` (src/engine/decisions/reports/obstacle.ts), for these jobs of a batch:
+-- A JSON array of the obstacle `order` with a `head` (reports/obstacle.ts), for these jobs of a batch:
 -- * the oldest held head of another batch, because the batch counts its own held jobs;
 -- * a head of each lane that has obstacles which the lanes of these jobs need not have;
 -- * if none of the jobs and heads is due or running, the head that is the first to move.

@@ -1,4 +1,5 @@
--- What the end of a call means for its pack (sql/claim/packs.sql). The worker has decided it (src/engine/decisions/packs).
+-- What the end of a call means for its pack (sql/claim/packs.sql). The worker has decided it
+-- (src/engine/decisions/packs).
 
 -- Stores seals and the caps of a split, and deletes new packs whose call was never made.
 create function fn.settle_packs(p_ended fn.ended[]) returns void language plpgsql as $$

@@ -1,7 +1,7 @@
 -- The cost of a job: a vector with one element for each of its windows, in their order. The bucket of a worker is one of them.
 
--- A job adds to the virtual time of its lane the largest share that it takes from any window of all lanes, in units of the
--- smallest such window. Without such a window, it adds 1.
+-- A job adds to the virtual time of its lane the largest share that it takes from any window of all lanes, in units of
+-- the smallest such window. Without such a window, it adds 1.
 create function fn.price_of(p_costs bigint[], p_windows fn.held_window[]) returns fn.price language plpgsql as $$
 declare
   price fn.price := row(p_costs, 1, false);

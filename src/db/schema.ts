@@ -26,8 +26,8 @@ import {
   uniqueIndex,
   uuid,
 } from 'drizzle-orm/pg-core';
-import type { Costs } from '../engine/decisions/items/estimate-cost.ts';
 import type { AttemptCode } from '../engine/decisions/outcome/settle.ts';
+import type { Costs } from '../engine/model/definitions/costs.ts';
 import type { JobState, Method } from '../engine/model/jobs/job.ts';
 import type { OutcomeClass } from '../engine/model/jobs/outcome.ts';
 import { jobsKind, orderingKind } from './jobs-kind.ts';

@@ -4,8 +4,9 @@
  */
 
 import { costsInAnswer } from '../../src/engine/decisions/outcome/costs-in-answer.ts';
-import { type RateHeaderForm, readQuota } from '../../src/engine/decisions/outcome/rate-headers.ts';
+import { readQuota } from '../../src/engine/decisions/outcome/rate-headers.ts';
 import { settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';
+import type { RateHeaderForm } from '../../src/engine/model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../src/engine/model/jobs/job.ts';
 import { type Claims, settleRow, throttledFor } from './claims.ts';
 

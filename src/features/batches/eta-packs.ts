@@ -5,7 +5,7 @@
  */
 
 import { type CountedCalls, lookAheadOf, type PackLimit, sumsItems } from '../../engine/decisions/items/count-calls.ts';
-import type { Costs } from '../../engine/decisions/items/estimate-cost.ts';
+import type { Costs } from '../../engine/model/definitions/costs.ts';
 import { windowCapacity } from '../../engine/model/windows/rate-window.ts';
 import { groupBy } from '../../system/group-by.ts';
 import { parentLimit } from '../../system/job-limit.ts';

@@ -3,7 +3,7 @@
  * A throttle repeats its call without counting it as one that may have had an effect. So no 5xx gets this rule: it can follow the
  * effect, and it is how an outage looks.
  */
-import type { Rule } from '../../engine/decisions/outcome/rules.ts';
+import type { Rule } from '../../engine/model/definitions/rule.ts';
 import type { FailureGroup } from './queries.ts';
 
 /** Fewer failures may well be bad jobs. */

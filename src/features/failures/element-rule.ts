@@ -1,5 +1,5 @@
 /** Turns a proposed rule for whole responses into a rule for the elements of a pack. */
-import type { Rule } from '../../engine/decisions/outcome/rules.ts';
+import type { Rule } from '../../engine/model/definitions/rule.ts';
 
 /** A rule of a list has no status, and cannot stop a lane. */
 export function asElementRule({ status: _, then, ...rule }: Rule): Rule {

@@ -1,7 +1,7 @@
 /** Failures: grouped by cause, and what is selected to be retried or dismissed. */
 
 import { z } from 'zod';
-import { ruleSchema } from '../../engine/decisions/outcome/rules.ts';
+import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
 import { jobExample, jobSchema, packIdFilter } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';

@@ -2,10 +2,10 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
 import { z } from 'zod';
-import { largestCost } from '../../engine/decisions/items/estimate-cost.ts';
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
 import { defaultQueue } from '../../engine/decisions/items/submission.ts';
 import type { LiveCall } from '../../engine/io/live/ticket.ts';
+import { largestCost } from '../../engine/model/definitions/costs.ts';
 import { definitionName } from '../../engine/model/definitions/definitions.ts';
 import { tenantHeaderSchema } from '../../http/tenant-header.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';

@@ -1,11 +1,11 @@
 /** Checks a live call against the definitions and estimates its costs, by the same rules as the intake. */
 import { type Database, forTenant } from '../../db/database.ts';
-import type { Costs } from '../../engine/decisions/items/estimate-cost.ts';
 import { costsOfBytes } from '../../engine/decisions/items/examine-body.ts';
 import { createItemCheck } from '../../engine/decisions/items/item-issues.ts';
 import { withAccountRules } from '../../engine/io/accounts/rules-of-accounts.ts';
 import { findLaneGroups, isMissing, type LaneGroup, makeLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
 import type { LiveCall } from '../../engine/io/live/ticket.ts';
+import type { Costs } from '../../engine/model/definitions/costs.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
 import { jointReads } from '../../system/joint-reads.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';

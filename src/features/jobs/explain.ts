@@ -4,7 +4,6 @@
  */
 
 import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
-import type { Costs } from '../../engine/decisions/items/estimate-cost.ts';
 import {
   accountsOf,
   because,
@@ -14,6 +13,7 @@ import {
   slotAdvice,
 } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
+import type { Costs } from '../../engine/model/definitions/costs.ts';
 import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 import type { WrittenBy } from '../../engine/model/definitions/written-by.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';

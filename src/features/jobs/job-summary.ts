@@ -4,9 +4,9 @@
  */
 
 import { fn } from '../../db/functions.ts';
-import type { Costs } from '../../engine/decisions/items/estimate-cost.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import type { Costs } from '../../engine/model/definitions/costs.ts';
 import type { JobState, KeySource, Ledger, Method } from '../../engine/model/jobs/job.ts';
 
 export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {

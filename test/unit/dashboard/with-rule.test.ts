@@ -1,6 +1,6 @@
 import t from 'tap';
 import { maxRules, withRule } from '../../../src/dashboard/with-rule.ts';
-import { rulesSchema } from '../../../src/engine/decisions/outcome/rules.ts';
+import { rulesSchema } from '../../../src/engine/model/definitions/rule.ts';
 
 const other = { status: '5xx', then: 'retry' } as const;
 const rule = { status: 200, body: { '/a': 1, '/b': { empty: false } }, then: 'fail' } as const;

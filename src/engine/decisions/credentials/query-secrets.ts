@@ -3,13 +3,8 @@
  * because it is percent-encoded.
  */
 import { secretMarkPattern, splitQuery } from '../../../system/request/request-rules.ts';
+import type { QuerySecret } from '../../model/definitions/run-terms.ts';
 import { encodeParameter, parameterForms } from './secret-forms.ts';
-
-export interface QuerySecret {
-  /** The name of the parameter, as the path has it. The mark is plain text in any other parameter. */
-  readonly parameter: string;
-  readonly value: string;
-}
 
 /** @param secrets by the number in their mark, from 1 */
 export function withQuerySecrets(path: string, secrets: readonly QuerySecret[]): string {

@@ -4,7 +4,7 @@
  */
 
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import type { Rule } from '../outcome/rules.ts';
+import type { Rule } from '../../model/definitions/rule.ts';
 
 /** The upstream's own rules come first. A fuse never applies to a success or to 429. */
 export function withFuseRules(upstream: Upstream): Upstream {

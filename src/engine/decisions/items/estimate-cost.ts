@@ -1,44 +1,6 @@
-/**
- * What a job costs under each rate limit. The costs that an item names come first, then the estimates of limits with
- * `cost_from`, then its `cost`. Estimates are made once, when the item is stored; `sql/windows/cost.sql` makes them for jobs that are
- * older than the rule.
- */
-import { z } from 'zod';
 import { jsonAt } from '../../../system/json/json-spans.ts';
-import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+import { type CostFrom, type Costs, largestCost, sumOfNumbers } from '../../model/definitions/costs.ts';
 import { measureInlineFiles } from './inline-files.ts';
-
-/** The largest capacity of a rate limit. */
-export const largestCost = 2_147_483_647;
-
-export const costFromSchema = z
-  .strictObject({
-    bytes_per_unit: z
-      .number()
-      .min(0.001)
-      .max(1_000_000)
-      .optional()
-      .describe('The length of the body is divided by this'),
-    per_file: z
-      .number()
-      .int()
-      .min(0)
-      .max(largestCost)
-      .optional()
-      .describe('Each base64 file in the body counts this much, instead of its length'),
-    add: z
-      .array(jsonPointerSchema)
-      .min(1)
-      .max(16)
-      .optional()
-      .describe('JSON pointers to numbers in the body, which are added'),
-  })
-  .refine((from) => Object.keys(from).length > 0, 'must have bytes_per_unit, per_file or add');
-
-export type CostFrom = z.output<typeof costFromSchema>;
-
-/** Costs by rate limit. */
-export type Costs = Readonly<Record<string, number>>;
 
 export interface PricingLimit {
   readonly name: string;
@@ -90,12 +52,4 @@ function estimateCost(limit: PricingLimit, sent: Buffer): number {
   const ofMembers = sumOfNumbers(members ?? []);
   const fitting = Math.min(ofMembers + ofLength + ofFiles, limit.capacity ?? largestCost);
   return Math.min(Math.max(1, ofMembers, fitting), largestCost);
-}
-
-/** Rounds each number up. Negative numbers and other types count as 0. */
-export function sumOfNumbers(values: readonly unknown[]): number {
-  return values.reduce<number>(
-    (sum, value) => (typeof value === 'number' && value > 0 ? sum + Math.ceil(value) : sum),
-    0,
-  );
 }

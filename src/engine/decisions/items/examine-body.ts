@@ -3,13 +3,14 @@
  * carry it, and whether a pack can. They take time in proportion to the body, so the intake runs them in a thread if the body is long.
  */
 import type { Issue } from '../../../system/errors.ts';
+import type { Costs } from '../../model/definitions/costs.ts';
 import type { PackEntry } from '../../model/definitions/pack-entry.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import { type WindowRule, windowCapacity } from '../../model/windows/rate-window.ts';
 import { findPackEntry, onlyElementOf, packKeyOf } from '../packs/pack-element.ts';
 import { BodyError } from '../requests/request-body/body-error.ts';
 import { encodeBody, isForm } from '../requests/request-body/encode-body.ts';
-import { type Costs, costsOf, type PricedJob, type PricingLimit, withEstimates } from './estimate-cost.ts';
+import { costsOf, type PricedJob, type PricingLimit, withEstimates } from './estimate-cost.ts';
 
 export interface BodyRules {
   /** The rate limits that cover the item. */

@@ -5,9 +5,9 @@
 
 import { type Issue, quoted } from '../../../system/errors.ts';
 import { didYouMean } from '../../../system/near-name.ts';
+import type { Costs } from '../../model/definitions/costs.ts';
 import { windowCapacity } from '../../model/windows/rate-window.ts';
 import { checkItemHeaders } from '../requests/check-item.ts';
-import type { Costs } from './estimate-cost.ts';
 import type { BodyRules } from './examine-body.ts';
 import type { JobTerms } from './submission.ts';
 

@@ -4,10 +4,10 @@
  */
 
 import type { Issue } from '../../../system/errors.ts';
+import type { Costs } from '../../model/definitions/costs.ts';
 import type { Callback } from '../../model/jobs/callback.ts';
 import type { BodyKind, CallOptions, JobState, KeySource, Method, Verdict } from '../../model/jobs/job.ts';
 import type { IgnoredField } from '../../model/jobs/placement.ts';
-import type { Costs } from './estimate-cost.ts';
 import type { BodyRules, ExaminedBody } from './examine-body.ts';
 import type { RequestFingerprint } from './idempotency.ts';
 

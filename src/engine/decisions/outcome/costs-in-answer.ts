@@ -2,8 +2,8 @@
 
 import { parseJson, valueAt } from '../../../system/json/json-pointer.ts';
 import { jsonAt } from '../../../system/json/json-spans.ts';
+import { type Costs, largestCost, sumOfNumbers } from '../../model/definitions/costs.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { type Costs, largestCost, sumOfNumbers } from '../items/estimate-cost.ts';
 import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerUtf8, contentTypeOf } from './answer-text.ts';
 

@@ -4,11 +4,12 @@
  * also reads an event without data, a last event without its empty line, and JSON without `data:`, because each can be the error.
  */
 import { parseJson, valueAt } from '../../../system/json/json-pointer.ts';
+import type { Rule } from '../../model/definitions/rule.ts';
 import type { StreamFindings, UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { maxParsedBytes } from './answer-json.ts';
 import { answerTextPieces, contentTypeOf } from './answer-text.ts';
 import { isEmpty } from './conditions.ts';
-import { findsInEvent, type Rule, readsJson } from './rules.ts';
+import { findsInEvent, readsJson } from './rules.ts';
 
 export function isEventStream(contentType: string): boolean {
   return /^text\/event-stream\s*(?:;|$)/i.test(contentType);

@@ -3,18 +3,13 @@
  * and because a response that meets it can still be suspect.
  */
 import { parseJson } from '../../../system/json/json-pointer.ts';
+import type { Expectation } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
 import { matchesBody } from './conditions.ts';
 import { searchEvents } from './event-stream.ts';
 import { messageOfAnswer } from './upstream-message.ts';
-
-export interface Expectation {
-  readonly pointers: readonly string[];
-  /** So many rules at the start of the list are the user's own. They can also declare an empty response a success. */
-  readonly ownRules: number;
-}
 
 /**
  * Why a response that would succeed does not meet the expectation; null: it does, or it is cut.

@@ -3,11 +3,12 @@
  * decides what this does to the job.
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { Meaning } from '../../model/definitions/rule.ts';
 import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { unmetExpectation } from './expectation.ts';
 import { parseRetryAfter, type RetryAfter, waitsInHeaders } from './retry-after.ts';
-import { findRuling, type Meaning } from './rules.ts';
+import { findRuling } from './rules.ts';
 import { saysRateLimit } from './says-rate-limit.ts';
 
 export interface Reading {

@@ -2,12 +2,11 @@
  * Reads what a response says about the upstream's own quota, in the form that `rate_headers` names. What follows from the
  * quota is decided in `src/engine/decisions/targets/quota.ts`.
  */
+
+import type { RateHeaderForm } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import { type CostUnit, type Headers, listOf, mentionsQuota, type Reset, readers } from './rate-header-forms.ts';
 import { parseHttpDate } from './retry-after.ts';
-
-export const rateHeaderForms = ['off', 'auto', 'ietf', 'delta', 'epoch', 'openai', 'anthropic'] as const;
-export type RateHeaderForm = (typeof rateHeaderForms)[number];
 
 /** The part of a quota that is left, by one response. */
 export interface QuotaLeft extends Reset {

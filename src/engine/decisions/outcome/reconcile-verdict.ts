@@ -3,9 +3,10 @@
  * "absent" doubles one, so every doubt makes the response unclear. `reconcile.ts` decides what follows for the job.
  */
 import type { Reconcile } from '../../model/definitions/definitions.ts';
+import type { Conditions } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson, maxParsedBytes } from './answer-json.ts';
-import { type Conditions, matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
+import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
 import { findPage } from './suspect-page.ts';
 
 export type Finding =

@@ -1,73 +1,15 @@
-/**
- * The rules of an upstream: what a response means where the API does not follow the usual meaning of its status. Finds the
- * first rule that matches. What follows from it is decided in `settle.ts`.
- */
-import { z } from 'zod';
 import { parseJson, valuesAt } from '../../../system/json/json-pointer.ts';
-import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+import type { Meaning, Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
-import { conditionsSchema, matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
+import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
 import { durationMs } from './duration.ts';
 import { msAsRetryAfter, plainNumber } from './retry-after.ts';
 
-/** What a response does to its job. */
-export const meanings = ['success', 'fail', 'retry', 'unavailable', 'throttle', 'stop', 'hold'] as const;
-export type Meaning = (typeof meanings)[number];
-
-/** More than any known API needs. Each call is compared with all of them. */
-const maxRules = 50;
-/** 31 days. */
-const longestWaitSeconds = 2_678_400;
 /** The wait is stored with the cooldown. A date or a useful number has fewer characters. */
 const longestWait = 100;
 /** A pointer with `*` can find any number of waits. */
 const maxWaits = 20;
-
-export const ruleSchema = z
-  .strictObject({
-    ...conditionsSchema.shape,
-    then: z
-      .enum(meanings)
-      .describe(
-        'What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call',
-      ),
-    retry_after: z
-      .union(
-        [z.number().min(0).max(longestWaitSeconds), jsonPointerSchema],
-        'must be a number of seconds or a JSON pointer',
-      )
-      .optional()
-      .describe(
-        'For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s`',
-      ),
-    retry_after_ms: z
-      .union(
-        [
-          z
-            .number()
-            .min(0)
-            .max(longestWaitSeconds * 1000),
-          jsonPointerSchema,
-        ],
-        'must be a number of milliseconds or a JSON pointer',
-      )
-      .optional()
-      .describe('Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used'),
-    probe_s: z
-      .int()
-      .min(1)
-      .max(900)
-      .optional()
-      .describe('For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person'),
-  })
-  .refine(({ then, probe_s }) => then === 'stop' || probe_s === undefined, {
-    path: ['probe_s'],
-    message: 'is allowed only with "then": "stop"',
-  });
-
-export const rulesSchema = z.array(ruleSchema).max(maxRules);
-export type Rule = z.output<typeof ruleSchema>;
 
 export interface Ruling {
   /** Index of the rule in the list. */

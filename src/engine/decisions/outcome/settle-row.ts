@@ -1,7 +1,8 @@
 /** One ended call as the worker has judged it by itself. The controller (src/engine/targets) may still change where its job goes. */
+
+import type { Costs } from '../../model/definitions/costs.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { type ClaimedJob, jobsOfCall } from '../../model/jobs/job.ts';
-import type { Costs } from '../items/estimate-cost.ts';
 import type { QuotaLeft } from './rate-headers.ts';
 import type { IfRefused } from './refusal.ts';
 import { type Settlement, spendNothing } from './settle.ts';

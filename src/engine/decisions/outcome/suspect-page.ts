@@ -4,10 +4,10 @@
  */
 // cspell:ignore unavailab
 import { storable } from '../../../system/storable-text.ts';
+import type { Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
 import { excerptOf } from './excerpt.ts';
-import type { Rule } from './rules.ts';
 import { elementText } from './upstream-message.ts';
 
 export interface Page {

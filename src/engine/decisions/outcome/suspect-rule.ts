@@ -5,8 +5,8 @@
  */
 import { valueAt } from '../../../system/json/json-pointer.ts';
 import { storable } from '../../../system/storable-text.ts';
+import type { Rule } from '../../model/definitions/rule.ts';
 import { isEmpty } from './conditions.ts';
-import type { Rule } from './rules.ts';
 import { credentialWords, isWhole, names, rateWords, textOf } from './suspect-forms.ts';
 import { messageNames, type Path, type Sign } from './suspect-signs.ts';
 

@@ -5,10 +5,10 @@
  * `suspect-page.ts` does all three for pages.
  */
 
+import type { Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
-import type { Rule } from './rules.ts';
 import { hasErrorForm, textOf } from './suspect-forms.ts';
 import { anyPageRule, asksOnlyForJson, findPage } from './suspect-page.ts';
 import { pointerOf, proposeRule, wordsOfError } from './suspect-rule.ts';

@@ -4,12 +4,12 @@
  */
 
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
-import type { Costs } from '../../decisions/items/estimate-cost.ts';
 import { costsInAnswer } from '../../decisions/outcome/costs-in-answer.ts';
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { messageOfAnswer } from '../../decisions/outcome/upstream-message.ts';
 import { buildLiveRequest } from '../../decisions/requests/build-request.ts';
 import { otherOrganisationCode } from '../../decisions/requests/other-organisation.ts';
+import type { Costs } from '../../model/definitions/costs.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob, Method } from '../../model/jobs/job.ts';
 import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';

@@ -12,8 +12,9 @@ import { answerJson, maxParsedBytes } from '../../decisions/outcome/answer-json.
 import { contentTypeOf, textDecoderOf } from '../../decisions/outcome/answer-text.ts';
 import { EventSearch, isEventStream } from '../../decisions/outcome/event-stream.ts';
 import { readAnswer } from '../../decisions/outcome/meaning.ts';
-import { type Meaning, readsBody } from '../../decisions/outcome/rules.ts';
+import { readsBody } from '../../decisions/outcome/rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { Meaning } from '../../model/definitions/rule.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { ResponseHead } from '../../model/jobs/outcome.ts';
 import type { BodyQueue } from './body-queue.ts';

@@ -1,7 +1,7 @@
 /** What the gateway and the worker say to each other about a live call. `tickets.ts` gives the call its turn. */
 
-import type { Costs } from '../../decisions/items/estimate-cost.ts';
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
+import type { Costs } from '../../model/definitions/costs.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { AttemptTerms } from '../attempt/run-attempt.ts';

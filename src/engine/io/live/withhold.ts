@@ -3,8 +3,8 @@
 import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import { matchesHeaders, matchesStatus } from '../../decisions/outcome/conditions.ts';
 import { isEventStream } from '../../decisions/outcome/event-stream.ts';
-import type { Meaning, Rule } from '../../decisions/outcome/rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { Meaning, Rule } from '../../model/definitions/rule.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { ResponseHead } from '../../model/jobs/outcome.ts';
 

@@ -5,13 +5,14 @@
 
 import { z } from 'zod';
 import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
-import { costFromSchema } from '../../decisions/items/estimate-cost.ts';
-import { conditionsSchema } from '../../decisions/outcome/conditions.ts';
-import { rateHeaderForms } from '../../decisions/outcome/rate-headers.ts';
-import { rulesSchema } from '../../decisions/outcome/rules.ts';
 import { algorithmFields, algorithmNames } from '../windows/rate-window.ts';
 import { accountOriginsSchema } from './account-origins.ts';
+import { costFromSchema } from './costs.ts';
 import { packsSchema } from './pack-entry.ts';
+import { conditionsSchema, rulesSchema } from './rule.ts';
+
+export const rateHeaderForms = ['off', 'auto', 'ietf', 'delta', 'epoch', 'openai', 'anthropic'] as const;
+export type RateHeaderForm = (typeof rateHeaderForms)[number];
 
 export const definitionNamePattern = /^[a-z0-9][a-z0-9._-]{0,62}$/;
 export const definitionName = z

@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import { jsonPointerOrRootSchema } from '../../../system/json/pointer-schemas.ts';
 import { storableTextSchema } from '../../../system/storable-text.ts';
-import { ruleSchema } from '../../decisions/outcome/rules.ts';
+import { ruleSchema } from './rule.ts';
 
 /** The most that a known API takes in one call. */
 const maxItems = 2_048;

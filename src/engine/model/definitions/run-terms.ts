@@ -1,6 +1,4 @@
 /** What a run without a service adds to the definition of its upstream. It exists only in the memory of that run. */
-import type { QuerySecret } from '../../decisions/credentials/query-secrets.ts';
-import type { Expectation } from '../../decisions/outcome/expectation.ts';
 
 export interface RunTerms {
   readonly expectation?: Expectation | undefined;
@@ -9,3 +7,15 @@ export interface RunTerms {
 
 /** By the name of the upstream. */
 export type TermsByUpstream = ReadonlyMap<string, RunTerms>;
+
+export interface Expectation {
+  readonly pointers: readonly string[];
+  /** So many rules at the start of the list are the user's own. They can also declare an empty response a success. */
+  readonly ownRules: number;
+}
+
+export interface QuerySecret {
+  /** The name of the parameter, as the path has it. The mark is plain text in any other parameter. */
+  readonly parameter: string;
+  readonly value: string;
+}

@@ -1,6 +1,6 @@
 /** A claimed job, and the names of all job states. The legal transitions are in `state-machine.ts`. */
 
-import type { Costs } from '../../decisions/items/estimate-cost.ts';
+import type { Costs } from '../definitions/costs.ts';
 import type { PackEntry } from '../definitions/pack-entry.ts';
 import type { WrittenBy } from '../definitions/written-by.ts';
 

@@ -1,7 +1,7 @@
 /** The options of `run` that apply without a service. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { largestCost } from '../../../engine/decisions/items/estimate-cost.ts';
 import { durationMs } from '../../../engine/decisions/outcome/duration.ts';
+import { largestCost } from '../../../engine/model/definitions/costs.ts';
 import { maxPeriodSeconds, maxTimeoutMs } from '../../../engine/model/definitions/definitions.ts';
 
 export interface Rate {

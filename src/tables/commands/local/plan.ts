@@ -2,7 +2,7 @@
 
 import { UsageError } from '../../../cli/run-client-command.ts';
 import { type Environment, inheritedEnvironment } from '../../../config.ts';
-import { largestCost } from '../../../engine/decisions/items/estimate-cost.ts';
+import { largestCost } from '../../../engine/model/definitions/costs.ts';
 import {
   type RateLimit,
   rateLimitSchema,

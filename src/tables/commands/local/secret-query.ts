@@ -1,7 +1,7 @@
 /** Takes the secrets out of the query of a run. Its path is stored, and is part of each key, so the path gets marks instead. */
 
 import { UsageError } from '../../../cli/run-client-command.ts';
-import type { QuerySecret } from '../../../engine/decisions/credentials/query-secrets.ts';
+import type { QuerySecret } from '../../../engine/model/definitions/run-terms.ts';
 import { secretMark, secretPattern } from '../../../system/request/request-rules.ts';
 
 export interface SecretQuery {

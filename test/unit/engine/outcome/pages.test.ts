@@ -2,9 +2,10 @@
 import t from 'tap';
 import { maxParsedBytes } from '../../../../src/engine/decisions/outcome/answer-json.ts';
 import { findVerdict } from '../../../../src/engine/decisions/outcome/reconcile-verdict.ts';
-import { findRuling, ruleSchema } from '../../../../src/engine/decisions/outcome/rules.ts';
+import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { findSuspect } from '../../../../src/engine/decisions/outcome/suspect.ts';
 import type { Reconcile } from '../../../../src/engine/model/definitions/definitions.ts';
+import { ruleSchema } from '../../../../src/engine/model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';
 
 const answer = (body: string | Buffer, type = 'text/html; charset=utf-8', more: object = {}) =>

@@ -1,6 +1,7 @@
 /** What the rate-limit headers of real APIs say, and what is ignored. */
 import t from 'tap';
-import { type RateHeaderForm, readQuota } from '../../../../src/engine/decisions/outcome/rate-headers.ts';
+import { readQuota } from '../../../../src/engine/decisions/outcome/rate-headers.ts';
+import type { RateHeaderForm } from '../../../../src/engine/model/definitions/definitions.ts';
 
 const nowMs = Date.parse('2026-12-01T10:00:30Z');
 const date = 'Tue, 01 Dec 2026 10:00:00 GMT';

@@ -1,8 +1,9 @@
 import t from 'tap';
 import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
 import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
-import { findRuling, rulesSchema } from '../../../../src/engine/decisions/outcome/rules.ts';
+import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
+import { rulesSchema } from '../../../../src/engine/model/definitions/rule.ts';
 import { definitionsOf } from '../../../support/api-presets.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,0 +1,43 @@
+/** How a rate limit estimates the cost of a job. */
+import { z } from 'zod';
+import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+
+/** The largest capacity of a rate limit. */
+export const largestCost = 2_147_483_647;
+
+export const costFromSchema = z
+  .strictObject({
+    bytes_per_unit: z
+      .number()
+      .min(0.001)
+      .max(1_000_000)
+      .optional()
+      .describe('The length of the body is divided by this'),
+    per_file: z
+      .number()
+      .int()
+      .min(0)
+      .max(largestCost)
+      .optional()
+      .describe('Each base64 file in the body counts this much, instead of its length'),
+    add: z
+      .array(jsonPointerSchema)
+      .min(1)
+      .max(16)
+      .optional()
+      .describe('JSON pointers to numbers in the body, which are added'),
+  })
+  .refine((from) => Object.keys(from).length > 0, 'must have bytes_per_unit, per_file or add');
+
+export type CostFrom = z.output<typeof costFromSchema>;
+
+/** Costs by rate limit. */
+export type Costs = Readonly<Record<string, number>>;
+
+/** Rounds each number up. Negative numbers and other types count as 0. */
+export function sumOfNumbers(values: readonly unknown[]): number {
+  return values.reduce<number>(
+    (sum, value) => (typeof value === 'number' && value > 0 ? sum + Math.ceil(value) : sum),
+    0,
+  );
+}

@@ -87,6 +87,38 @@ t.test('imports go down only', async (t) => {
   }
 });
 
+/** The folders of the engine, from the bottom. */
+const engineOrder = Object.entries({
+  model: 'windows definitions jobs',
+  decisions: 'credentials outcome requests packs items targets definitions reports',
+  io: 'definitions windows credentials accounts jobs claim settle reports outbound tokens journal attempt live duties',
+})
+  .flatMap(([floor, folders]) => folders.split(' ').map((folder) => `${floor}/${folder}`))
+  .concat('worker');
+
+t.test('within the engine, imports go down only', async (t) => {
+  const heightOf = (path: string) => engineOrder.findIndex((folder) => path.startsWith(`src/engine/${folder}/`));
+  for (const { path, imports } of src.filter((source) => partOf(source.path) === 'engine')) {
+    if (heightOf(path) < 0) t.fail(`the folder of ${path} is not in engineOrder`);
+    t.same(
+      imports.filter((each) => heightOf(each) > heightOf(path)),
+      [],
+      path,
+    );
+  }
+});
+
+t.test('the dashboard, and the code of tables that it shares, import nothing of the service', async (t) => {
+  const isForBrowsers = (path: string) => /^src\/(dashboard|client|system|tables(?!\/commands))\//.test(path);
+  for (const { path, imports } of src.filter((source) => isForBrowsers(source.path))) {
+    t.same(
+      imports.filter((each) => !isForBrowsers(each)),
+      [],
+      path,
+    );
+  }
+});
+
 const sqlFiles = readdirSync(join(root, 'sql'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.sql'))
   .map((name) => ({ path: `sql/${name.replaceAll('\\', '/')}`, code: readFileSync(join(root, 'sql', name), 'utf8') }));
@@ -259,11 +291,21 @@ only(
   { 'src/system/clock.ts': 'is that place' },
 );
 
-t.test('the rules are pure: they wait for nothing, draw nothing, and know no machine', async (t) => {
-  for (const { path, code } of src.filter((source) =>
-    /^src\/(engine\/(outcome|items|targets)|system\/json)\//.test(source.path),
+t.test('the model and the decisions wait for nothing, draw nothing, and know no machine', async (t) => {
+  const exceptions = {
+    'src/engine/decisions/credentials/vault.ts': 'draws the nonce of a cipher, which no caller may choose',
+    'src/engine/decisions/requests/build-request.ts': 'draws a key that must never repeat',
+    'src/engine/decisions/items/count-calls.ts': 'counts items that are too many for an array',
+  };
+  for (const { path, code, imports } of src.filter((source) =>
+    /^src\/(engine\/(model|decisions)|system\/json)\//.test(source.path),
   )) {
-    t.notMatch(code, /\b(await|async|Math\.random|randomBytes|randomUUID|process\.|fetch\()/, path);
+    const isImpure = /\b(await|async|Math\.random|randomBytes|randomUUID|process\.\w|fetch\()/.test(code);
+    t.equal(isImpure, path in exceptions, path);
+    t.notOk(
+      imports.some((each) => partOf(each) === 'db'),
+      path,
+    );
     const modules = [...code.matchAll(/from '(node:[\w/]+|pg|undici|fastify|pino)'/g)].map((match) => match[1]);
     const pure = ['node:crypto', 'node:net', 'node:util', 'node:url'];
     t.same(

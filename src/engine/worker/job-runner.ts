@@ -1,9 +1,12 @@
 /** Makes the calls of jobs that have a slot. A prefetched job must first be released in the database (`claim/leases.ts`). */
 import type { Database } from '../../db/database.ts';
+import type { Logger } from '../../system/logger.ts';
 import { returnUnstarted, type SettleRow } from '../decisions/outcome/settle-row.ts';
-import { type RunAttemptDependencies, runAttempt } from '../io/attempt/run-attempt.ts';
+import type { AttemptTerms } from '../io/attempt/run-attempt.ts';
 import { markUncalled, releaseJob, releasePrefetched, releasePrefetchedExcept } from '../io/claim/leases.ts';
 import type { SpareConnections } from '../io/outbound/spare-connections.ts';
+import type { Upstream } from '../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
 import type { AnswerMemory } from './answer-memory.ts';
 import type { ClaimPace, PrefetchCost } from './claim-pace.ts';
 import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';
@@ -11,8 +14,9 @@ import type { ConnectAhead } from './connect-ahead.ts';
 import type { Outcomes } from './outcomes.ts';
 import type { SlotShares } from './slot-shares.ts';
 
-export interface JobRunnerParts extends RunAttemptDependencies {
+export interface JobRunnerParts {
   readonly database: Database;
+  readonly logger: Logger;
   readonly workerId: string;
   readonly calls: ClaimedCalls;
   readonly pace: ClaimPace;
@@ -20,6 +24,7 @@ export interface JobRunnerParts extends RunAttemptDependencies {
   readonly answers: AnswerMemory;
   readonly connectAhead: ConnectAhead;
   readonly outcomes: Outcomes;
+  readonly runAttempt: (job: ClaimedJob, upstream: Upstream, terms: AttemptTerms) => Promise<SettleRow>;
 }
 
 export class JobRunner {
@@ -74,7 +79,7 @@ export class JobRunner {
   }
 
   #attempt(call: ClaimedCall): Promise<SettleRow> {
-    const { answers, connectAhead } = this.#parts;
+    const { answers, connectAhead, runAttempt } = this.#parts;
     const { job, upstream, permit } = call;
     if (upstream === undefined || permit.isWithdrawn) return Promise.resolve(returnUnstarted(job));
     const terms = {
@@ -85,7 +90,7 @@ export class JobRunner {
       mayGrow: (bytes: number, readOn: () => void) => answers.grow(call, bytes, readOn),
       onRoute: (spares: SpareConnections) => connectAhead.called(job, call.upstreamVersion, spares),
     };
-    return runAttempt(job, upstream, terms, this.#parts);
+    return runAttempt(job, upstream, terms);
   }
 
   async #untilStart(call: ClaimedCall): Promise<boolean> {

@@ -31,7 +31,7 @@ export interface OutcomesParts {
   readonly logger: Logger;
   readonly journal: WorkJournal;
   readonly valve?: Valve | undefined;
-  readonly notifyWorkers?: () => void;
+  readonly notifyWorkers?: (() => void) | undefined;
   readonly calls: ClaimedCalls;
   readonly closures: Closures;
   readonly pace: ClaimPace;

@@ -12,7 +12,7 @@ import type { Issue } from '../../system/errors.ts';
 import { noFaultPoints } from '../../system/fault-points.ts';
 import type { MemoryBudget } from '../../system/memory-budget.ts';
 import { Vault } from '../decisions/credentials/vault.ts';
-import type { RunAttemptDependencies } from '../io/attempt/run-attempt.ts';
+import { type RunAttemptDependencies, runAttempt } from '../io/attempt/run-attempt.ts';
 import { deregisterWorker } from '../io/claim/leases.ts';
 import type { Duty, DutyLoop } from '../io/duties/duty-loop.ts';
 import type { WorkJournal } from '../io/journal/work-journal.ts';
@@ -84,17 +84,23 @@ export class WorkerPool {
 
   constructor(options: WorkerPoolOptions) {
     this.#options = options;
-    const { database, clock, logger, leaseSeconds, concurrency, duties } = options;
+    const { database, clock, logger, journal, leaseSeconds, concurrency, duties, valve, notifyWorkers } = options;
     const { workerId } = this;
     const identity = { workerId, host: hostname(), pid: process.pid, concurrency };
     const upstreams = new KnownUpstreams(options.mayIgnoreKeys, options.runTerms);
     const answers = new AnswerMemory(options.memory);
-    this.#calls = new ClaimedCalls({
-      ...options,
-      run: (call) => void runners[call.kind].run(call),
+    const pace = new ClaimPace(clock);
+    const shares = new SlotShares(clock, concurrency);
+    const calls = new ClaimedCalls({
+      clock,
+      concurrency,
+      memory: options.memory,
+      run: (call) => void (call.kind === 'job' ? jobRunner : liveRunner).run(call),
       onUnstarted: (calls, late) => outcomes.unstarted(calls, late),
       onSlotFreed: () => this.#claims.slotFreed(),
     });
+    this.#calls = calls;
+    const closures = new Closures(clock, calls);
     this.#heartbeat = new Heartbeat({
       database,
       clock,
@@ -131,35 +137,69 @@ export class WorkerPool {
     this.#connectAhead = new ConnectAhead({ database, clock, logger, freeSlots: () => this.#calls.freeSlots });
     this.#tickets = new Tickets({ database, clock, logger, onPosted: () => this.wake() });
     this.#tokens = new TokenLoop({
-      ...options,
+      database,
+      clock,
+      logger,
+      journal,
+      readSecret: options.readSecret,
+      faultPoints: options.faultPoints ?? noFaultPoints,
       sender: options.tokenSender ?? options.sender,
       vault: options.vault ?? new Vault([]),
       parse: (stored) => upstreams.read([stored]).get(stored.name)!,
       onWritten: () => {
         this.wake();
-        options.notifyWorkers?.();
+        notifyWorkers?.();
       },
     });
-    const parts = {
-      ...options,
+    const outcomes: Outcomes = new Outcomes({
+      clock,
+      logger,
+      journal,
+      valve,
+      notifyWorkers,
+      calls,
+      closures,
+      pace,
+      claims: this.#claims,
+      settler: this.#settler,
+      tickets: this.#tickets,
+    });
+    const jobRunner: JobRunner = new JobRunner({
+      database,
+      logger,
       workerId,
-      upstreams,
+      calls,
+      pace,
+      shares,
       answers,
-      pace: new ClaimPace(clock),
-      shares: new SlotShares(clock, concurrency),
-      closures: new Closures(clock, this.#calls),
-      calls: this.#calls,
+      outcomes,
+      connectAhead: this.#connectAhead,
+      runAttempt: (job, upstream, terms) => runAttempt(job, upstream, terms, options),
+    });
+    const liveRunner = new LiveRunner({ tickets: this.#tickets, outcomes });
+    this.#dispatcher = new Dispatcher({
+      database,
+      clock,
+      logger,
+      journal,
+      workerId,
+      leaseSeconds,
+      valve,
+      calls,
+      closures,
+      upstreams,
+      pace,
+      shares,
+      answers,
+      jobRunner,
+      recalls: options.recalls,
       heartbeat: this.#heartbeat,
       settler: this.#settler,
-      claims: this.#claims,
-      connectAhead: this.#connectAhead,
       tickets: this.#tickets,
       tokens: this.#tokens,
-    };
-    const outcomes = new Outcomes(parts);
-    const runners = { job: new JobRunner({ ...parts, outcomes }), live: new LiveRunner({ ...parts, outcomes }) };
-    this.#dispatcher = new Dispatcher({ ...parts, jobRunner: runners.job });
-    options.recalls?.onRecall((recall) => parts.closures.heard(recall));
+      connectAhead: this.#connectAhead,
+    });
+    options.recalls?.onRecall((recall) => closures.heard(recall));
   }
 
   /** Registers the worker and starts claiming. Throws if PostgreSQL cannot be reached. */
@@ -176,11 +216,13 @@ export class WorkerPool {
   }
 
   #duties(): Duty[] {
+    const { database, clock, logger, journal, notifyWorkers, mayIgnoreKeys, chores } = this.#options;
+    const tools = { database, clock, logger, journal, notifyWorkers, mayIgnoreKeys, workerId: this.workerId };
     return [
       { name: 'claim', when: 'claim', run: async () => this.#claims.poll() },
       { name: 'tokens', when: 'tokens', run: async () => this.#tokens.wake() },
-      ...maintenanceDuties(this.#options),
-      ...this.#options.chores({ ...this.#options, workerId: this.workerId }),
+      ...maintenanceDuties(tools),
+      ...chores(tools),
     ];
   }
 

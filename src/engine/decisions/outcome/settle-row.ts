@@ -1,4 +1,4 @@
-/** One ended call as the worker has judged it by itself. The controller (src/engine/targets) may still change where its job goes. */
+/** One ended call as the worker has judged it by itself. The controller (`decisions/targets`) may still change where its job goes. */
 
 import type { Costs } from '../../model/definitions/costs.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';

@@ -1,4 +1,4 @@
-/** Joins the jobs of a pack for its request, and builds the rows for its settle. `src/engine/packs` has the decisions. */
+/** Joins the jobs of a pack for its request, and builds the rows for its settle. `decisions/packs` has the decisions. */
 import type { NotSent } from '../../decisions/credentials/fill-secrets.ts';
 import { costsInLongAnswer } from '../../decisions/outcome/costs-in-answer.ts';
 import type { SettleContext } from '../../decisions/outcome/settle.ts';

@@ -1,6 +1,6 @@
 /**
  * Failures to connect that waiting cannot cure, each with its cause and its remedy. They are recognised by the code in the
- * error text of an attempt, so stored attempts can be read too. The codes come from Node, OpenSSL and `src/engine/outbound`.
+ * error text of an attempt, so stored attempts can be read too. The codes come from Node, OpenSSL and `src/engine/io/outbound`.
  * For missing secrets and keys, earlier releases have stored only a sentence.
  */
 import { missingSecretCode } from './outcome.ts';

@@ -1,3 +1,8 @@
+/**
+ * What a job costs under each rate limit. The costs that an item names come first, then the estimates of limits with
+ * `cost_from`, then its `cost`. Estimates are made once, when the item is stored; `sql/windows/cost.sql` makes them for jobs that are
+ * older than the rule.
+ */
 import { jsonAt } from '../../../system/json/json-spans.ts';
 import { type CostFrom, type Costs, largestCost, sumOfNumbers } from '../../model/definitions/costs.ts';
 import { measureInlineFiles } from './inline-files.ts';

@@ -1,3 +1,7 @@
+/**
+ * The rules of an upstream: what a response means where the API does not follow the usual meaning of its status. Finds the
+ * first rule that matches. What follows from it is decided in `settle.ts`.
+ */
 import { parseJson, valuesAt } from '../../../system/json/json-pointer.ts';
 import type { Meaning, Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';

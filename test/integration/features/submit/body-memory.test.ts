@@ -1,4 +1,4 @@
-/** Large bodies share the memory budget (src/features/submit/body-memory.ts). */
+/** Large bodies share the memory budget (src/http/body-memory.ts). */
 import t from 'tap';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { MemoryBudget } from '../../../../src/system/memory-budget.ts';

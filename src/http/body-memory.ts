@@ -4,9 +4,9 @@
  */
 import { finished } from 'node:stream';
 import type { FastifyInstance } from 'fastify';
-import { memoryIsFull } from '../../http/memory-is-full.ts';
-import type { MemoryBudget } from '../../system/memory-budget.ts';
-import { ndjson } from './ndjson/verdict-stream.ts';
+import { ndjson } from '../features/submit/ndjson/verdict-stream.ts';
+import type { MemoryBudget } from '../system/memory-budget.ts';
+import { memoryIsFull } from './memory-is-full.ts';
 
 /** Not worth counting. */
 const smallBytes = 32 * 1024;

@@ -5,7 +5,7 @@
  */
 import rateLimit from '@fastify/rate-limit';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
-import { ProblemError } from '../../system/errors.ts';
+import { ProblemError } from '../system/errors.ts';
 
 const windowMs = 60_000;
 const limitedRoute = 'POST /v1/batches';

@@ -12,7 +12,7 @@ import { batchParameter } from '../../http/schemas.ts';
 import { sendStream, untilGone } from '../../http/send-stream.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { Logger } from '../../system/logger.ts';
-import { addBatchAnswers } from '../answers/routes.ts';
+import { addBatchAnswers } from '../answers/plugin.ts';
 import { ndjson } from '../submit/ndjson/verdict-stream.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';
 import { BatchCounts } from './batch-counts.ts';

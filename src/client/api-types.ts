@@ -6001,6 +6001,17 @@ export interface GetPresetsData {
   items: Preset[];
 }
 
+export interface GetUpstreamAliasesParams {
+  /** Name of the upstream */
+  name: string;
+}
+
+/** The aliases */
+export interface GetUpstreamAliasesData {
+  /** Their names */
+  aliases: string[];
+}
+
 export interface ListAccountsParams {
   /** `next_cursor` of the page before */
   cursor?: string;
@@ -6265,55 +6276,6 @@ export interface CoolDownRateWindowParams {
 
 export type CoolDownRateWindowData = RateWindow;
 
-export interface ListDeadLettersParams {
-  /** `next_cursor` of the page before */
-  cursor?: string;
-  /**
-   * Maximum number of items per page
-   * @min 1
-   * @max 1000
-   */
-  limit?: number;
-  /** Only jobs in this state */
-  state?: "failed" | "held";
-  /** Only jobs with this `reason`, as `attempts_exhausted` or `outcome_unknown` */
-  reason?: string;
-  /** Only jobs of this upstream */
-  upstream?: string;
-  /** Only jobs of this queue */
-  queue?: string;
-  /**
-   * Only jobs that this batch created
-   * @format uuid
-   */
-  batch_id?: string;
-  /**
-   * Only the jobs of this pack, as `pack_id` of an attempt names it
-   * @format uuid
-   */
-  pack_id?: string;
-  /**
-   * Only jobs whose last response had this HTTP status
-   * @min 100
-   * @max 999
-   */
-  status?: number;
-}
-
-/** A page of jobs */
-export interface ListDeadLettersData {
-  /** The items of this page, in order */
-  items: JobSummary[];
-  /** Pass it as `cursor` for the next page; null: there is none */
-  next_cursor: string | null;
-}
-
-export type GroupDeadLettersData = FailureGroups;
-
-export type RedriveDeadLettersData = Redriven;
-
-export type DismissDeadLettersData = Dismissed;
-
 export interface ListWorkersParams {
   /** `next_cursor` of the page before */
   cursor?: string;
@@ -6335,21 +6297,6 @@ export interface ListWorkersData {
 
 export type GetStatsData = Stats;
 
-export interface GetHistoryParams {
-  /**
-   * `hour`: 60 periods of a minute. `day`: 48 periods of half an hour
-   * @default "hour"
-   */
-  range?: "hour" | "day";
-  /**
-   * Name of an upstream. Default: all upstreams together
-   * @minLength 1
-   */
-  upstream?: string;
-}
-
-export type GetHistoryData = History;
-
 export interface GetOverviewParams {
   /**
    * The most problems to return
@@ -6368,6 +6315,21 @@ export interface GetOverviewParams {
 }
 
 export type GetOverviewData = Overview;
+
+export interface GetHistoryParams {
+  /**
+   * `hour`: 60 periods of a minute. `day`: 48 periods of half an hour
+   * @default "hour"
+   */
+  range?: "hour" | "day";
+  /**
+   * Name of an upstream. Default: all upstreams together
+   * @minLength 1
+   */
+  upstream?: string;
+}
+
+export type GetHistoryData = History;
 
 export type CreateApiKeyData = NewApiKey;
 
@@ -6424,17 +6386,6 @@ export interface ListTenantsData {
 }
 
 export type GetMeData = Me;
-
-export interface GetUpstreamAliasesParams {
-  /** Name of the upstream */
-  name: string;
-}
-
-/** The aliases */
-export interface GetUpstreamAliasesData {
-  /** Their names */
-  aliases: string[];
-}
 
 export interface GetBatchParams {
   /**
@@ -6663,6 +6614,55 @@ export interface CloseBatchParams {
 }
 
 export type CloseBatchData = BatchProgress;
+
+export interface ListDeadLettersParams {
+  /** `next_cursor` of the page before */
+  cursor?: string;
+  /**
+   * Maximum number of items per page
+   * @min 1
+   * @max 1000
+   */
+  limit?: number;
+  /** Only jobs in this state */
+  state?: "failed" | "held";
+  /** Only jobs with this `reason`, as `attempts_exhausted` or `outcome_unknown` */
+  reason?: string;
+  /** Only jobs of this upstream */
+  upstream?: string;
+  /** Only jobs of this queue */
+  queue?: string;
+  /**
+   * Only jobs that this batch created
+   * @format uuid
+   */
+  batch_id?: string;
+  /**
+   * Only the jobs of this pack, as `pack_id` of an attempt names it
+   * @format uuid
+   */
+  pack_id?: string;
+  /**
+   * Only jobs whose last response had this HTTP status
+   * @min 100
+   * @max 999
+   */
+  status?: number;
+}
+
+/** A page of jobs */
+export interface ListDeadLettersData {
+  /** The items of this page, in order */
+  items: JobSummary[];
+  /** Pass it as `cursor` for the next page; null: there is none */
+  next_cursor: string | null;
+}
+
+export type GroupDeadLettersData = FailureGroups;
+
+export type RedriveDeadLettersData = Redriven;
+
+export type DismissDeadLettersData = Dismissed;
 
 export interface GroupBatchFailuresParams {
   /** Id of the batch, from the response to its submission */
@@ -6937,42 +6937,6 @@ export interface ListJobsData {
   next_cursor: string | null;
 }
 
-export interface GetAnswerParams {
-  /** Id of the job, from the verdict on its item */
-  jobId: string;
-}
-
-export type GetAnswerData = string;
-
-export interface ListResultsParams {
-  /** A `next_cursor`, the `cursor` of a result, or `now` for the end of the feed. Default: the oldest result */
-  cursor?: string;
-  /**
-   * Maximum number of items per page
-   * @min 1
-   * @max 1000
-   */
-  limit?: number;
-  /**
-   * Seconds to wait if there is no result yet
-   * @min 0
-   * @max 30
-   */
-  wait?: number;
-  /**
-   * Only results of this upstream
-   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
-   */
-  upstream?: string;
-  /**
-   * Only results of this queue
-   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
-   */
-  queue?: string;
-}
-
-export type ListResultsData = ResultPage;
-
 export interface ExplainJobParams {
   /** Id of the job, from the verdict on its item */
   jobId: string;
@@ -7016,6 +6980,42 @@ export interface DismissJobParams {
 }
 
 export type DismissJobData = DismissedJob;
+
+export interface GetAnswerParams {
+  /** Id of the job, from the verdict on its item */
+  jobId: string;
+}
+
+export type GetAnswerData = string;
+
+export interface ListResultsParams {
+  /** A `next_cursor`, the `cursor` of a result, or `now` for the end of the feed. Default: the oldest result */
+  cursor?: string;
+  /**
+   * Maximum number of items per page
+   * @min 1
+   * @max 1000
+   */
+  limit?: number;
+  /**
+   * Seconds to wait if there is no result yet
+   * @min 0
+   * @max 30
+   */
+  wait?: number;
+  /**
+   * Only results of this upstream
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  upstream?: string;
+  /**
+   * Only results of this queue
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  queue?: string;
+}
+
+export type ListResultsData = ResultPage;
 
 export interface GetReceiptParams {
   /** The idempotency key */

@@ -1,10 +1,9 @@
 /**
  * Large bodies are read only when there is memory for them: until then they stay with the client. A stream of lines takes its
- * memory line by line (ndjson/verdict-stream.ts).
+ * memory line by line (features/submit/ndjson/verdict-stream.ts).
  */
 import { finished } from 'node:stream';
 import type { FastifyInstance } from 'fastify';
-import { ndjson } from '../features/submit/ndjson/verdict-stream.ts';
 import type { MemoryBudget } from '../system/memory-budget.ts';
 import { memoryIsFull } from './memory-is-full.ts';
 
@@ -17,7 +16,7 @@ const longestWaitMs = 20_000;
 export function addBodyMemory(app: FastifyInstance, memory: MemoryBudget): void {
   app.addHook('preParsing', async (request, reply) => {
     const { headers, mediaType, routeOptions, principal } = request;
-    if (mediaType === ndjson) return;
+    if (mediaType === 'application/x-ndjson') return;
     const { bodyLimit = 0 } = routeOptions;
     const sent = headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : bodyLimit;
     // A larger one is refused without being kept.

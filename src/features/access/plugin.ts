@@ -1,18 +1,24 @@
-/** API keys: make one, list them, delete one. */
+/** Who may call: API keys, their tenants, and what a key allows. */
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { type ApiKeyDependencies, createApiKey, deleteApiKey, getApiKey } from './api-keys.ts';
+import { meRoutes } from './me-route.ts';
 import { listApiKeys } from './queries.ts';
 import { apiKeyRequestSchema, apiKeySchema, newApiKeySchema } from './schemas.ts';
+import { tenantRoutes } from './tenants-route.ts';
+
+export { createIdentify } from './api-keys.ts';
+
+type AccessOptions = ApiKeyDependencies & { readonly adminKey: string | undefined };
 
 const path = '/admin/api-keys';
 const tags = ['API keys'];
 const access = { scope: 'admin' } as const;
 const idParameter = z.object({ id: z.string().describe('Id of the API key') });
 
-export function adminApiKeyRoutes(app: FastifyInstance, deps: ApiKeyDependencies): void {
+export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): Promise<void> {
   const typed = app.withTypeProvider<ZodTypeProvider>();
 
   typed.post(
@@ -93,4 +99,6 @@ export function adminApiKeyRoutes(app: FastifyInstance, deps: ApiKeyDependencies
       return reply.code(204).send(null);
     },
   );
+  tenantRoutes(app, deps);
+  meRoutes(app, deps);
 }

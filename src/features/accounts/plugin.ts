@@ -71,7 +71,7 @@ const applications: Audience = {
 
 const readOnly = new Set([...Object.keys(added), 'trouble', 'written_by']);
 
-export function accountRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
+export async function accountsPlugin(app: FastifyInstance, deps: DefinitionDependencies): Promise<void> {
   for (const audience of [operators, applications]) addRoutes(app, deps, audience);
 }
 

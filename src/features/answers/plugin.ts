@@ -28,7 +28,7 @@ const heartbeatMs = 15_000;
 
 type AnswerDependencies = WatchDependencies & { readonly logger: Logger; readonly threads: ReadingThreads };
 
-export function answerRoutes(app: FastifyInstance, deps: Pick<AnswerDependencies, 'database'>): void {
+export async function answersPlugin(app: FastifyInstance, deps: Pick<AnswerDependencies, 'database'>): Promise<void> {
   app.withTypeProvider<ZodTypeProvider>().get(
     '/v1/jobs/:job_id/answer',
     {

@@ -23,7 +23,7 @@ interface FileDependencies {
   readonly database: Database;
 }
 
-export function batchFileRoutes(app: FastifyInstance, deps: FileDependencies): void {
+export async function batchFilesPlugin(app: FastifyInstance, deps: FileDependencies): Promise<void> {
   // A scope of its own, for the parser of its body.
   app.register(async (scope) => addUpload(scope, deps));
   const typed = app.withTypeProvider<ZodTypeProvider>();

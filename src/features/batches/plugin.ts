@@ -21,6 +21,7 @@ import { BatchWatches, isDone, type WatchDependencies } from './batch-watches.ts
 import { type BatchDependencies, exportBatchItems, listBatchItems, requireBatch } from './batches.ts';
 import { type EventPosition, parseEventId, startPosition } from './event-position.ts';
 import { eventStreamSchema, type JobEventData, jobEventSchema } from './event-schemas.ts';
+import { batchOperationRoutes } from './operation-routes.ts';
 import type { StoredItem } from './read-batches.ts';
 import {
   batchItemSchema,
@@ -43,7 +44,7 @@ const retryMs = 2_000;
 export type BatchReadDependencies = BatchDependencies &
   WatchDependencies & { readonly logger: Logger; readonly threads: ReadingThreads };
 
-export function batchReadRoutes(app: FastifyInstance, deps: BatchReadDependencies): void {
+export async function batchesPlugin(app: FastifyInstance, deps: BatchReadDependencies): Promise<void> {
   const counts = new BatchCounts(deps);
   const watches = new BatchWatches(deps, counts);
   const closing = closingSignal(app);
@@ -51,6 +52,7 @@ export function batchReadRoutes(app: FastifyInstance, deps: BatchReadDependencie
   addItems(app, deps);
   addEvents(app, deps, counts, watches, closing);
   addBatchAnswers(app, deps, watches, closing);
+  batchOperationRoutes(app, deps);
 }
 
 function addBatch(app: FastifyInstance, counts: BatchCounts, watches: BatchWatches, closing: AbortSignal): void {

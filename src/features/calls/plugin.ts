@@ -5,7 +5,7 @@ import { listOf, shortPages } from '../../http/list-schemas.ts';
 import { type CallDependencies, listCalls } from './list-calls.ts';
 import { callFilterSchema, listedCallSchema, positionSchema } from './schemas.ts';
 
-export function callRoutes(app: FastifyInstance, deps: CallDependencies): void {
+export async function callsPlugin(app: FastifyInstance, deps: CallDependencies): Promise<void> {
   app.withTypeProvider<ZodTypeProvider>().get(
     '/v1/calls',
     {

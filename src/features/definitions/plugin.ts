@@ -14,6 +14,7 @@ import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
+import { aliasRoute } from './alias-route.ts';
 import { accountRefOfUpstream } from './change-definitions.ts';
 import {
   type DefinitionDependencies,
@@ -29,6 +30,7 @@ import {
   setPaused,
 } from './manage-definitions.ts';
 import { mergePatchType } from './merge-patch.ts';
+import { adminPresetRoutes } from './preset-routes.ts';
 import { withoutReadOnly } from './read-only-members.ts';
 import { resumeService, resumeUpstream } from './resume.ts';
 import {
@@ -52,7 +54,7 @@ const kinds = {
 const nameParameter = z.object({ name: z.string().describe('Name of the definition') });
 const access = { scope: 'admin' } as const;
 
-export function adminDefinitionRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
+export async function definitionsPlugin(app: FastifyInstance, deps: DefinitionDependencies): Promise<void> {
   addKind(app, deps, 'upstreams');
   addKind(app, deps, 'rate_limits');
   addKind(app, deps, 'queues');
@@ -63,6 +65,8 @@ export function adminDefinitionRoutes(app: FastifyInstance, deps: DefinitionDepe
     addPatch(scope, deps, 'queues');
   });
   addControlRoutes(app, deps);
+  adminPresetRoutes(app);
+  aliasRoute(app, deps);
 }
 
 function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: DefinitionKind): void {

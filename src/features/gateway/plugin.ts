@@ -7,11 +7,13 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { createRefusalCounter } from './count-refusals.ts';
 import { createLiveCallHandler, type GatewayDependencies } from './live-call.ts';
 
+export { createPlaceReader } from './key-places.ts';
+
 /** CONNECT opens a tunnel, and the response to TRACE would repeat the upstream's credentials. */
 const methods = METHODS.filter((method) => method !== 'CONNECT' && method !== 'TRACE');
 const methodsOfOtherRoutes = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
 
-export function gatewayRoutes(app: FastifyInstance, deps: GatewayDependencies): void {
+export async function gatewayPlugin(app: FastifyInstance, deps: GatewayDependencies): Promise<void> {
   for (const method of methods) {
     if (!methodsOfOtherRoutes.includes(method)) app.addHttpMethod(method, { overrideExisting: true });
   }

@@ -6,7 +6,10 @@ import { ProblemError } from '../../system/errors.ts';
 import { readHistory } from './read-history.ts';
 import { historyParameters, historySchema } from './schemas.ts';
 
-export function adminHistoryRoutes(app: FastifyInstance, { database }: { readonly database: Database }): void {
+export async function historyPlugin(
+  app: FastifyInstance,
+  { database }: { readonly database: Database },
+): Promise<void> {
   app.withTypeProvider<ZodTypeProvider>().get(
     '/admin/history',
     {

@@ -1,4 +1,4 @@
-/** Routes that read and list jobs. */
+/** Jobs: read and list them. What a person does with a job is in operation-routes.ts. */
 
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
@@ -7,10 +7,11 @@ import { integerParameter, listOf, listParameters, shortPages } from '../../http
 import { jobParameter } from '../../http/schemas.ts';
 import { getJob, type JobDependencies } from './jobs.ts';
 import { listJobs } from './lists.ts';
+import { jobOperationRoutes } from './operation-routes.ts';
 import { jobFilters, jobSchema, jobSummarySchema } from './schemas.ts';
 import { showJob, showSummary } from './show-job.ts';
 
-export function jobRoutes(app: FastifyInstance, deps: JobDependencies): void {
+export async function jobsPlugin(app: FastifyInstance, deps: JobDependencies): Promise<void> {
   app.withTypeProvider<ZodTypeProvider>().get(
     '/v1/jobs/:job_id',
     {
@@ -71,4 +72,5 @@ export function jobRoutes(app: FastifyInstance, deps: JobDependencies): void {
       return { items: items.map(showSummary), next_cursor: await request.sealCursor(next) };
     },
   );
+  jobOperationRoutes(app, deps);
 }

@@ -1,13 +1,13 @@
-/** For load balancers and supervisors: is the process alive, should it get traffic. */
+/** For load balancers and supervisors: is the process alive, should it get traffic, and what are its metrics. */
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { type Issue, ProblemError } from '../../system/errors.ts';
+import { ProblemError } from '../../system/errors.ts';
+import { type MetricsDependencies, metricsRoute } from './metrics-route.ts';
+import { createReadinessCheck, type ReadinessOptions } from './readiness.ts';
 
-export function healthRoutes(
-  app: FastifyInstance,
-  { readiness }: { readiness: () => Promise<readonly Issue[]> },
-): void {
+export async function healthPlugin(app: FastifyInstance, deps: ReadinessOptions & MetricsDependencies): Promise<void> {
+  const readiness = createReadinessCheck(deps);
   const typed = app.withTypeProvider<ZodTypeProvider>();
 
   typed.get(
@@ -50,4 +50,5 @@ export function healthRoutes(
       return { status: 'ready' as const };
     },
   );
+  metricsRoute(app, deps);
 }

@@ -6,21 +6,28 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
+import { adminFleetRoutes } from './fleet-routes.ts';
 import { countJobs, countWorkers, glanceAtQueues, glanceAtUpstreams, glanceAtWindows, maxShown } from './glance.ts';
 import { statusOf, summarize } from './problems.ts';
 import { type ProblemDependencies, readProblems, timeOfRead } from './read-problems.ts';
 import { overviewQuery, overviewSchema } from './schemas.ts';
 import { isStale } from './snapshots.ts';
 
+export { healthPlugin } from './health-routes.ts';
+
 /** The routes with which an operator cures a problem. */
 const curing = /^\/admin\/|\/(retry|dismiss|resume|cancel)$/;
 
-export function adminOverviewRoutes(app: FastifyInstance, deps: ProblemDependencies): void {
+/** Watches the routes of all features, so it belongs on the app itself. */
+export function watchCures(app: FastifyInstance, deps: Pick<ProblemDependencies, 'snapshots'>): void {
   app.addHook('onSend', ({ method, routeOptions }, { statusCode }, _payload, done) => {
     if (method !== 'GET' && statusCode < 300 && curing.test(routeOptions.url ?? '')) deps.snapshots.noteChange();
     done();
   });
+}
 
+export async function overviewPlugin(app: FastifyInstance, deps: ProblemDependencies): Promise<void> {
+  adminFleetRoutes(app, deps);
   app.withTypeProvider<ZodTypeProvider>().get(
     '/admin/overview',
     {

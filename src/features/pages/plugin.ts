@@ -3,6 +3,7 @@
  * routes (scripts/openapi), so that a service need not make it at each start.
  */
 import type { FastifyInstance } from 'fastify';
+import { dashboardRoutes } from './dashboard-routes.ts';
 import { sendPageFile } from './page-files.ts';
 
 const files = {
@@ -18,7 +19,8 @@ const files = {
 const contentSecurityPolicy =
   "default-src 'self'; img-src 'self' data:; style-src 'self' 'unsafe-inline'; base-uri 'self'; frame-ancestors 'none'; object-src 'none'";
 
-export function referenceRoutes(app: FastifyInstance): void {
+export async function pagesPlugin(app: FastifyInstance, { needsKey }: { needsKey: boolean }): Promise<void> {
+  dashboardRoutes(app, needsKey);
   for (const [url, [name, type]] of Object.entries(files)) {
     sendPageFile(app, url, { name, type, contentSecurityPolicy });
   }

@@ -33,7 +33,7 @@ const access = { scope: 'admin' } as const;
 const limitParameter = z.object({ limit: z.string().describe('Name of a rate limit') });
 const position = z.tuple([z.string(), z.string()]);
 
-export function adminRateWindowRoutes(app: FastifyInstance, deps: RateWindowDependencies): void {
+export async function rateWindowsPlugin(app: FastifyInstance, deps: RateWindowDependencies): Promise<void> {
   addReads(app, deps);
   addAudit(app, deps);
   addHistoryRoute(app, deps);

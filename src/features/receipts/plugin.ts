@@ -14,7 +14,7 @@ const tags = ['receipts'];
 const inQuery = z.strictObject({ key: z.string().describe('The idempotency key') });
 const inPath = z.object({ key: z.string().describe('The idempotency key, percent-encoded') });
 
-export function receiptRoutes(app: FastifyInstance, deps: ReceiptDependencies): void {
+export async function receiptsPlugin(app: FastifyInstance, deps: ReceiptDependencies): Promise<void> {
   addReads(app, deps);
   addPuts(app, deps);
 }

@@ -6,7 +6,7 @@ import { untilGone } from '../../http/send-stream.ts';
 import { Feed, type FeedDependencies } from './feed.ts';
 import { resultPageSchema, resultParameters } from './schemas.ts';
 
-export function resultRoutes(app: FastifyInstance, deps: FeedDependencies): void {
+export async function resultsPlugin(app: FastifyInstance, deps: FeedDependencies): Promise<void> {
   const feed = new Feed(deps);
   const closing = closingSignal(app);
   app.withTypeProvider<ZodTypeProvider>().get(

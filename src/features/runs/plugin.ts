@@ -8,7 +8,7 @@ import { runRecordSchema, runRecordsSchema } from './schemas.ts';
 
 const tags = ['batches'];
 
-export function runRoutes(app: FastifyInstance, { database }: { readonly database: Database }): void {
+export async function runsPlugin(app: FastifyInstance, { database }: { readonly database: Database }): Promise<void> {
   const typed = app.withTypeProvider<ZodTypeProvider>();
   typed.get(
     '/v1/runs',

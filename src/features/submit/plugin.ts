@@ -38,6 +38,8 @@ import { GroupCommits } from './store/group-commits.ts';
 import { SubmissionReader } from './submission-reader.ts';
 import { type SubmitDependencies, submitBatch } from './submit-batch.ts';
 
+export { ReadingThreads } from './reading-threads.ts';
+
 /** The largest JSON batch: 16 MiB. */
 export const largestBatchBytes = 16 * 1_048_576;
 
@@ -50,12 +52,7 @@ const tags = ['batches'];
 type BatchRouteDependencies = SubmitDependencies &
   Omit<AnswerStreamDependencies, 'chunkTurns' | 'reader'> & { readonly threads: ReadingThreads };
 
-export function batchRoutes(app: FastifyInstance, deps: BatchRouteDependencies): void {
-  // A scope of its own, for the parser of its body.
-  app.register(async (scope) => addSubmission(scope, deps));
-}
-
-function addSubmission(app: FastifyInstance, deps: BatchRouteDependencies): void {
+export async function submitPlugin(app: FastifyInstance, deps: BatchRouteDependencies): Promise<void> {
   app.removeContentTypeParser('application/json');
   app.addContentTypeParser('application/json', { parseAs: 'buffer' }, async (_request: unknown, body: Buffer) => body);
   app.addContentTypeParser(ndjson, (_request: unknown, body: unknown, done: (error: null, body: unknown) => void) =>

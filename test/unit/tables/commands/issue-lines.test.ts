@@ -1,8 +1,8 @@
 /** How lines that were not taken are told: alike ones folded, the field named, never more than a bound. */
 import t from 'tap';
-import type { LineVerdict } from '../../../src/client/index.ts';
-import { IssueLines } from '../../../src/tables/commands/issue-lines.ts';
-import { strictly } from '../../support/patterns.ts';
+import type { LineVerdict } from '../../../../src/client/index.ts';
+import { IssueLines } from '../../../../src/tables/commands/issue-lines.ts';
+import { strictly } from '../../../support/patterns.ts';
 
 type Issue = NonNullable<LineVerdict['errors']>[number];
 

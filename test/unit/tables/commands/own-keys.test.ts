@@ -1,8 +1,8 @@
 /** What it costs to choose the keys of items that arrive in parts. */
 import t from 'tap';
-import type { SluiceClient } from '../../../src/client/index.ts';
-import { ownKeysChooser } from '../../../src/tables/commands/run/own-keys.ts';
-import { plan } from '../../support/table-plan.ts';
+import type { SluiceClient } from '../../../../src/client/index.ts';
+import { ownKeysChooser } from '../../../../src/tables/commands/run/own-keys.ts';
+import { plan } from '../../../support/table-plan.ts';
 
 t.test('a key that a pipe repeats does not read the growing batch again', async (t) => {
   const jobs: Array<{ job_id: string; idempotency_key: string; batch_id: string; upstream: string }> = [];

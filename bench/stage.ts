@@ -11,6 +11,7 @@ import type { Replica } from '../src/cli/demo/replica.ts';
 import { type Database, openDatabase } from '../src/db/database.ts';
 import { startEmbedded } from '../src/db/embedded/embedded.ts';
 import { migrate } from '../src/db/migrate.ts';
+import { initialQueue } from '../src/engine/io/definitions/initial-queue.ts';
 import type { UpstreamOptions } from '../src/simulator/upstream.ts';
 import { startUpstreamProcess, type UpstreamProcess } from '../src/simulator/upstream-process.ts';
 import { createLogger } from '../src/system/logger.ts';
@@ -78,7 +79,7 @@ export class Stage {
   /** A fresh database with all migrations, on the one server. */
   async createDatabase(name: string): Promise<BenchDatabase> {
     const target = await this.createEmptyDatabase(name);
-    await migrate(target.connectionString, logger);
+    await migrate(target.connectionString, initialQueue, logger);
     return target;
   }
 

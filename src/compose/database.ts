@@ -13,6 +13,7 @@ import { hasStandby } from '../db/standbys.ts';
 import { type WaitOptions, waitUntilReachable } from '../db/wait-until-reachable.ts';
 import { Vault } from '../engine/decisions/credentials/vault.ts';
 import { withKeyFile } from '../engine/io/credentials/keys.ts';
+import { initialQueue } from '../engine/io/definitions/initial-queue.ts';
 import { noticeRestore } from '../engine/io/definitions/restored.ts';
 import { DutyLoop } from '../engine/io/duties/duty-loop.ts';
 import { WorkJournal } from '../engine/io/journal/work-journal.ts';
@@ -72,9 +73,9 @@ export async function prepareDatabase({
   }
   const forMigration = { ...reachable, connectionString: directUrl ?? connectionString };
   if (config.directUrl !== undefined) await reach('SLUICE_DIRECT_URL', () => waitUntilReachable(forMigration));
-  await waitUntilReachable(forMigration, () => migrate(forMigration.connectionString, logger, signal)).catch(
-    refuseIfUnfit,
-  );
+  await waitUntilReachable(forMigration, () =>
+    migrate(forMigration.connectionString, initialQueue, logger, signal),
+  ).catch(refuseIfUnfit);
   return { connectionString, pooled: route !== 'direct', directUrl, embedded, reachable };
 }
 

@@ -2,10 +2,10 @@
  * Some jobs end without a call: they expire, are cancelled or can never start. The database reports them with a notice to
  * the client that sent the statement (fn.tell_ended in sql/jobs/waiting-jobs.sql).
  */
-import type { EndedState } from '../engine/model/jobs/job.ts';
+import type { doneJobs } from './schema.ts';
 
 export interface EndedJobs {
-  readonly state: EndedState;
+  readonly state: typeof doneJobs.$inferSelect.state;
   readonly reason: string | null;
   /** The number of jobs. */
   readonly jobs: number;

@@ -9,8 +9,6 @@
 import { fileURLToPath } from 'node:url';
 import { type MigrationMeta, readMigrationFiles } from 'drizzle-orm/migrator';
 import pg from 'pg';
-import { defaultQueue } from '../engine/decisions/items/submission.ts';
-import { queueSchema } from '../engine/model/definitions/definitions.ts';
 import { systemClock } from '../system/clock.ts';
 import { codeOf } from '../system/error-code.ts';
 import type { Logger } from '../system/logger.ts';
@@ -48,6 +46,12 @@ const usualWaitMs = 1_000;
 const migrationLockTimeoutMs = 1_000;
 const lineEveryMs = 10_000;
 
+/** The queue that must always exist. */
+interface Queue {
+  readonly name: string;
+  readonly definition: object;
+}
+
 /** The role may not read, or may not change, what this version needs. */
 export class MigrationRefusedError extends Error {
   constructor(cause: Error, role: string) {
@@ -66,7 +70,12 @@ export class MigrationRefusedError extends Error {
  * cannot be used now, UnfitDatabaseError if it never can, MigrationRefusedError if a privilege is missing, OutdatedError if a newer
  * version has taken over the database, and the driver's error if a migration fails.
  */
-export async function migrate(connectionString: DatabaseUrl, logger: Logger, signal?: AbortSignal): Promise<void> {
+export async function migrate(
+  connectionString: DatabaseUrl,
+  queue: Queue,
+  logger: Logger,
+  signal?: AbortSignal,
+): Promise<void> {
   let role = '';
   const run = async (client: pg.Client) => {
     role = client.user ?? '';
@@ -77,8 +86,8 @@ export async function migrate(connectionString: DatabaseUrl, logger: Logger, sig
         'the encoding of the database is not UTF8, so it cannot store every character; restore a dump into a UTF8 database',
       );
     }
-    const ready = await inTransaction(client, () => isUpToDate(client));
-    const changed = !ready && (await changeAlone(client, logger, signal));
+    const ready = await inTransaction(client, () => isUpToDate(client, queue));
+    const changed = !ready && (await changeAlone(client, queue, logger, signal));
     logger.debug({ changed }, 'the database is migrated');
   };
   try {
@@ -111,20 +120,20 @@ async function inTransaction<T>(client: pg.Client, work: () => Promise<T>): Prom
   }
 }
 
-async function isUpToDate(client: pg.Client): Promise<boolean> {
+async function isUpToDate(client: pg.Client, queue: Queue): Promise<boolean> {
   const [needed] = await rowsOf<OldestVersion>(client, selectOldestVersion);
   if (needed !== undefined && needed.oldest > programVersion) throw new OutdatedError(needed);
   if ((await pendingMigrations(client)).length > 0) return false;
   // Mark the functions first, so that no other version drops them after the check.
   await client.query(markFunctionsUsed);
-  return (await hasFunctions(client)) && (await hasDefaultQueue(client));
+  return (await hasFunctions(client)) && (await hasDefaultQueue(client, queue));
 }
 
 /**
  * Runs the changes in one transaction under the migration lock, and tries again while another session holds a lock: another
  * process that migrates, or replicas at work. Returns whether the changes were made; false: `signal` aborted.
  */
-async function changeAlone(client: pg.Client, logger: Logger, signal?: AbortSignal): Promise<boolean> {
+async function changeAlone(client: pg.Client, queue: Queue, logger: Logger, signal?: AbortSignal): Promise<boolean> {
   let nextLineMs = systemClock.monotonicMs() + usualWaitMs;
   const wait = async (ms: number, holders: readonly LockHolder[]) => {
     if (systemClock.monotonicMs() >= nextLineMs) {
@@ -143,7 +152,7 @@ async function changeAlone(client: pg.Client, logger: Logger, signal?: AbortSign
       holders = (await holdersOfNeededTables(client)).filter(({ transaction }) => earlier.has(transaction));
     }
     if (signal?.aborted) return false;
-    const blockedMs = await tryToChange(client, Math.min(longestLockTimeoutMs, lockTimeoutMs * 2 ** tries));
+    const blockedMs = await tryToChange(client, queue, Math.min(longestLockTimeoutMs, lockTimeoutMs * 2 ** tries));
     if (blockedMs === undefined) return true;
     nextLineMs = tries === 0 ? 0 : nextLineMs;
     const others = await inTransaction(client, () => lockHolders(client, [migrationLock, definitionsLock]));
@@ -160,7 +169,7 @@ function holdersOfNeededTables(client: pg.Client): Promise<LockHolder[]> {
 }
 
 /** Returns undefined if the changes were made, or else for how many milliseconds replicas may have waited behind this try. */
-async function tryToChange(client: pg.Client, timeoutMs: number): Promise<number | undefined> {
+async function tryToChange(client: pg.Client, queue: Queue, timeoutMs: number): Promise<number | undefined> {
   let sinceMs: number | undefined;
   try {
     await inTransaction(client, async () => {
@@ -168,7 +177,7 @@ async function tryToChange(client: pg.Client, timeoutMs: number): Promise<number
       await client.query('SELECT pg_advisory_xact_lock($1)', [migrationLock]);
       await client.query(`SET LOCAL lock_timeout = ${timeoutMs}`);
       sinceMs = systemClock.monotonicMs();
-      await bringUpToDate(client);
+      await bringUpToDate(client, queue);
     });
     return undefined;
   } catch (error) {
@@ -182,12 +191,12 @@ const lockFailures = new Set(['55P03', '40P01']);
 const insufficientPrivilege = '42501';
 
 /** Another process may have made some or all of the changes while this one waited. */
-async function bringUpToDate(client: pg.Client): Promise<void> {
+async function bringUpToDate(client: pg.Client, queue: Queue): Promise<void> {
   // Functions that were left when the tables were dropped have lost the parts that use the tables.
   if (!(await hasTables(client))) await client.query(`DROP SCHEMA IF EXISTS ${fn} CASCADE`);
   await runMigrations(client, await pendingMigrations(client));
   if (!(await hasFunctions(client))) await installFunctions(client);
-  if (!(await hasDefaultQueue(client))) await createDefaultQueue(client);
+  if (!(await hasDefaultQueue(client, queue))) await createDefaultQueue(client, queue);
   for (const { role } of await rowsOf<{ role: string }>(client, selectServiceRoles)) {
     for (const grant of grantsFor(role)) await client.query(grant);
   }
@@ -271,16 +280,16 @@ export async function dropUnusedFunctions(client: pg.Client): Promise<void> {
  * Items that name no queue go to `default`, so without it all of them would be rejected. The API never deletes it, but a
  * restored or edited database may lack it.
  */
-async function hasDefaultQueue(client: pg.Client): Promise<boolean> {
-  return (await rowsOf(client, 'SELECT FROM sluice.queues WHERE name = $1', [defaultQueue])).length > 0;
+async function hasDefaultQueue(client: pg.Client, queue: Queue): Promise<boolean> {
+  return (await rowsOf(client, 'SELECT FROM sluice.queues WHERE name = $1', [queue.name])).length > 0;
 }
 
 /** Lane groups treat a queue without a row like this one, so they need not be updated. Every file may overwrite revision -1. */
-async function createDefaultQueue(client: pg.Client): Promise<void> {
+async function createDefaultQueue(client: pg.Client, queue: Queue): Promise<void> {
   await client.query('SELECT pg_advisory_xact_lock($1)', [definitionsLock]);
   await client.query('INSERT INTO sluice.queues (name, definition, revision) VALUES ($1, $2::jsonb, -1)', [
-    defaultQueue,
-    JSON.stringify(queueSchema.parse({})),
+    queue.name,
+    JSON.stringify(queue.definition),
   ]);
   await client.query('UPDATE sluice.definition_version SET version = version + 1');
 }

@@ -26,10 +26,7 @@ import {
   uniqueIndex,
   uuid,
 } from 'drizzle-orm/pg-core';
-import type { AttemptCode } from '../engine/decisions/outcome/settle.ts';
-import type { Costs } from '../engine/model/definitions/costs.ts';
-import type { JobState, Method } from '../engine/model/jobs/job.ts';
-import type { OutcomeClass } from '../engine/model/jobs/outcome.ts';
+import type { JobState, Method, OutcomeClass } from '../system/job-values.ts';
 import { jobsKind, orderingKind } from './jobs-kind.ts';
 
 export const sluice = pgSchema('sluice');
@@ -806,7 +803,7 @@ export const jobs = sluice.table(
     bodyIsBase64: boolean('body_is_base64').notNull().default(false),
     cost: integer('cost').notNull().default(1),
     /** Costs that differ from `cost`, by rate limit: given with the item, or estimated when it was stored. null: none. */
-    costs: jsonb('costs').$type<Costs>(),
+    costs: jsonb('costs').$type<Record<string, number>>(),
     /** null: the upstream's. */
     maxAttempts: integer('max_attempts'),
     /** null: the upstream's. */
@@ -856,7 +853,7 @@ export const packs = sluice.table('packs', {
   entryHash: uuid('entry_hash').notNull(),
   isRepeatable: boolean('is_repeatable').notNull(),
   /** What the call costs, by rate limit. null: as much as its only job. */
-  costs: jsonb('costs').$type<Costs>(),
+  costs: jsonb('costs').$type<Record<string, number>>(),
 });
 
 /** Order of acceptance; only accepted items take from it. */
@@ -1123,7 +1120,7 @@ export const attempts = sluice.table(
     sha256: bytea('sha256'),
     error: text('error'),
     /** What the call has cost, by rate limit, where its answer says it; null: what was charged for it. */
-    costs: jsonb('costs').$type<Costs>(),
+    costs: jsonb('costs').$type<Record<string, number>>(),
     /** The real outcome of a call that was recorded as unknown, reported later by its worker. */
     lateOutcome: text('late_outcome').$type<OutcomeClass>(),
     lateStatus: smallint('late_status'),
@@ -1132,8 +1129,8 @@ export const attempts = sluice.table(
     contentType: text('content_type'),
     /** JSON text of the response's headers that an answer keeps; null: it has none of them. */
     headers: text('headers'),
-    /** Read it through `fn.attempt_code`, because release 1.0.0 leaves it null. */
-    code: text('code').$type<AttemptCode>(),
+    /** An `AttemptCode`. Read it through `fn.attempt_code`, because release 1.0.0 leaves it null. */
+    code: text('code'),
     ...inPack(),
     /** The stored body is the job's element of this `list` of the response. null: it is the response itself. */
     packList: text('pack_list'),

@@ -13,6 +13,7 @@ import { type ComposedService, startService } from '../compose.ts';
 import { withOwnClient } from '../db/database.ts';
 import { type EmbeddedPostgres, startEmbedded } from '../db/embedded/embedded.ts';
 import { migrate } from '../db/migrate.ts';
+import { initialQueue } from '../engine/io/definitions/initial-queue.ts';
 import { createChores } from '../features/chores.ts';
 import { applyConfigFile } from '../features/definitions/apply-config-file.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
@@ -46,7 +47,7 @@ export class TemporaryService {
       await client.query('ALTER SYSTEM SET fsync = off');
       await client.query('SELECT pg_reload_conf()');
     });
-    await migrate(this.#postgres.connectionString, this.#logger);
+    await migrate(this.#postgres.connectionString, initialQueue, this.#logger);
     await once(this.#relay.listen(0, '127.0.0.1'), 'listening');
     return this.reset();
   }

@@ -26,13 +26,14 @@ export function stopTestServer(): Promise<void> {
 
 async function startTestServer(): Promise<string> {
   const { migrate } = await import('../../src/db/migrate.ts');
+  const { initialQueue } = await import('../../src/engine/io/definitions/initial-queue.ts');
   const { grantsFor } = await import('../../src/db/grants.ts');
   const server = givenServer ?? (await startEmbeddedServer());
   const template = Object.assign(new URL(server), { pathname: `/${templateName}` }).href;
   const drop = `DROP DATABASE IF EXISTS ${templateName}`;
   await execute(server, drop, `CREATE DATABASE ${templateName}`);
   if (givenServer) scope.teardown(() => execute(server, drop));
-  await migrate(template, testLogger());
+  await migrate(template, initialQueue, testLogger());
   const grants = serviceRole === undefined ? [] : grantsFor(serviceRole);
   await execute(template, ...grants, readFileSync(new URL('reset-database.sql', import.meta.url), 'utf8'));
   return server;

@@ -12,17 +12,6 @@ import { BulkActions, isActionable } from './bulk-actions.tsx';
 import { GroupAction } from './failure-groups.tsx';
 import { headlineOf, jobColumns } from './job-columns.tsx';
 
-const states: JobSummary['state'][] = [
-  'scheduled',
-  'ready',
-  'running',
-  'succeeded',
-  'failed',
-  'held',
-  'cancelled',
-  'expired',
-];
-
 export function Jobs({ filter }: { readonly filter: Route['query'] }) {
   return (
     <>

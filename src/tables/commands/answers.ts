@@ -12,6 +12,7 @@ import {
 } from '../../cli/run-client-command.ts';
 import { fullBatchId } from '../../cli/short-ids.ts';
 import type { AnswerOptions } from '../../client/index.ts';
+import { jobStates } from '../../system/job-values.ts';
 import { printStream } from '../../system/terminal.ts';
 import { openaiForm, plainForm } from './answer-form.ts';
 
@@ -38,14 +39,12 @@ interface AnswersCommandOptions extends ServiceOptions, Pick<AnswerOptions, 'sta
   readonly format: 'sluice' | 'openai';
 }
 
-const states = ['scheduled', 'ready', 'running', 'succeeded', 'failed', 'held', 'cancelled', 'expired'];
-
 export function answersCommand(): Command {
   return clientCommand(
     new Command('answers')
       .description('print the answers of a batch as lines or as a table')
       .argument('<batch>', 'id of the batch, or its last 8 characters')
-      .addOption(new Option('--state <state>', 'only jobs in this state').choices(states))
+      .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
       .option('--status <status>', 'only responses with this HTTP status', httpStatus)
       .option('--csv', 'print a table for a spreadsheet')
       .option('--excel', 'with --csv: add a byte order mark and end rows with CRLF')

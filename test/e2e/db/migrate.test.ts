@@ -9,6 +9,7 @@ import { DatabaseUnavailableError, openDatabase } from '../../../src/db/database
 import { fn, keepFunctions } from '../../../src/db/functions.ts';
 import { grantsFor } from '../../../src/db/grants.ts';
 import { dropUnusedFunctions, migrate } from '../../../src/db/migrate.ts';
+import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
 import { readAgenda } from '../../../src/engine/io/duties/read-agenda.ts';
 import { takeSnapshot } from '../../../src/features/overview/read-snapshot.ts';
 import { systemClock } from '../../../src/system/clock.ts';
@@ -49,7 +50,7 @@ function waitForLine(): { promise: Promise<string>; listening: Logger } {
 
 t.test('five that start at once on an empty database all end well, and each migration is made once', async (t) => {
   const { connectionString, rows } = await setup(t);
-  await Promise.all(Array.from({ length: 5 }, () => migrate(connectionString, logger)));
+  await Promise.all(Array.from({ length: 5 }, () => migrate(connectionString, initialQueue, logger)));
   const files = readdirSync('drizzle').filter((name) => name.endsWith('.sql'));
   t.same(await rows('SELECT count(*)::int AS n FROM sluice_migrations.__drizzle_migrations'), [{ n: files.length }]);
   t.test('what must always be there is there', async (t) => {
@@ -88,7 +89,7 @@ t.test('five that start at once on an empty database all end well, and each migr
   t.test('once more changes nothing', async (t) => {
     const before = await rows('SELECT version FROM sluice.definition_version');
     await rows(`UPDATE sluice.queues SET definition = '{"paused":true,"ordering":"none"}'`);
-    await migrate(connectionString, logger);
+    await migrate(connectionString, initialQueue, logger);
     t.same(await rows('SELECT count(*)::int AS n FROM sluice_migrations.__drizzle_migrations'), [{ n: files.length }]);
     t.same(await rows('SELECT version FROM sluice.definition_version'), before);
     t.same(await rows('SELECT name, definition FROM sluice.queues'), [
@@ -99,7 +100,10 @@ t.test('five that start at once on an empty database all end well, and each migr
   t.test('the queue `default` is made again where it is missing, and replicas that run learn of it', async (t) => {
     const [before] = await rows<{ version: string }>('SELECT version FROM sluice.definition_version');
     await rows('DELETE FROM sluice.queues');
-    await Promise.all([migrate(connectionString, logger), migrate(connectionString, logger)]);
+    await Promise.all([
+      migrate(connectionString, initialQueue, logger),
+      migrate(connectionString, initialQueue, logger),
+    ]);
     t.match(
       await rows('SELECT name, definition, revision FROM sluice.queues'),
       strictly([{ name: 'default', definition: { paused: false, ordering: 'none' }, revision: -1 }]),
@@ -119,13 +123,13 @@ t.test('while another process migrates, it logs that it waits, and ends when it 
 
   const stop = new AbortController();
   const { promise: waiting, listening } = waitForLine();
-  const stopped = migrate(connectionString, listening, stop.signal);
+  const stopped = migrate(connectionString, initialQueue, listening, stop.signal);
   t.equal(await waiting, 'the migration waits for a lock of another process');
   stop.abort();
   await stopped;
   t.same(await rows(`SELECT 1 FROM pg_namespace WHERE nspname = 'sluice'`), [], 'nothing is done meanwhile');
 
-  const patient = migrate(connectionString, logger);
+  const patient = migrate(connectionString, initialQueue, logger);
   await rows(`SELECT pg_terminate_backend(${(holder as unknown as { processID: number }).processID})`);
   await patient;
   t.same(await rows('SELECT count(*)::int AS n FROM sluice.definition_version'), [{ n: 1 }]);
@@ -145,12 +149,12 @@ t.test(
   'while a transaction of a replica holds a table, it tries again, and others get their turn in between',
   async (t) => {
     const { connectionString, client, rows } = await setup(t);
-    await migrate(connectionString, logger);
+    await migrate(connectionString, initialQueue, logger);
     await rows('DELETE FROM sluice.queues');
     await client.query('BEGIN');
     await client.query('LOCK TABLE sluice.queues IN SHARE MODE');
     const { promise: waiting, listening } = waitForLine();
-    const migrated = migrate(connectionString, listening);
+    const migrated = migrate(connectionString, initialQueue, listening);
     await waiting;
     // Behind a pooler, a lock that outlasts its transaction would never be released.
     const other = new pg.Client({ connectionString, lock_timeout: 20_000 });
@@ -166,7 +170,7 @@ t.test(
 t.test('a migration waits for a claim of the previous version, and holds no table meanwhile', async (t) => {
   const { connectionString, client, rows } = await setup(t);
   await client.query('SELECT pg_advisory_lock_shared($1)', [definitionsLock]);
-  const migrated = migrate(connectionString, logger);
+  const migrated = migrate(connectionString, initialQueue, logger);
   const waiting = await eventually('the wait', async () => {
     const [locks] = await rows<{ exclusive: number }>(
       `SELECT count(*) FILTER (WHERE mode = 'AccessExclusiveLock')::int AS exclusive FROM pg_locks
@@ -193,7 +197,10 @@ t.test('behind a backup, a migration names the backup and requests no lock until
   await rows('LOCK TABLE sluice.jobs, sluice.workers IN ACCESS SHARE MODE');
 
   const lines: object[] = [];
-  const migrated = migrate(connectionString, { ...logger, info: (fields: object) => lines.push(fields) } as never);
+  const migrated = migrate(connectionString, initialQueue, {
+    ...logger,
+    info: (fields: object) => lines.push(fields),
+  } as never);
   const requests: unknown[] = [];
   await eventually('the line that it waits', async () => {
     const waiting = await rows(
@@ -213,28 +220,30 @@ t.test('behind a backup, a migration names the backup and requests no lock until
 t.test('an empty schema `sluice` is used', async (t) => {
   const { connectionString, rows } = await setup(t);
   await rows('CREATE SCHEMA sluice');
-  await migrate(connectionString, logger);
+  await migrate(connectionString, initialQueue, logger);
   t.same(await rows('SELECT name FROM sluice.queues'), [{ name: 'default' }]);
 });
 
 t.test('one of the two schemas without the other is refused with a remedy', async (t) => {
   const { connectionString, rows } = await setup(t);
   await rows('CREATE SCHEMA sluice; CREATE TABLE sluice.jobs ()');
-  await t.rejects(migrate(connectionString, logger), {
+  await t.rejects(migrate(connectionString, initialQueue, logger), {
     message: /not empty \(it has "jobs"\).*choose another database/,
   });
   await rows('DROP TABLE sluice.jobs');
-  await migrate(connectionString, logger);
+  await migrate(connectionString, initialQueue, logger);
   await rows('DROP SCHEMA sluice CASCADE');
-  await t.rejects(migrate(connectionString, logger), { message: /DROP SCHEMA sluice_migrations CASCADE/ });
+  await t.rejects(migrate(connectionString, initialQueue, logger), {
+    message: /DROP SCHEMA sluice_migrations CASCADE/,
+  });
   await rows('DROP SCHEMA sluice_migrations CASCADE');
-  await migrate(connectionString, logger);
+  await migrate(connectionString, initialQueue, logger);
   t.same(await rows(`SELECT count(*)::int AS n FROM pg_proc WHERE proname = 'store_window'`), [{ n: 1 }]);
 });
 
 t.test('a migration grants nothing to a role that could not write jobs', async (t) => {
   const { connectionString, rows } = await setup(t);
-  await migrate(connectionString, logger);
+  await migrate(connectionString, initialQueue, logger);
   const role = `reports_${process.pid}`;
   await rows(`CREATE ROLE ${role}; GRANT USAGE ON SCHEMA sluice TO ${role}`);
   t.teardown(() => rows(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
@@ -242,7 +251,7 @@ t.test('a migration grants nothing to a role that could not write jobs', async (
   const grants = () => rows(`SELECT count(*)::int AS n FROM pg_shdepend WHERE refobjid = '${role}'::regrole`);
   const before = await grants();
   await rows(`DROP SCHEMA ${fn} CASCADE`);
-  await migrate(connectionString, logger);
+  await migrate(connectionString, initialQueue, logger);
   t.strictSame(await grants(), before);
 });
 
@@ -260,14 +269,17 @@ t.test('a role without CREATE, where PUBLIC gets no privilege by default', async
   url.username = encodeURIComponent(role);
   url.password = 'secret';
 
-  await t.rejects(migrate(url.href, logger), {
+  await t.rejects(migrate(url.href, initialQueue, logger), {
     name: 'MigrationRefusedError',
     message: new RegExp(`not ready for version ${version},.*Run \`sluice migrate\` as the owner`),
   });
-  await migrate(connectionString, logger);
-  await t.rejects(migrate(url.href, logger), { name: 'MigrationRefusedError', message: /--print-grants app/ });
+  await migrate(connectionString, initialQueue, logger);
+  await t.rejects(migrate(url.href, initialQueue, logger), {
+    name: 'MigrationRefusedError',
+    message: /--print-grants app/,
+  });
   for (const grant of grantsFor(role)) await rows(grant);
-  await migrate(url.href, logger);
+  await migrate(url.href, initialQueue, logger);
 
   t.test('is told which privilege it has lost', async (t) => {
     const database = openDatabase({ connectionString: url.href, max: 1, logger });
@@ -308,13 +320,13 @@ t.test('a role without CREATE, where PUBLIC gets no privilege by default', async
 
   t.test('is granted what the next version adds', async () => {
     await rows(`DROP SCHEMA ${fn} CASCADE`);
-    await migrate(connectionString, logger);
-    await migrate(url.href, logger);
+    await migrate(connectionString, initialQueue, logger);
+    await migrate(url.href, initialQueue, logger);
   });
 });
 
 t.test('a server that is not there is unavailable', async (t) => {
-  await t.rejects(migrate('postgresql://u:p@127.0.0.1:1/x', logger), DatabaseUnavailableError);
+  await t.rejects(migrate('postgresql://u:p@127.0.0.1:1/x', initialQueue, logger), DatabaseUnavailableError);
 });
 
 t.test('a change in any file of functions gives them a new schema', async (t) => {
@@ -335,9 +347,9 @@ t.test('a change in any file of functions gives them a new schema', async (t) =>
 
 t.test('the functions of another version stay as they are', async (t) => {
   const { connectionString, rows } = await setup(t);
-  await migrate(connectionString, logger);
+  await migrate(connectionString, initialQueue, logger);
   await rows(`ALTER SCHEMA ${fn} RENAME TO sluice_fn_older`);
-  await migrate(connectionString, logger);
+  await migrate(connectionString, initialQueue, logger);
   t.match(
     await rows(`SELECT ${fn}.clock_us() > 0 AS mine, sluice_fn_older.clock_us() > 0 AS older`),
     strictly([{ mine: true, older: true }]),
@@ -348,7 +360,7 @@ t.test(
   'functions that no process has used for a week are dropped, those of a long-running process are not',
   async (t) => {
     const { connectionString, client, rows } = await setup(t);
-    await migrate(connectionString, logger);
+    await migrate(connectionString, initialQueue, logger);
     await client.query('CREATE SCHEMA sluice_fn_unused');
     await client.query(`INSERT INTO sluice.function_schemas VALUES ('sluice_fn_unused')`);
     await client.query(`UPDATE sluice.function_schemas SET used_at = clock_timestamp() - interval '8 days'`);

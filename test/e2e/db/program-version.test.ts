@@ -3,6 +3,7 @@ import t from 'tap';
 import { migrate } from '../../../src/db/migrate.ts';
 import { type OldestVersion, programVersion, selectOldestVersion } from '../../../src/db/program-version.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
+import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
 import { version } from '../../../src/system/version.ts';
 import { useClaims } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -43,12 +44,12 @@ t.test('when a newer version takes over the database, a worker claims nothing mo
   await eventually('it knows', () => worker.issues().length > 0);
   t.match(worker.issues(), strictly([{ code: 'claims_stopped', message: /newer version/ }]));
   t.equal(upstream.log.requests.length, calls);
-  await t.rejects(migrate(store.connectionString, testLogger()), {
+  await t.rejects(migrate(store.connectionString, initialQueue, testLogger()), {
     name: 'OutdatedError',
     message: new RegExp(`needs a later version, and this is version ${version}`),
   });
   await store.database.query(`comment on constraint workers_version on sluice.workers is '99.0.0'`);
-  await t.rejects(migrate(store.connectionString, testLogger()), {
+  await t.rejects(migrate(store.connectionString, initialQueue, testLogger()), {
     message: new RegExp(`needs version 99.0.0 or later, and this is version ${version}`),
   });
 });

@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { type DatabaseOptions, openDatabase, withOwnClient } from '../../../src/db/database.ts';
 import { migrate } from '../../../src/db/migrate.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
+import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -57,7 +58,7 @@ t.test('connections that do not answer', async (t) => {
       await locker.connect();
       await locker.query('begin; lock table sluice.function_schemas');
       let failure: unknown;
-      const migrated = migrate(proxy.connectionString, logger).catch((error: unknown) => {
+      const migrated = migrate(proxy.connectionString, initialQueue, logger).catch((error: unknown) => {
         failure = error;
       });
       const asked = `select from pg_stat_activity where datname = current_database() and application_name = 'sluice check'`;

@@ -7,6 +7,7 @@ import pg from 'pg';
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { migrate } from '../../../src/db/migrate.ts';
+import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { testLogger } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
@@ -40,7 +41,7 @@ const mistakes = {
 
 t.test('the stored functions', async (t) => {
   const { connectionString } = await useInstalledPostgres(t);
-  await migrate(connectionString, testLogger());
+  await migrate(connectionString, initialQueue, testLogger());
   const client = new pg.Client({ connectionString });
   await client.connect();
   t.teardown(() => client.end());

@@ -5,6 +5,7 @@ import pg from 'pg';
 import t from 'tap';
 import { grantsFor } from '../../../src/db/grants.ts';
 import { migrate } from '../../../src/db/migrate.ts';
+import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
 import { numberedItems, TestClient } from '../../support/client.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { testLogger } from '../../support/log.ts';
@@ -48,7 +49,7 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
   let old = await startOld();
   const filedByOld = await storedDefinitions();
   // The role of this version may change no table, and its process makes no calls.
-  await migrate(ownerUrl, testLogger());
+  await migrate(ownerUrl, initialQueue, testLogger());
   await rows(`create role app login password 'secret'; ${grantsFor('app').join(';')}`);
   const databaseUrl = Object.assign(new URL(ownerUrl), { username: 'app', password: 'secret' }).href;
   const { client } = await startService(t, { databaseUrl, env: { ...env, SLUICE_ROLES: 'api' } });

@@ -1,14 +1,14 @@
 /** A claimed job, and the names of all job states. The legal transitions are in `state-machine.ts`. */
 
+import type { JobState, Method } from '../../../system/job-values.ts';
 import type { Costs } from '../definitions/costs.ts';
 import type { PackEntry } from '../definitions/pack-entry.ts';
 import type { WrittenBy } from '../definitions/written-by.ts';
 
-export type JobState = 'scheduled' | 'ready' | 'running' | 'succeeded' | 'failed' | 'held' | 'cancelled' | 'expired';
+export type { JobState, Method };
 export type EndedState = 'succeeded' | 'failed' | 'cancelled' | 'expired';
 export type Verdict = 'accepted' | 'duplicate' | 'conflict' | 'rejected';
 export type KeySource = 'given' | 'derived';
-export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
 /** Optional fields of an item that reach its call unchanged. */
 export interface CallOptions {

@@ -3,7 +3,7 @@
  * metrics.
  */
 
-export type OutcomeClass = 'success' | 'rejected' | 'throttled' | 'error' | 'timeout' | 'not_sent' | 'unknown';
+export type { OutcomeClass } from '../../../system/job-values.ts';
 
 /** What an attempt spent: one of the job's attempts, one of its throttles, or nothing. */
 export type Charge = 'attempt' | 'throttle' | 'none';

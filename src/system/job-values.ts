@@ -1,0 +1,17 @@
+/** The values that describe a job and its calls. The engine's model and the tables both use them, and neither imports the other. */
+
+export const jobStates = [
+  'scheduled',
+  'ready',
+  'running',
+  'succeeded',
+  'failed',
+  'held',
+  'cancelled',
+  'expired',
+] as const;
+export type JobState = (typeof jobStates)[number];
+
+export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+
+export type OutcomeClass = 'success' | 'rejected' | 'throttled' | 'error' | 'timeout' | 'not_sent' | 'unknown';

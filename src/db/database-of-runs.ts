@@ -4,7 +4,8 @@
  */
 import { checkServer } from './check-server.ts';
 import { Client } from './client.ts';
-import { clientConfig, type Database } from './database.ts';
+import { clientConfig } from './client-config.ts';
+import type { Database } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
 import { findRoute } from './route.ts';
 

@@ -15,12 +15,14 @@ import type { Logger } from '../system/logger.ts';
 import { version } from '../system/version.ts';
 import { withoutBlockingFunctions } from './blocking-functions.ts';
 import { checkServer, UnfitDatabaseError } from './check-server.ts';
-import { asUnavailable, begin, queryRows, withOwnClient } from './database.ts';
+import { asUnavailable } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
 import { createFunctions, fn, markFunctionsUsed } from './functions.ts';
 import { grantsFor, selectServiceRoles } from './grants.ts';
 import { type LockHolder, lockHolders } from './lock-holders.ts';
+import { withOwnClient } from './own-client.ts';
 import { type OldestVersion, OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
+import { begin, queryRows } from './statements.ts';
 
 /** The relative path is the same in `src` and in `dist`. */
 const migrationsFolder = fileURLToPath(new URL('../../drizzle', import.meta.url));

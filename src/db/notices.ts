@@ -14,7 +14,8 @@ import type { Clock } from '../system/clock.ts';
 import { deadlines } from '../system/deadlines.ts';
 import type { Logger } from '../system/logger.ts';
 import { Client } from './client.ts';
-import { clientConfig, type Database } from './database.ts';
+import { clientConfig } from './client-config.ts';
+import type { Database } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
 
 const channel = 'sluice_work';

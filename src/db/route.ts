@@ -8,8 +8,9 @@
 
 import { deadlines } from '../system/deadlines.ts';
 import type { Client } from './client.ts';
-import { clientConfig, withOwnClient } from './database.ts';
+import { clientConfig } from './client-config.ts';
 import type { DatabaseUrl } from './database-url.ts';
+import { withOwnClient } from './own-client.ts';
 
 export type Route = 'direct' | 'proxy' | 'pooler';
 

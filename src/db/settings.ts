@@ -21,7 +21,7 @@ const otherSettings = {
   search_path: 'public',
   // An accepted job must survive a crash of the server.
   synchronous_commit: 'on',
-  // A commit that did not wait for its standby is reported by a warning (database.ts).
+  // A commit that did not wait for its standby is reported by a warning (connections.ts).
   client_min_messages: 'notice',
   lock_timeout: '0',
   idle_session_timeout: '0',

@@ -5,7 +5,7 @@
  * and a lost connection costs seconds.
  *
  * The same question shows commits that wait for a synchronous standby. The watch never cancels such a wait, because the
- * commit would become visible without the standby. database.ts sends no more writes until those commits have returned.
+ * commit would become visible without the standby. statements.ts sends no more writes until those commits have returned.
  */
 // cspell:ignore datname
 import type { Socket } from 'node:net';

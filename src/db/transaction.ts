@@ -8,16 +8,9 @@ import type pg from 'pg';
 import { systemClock } from '../system/clock.ts';
 import { codeOf, hasCode } from '../system/error-code.ts';
 import type { FaultPoint, FaultPointsAround } from '../system/fault-points.ts';
-import {
-  asUnavailable,
-  begin,
-  type Database,
-  DatabaseUnavailableError,
-  queryRows,
-  type RowsOptions,
-  withClient,
-  writeTogether,
-} from './database.ts';
+import { withClient } from './connections.ts';
+import { asUnavailable, type Database, DatabaseUnavailableError } from './database.ts';
+import { begin, queryRows, type RowsOptions, writeTogether } from './statements.ts';
 
 /** Serialization failure, deadlock: the same transaction can succeed when it is run again. */
 const repeatableStates = /^(40001|40P01)$/;

@@ -1,8 +1,9 @@
 /** Waits for PostgreSQL at the start. Containers start in any order, and the database may restart in the meantime. */
 import type { Clock } from '../system/clock.ts';
 import type { Logger } from '../system/logger.ts';
-import { asUnavailable, withOwnClient } from './database.ts';
+import { asUnavailable } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
+import { withOwnClient } from './own-client.ts';
 
 const pauseMs = 500;
 /** Between two lines of the log that say that we still wait. */

@@ -172,7 +172,7 @@ broken (rule, subject, detail) as (
 select b.rule, count(*)::int as count, min(b.subject) as subject, (array_agg(b.detail order by b.subject))[1] as detail
   from broken b group by b.rule order by b.rule`;
 
-/** The server ends the transaction of a client that fell silent after 15 s (`src/db/database.ts`); until then it looks idle. */
+/** The server ends the transaction of a client that fell silent after 15 s (`src/db/settings.ts`); until then it looks idle. */
 const settlingMs = 20_000;
 const pollMs = 50;
 

@@ -1,8 +1,9 @@
 /** The rule for connections that do not answer: a slow statement gets its time, and a lost connection does not. */
 import pg from 'pg';
 import t, { type Test } from 'tap';
-import { type DatabaseOptions, openDatabase, withOwnClient } from '../../../src/db/database.ts';
+import { type DatabaseOptions, openDatabase } from '../../../src/db/database.ts';
 import { migrate } from '../../../src/db/migrate.ts';
+import { withOwnClient } from '../../../src/db/own-client.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
 import { systemClock } from '../../../src/system/clock.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
-import { withOwnClient } from '../../../src/db/database.ts';
+import { withOwnClient } from '../../../src/db/own-client.ts';
 import type * as Testing from '../../../src/testing/index.ts';
 import { builtFile } from '../../support/built.ts';
 import { fences, readDocument } from '../../support/documents.ts';

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { Client } from '../../../src/db/client.ts';
-import { clientConfig, DatabaseUnavailableError, openDatabase } from '../../../src/db/database.ts';
+import { clientConfig } from '../../../src/db/client-config.ts';
+import { DatabaseUnavailableError, openDatabase } from '../../../src/db/database.ts';
 import { findRoute } from '../../../src/db/route.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { createTestDatabase } from '../../support/database.ts';

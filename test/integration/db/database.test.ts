@@ -3,13 +3,8 @@ import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import t, { type Test } from 'tap';
 import { checkWritable } from '../../../src/db/check-writable.ts';
-import {
-  asUnavailable,
-  DatabaseUnavailableError,
-  openDatabase,
-  shareOf,
-  withClient,
-} from '../../../src/db/database.ts';
+import { withClient } from '../../../src/db/connections.ts';
+import { asUnavailable, DatabaseUnavailableError, openDatabase, shareOf } from '../../../src/db/database.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';

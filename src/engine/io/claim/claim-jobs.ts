@@ -3,8 +3,10 @@
  * round trip and one transaction.
  */
 import { v7 as newId } from 'uuid';
-import { type Database, queryAlone, withClient } from '../../../db/database.ts';
+import { withClient } from '../../../db/connections.ts';
+import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
+import { queryAlone } from '../../../db/statements.ts';
 import { assignAccounts } from '../../decisions/credentials/claimed-account.ts';
 import type { ClaimedAccount, ClaimedJob } from '../../model/jobs/job.ts';
 

@@ -2,7 +2,9 @@
  * Reads obstacles from the tables, each time with one statement (sql/reports/obstacles.sql, sql/reports/obstacle-lanes.sql). The cost does not
  * grow with the number of jobs or accounts.
  */
-import { commitsHangSince, type Database, wasDiskFull } from '../../../db/database.ts';
+
+import { wasDiskFull } from '../../../db/connections.ts';
+import { commitsHangSince, type Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import type { CoveringLimit } from '../../decisions/reports/condition.ts';
 import { type Obstacle, ofService } from '../../decisions/reports/obstacle.ts';

@@ -1,6 +1,6 @@
 /** The deadline of batches that share a transaction. */
 import t from 'tap';
-import { withOwnClient } from '../../../../src/db/database.ts';
+import { withOwnClient } from '../../../../src/db/own-client.ts';
 import { GroupCommits } from '../../../../src/features/submit/store/group-commits.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { submissionOf, useStore } from '../../../support/intake.ts';

@@ -1,6 +1,6 @@
 /** Small batches that arrive together share a transaction, and no client can tell. */
 import t from 'tap';
-import { withOwnClient } from '../../../../src/db/database.ts';
+import { withOwnClient } from '../../../../src/db/own-client.ts';
 import { GroupCommits } from '../../../../src/features/submit/store/group-commits.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { faultPointsOf } from '../../../support/fault-points.ts';

@@ -1,5 +1,5 @@
 -- A limit with `live_reserve` has a job limit: a second, smaller row of rate_limits, named NAME~jobs, which only jobs obey.
--- No definition can have such a name. src/engine/io/definitions/stored-definitions.ts writes both rows together.
+-- No definition can have such a name. src/engine/io/definitions/write-definitions.ts writes both rows together.
 -- A job limit has its own windows. Its costs, its virtual times and the sizes of accounts come from its parent.
 -- So a new reserve can take one period to become free: jobs may already have used the parent's room.
 

@@ -23,7 +23,8 @@ import {
   forgetAgreedCredentials,
   reviewDifferences,
 } from '../../engine/io/definitions/filed-definitions.ts';
-import { highestRevision, readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
+import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
+import { highestRevision } from '../../engine/io/definitions/write-definitions.ts';
 import { accountSchema } from '../../engine/model/definitions/account.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import { isObject } from '../../engine/model/definitions/sound-fields.ts';

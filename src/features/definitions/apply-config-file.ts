@@ -15,7 +15,8 @@ import { readCredentialStates } from '../../engine/io/definitions/credential-sta
 import { fieldsOf, filedNameOf, readFiled, releaseOthers } from '../../engine/io/definitions/filed-definitions.ts';
 import { allowPathSecrets } from '../../engine/io/definitions/new-features.ts';
 import type { Actor } from '../../engine/io/definitions/pauses.ts';
-import { asRead, readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
+import { readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
+import { asRead } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
 import type { DefinitionKind, Upstream } from '../../engine/model/definitions/definitions.ts';
 import { membersOf } from '../../engine/model/definitions/sound-fields.ts';

@@ -18,17 +18,10 @@ import {
 import { type GivenCredentials, withoutCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
 import { packWarnings } from '../../engine/decisions/packs/pack-warnings.ts';
 import { storeCredentials } from '../../engine/io/credentials/store-credentials.ts';
+import { lockChanges, outlastClaims, publishChange, type Reach } from '../../engine/io/definitions/changes.ts';
 import { type Actor, recordPause } from '../../engine/io/definitions/pauses.ts';
-import {
-  type DefinitionOf,
-  lockChanges,
-  outlastClaims,
-  publishChange,
-  type Reach,
-  readNamesNear,
-  type Stored,
-  writeStored,
-} from '../../engine/io/definitions/stored-definitions.ts';
+import { type DefinitionOf, readNamesNear, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
+import { writeStored } from '../../engine/io/definitions/write-definitions.ts';
 import type { DefinitionKind, Queue, RateLimit, Upstream } from '../../engine/model/definitions/definitions.ts';
 import { membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import type { Clock } from '../../system/clock.ts';

@@ -9,13 +9,8 @@ import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secre
 import { forgetAgreedCredentials, reviewDifferences } from '../../engine/io/definitions/filed-definitions.ts';
 import { allowPathSecrets } from '../../engine/io/definitions/new-features.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/io/definitions/pauses.ts';
-import {
-  highestRevision,
-  listStored,
-  readStored,
-  removeStored,
-  type Stored,
-} from '../../engine/io/definitions/stored-definitions.ts';
+import { listStored, readStored, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
+import { highestRevision, removeStored } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
 import { readUpstreamPaces, type UpstreamPace } from '../../engine/io/windows/read-paces.ts';
 import { type DefinitionKind, type Upstream, kindWords as words } from '../../engine/model/definitions/definitions.ts';

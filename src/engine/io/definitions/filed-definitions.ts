@@ -20,7 +20,7 @@ import { membersOf } from '../../model/definitions/sound-fields.ts';
 import { fromStoredForm, toStoredForm } from '../../model/definitions/stored-form.ts';
 import { readCredentialStates } from './credential-states.ts';
 import { allowNewFeatures } from './new-features.ts';
-import { asRead } from './stored-definitions.ts';
+import { asRead } from './write-definitions.ts';
 
 export type Filed = typeof filed.$inferSelect;
 

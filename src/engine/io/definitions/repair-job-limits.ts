@@ -6,7 +6,9 @@ import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { inTransaction } from '../../../db/transaction.ts';
 import { jobLimitName } from '../../../system/job-limit.ts';
-import { lockChanges, outlastClaims, publishChange, readLimits, writeJobLimit } from './stored-definitions.ts';
+import { lockChanges, outlastClaims, publishChange } from './changes.ts';
+import { readLimits } from './stored-definitions.ts';
+import { writeJobLimit } from './write-definitions.ts';
 
 /** Returns how many job limits it has written or deleted. */
 export async function repairJobLimits(database: Database, maxRows: number): Promise<number> {

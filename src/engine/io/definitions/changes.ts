@@ -1,0 +1,41 @@
+/** Orders a change of definitions against other changes, and against claims that still use the old definitions. */
+
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+
+/** Changes of definitions take place one at a time. Only changes wait for this lock. */
+export async function lockChanges(client: TransactionClient): Promise<void> {
+  await client.query(`select ${fn}.lock_changes()`);
+}
+
+/** The upstreams and queues that a change affects. */
+export interface Reach {
+  readonly upstreams: readonly string[];
+  readonly queues: readonly string[];
+}
+
+/**
+ * Updates the lane groups, as the last statement of a change. Returns the upstreams at which claims may still use the old
+ * definitions.
+ */
+export async function publishChange(client: TransactionClient, reach: Reach): Promise<string[]> {
+  const [row] = await client.query<{ upstreams: string[] }>(`select ${fn}.publish_change($1, $2) as upstreams`, [
+    reach.upstreams,
+    reach.queues,
+  ]);
+  return row!.upstreams;
+}
+
+/**
+ * Waits for the claims that began before a change, and opens what they have closed under the old definitions. Returns for how
+ * many milliseconds their calls may still start.
+ * @param upstreams the result of `publishChange`
+ */
+export async function outlastClaims(database: Database, reach: Reach, upstreams: readonly string[]): Promise<number> {
+  const [row] = await database.query<{ permit_ms: number }>(`select ${fn}.outlast_claims($1) as permit_ms`, [
+    upstreams,
+  ]);
+  if (upstreams.length > 0) await database.query(`select ${fn}.wake_changed($1, $2)`, [reach.upstreams, reach.queues]);
+  return row!.permit_ms;
+}

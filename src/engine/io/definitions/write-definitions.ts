@@ -1,0 +1,123 @@
+/** Writes and removes definitions. Rate limits are stored in columns, for the claim. */
+
+import { and, eq, isNull, max } from 'drizzle-orm';
+import { unionAll } from 'drizzle-orm/pg-core';
+import { fn } from '../../../db/functions.ts';
+import { anyOf, clockTime, orm } from '../../../db/orm.ts';
+import { queues, rateLimits, upstreams } from '../../../db/schema.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+import { codeOf } from '../../../system/error-code.ts';
+import { ProblemError } from '../../../system/errors.ts';
+import { jobLimitName } from '../../../system/job-limit.ts';
+import {
+  algorithmOfLimit,
+  type DefinitionKind,
+  type RateLimit,
+  rateLimitSchema,
+} from '../../model/definitions/definitions.ts';
+import { toStoredForm } from '../../model/definitions/stored-form.ts';
+import { completeRule } from '../../model/windows/rate-window.ts';
+import { allowNewFeatures } from './new-features.ts';
+import { type DefinitionOf, parseStored, type Stored } from './stored-definitions.ts';
+
+const tables = { upstreams, queues, rate_limits: rateLimits };
+
+/**
+ * The highest revision of any definition. A change by an operator gets it, so that no file with this revision undoes the
+ * change.
+ */
+export async function highestRevision(client: TransactionClient): Promise<number> {
+  const highest = (kind: DefinitionKind) =>
+    orm(client)
+      .select({ revision: max(tables[kind].revision) })
+      .from(tables[kind]);
+  const rows = await unionAll(highest('upstreams'), highest('rate_limits'), highest('queues'));
+  return Math.max(0, ...rows.map(({ revision }) => revision ?? 0));
+}
+
+/** Creates or overwrites a definition. A deleted rate limit returns with its windows. */
+export async function writeStored<K extends DefinitionKind>(
+  client: TransactionClient,
+  kind: K,
+  name: string,
+  parsed: DefinitionOf[K],
+  revision: number,
+): Promise<Stored<K>> {
+  const definition = kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
+  await allowNewFeatures(client, kind, definition);
+  const set = { definition: toStoredForm(definition), revision, updatedAt: clockTime };
+  const table = kind === 'queues' ? queues : upstreams;
+  const [row] =
+    kind === 'rate_limits'
+      ? await writeRateLimit(client, name, definition as RateLimit, revision)
+      : await orm(client)
+          .insert(table)
+          .values({ name, ...set })
+          .onConflictDoUpdate({ target: table.name, set })
+          .returning({ updated_at: table.updatedAt });
+  if (kind === 'rate_limits') await writeJobLimit(client, name, definition as RateLimit);
+  return { name, definition, revision, updatedAt: row!.updated_at };
+}
+
+/** A definition as a read would return it after it was stored, so that the two can be compared. */
+export function asRead<K extends DefinitionKind>(kind: K, definition: unknown): DefinitionOf[K] {
+  const parsed = parseStored(kind, definition);
+  return kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
+}
+
+function asStored(limit: RateLimit): RateLimit {
+  return completeRule({ ...limit, algorithm: algorithmOfLimit(limit) });
+}
+
+async function writeRateLimit(
+  client: TransactionClient,
+  name: string,
+  limit: RateLimit,
+  revision: number,
+): Promise<{ updated_at: Date }[]> {
+  const fields = Object.keys(rateLimitSchema.shape) as Array<keyof RateLimit>;
+  const columns = [...fields.map((field) => (field === 'per' ? 'per_seconds' : `"${field}"`)), 'revision'];
+  try {
+    // The empty window is a test: if the database cannot count under this rule, this change must fail, and not every claim.
+    return await client.query(
+      `insert into sluice.rate_limits (name, ${columns.join(', ')}) values ($1, ${columns.map((_, i) => `$${i + 2}`).join(', ')})
+       on conflict (name) do update
+          set ${columns.map((column) => `${column} = excluded.${column}`).join(', ')},
+              deleted_at = null, updated_at = clock_timestamp()
+       returning updated_at, (${fn}.window_empty(rate_limits, '', ${fn}.clock_us())).used`,
+      [name, ...fields.map((field) => limit[field] ?? null), revision],
+    );
+  } catch (error) {
+    // invalid_parameter_value: the time zone is newer than the server's list.
+    if (!(error instanceof Error) || codeOf(error) !== '22023') throw error;
+    throw new ProblemError('invalid_definition', `PostgreSQL refuses the rate limit ${name}: ${error.message}`);
+  }
+}
+
+/** Derives the limit that keeps `live_reserve` free (sql/windows/job-limits.sql). Only its parent reads responses. */
+export async function writeJobLimit(
+  client: TransactionClient,
+  parent: string,
+  limit: RateLimit | undefined,
+): Promise<void> {
+  const name = jobLimitName(parent);
+  if (limit?.scope !== 'fleet' || limit.live_reserve === 0) return removeLimits(client, [name]);
+  await writeRateLimit(client, name, { ...limit, settle_from: null, shares_cooldown: false }, 0);
+  await client.query(
+    `update sluice.rate_limits r
+        set "limit" = ${fn}.share_of(r, r."limit"), burst = ${fn}.share_of(r, r.burst), max_in_flight = ${fn}.share_of(r, r.max_in_flight)
+      where r.name = $1`,
+    [name],
+  );
+}
+
+export async function removeStored(client: TransactionClient, kind: DefinitionKind, name: string): Promise<void> {
+  if (kind === 'rate_limits') await removeLimits(client, [name, jobLimitName(name)]);
+  else await orm(client).delete(tables[kind]).where(eq(tables[kind].name, name));
+}
+
+/** The row of a rate limit stays, because its windows count until they are empty. */
+async function removeLimits(client: TransactionClient, names: readonly string[]): Promise<void> {
+  const named = and(anyOf(rateLimits.name, names), isNull(rateLimits.deletedAt));
+  await orm(client).update(rateLimits).set({ deletedAt: clockTime, updatedAt: clockTime }).where(named);
+}

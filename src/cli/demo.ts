@@ -4,9 +4,9 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import type { Environment } from '../config/variables.ts';
 import { print } from '../system/terminal.ts';
 import { play, playPacks } from './demo/play.ts';
-import type { Environment } from './demo/replica.ts';
 import type { Scenario } from './demo/scenario.ts';
 import { Stage } from './demo/stage.ts';
 import { interruptedCode, listenForInterrupt } from './interrupt.ts';

@@ -2,7 +2,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { ConfigError, type Environment, loadConfig, loadSecrets } from '../../src/config.ts';
+import type { Environment } from '../../src/config/variables.ts';
+import { ConfigError, loadConfig, loadSecrets } from '../../src/config.ts';
 import { currentUrl } from '../../src/db/database-url.ts';
 import { strictly } from '../support/patterns.ts';
 

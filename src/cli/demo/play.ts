@@ -11,6 +11,7 @@ import {
   SluiceClient,
   type UpstreamDefinitionInput,
 } from '../../client/index.ts';
+import type { Environment } from '../../config/variables.ts';
 import type { UpstreamOptions } from '../../simulator/upstream.ts';
 import type { UpstreamProcess } from '../../simulator/upstream-process.ts';
 import { systemClock } from '../../system/clock.ts';
@@ -18,7 +19,7 @@ import { print } from '../../system/terminal.ts';
 import { bulkUpstream, bulkUpstreamInWords, packEntry, provePacks, recordBatch } from './packs.ts';
 import { displayFor, watchBatch } from './progress.ts';
 import { prove } from './proof.ts';
-import type { Environment, Replica } from './replica.ts';
+import type { Replica } from './replica.ts';
 import { packsTable, proofTable, spreadTable, verdictTable } from './report.ts';
 import type { Scenario } from './scenario.ts';
 import * as scenes from './scenario.ts';

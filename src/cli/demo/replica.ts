@@ -6,10 +6,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import type { Environment } from '../../config/variables.ts';
 import { systemClock } from '../../system/clock.ts';
-
-/** Undefined values are left out. */
-export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface ReplicaOptions {
   /** The complete environment of the process. */

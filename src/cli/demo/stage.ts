@@ -7,12 +7,13 @@ import { chmod, mkdir, mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { destination, pino } from 'pino';
+import type { Environment } from '../../config/variables.ts';
 import { startEmbedded } from '../../db/embedded/embedded.ts';
 import type { UpstreamOptions } from '../../simulator/upstream.ts';
 import { startUpstreamProcess, type UpstreamProcess } from '../../simulator/upstream-process.ts';
 import { systemClock } from '../../system/clock.ts';
 import { type Freeze, watchFreezes } from './freezes.ts';
-import { type Environment, type Replica, startReplica } from './replica.ts';
+import { type Replica, startReplica } from './replica.ts';
 
 /** Only a bound for a hanging replica. Its start creates all tables, which can take half a minute on a busy machine. */
 const readyWithinMs = 120_000;

@@ -75,7 +75,7 @@ t.test('the table of variables has every variable, with its default', (t) => {
     documented,
     Object.entries(defaults).map(([name, read]) => [name, read(config)]),
   );
-  const source = readFileSync(new URL('../../../src/config.ts', import.meta.url), 'utf8');
+  const source = readFileSync(new URL('../../../src/config/variables.ts', import.meta.url), 'utf8');
   const known = [...source.matchAll(/^ {2}([A-Z][A-Z_]+): /gm)].map(([, name = '']) => name);
   t.ok(known.includes('SLUICE_POOL_MAX'), 'variables are found in the source');
   const words = new Set(section(configuration, '## Environment variables').split(/\W+/));

@@ -1,7 +1,8 @@
 /** Turns the options of a run without a service into the definitions of its upstream and rate limits. Needs no database. */
 
 import { UsageError } from '../../../cli/run-client-command.ts';
-import { type Environment, inheritedEnvironment } from '../../../config.ts';
+import type { Environment } from '../../../config/variables.ts';
+import { inheritedEnvironment } from '../../../config.ts';
 import { largestCost } from '../../../engine/model/definitions/costs.ts';
 import {
   type RateLimit,

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { parse } from 'dotenv';
 import { UsageError } from '../../../cli/run-client-command.ts';
-import type { Environment } from '../../../config.ts';
+import type { Environment } from '../../../config/variables.ts';
 import { codeOf } from '../../../system/error-code.ts';
 
 /** Reads `.env` only if the environment lacks a name. The reader throws a UsageError for a missing or empty value. */

@@ -21,16 +21,13 @@ import type { Logger } from './system/logger.ts';
 
 export type { Embedding };
 
-export interface RunningService {
+export interface ComposedService {
   /** `http://…`, without a slash at the end. */
   readonly address: string;
   /** null: this process runs no worker. */
   readonly workerId: string | null;
   /** Drains and closes everything. */
   stop(): Promise<void>;
-}
-
-export interface ComposedService extends RunningService {
   /** Starts no more calls, and waits for those in flight. The API still answers. */
   drainWorker(): Promise<void>;
 }

@@ -1,24 +1,18 @@
 #!/usr/bin/env node
-import { ConfigError, wantsLongDeadlines } from './config.ts';
-import { EmbeddedError } from './db/embedded/embedded-error.ts';
 /**
  * The entry point: runs the command, and turns an error into messages and an exit code. Errors that the user can fix
  * are printed without a stack. Only the commands that need the service load it, so the others start in half the time.
  */
+import { ConfigError, wantsLongDeadlines } from './config.ts';
+import { EmbeddedError } from './db/embedded/embedded-error.ts';
 import { createProgram } from './program.ts';
 import { lengthenDeadlines } from './system/deadlines.ts';
 import { StartError } from './system/start-error.ts';
 import { print } from './system/terminal.ts';
-import { version } from './system/version.ts';
 
 if (wantsLongDeadlines()) lengthenDeadlines();
 try {
-  await createProgram({
-    version,
-    startService: async (...options) => (await import('./compose.ts')).startService(...options),
-    migrateDatabase: async (...options) => (await import('./compose.ts')).migrateDatabase(...options),
-    reencryptDatabase: async (...options) => (await import('./compose.ts')).reencryptDatabase(...options),
-  }).parseAsync();
+  await createProgram().parseAsync();
 } catch (error) {
   for (const line of await linesOf(error)) print(`sluice: ${line}`, 'stderr');
   process.exitCode = 1;

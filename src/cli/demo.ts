@@ -4,14 +4,18 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { Command } from 'commander';
 import type { Environment } from '../config/variables.ts';
+import { inheritedEnvironment, loadConfig } from '../config.ts';
+import { currentUrl } from '../db/database-url.ts';
 import { print } from '../system/terminal.ts';
 import { play, playPacks } from './demo/play.ts';
 import type { Scenario } from './demo/scenario.ts';
 import { Stage } from './demo/stage.ts';
+import { integerOption } from './integer-option.ts';
 import { interruptedCode, listenForInterrupt } from './interrupt.ts';
 
-export interface DemoOptions {
+interface DemoOptions {
   readonly replicas: number;
   /** Sends the items as the records of a bulk endpoint. */
   readonly packs: boolean;
@@ -26,8 +30,34 @@ export interface DemoOptions {
 
 const exitCodes = { passed: 0, failed: 1, interrupted: interruptedCode } as const;
 
+export function demoCommand(): Command {
+  return new Command('demo')
+    .description('run the main use case on this machine and prove that the limit held')
+    .option('--replicas <n>', 'processes of the service', integerOption(1, 16), 1)
+    .option('--items <n>', 'calls in the main batch', integerOption(1, 10_000), 500)
+    .option('--limit <n>', 'starts per second', integerOption(1, 10_000), 50)
+    .option('--packs', 'send the items in packs to a bulk endpoint; by default 3000 items at 5 calls a second', false)
+    .addHelpText(
+      'after',
+      '\nExits with 1 if a call was lost or done twice, or if the limit was exceeded, else with 0.\nEnvironment:\n  DATABASE_URL  PostgreSQL to use (an embedded one in a temporary folder)',
+    )
+    .action(async (options: { replicas: number; items: number; limit: number; packs: boolean }, command: Command) => {
+      const takesPackDefault = (name: string) => options.packs && command.getOptionValueSource(name) === 'default';
+      const environment = inheritedEnvironment();
+      const { DATABASE_URL } = environment;
+      const { databaseUrl } = loadConfig({ DATABASE_URL });
+      process.exitCode = await runDemo({
+        ...options,
+        ...(takesPackDefault('items') && { items: 3000 }),
+        ...(takesPackDefault('limit') && { limit: 5 }),
+        databaseUrl: databaseUrl && currentUrl(databaseUrl),
+        environment,
+      });
+    });
+}
+
 /** Resolves with the exit code after the cleanup. Never rejects. */
-export async function runDemo(options: DemoOptions): Promise<number> {
+async function runDemo(options: DemoOptions): Promise<number> {
   const interrupt = listenForInterrupt();
   const stage = await Stage.open();
   let code: number = exitCodes.failed;

@@ -1,15 +1,12 @@
 /** `sluice migrate`: updates the tables and exits. Deployments run it before they start replicas. */
 
 import { Command } from 'commander';
-import { type Config, loadConfig } from '../config.ts';
+import { loadConfig } from '../config.ts';
 import { currentUrl, readDatabaseUrl } from '../db/database-url.ts';
-import { createLogger, type Logger } from '../system/logger.ts';
+import { createLogger } from '../system/logger.ts';
 import { print } from '../system/terminal.ts';
 
-/** Migrates the configured database, or the embedded one. */
-export type MigrateDatabase = (config: Config, logger: Logger) => Promise<void>;
-
-export function migrateCommand(migrateDatabase: MigrateDatabase): Command {
+export function migrateCommand(): Command {
   return new Command('migrate')
     .description('update the tables of the database and exit; several processes may run it at once')
     .option(
@@ -26,6 +23,7 @@ export function migrateCommand(migrateDatabase: MigrateDatabase): Command {
         return;
       }
       const logger = createLogger(config.logLevel);
+      const { migrateDatabase } = await import('../compose.ts');
       await migrateDatabase(config, logger);
       logger.info('the database is up to date');
     });

@@ -1,16 +1,14 @@
 /** `sluice reencrypt`: the step of a key rotation after which the old keys can go (docs/reference/encryption.md). */
 
 import { Command } from 'commander';
-import { type Config, loadConfig } from '../config.ts';
+import { loadConfig } from '../config.ts';
 import { keysVariable } from '../engine/decisions/credentials/vault.ts';
 import type { Reencrypted } from '../engine/io/credentials/reencrypt.ts';
-import { createLogger, type Logger } from '../system/logger.ts';
+import { createLogger } from '../system/logger.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
 
-export type ReencryptDatabase = (config: Config, logger: Logger) => Promise<Reencrypted>;
-
-export function reencryptCommand(reencrypt: ReencryptDatabase): Command {
+export function reencryptCommand(): Command {
   return new Command('reencrypt')
     .description(`encrypt the stored credentials and tokens again with the first key of ${keysVariable}`)
     .addHelpText(
@@ -20,7 +18,8 @@ export function reencryptCommand(reencrypt: ReencryptDatabase): Command {
     .action(async () => {
       const config = loadConfig();
       if (config.encryptionKeys.length === 0) throw new StartError([`${keysVariable}: must be set`]);
-      const { sealed, left } = await reencrypt(config, createLogger('warn'));
+      const { reencryptDatabase } = await import('../compose.ts');
+      const { sealed, left } = await reencryptDatabase(config, createLogger('warn'));
       print(`${sealed} values encrypted again`);
       if (left.length > 0) throw new StartError(left.map(whyLeft));
       print('no stored value needs another key than the first');

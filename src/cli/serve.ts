@@ -3,14 +3,11 @@
  * The first SIGTERM, SIGINT or SIGHUP drains the process. A second signal ends it at once.
  */
 import { Command } from 'commander';
-import type { RunningService } from '../compose.ts';
 import { type Config, loadConfig } from '../config.ts';
 import { systemClock } from '../system/clock.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
 import { isTerminal, print } from '../system/terminal.ts';
-
-/** Starts the service. If `signal` aborts before the service is ready, it cleans up and returns undefined. */
-export type StartService = (config: Config, logger: Logger, signal: AbortSignal) => Promise<RunningService | undefined>;
+import { version } from '../system/version.ts';
 
 /** By convention, 128 plus the number of the signal. */
 const exitCodes = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
@@ -51,7 +48,7 @@ Environment:
 To read a value from a file, set DATABASE_URL_FILE, SLUICE_DIRECT_URL_FILE, SLUICE_ADMIN_KEY_FILE, SLUICE_ENCRYPTION_KEYS_FILE
 or SLUICE_CALLBACK_SECRET_FILE to its path. NAME_FILE also works for each name in SLUICE_SECRETS.`;
 
-export function serveCommand(start: StartService, version: string): Command {
+export function serveCommand(): Command {
   return new Command('serve')
     .description('run the service: HTTP API, workers, or both')
     .addHelpText('after', environmentHelp)
@@ -60,16 +57,17 @@ export function serveCommand(start: StartService, version: string): Command {
       const logger = createLogger(config.logLevel);
       logger.info({ version, node: process.versions.node, roles: [...config.roles] }, 'starting');
       for (const warning of config.warnings) logger.warn(warning);
-      await serve(config, logger, start);
+      await serve(config, logger);
     });
 }
 
-async function serve(config: Config, logger: Logger, start: StartService): Promise<void> {
+async function serve(config: Config, logger: Logger): Promise<void> {
   const stop = new AbortController();
   listenForSignals(stop, logger, config.startedByNpm ? npmEchoMs : 0);
   if (config.startedByNpm) void stopWithParent(stop, logger);
   endOnUncaughtErrors(logger);
-  const service = await start(config, logger, stop.signal);
+  const { startService } = await import('../compose.ts');
+  const service = await startService(config, logger, stop.signal);
   if (service === undefined) {
     logger.info('stopped before it was ready');
     return;

@@ -2,15 +2,8 @@ import t from 'tap';
 import { createProgram } from '../../../src/program.ts';
 import { containing } from '../../support/patterns.ts';
 
-const unused = () => Promise.reject(new Error('not called'));
-
 t.test('every command explains itself', async (t) => {
-  const { commands } = createProgram({
-    version: '1',
-    startService: unused,
-    migrateDatabase: unused,
-    reencryptDatabase: unused,
-  });
+  const { commands } = createProgram();
   t.ok(commands.length > 10);
   t.same(
     commands.slice(0, 5).map((command) => command.name()),

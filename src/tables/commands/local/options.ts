@@ -1,5 +1,6 @@
 /** The options of `run` that apply without a service. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { integerOption } from '../../../cli/integer-option.ts';
 import { durationMs } from '../../../engine/decisions/outcome/duration.ts';
 import { largestCost } from '../../../engine/model/definitions/costs.ts';
 import { maxPeriodSeconds, maxTimeoutMs } from '../../../engine/model/definitions/definitions.ts';
@@ -46,7 +47,7 @@ export function localOptions(command: Command): Command {
       'at most so many calls, such as 20/s, 600/min, 190/10s or 10000/day; can be repeated',
       (text: string, before: readonly Rate[] = []) => [...before, parseRate(text)],
     )
-    .option('--concurrency <n>', 'at most so many calls at a time (default: 32)', parseConcurrency)
+    .option('--concurrency <n>', 'at most so many calls at a time (default: 32)', integerOption(1, maxInFlight))
     .option(
       '--timeout <time>',
       "the time limit of each call, like 90s or 5min (default: 15s, or the preset's)",
@@ -114,9 +115,4 @@ function parsePresetLimit(text: string): PresetLimit {
   const [, name, size] = /^([^=]+)=([1-9]\d*)$/.exec(text) ?? [];
   if (name !== undefined && Number(size) <= largestCost) return [name, Number(size)];
   throw new InvalidArgumentError(`Write a name and an integer from 1 to ${largestCost}, like openai-tokens=2000000.`);
-}
-
-function parseConcurrency(text: string): number {
-  if (/^\d{1,9}$/.test(text) && Number(text) >= 1 && Number(text) <= maxInFlight) return Number(text);
-  throw new InvalidArgumentError(`It must be an integer from 1 to ${maxInFlight}.`);
 }

@@ -1,6 +1,7 @@
 /** Jobs that fit a filter, newest first: where a person investigates, and where the search and the figures of other pages lead. */
 import { useEffect, useState } from 'preact/hooks';
 import type { JobSummary } from '../../client/api-types.ts';
+import { jobStates } from '../../system/job-values.ts';
 import { may } from '../access.ts';
 import { Filters, useNames } from '../filters.tsx';
 import { List } from '../list.tsx';
@@ -26,7 +27,7 @@ export function Jobs({ filter }: { readonly filter: Route['query'] }) {
         <Filters
           of={[
             { name: 'status', label: 'HTTP status' },
-            { name: 'state', label: 'State', options: states },
+            { name: 'state', label: 'State', options: jobStates },
             { name: 'upstream', label: 'API (upstream)', options: useNames('upstreams') },
             { name: 'queue', label: 'Queue', options: useNames('queues') },
             { name: 'partition_key', label: 'Account' },

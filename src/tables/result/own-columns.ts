@@ -4,6 +4,7 @@
  * No call sends any of them, whichever run wrote them, so the key of a row stays the same in each result.
  */
 
+import { jobStates } from '../../system/job-values.ts';
 import { excerpt } from '../../system/text-file/file-error.ts';
 import type { Sentence } from '../../system/text-file/sentence.ts';
 import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
@@ -47,11 +48,7 @@ export function updatedColumns(input: ResultInput | undefined): Array<number | u
 }
 
 /** The first is an empty cell. */
-export const shownStates: readonly string[] = [
-  '',
-  ...['succeeded', 'failed', 'held', 'cancelled', 'expired', 'scheduled', 'ready', 'running'],
-  ...['rejected', 'conflict', 'unknown'],
-];
+export const shownStates: readonly string[] = ['', ...jobStates, 'rejected', 'conflict', 'unknown'];
 /** A spreadsheet or pandas may have saved it as a fraction. */
 const httpStatus = /^\s*([1-5]\d\d)(?:[.,]0+)?\s*$/;
 

@@ -99,7 +99,8 @@ export function Form({ form: { issues, busy }, submit, run, otherButtons, childr
 export function issuesOf(error: Error): readonly Issue[] {
   if (error instanceof InvalidInput) return error.issues;
   // A worker of an older release is alive, and the user may not be the one who can upgrade it.
-  if (error instanceof SluiceError && error.status === 409 && problemText(error).includes('for_s')) {
+  // This problem has no `errors`, so only its detail has the pointer.
+  if (error instanceof SluiceError && error.code === 'conflict' && error.problem.detail.includes('/retry/for_s')) {
     const refusal = problemText(error).replace(/\.$/, '');
     return [{ pointer: '/retry/for_s', message: `${refusal}. Or leave this field empty for now.` }];
   }
@@ -108,9 +109,11 @@ export function issuesOf(error: Error): readonly Issue[] {
   }
   return error.problem.errors.map(({ pointer, code, message }) => ({
     pointer: fieldOfCode[code] ?? pointer ?? '',
-    message: message.replace('set allow_private_addresses', 'tick “Allow private addresses”'),
+    message: code === 'base_url_private' ? privateAddress : message,
   }));
 }
+
+const privateAddress = 'is not a public address: tick “Allow private addresses” if calls may go there';
 
 /** Errors whose pointer names no member. */
 const fieldOfCode: Partial<Record<string, string>> = { invalid_name: '/name', limit_covers_nothing: '/upstreams' };

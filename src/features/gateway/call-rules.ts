@@ -79,13 +79,12 @@ export async function priceCall(
     bytes.length > maxBytesOnLoop && limits.some(({ cost_from }) => cost_from?.add)
       ? await threads.lend(tenant, (ask) => ask('costsOfBytes', [options.costs, bytes, limits]))
       : costsOfBytes(options.costs, bytes, limits);
-  const check = createItemCheck(rules, { queues: [], upstreams: [] });
+  const check = createItemCheck(rules, { queues: [], upstreams: [] }, 'Sluice-Partition-Key');
   const [issue] = check({ ...options, upstream, priority: 0, headers: null }, costs);
   if (issue === undefined) return costs;
   const { code, message } = issue;
-  const detail = message.replace(/name it in partition_key$/, 'name it in Sluice-Partition-Key');
   throw new ProblemError(
     code === 'unknown_account' || code === 'cost_exceeds_limit' ? code : 'invalid_request',
-    detail,
+    message,
   );
 }

@@ -34,10 +34,12 @@ export interface Suggestions {
 /**
  * Returns a function that finds the errors of an item. Pointers start at the item. `priced`: its costs, including
  * estimates.
+ * @param accountField where the caller names an account
  */
 export function createItemCheck(
   rules: ItemRules,
   suggestions: Suggestions,
+  accountField = 'partition_key',
 ): (terms: JobTerms, priced?: Costs | null) => Issue[] {
   const { queue, upstream, queueExists, upstreamExists, fifo, idempotencyHeader } = rules;
   const always: Issue[] = [];
@@ -52,7 +54,7 @@ export function createItemCheck(
   const limits = rules.limits.map((limit) => ({ name: limit.name, largest: windowCapacity(limit) ?? Infinity }));
   return ({ cost, costs, priority, headers, partitionKey, orderingKey }, priced = costs) => {
     const issues = [...always];
-    if (rules.lacksAccount) issues.push(unknownAccount(upstream, partitionKey ?? null));
+    if (rules.lacksAccount) issues.push(unknownAccount(upstream, partitionKey ?? null, accountField));
     for (const { name, largest } of limits) {
       const needed = priced?.[name] ?? cost;
       if (needed <= largest) continue;
@@ -80,10 +82,10 @@ export function createItemCheck(
 }
 
 /** The words are the same for a missing account and for that of another tenant. */
-function unknownAccount(upstream: string, partitionKey: string | null): Issue {
+function unknownAccount(upstream: string, partitionKey: string | null, accountField: string): Issue {
   const message =
     partitionKey === null
-      ? `the upstream ${upstream} requires an account; name it in partition_key`
+      ? `the upstream ${upstream} requires an account; name it in ${accountField}`
       : `there is no account ${quoted(partitionKey)} at the upstream ${upstream}`;
   return { pointer: '/partition_key', code: 'unknown_account', message };
 }

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import t from 'tap';
-import { openApiText } from '../../../scripts/openapi/main.ts';
+import { openApiText } from '../../../scripts/openapi.ts';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 
 interface Operation {

@@ -1,6 +1,7 @@
 /** The error responses of an operation: one for each status, which lists its problems. */
-import { problemMediaType, problems } from '../../src/http/problem-details.ts';
-import type { ProblemCode } from '../../src/system/errors.ts';
+
+import type { ProblemCode } from '../../system/errors.ts';
+import { problemMediaType, problems } from '../problem-details.ts';
 
 /** @param ranges the descriptions of all other statuses, such as `4XX` */
 export function problemResponses(

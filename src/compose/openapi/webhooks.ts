@@ -4,7 +4,7 @@ import {
   endedAgainCallbackSchema,
   endedCallbackSchema,
   needsActionCallbackSchema,
-} from '../../src/features/submit/callback-schemas.ts';
+} from '../../features/submit/callback-schemas.ts';
 
 const headers = {
   'webhook-id': 'Identifies the callback, and stays the same when Sluice repeats it',

@@ -7,14 +7,14 @@ import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import type { FastifyInstance, FastifySchema, RouteOptions } from 'fastify';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { problemSchema } from '../../src/http/problem-details.ts';
-import { tenantHeader, tenantHeaderSchema } from '../../src/http/tenant-header.ts';
-import type { ProblemCode } from '../../src/system/errors.ts';
-import { absentIfNull, mapFields } from '../../src/system/request/absent-members.ts';
-import { version } from '../../src/system/version.ts';
-import { gatewayPaths } from './gateway.ts';
+import { gatewayPaths } from '../../compose/openapi/gateway.ts';
+import { webhooks } from '../../compose/openapi/webhooks.ts';
+import type { ProblemCode } from '../../system/errors.ts';
+import { absentIfNull, mapFields } from '../../system/request/absent-members.ts';
+import { version } from '../../system/version.ts';
+import { problemSchema } from '../problem-details.ts';
+import { tenantHeader, tenantHeaderSchema } from '../tenant-header.ts';
 import { problemResponses } from './problem-responses.ts';
-import { webhooks } from './webhooks.ts';
 
 const firstCalls = [
   '## Start with three calls',

@@ -3,11 +3,11 @@
  * exits 1 where the file differs from the code. The same code always gives the same bytes.
  */
 import { fileURLToPath } from 'node:url';
-import { type AppDependencies, buildApp } from '../../src/app.ts';
-import { systemClock } from '../../src/system/clock.ts';
-import { createLogger } from '../../src/system/logger.ts';
-import { keepGenerated } from '../generated-file.ts';
-import { describeRoutes } from './document.ts';
+import { type AppDependencies, buildApp } from '../src/app.ts';
+import { describeRoutes } from '../src/http/openapi/document.ts';
+import { systemClock } from '../src/system/clock.ts';
+import { createLogger } from '../src/system/logger.ts';
+import { keepGenerated } from './generated-file.ts';
 
 /** The document as it is kept in the repository. */
 export async function openApiText(): Promise<string> {

@@ -1,7 +1,7 @@
 /** The operations of the gateway. Its one route takes every method and any bytes, so no schema of the route describes them. */
-import { optionHeaders } from '../../src/features/gateway/call-options.ts';
-import type { ProblemCode } from '../../src/system/errors.ts';
-import { problemResponses } from './problem-responses.ts';
+import { optionHeaders } from '../../features/gateway/call-options.ts';
+import { problemResponses } from '../../http/openapi/problem-responses.ts';
+import type { ProblemCode } from '../../system/errors.ts';
 
 const description =
   'Makes one call while the caller waits, under the limits and with the credentials of the upstream. The upstream needs ' +

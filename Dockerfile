@@ -19,7 +19,6 @@ COPY --from=build /app/node_modules node_modules
 COPY --from=build /app/dist dist
 COPY package.json LICENSE ./
 COPY drizzle drizzle
-COPY openapi openapi
 COPY presets presets
 COPY sql sql
 # The user `node`. As a number, because Kubernetes cannot check a name (runAsNonRoot).

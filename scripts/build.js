@@ -16,6 +16,7 @@ const compiler = findCompiler();
 const entryPoints = [
   // Each of these is a process or a thread.
   'main.ts',
+  'compose/openapi/thread.ts',
   'features/submit/reading-thread.ts',
   'simulator/main.ts',
   'testing/service-process.ts',

@@ -8,6 +8,7 @@ import { Snapshots } from '../features/overview/snapshots.ts';
 import type { Clock } from '../system/clock.ts';
 import { StartError } from '../system/start-error.ts';
 import type { Store } from './database.ts';
+import { readOpenApi } from './openapi/read-document.ts';
 import type { StartContext } from './start-context.ts';
 import type { WorkerSide } from './worker.ts';
 
@@ -47,6 +48,7 @@ export async function startHttp(
     loadLimits: config.shedDelayMs === undefined ? undefined : { loopDelayMs: config.shedDelayMs },
     readiness: () => worker?.issues() ?? [],
     live: config.roles.has('api') ? live : undefined,
+    readOpenApi,
     healthOnly: !config.roles.has('api'),
   });
   const graceMs = embedding === undefined ? config.shutdownSeconds * 1000 : embeddedHttpGraceMs;

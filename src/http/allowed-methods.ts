@@ -1,16 +1,21 @@
 /** Which methods a path takes, so that a wrong method is a 405 with `Allow` (RFC 9110, section 15.5.6) and not a 404. */
 import type { FastifyInstance } from 'fastify';
+import { ProblemError } from '../system/errors.ts';
 
-/** Watches the routes that are registered from here on. Returns a function from a path (no query) to its methods, sorted. */
-export function watchMethods(app: FastifyInstance): (path: string) => string[] {
+/** Must be called before the routes are registered. */
+export function refuseUnknownRoutes(app: FastifyInstance): void {
   const routes: { pattern: RegExp; methods: readonly string[] }[] = [];
   app.addHook('onRoute', ({ url, method }) => {
     routes.push({ pattern: patternOf(url), methods: Array.isArray(method) ? method : [method] });
   });
-  return (path) => {
+  app.setNotFoundHandler((request, reply) => {
+    const path = request.url.split('?', 1)[0]!;
     const methods = routes.filter(({ pattern }) => pattern.test(path)).flatMap((route) => route.methods);
-    return [...new Set(methods)].sort();
-  };
+    if (methods.length === 0) throw new ProblemError('not_found', 'there is no such path');
+    const allowed = [...new Set(methods)].sort().join(', ');
+    reply.header('allow', allowed);
+    throw new ProblemError('method_not_allowed', `it takes ${allowed}`);
+  });
 }
 
 function patternOf(url: string): RegExp {

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Test } from 'tap';
 import { type AppDependencies, buildApp } from '../../src/app.ts';
+import { readOpenApi } from '../../src/compose/openapi/read-document.ts';
 import { type Database, openDatabase } from '../../src/db/database.ts';
 import { Vault } from '../../src/engine/decisions/credentials/vault.ts';
 import { WorkJournal } from '../../src/engine/io/journal/work-journal.ts';
@@ -50,6 +51,7 @@ export async function createTestApp(
     keyRetentionDays: 7,
     adminKey: undefined,
     readiness: () => [],
+    readOpenApi,
     ...overrides,
   });
   t.teardown(() => app.close());

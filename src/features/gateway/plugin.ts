@@ -1,6 +1,6 @@
 /**
  * `ANY /gateway/{upstream}/{path}`: one call of an upstream while its caller waits. The query and the body belong to the upstream,
- * so the framework checks neither. `scripts/openapi/gateway.ts` describes the route.
+ * so the framework checks neither. `compose/openapi/gateway.ts` describes the route.
  */
 import { type IncomingMessage, METHODS } from 'node:http';
 import type { FastifyInstance, FastifyRequest } from 'fastify';

@@ -21,8 +21,8 @@ const pageQuery = z.strictObject({ tenant: z.string().optional() });
 /** @param needsKey the page asks for a key at once, without a call that would be refused */
 export function dashboardRoutes(app: FastifyInstance, needsKey: boolean): void {
   const change = (text: string) => (needsKey ? text.replace('<html ', '<html data-needs-key ') : text);
-  for (const [url, [name, type]] of Object.entries(files)) {
-    sendPageFile(app, url, { name, type, contentSecurityPolicy, change }, url === '/' ? pageQuery : undefined);
+  for (const [url, [source, type]] of Object.entries(files)) {
+    sendPageFile(app, url, { source, type, contentSecurityPolicy, change }, url === '/' ? pageQuery : undefined);
   }
   sendScripts(app, '/assets/parts/', 'parts/', contentSecurityPolicy);
 }

@@ -17,8 +17,8 @@ import { ProblemError } from '../../system/errors.ts';
 const folder = fileURLToPath(new URL('../../../dist/dashboard/', import.meta.url));
 
 export interface PageFile {
-  /** Relative to dist/dashboard. */
-  readonly name: string;
+  /** A file in dist/dashboard, or a function that makes the text. */
+  readonly source: string | (() => Promise<string>);
   readonly type: string;
   readonly contentSecurityPolicy: string;
   readonly change?: (text: string) => string;
@@ -36,7 +36,10 @@ export function sendScripts(app: FastifyInstance, url: string, under: string, co
   let senders: Map<string, ReturnType<typeof senderOf>> | undefined;
   app.get<{ Params: { name: string } }>(`${url}:name`, openRoute, async (request, reply) => {
     senders ??= new Map(
-      readdirSync(folder + under).map((name) => [name, senderOf({ name: under + name, type, contentSecurityPolicy })]),
+      readdirSync(folder + under).map((name) => [
+        name,
+        senderOf({ source: under + name, type, contentSecurityPolicy }),
+      ]),
     );
     const send = senders.get(request.params.name);
     if (send === undefined) throw new ProblemError('not_found', 'there is no such path');
@@ -48,7 +51,10 @@ export function sendScripts(app: FastifyInstance, url: string, under: string, co
 function senderOf(file: PageFile) {
   let prepared: ReturnType<typeof prepare> | undefined;
   return async (request: FastifyRequest, reply: FastifyReply) => {
-    prepared ??= prepare(file);
+    if (prepared === undefined) {
+      const text = typeof file.source === 'string' ? readFileSync(folder + file.source, 'utf8') : await file.source();
+      prepared ??= prepare(file.change?.(text) ?? text);
+    }
     const { plain, zipped, etag } = prepared;
     reply.headers({
       'cache-control': 'no-cache',
@@ -64,8 +70,8 @@ function senderOf(file: PageFile) {
   };
 }
 
-function prepare({ name, change = (text) => text }: PageFile) {
-  const plain = Buffer.from(change(readFileSync(folder + name, 'utf8')));
+function prepare(text: string) {
+  const plain = Buffer.from(text);
   // Weak, because the same tag stands for the compressed form.
   const etag = `W/"${createHash('sha256').update(plain).digest('base64url')}"`;
   return { plain, zipped: gzipSync(plain), etag };

@@ -1,14 +1,11 @@
 /**
  * Builds the OpenAPI 3.1 document from the declarations of the routes. Adds only what all routes share: keys, tenants and general errors.
- * `main.ts` writes the document to `openapi/openapi.json`, which the service sends.
  */
 
 import swagger, { type SwaggerTransform } from '@fastify/swagger';
 import type { FastifyInstance, FastifySchema, RouteOptions } from 'fastify';
 import { jsonSchemaTransform, jsonSchemaTransformObject } from 'fastify-type-provider-zod';
 import { z } from 'zod';
-import { gatewayPaths } from '../../compose/openapi/gateway.ts';
-import { webhooks } from '../../compose/openapi/webhooks.ts';
 import type { ProblemCode } from '../../system/errors.ts';
 import { absentIfNull, mapFields } from '../../system/request/absent-members.ts';
 import { version } from '../../system/version.ts';
@@ -57,8 +54,8 @@ const tags = [
   { name: 'health', description: 'For load balancers and supervisors' },
 ];
 
-/** Must be called before the routes are registered. */
-export function describeRoutes(app: FastifyInstance): void {
+/** Must be called before the routes are registered. @param extra the operations that no schema of a route describes */
+export function describeRoutes(app: FastifyInstance, extra: { paths: object; webhooks: object }): void {
   app.register(swagger, {
     openapi: {
       openapi: '3.1.1',
@@ -78,8 +75,8 @@ export function describeRoutes(app: FastifyInstance): void {
     transform: describeRoute,
     transformObject: (document) => {
       const described: Converted = jsonSchemaTransformObject(document);
-      const paths = { ...withTenantHeader(described.paths), ...gatewayPaths };
-      return withAbsentNulls(withOptionalBodies(withoutNoise(withoutUnused({ ...described, paths, webhooks }))));
+      const paths = { ...withTenantHeader(described.paths), ...extra.paths };
+      return withAbsentNulls(withOptionalBodies(withoutNoise(withoutUnused({ ...described, ...extra, paths }))));
     },
   });
 }

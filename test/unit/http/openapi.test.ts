@@ -1,7 +1,8 @@
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import t from 'tap';
-import { openApiText } from '../../../scripts/openapi.ts';
+import { openApiText } from '../../../src/compose/openapi/thread.ts';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 
 interface Operation {
@@ -44,6 +45,26 @@ t.test('the same code gives the same bytes, and the service serves the same docu
   const { app } = await createTestApp(t, unreachableDatabase(t));
   t.same((await app.inject({ url: '/openapi.json' })).json(), document);
   t.equal((await app.inject({ url: '/docs' })).statusCode, 200);
+});
+
+t.test('one thread makes the document for all requests, so the event loop of the worker does not pause', async (t) => {
+  // A copy of the module, because another test of this process may have asked for the document.
+  const { readOpenApi } = await import('../../../src/compose/openapi/read-document.ts?copy.ts');
+  const threads = [];
+  const watch = (thread) => threads.push(Promise.all([once(thread, 'message'), once(thread, 'exit')]));
+  process.on('worker', watch);
+  t.teardown(() => process.off('worker', watch));
+  const { app } = await createTestApp(t, unreachableDatabase(t), { readOpenApi });
+  await app.inject('/docs');
+  t.equal(threads.length, 0, 'none before the first request for the document');
+
+  const responses = await Promise.all([app.inject('/openapi.json'), app.inject('/openapi.json')]);
+  const [[posted], [exitCode]] = await threads[0];
+  responses.push(await app.inject('/docs/json'));
+  t.equal(threads.length, 1);
+  t.equal(exitCode, 0, 'the thread ends by itself');
+  t.ok(posted === text && responses.every(({ body }) => body === text), 'each response has the bytes of the snapshot');
+  t.notOk(app.hasDecorator('swagger'), 'the app that serves requests cannot make the document');
 });
 
 t.test('every operation says what it is, what it needs and how it refuses', async (t) => {

@@ -2,11 +2,11 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
+import type { Database } from '../../db/database.ts';
 import { integerParameter } from '../../http/list-schemas.ts';
 import { count, instant } from '../../http/schemas.ts';
 import { type LimitHistory, readLimitHistory } from './limit-history.ts';
-import type { RateWindowDependencies } from './rate-windows.ts';
-import { partitionParameter } from './schemas.ts';
+import { limitParameter, partitionParameter } from './schemas.ts';
 
 const periodSchema = z.object({
   from: instant.describe('Its beginning'),
@@ -69,7 +69,7 @@ const historySchema = z
     ],
   });
 
-export function addHistoryRoute(app: FastifyInstance, { database }: RateWindowDependencies): void {
+export function historyRoute(app: FastifyInstance, database: Database): void {
   app.withTypeProvider<ZodTypeProvider>().get(
     '/admin/rate-windows/:limit/periods',
     {
@@ -80,7 +80,7 @@ export function addHistoryRoute(app: FastifyInstance, { database }: RateWindowDe
         description:
           "From the attempts' own send times, as the audit. The periods follow the clock or the calendar; fixed windows are found from their admissions. If none of the last periods has a call, they end shortly after the last call of the past hour. For a partitioned limit without `partition_key`, returns the key with the most calls.",
         tags: ['rate windows'],
-        params: z.object({ limit: z.string().describe('Name of a rate limit') }),
+        params: limitParameter,
         querystring: z.strictObject({
           partition_key: partitionParameter,
           periods: integerParameter(1, 60).default(30).describe('About how many periods'),

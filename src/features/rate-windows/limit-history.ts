@@ -9,8 +9,8 @@ import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 import { usPerSecond } from '../../engine/model/windows/algorithm.ts';
 import { windowBound } from '../../engine/model/windows/rate-window.ts';
 import { edgesUntil, fillPeriods, fixedSpans, type Period, spansOf } from './periods.ts';
-import { rateLimit } from './rate-windows.ts';
 import { affordableFrom, readActivity, readChangedUs, readStarts, type StartsQuestion } from './read-starts.ts';
+import { requireLimit } from './require-limit.ts';
 
 export interface LimitHistory {
   /** With the size of this window. */
@@ -44,7 +44,7 @@ export async function readLimitHistory(
   { limit: name, partitionKey: asked, periods: count }: HistoryQuestion,
   budget = usualBudget,
 ): Promise<LimitHistory> {
-  const stored = await rateLimit(database, name);
+  const { definition: stored } = await requireLimit(database, name);
   const nowUs = await readClock(database);
   const about = { name, rule: stored, partitionKey: stored.by_partition ? asked : null };
   const affordable = async (fromUs: number, toUs: number): Promise<StartsQuestion> => ({

@@ -26,7 +26,8 @@ export const rateWindowSchema = z
     state: z
       .enum(['open', 'exhausted', 'cooling', 'probing', 'paused'])
       .describe(
-        'exhausted: no room now; cooling: it, or every upstream it covers, is closed until a time; probing: the rate is coming back after that; paused: by an operator, or limit 0',
+        'exhausted: no room now; cooling: it, or every upstream it covers, is closed until a time; probing: ' +
+          'the rate is coming back after that; paused: by an operator, or limit 0',
       ),
     condition: conditionSchema,
     algorithm: z
@@ -79,6 +80,8 @@ export const rateWindowSchema = z
     ],
   });
 
+export type RateWindow = z.input<typeof rateWindowSchema>;
+
 export const rateWindowAuditSchema = z
   .object({
     limit: z.string().describe('Name of the rate limit'),
@@ -112,16 +115,13 @@ export const rateWindowAuditSchema = z
     ],
   });
 
-export const windowTargetSchema = z
-  .strictObject({
-    partition_key: partitionKey.nullable().optional().describe('Selects one window of a partitioned limit'),
-  })
-  .nullish()
-  .meta({ examples: [{ partition_key: 'acct_1' }] });
+const target = z.strictObject({
+  partition_key: partitionKey.nullable().optional().describe('Selects one window of a partitioned limit'),
+});
 
-export const windowPauseSchema = windowTargetSchema
-  .unwrap()
-  .unwrap()
+export const windowTargetSchema = target.nullish().meta({ examples: [{ partition_key: 'acct_1' }] });
+
+export const windowPauseSchema = target
   .extend({ reason: pauseReason })
   .nullish()
   .meta({ examples: [{ partition_key: 'acct_1', reason: 'the provider is down for maintenance' }] });
@@ -143,3 +143,4 @@ export const windowCooldownRequestSchema = z
   .meta({ examples: [{ seconds: 30, reason: 'the provider asked us to' }] });
 
 export const partitionParameter = partitionKey.optional().describe('Selects one window of a partitioned limit');
+export const limitParameter = z.object({ limit: z.string().describe('Name of a rate limit') });

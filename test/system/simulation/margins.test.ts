@@ -9,7 +9,7 @@ import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { resetWindow, withLimitLock } from '../../../src/engine/io/windows/steer-rate-windows.ts';
 import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { putDefinition } from '../../../src/features/definitions/manage-definitions.ts';
-import { getRateWindow } from '../../../src/features/rate-windows/rate-windows.ts';
+import { getRateWindow } from '../../../src/features/rate-windows/get-windows.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { neverLeft, useClaims } from '../../support/claims.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
@@ -194,10 +194,10 @@ t.test('the view of a window has a released call at the time of its response', a
   await store.begin({ slack_ms: 700 });
   await store.end((await store.claim(32)).jobs, fast);
   await store.at(900);
-  const deps = { database: store.database, clock: systemClock };
-  const { history, used, resetsAt } = await getRateWindow(deps, { limit: store.name(), partitionKey: '' });
-  const stepMs = history!.from.getTime() + history!.starts.indexOf(1) * history!.stepMs;
-  t.same([used, stepMs % 60_000, resetsAt!.getTime() % 60_000], [1, 0, 1_010]);
+  const name = { limit: store.name(), partitionKey: '' };
+  const { history, used, resets_at: resetsAt } = await getRateWindow(store.database, 'default', name);
+  const stepMs = Date.parse(history!.from) + history!.starts.indexOf(1) * history!.step_ms;
+  t.same([used, stepMs % 60_000, Date.parse(resetsAt!) % 60_000], [1, 0, 1_010]);
 });
 
 const fates = fc.record({

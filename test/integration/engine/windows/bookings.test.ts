@@ -5,9 +5,8 @@ import { fn } from '../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { permitsLastMs, sentCalls } from '../../../../src/engine/io/windows/read-rate-windows.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
-import { getRateWindow } from '../../../../src/features/rate-windows/rate-windows.ts';
+import { getRateWindow } from '../../../../src/features/rate-windows/get-windows.ts';
 import { neverLeft, unavailable } from '../../../support/claims.ts';
-import { definitionDependencies } from '../../../support/definitions.ts';
 import { seed } from '../../../support/seed.ts';
 import { countOf, useSteppedClaims } from '../../../support/stepped-claims.ts';
 
@@ -58,7 +57,7 @@ t.test('one claim books the starts until the lead after the next beat', async (t
   const first = await store.book();
   t.same(timesOf(first.calls), ['0-40', '0-40', '50-90', '100-140', '150-190']);
   t.same([first.nextInMs, first.nextIsBeat], [100, true]);
-  const view = await getRateWindow(definitionDependencies(store.database), { limit: 'api', partitionKey: '' });
+  const view = await getRateWindow(store.database, 'default', { limit: 'api', partitionKey: '' });
   t.same([view.used, view.remaining], [2, 0]);
   t.same(await store.database.query(`select ${fn}.outlast_claims('{api}') as ms`), [{ ms: 191 }], 'a change waits');
   await store.pass(100);

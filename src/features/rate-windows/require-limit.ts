@@ -1,0 +1,11 @@
+/** Finds the rate limit that a request names. */
+import type { Database } from '../../db/database.ts';
+import { readLimits, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
+import { ProblemError } from '../../system/errors.ts';
+
+/** Throws a ProblemError `not_found`. */
+export async function requireLimit(database: Database, name: string): Promise<Stored<'rate_limits'>> {
+  const [stored] = await readLimits(database, [name]);
+  if (stored === undefined) throw new ProblemError('not_found', 'there is no rate limit with this name');
+  return stored;
+}

@@ -1,7 +1,8 @@
 /**
- * The progress of batches, shared by all clients of this process. To count a large batch and to estimate its end takes the
- * database tenths of a second, and clients poll. So one count runs per batch at a time, and few run at once overall. A caller
- * gets a count that started after its request. The count therefore includes everything that the caller already knows.
+ * The progress of batches, shared by all clients of this process. To count a large batch and to estimate its end takes
+ * the database tenths of a second, and clients poll. So one count runs per batch at a time, and few run at once
+ * overall. A caller gets a count that started after its request. The count therefore includes everything that the
+ * caller already knows.
  */
 import { setMaxListeners } from 'node:events';
 import type { Database } from '../../db/database.ts';
@@ -13,7 +14,10 @@ import { type BatchProgress, getBatch } from './batches.ts';
 
 /** Counts that run at once in this process, so that the database has time for other work. Tenants take turns. */
 const maxAtOnce = 2;
-/** The pause between two counts of a batch is as long as a count takes, up to this time. Readers then use half a processor. */
+/**
+ * The pause between two counts of a batch is as long as a count takes, up to this time. Readers then use half a
+ * processor.
+ */
 const longestPauseMs = 250;
 const retryAfterSeconds = 2;
 
@@ -43,8 +47,8 @@ export class BatchCounts {
   }
 
   /**
-   * Returns the batch at some moment after this call. Throws ProblemError `not_found`, also for a batch of another tenant, and
-   * `overloaded` if its count has not started within `ms` milliseconds.
+   * Returns the batch at some moment after this call. Throws ProblemError `not_found`, also for a batch of another
+   * tenant, and `overloaded` if its count has not started within `ms` milliseconds.
    */
   async read(tenant: string, batchId: string, ms = deadlines.countMs): Promise<BatchProgress> {
     // If two tenants ask for the same batch, one of them gets `not_found`.

@@ -5,7 +5,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { batchStatus } from './batches.ts';
+import { batchStatus } from './batch-status.ts';
 import { batchUpstreams } from './read-batches.ts';
 import { reportedBatch } from './read-callbacks.ts';
 

@@ -9,7 +9,8 @@ import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
 import { heldByOf } from '../../engine/decisions/reports/states.ts';
 import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import type { ListedJob } from '../jobs/lists.ts';
-import { activeStates, type BatchProgress, noJobs, noObstacles } from './batches.ts';
+import { activeStates, noJobs } from './batch-status.ts';
+import { type BatchProgress, noObstacles } from './batches.ts';
 
 type Conditions = Map<string, Pick<BatchProgress, 'condition' | 'heldBy'>>;
 

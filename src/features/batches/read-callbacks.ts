@@ -1,42 +1,30 @@
 /**
- * Links a batch and its callbacks. Each callback is a batch of its own, whose request key contains the id of the batch that it
- * reports on (`callbackKey`). Indexes used: batches_request_key, jobs_batch, batch_items_pkey.
+ * Links a batch and its callbacks. Each callback is a batch of its own, whose request key contains the id of the batch
+ * that it reports on (`callbackKey`). Indexes used: batches_request_key, jobs_batch, batch_items_pkey.
  */
+import type { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { jobRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
-import { type CallbackEvent, callbackKeyPrefix, eventOfCallbackKey } from '../../engine/model/jobs/callback.ts';
-import type { JobState } from '../../engine/model/jobs/job.ts';
+import { callbackKeyPrefix, eventOfCallbackKey } from '../../engine/model/jobs/callback.ts';
 import type { Issue } from '../../system/errors.ts';
+import { type batchProgressSchema, maxShownCallbacks } from './schemas.ts';
 
-export interface StoredCallback {
-  readonly batchId: string;
-  readonly jobId: string;
-  readonly event: CallbackEvent;
-  readonly state: JobState;
-  readonly createdAt: Date;
-}
+/** An unsent callback is one that the intake has refused, for example because its upstream was deleted. */
+export type Callbacks = Pick<z.output<typeof batchProgressSchema>, 'callbacks' | 'unsent_callbacks'>;
 
-/** A callback that the intake has refused, for example because its upstream was deleted. */
-export interface UnsentCallback extends Pick<StoredCallback, 'event' | 'createdAt'> {
-  readonly code: string;
-  readonly message: string;
-}
-
-export interface Callbacks {
-  readonly callbacks: readonly StoredCallback[];
-  readonly unsentCallbacks: readonly UnsentCallback[];
-}
-
-/** A batch can report `needs_action` every minute. */
-export const maxShownCallbacks = 20;
-
-/** The job of `sluice.batches b`, if that is a callback. A client can send such a request key, but no such job (`isCallback`). */
+/**
+ * The job of `sluice.batches b`, if that is a callback. A client can send such a request key, but no such job
+ * (`isCallback`).
+ */
 const callbackJob = `
   case when starts_with(b.request_key, '${callbackKeyPrefix}') then (
     select j.id from sluice.jobs j
-     where j.batch_id = b.id and j.key_source = 'derived' and j.idempotency_key = b.request_key order by j.item_index limit 1) end`;
+     where j.batch_id = b.id and j.key_source = 'derived' and j.idempotency_key = b.request_key
+     order by j.item_index limit 1) end`;
 
-/** Why the callback in `sluice.batches b` has got no job, as the JSON text of its errors; null: `b` is no such callback. */
+/**
+ * Why the callback in `sluice.batches b` has got no job, as the JSON text of its errors; null: `b` is no such callback.
+ */
 const refusal = `
   case when b.accepted = 0 and starts_with(b.request_key, '${callbackKeyPrefix}') then (
     select coalesce(i.errors, '[]') from sluice.stored_items i
@@ -47,7 +35,9 @@ export const reportedBatch = `
   case when ${callbackJob} is not null or ${refusal} is not null
        then substr(b.request_key, ${callbackKeyPrefix.length + 1}, 36) end`;
 
-interface Row extends Pick<StoredCallback, 'batchId' | 'createdAt'> {
+interface Row {
+  readonly batchId: string;
+  readonly createdAt: Date;
   readonly key: string;
   readonly jobId: string | null;
   readonly state: StoredState;
@@ -59,7 +49,8 @@ export async function readCallbacks(database: Database, tenant: string, batchId:
   const rows = await database.query<Row>(
     `select callback.batch_id as "batchId", callback.key, job.id as "jobId", ${stateOfRows} as state,
             coalesce(job.created_at, callback.created_at) as "createdAt", callback.errors
-       from (select b.id as batch_id, b.request_key as key, b.created_at, ${callbackJob} as id, (${refusal})::json as errors
+       from (select b.id as batch_id, b.request_key as key, b.created_at, ${callbackJob} as id,
+                    (${refusal})::json as errors
                from (select x.id, x.request_key, x.accepted, x.created_at from sluice.batches x
                       where x.tenant = $1 and x.request_key between $2 and $2 || '~' order by x.request_key offset 0) b
               order by b.id desc limit ${maxShownCallbacks}) callback ${jobRows('callback.id')}
@@ -67,16 +58,19 @@ export async function readCallbacks(database: Database, tenant: string, batchId:
     [tenant, callbackKeyPrefix + batchId],
     'read-callbacks',
   );
-  const callbacks: StoredCallback[] = [];
-  const unsentCallbacks: UnsentCallback[] = [];
+  const sent: Callbacks['callbacks'] = [];
+  const unsent: Callbacks['unsent_callbacks'] = [];
   for (const { key, jobId, state, errors, ...row } of rows) {
     const event = eventOfCallbackKey(key, batchId);
-    if (jobId !== null && state !== null) callbacks.push({ ...row, jobId, event, state });
+    const createdAt = row.createdAt.toISOString();
+    if (jobId !== null && state !== null) {
+      sent.push({ batch_id: row.batchId, job_id: jobId, event, state, created_at: createdAt });
+    }
     if (errors === null) continue;
     const { code, message } = errors[0] ?? keyTaken;
-    unsentCallbacks.push({ event, code, message, createdAt: row.createdAt });
+    unsent.push({ event, code, message, created_at: createdAt });
   }
-  return { callbacks, unsentCallbacks };
+  return { ...(sent.length > 0 && { callbacks: sent }), ...(unsent.length > 0 && { unsent_callbacks: unsent }) };
 }
 
 /** A duplicate has no errors. */

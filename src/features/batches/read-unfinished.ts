@@ -1,15 +1,33 @@
 /**
- * Checks quickly whether a batch may have ended. As long as one known job is unfinished, the batch is unfinished too, and
- * its jobs need not be counted. Uses only look-ups by primary key.
+ * Checks quickly whether a batch may have ended. As long as one known job is unfinished, the batch is unfinished too,
+ * and its jobs need not be counted. Uses only look-ups by primary key.
  */
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
+import { readBatchSnapshot } from './read-batch-events.ts';
 
 /** An unfinished job of a batch, and the index of its item. */
 export interface UnfinishedJob {
   readonly jobId: string;
   readonly index: number;
+}
+
+/** The number of items that one statement searches. */
+const itemsPerSearch = 20_000;
+
+/** The last unfinished job of all items, or of the items below the index `below`. */
+export async function findLastUnfinished(
+  database: Database,
+  batchId: string,
+  below?: number,
+): Promise<UnfinishedJob | null> {
+  const end = below ?? (await readBatchSnapshot(database, batchId))?.items ?? 0;
+  for (let top = end; top > 0; top -= itemsPerSearch) {
+    const found = await findUnfinished(database, batchId, { below: top, max: itemsPerSearch });
+    if (found !== null) return found;
+  }
+  return null;
 }
 
 /** The last unfinished job among the `max` items below the index `below`, because the last jobs usually end last. */

@@ -4,11 +4,12 @@ import { z } from 'zod';
 import { callbackEvents } from '../../engine/model/jobs/callback.ts';
 import { ignorableFields } from '../../engine/model/jobs/placement.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
-import { integerParameter } from '../../http/list-schemas.ts';
 import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { count, instant, jobMessage, jobState, jobsByState, keySource, sample } from '../../http/schemas.ts';
 import { jobSummarySchema } from '../jobs/schemas.ts';
-import { maxShownCallbacks } from './read-callbacks.ts';
+
+/** A batch can report `needs_action` every minute. */
+export const maxShownCallbacks = 20;
 
 export const verdict = z.enum(['accepted', 'duplicate', 'conflict', 'rejected']);
 
@@ -16,7 +17,8 @@ export const ignoredSchema = z
   .array(z.enum(ignorableFields))
   .optional()
   .describe(
-    'The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none',
+    'The fields in which a duplicate differed from its job, which keeps its own values. ' +
+      'If the job had ended, only `partition_key` counts. Absent if there are none',
   );
 
 export const countsSchema = z
@@ -37,20 +39,24 @@ export const etaSchema = z
       .string()
       .nullable()
       .describe(
-        'The rate limit, or the upstream with a cooldown or a pace, that determines the time; null: call duration, worker slots, fifo order or `run_at` determines it',
+        'The rate limit, or the upstream with a cooldown or a pace, that determines the time; null: ' +
+          'call duration, worker slots, fifo order or `run_at` determines it',
       ),
   })
   .meta({
     id: 'Eta',
     description:
-      'An estimate from the rate limits and their usage, the jobs ahead, cooldowns, paces, `run_at` and the calls so far. It changes over time',
+      'An estimate from the rate limits and their usage, the jobs ahead, cooldowns, paces, ' +
+      '`run_at` and the calls so far. It changes over time',
     examples: [{ at: '2026-12-01T00:01:40.000Z', limited_by: 'stripe' }],
   });
 
 const batchStatus = z
   .enum(['incomplete', 'processing', 'completed', 'cancelled'])
   .describe(
-    '`incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running',
+    '`incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` ' +
+      'job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ' +
+      'ready or running',
   );
 
 /** The stopped lane that blocks a batch. */
@@ -177,21 +183,26 @@ export const batchProgressSchema = z
       )
       .optional()
       .describe(
-        'Recent callbacks that could not be sent, for example because their upstream was deleted. They have no job, and are not tried again. Absent: none',
+        'Recent callbacks that could not be sent, for example because their upstream was deleted. ' +
+          'They have no job, and are not tried again. Absent: none',
       ),
     repeated: count.describe(
-      'POSTs and PATCHes that were sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice',
+      'POSTs and PATCHes that were sent again after an unknown outcome. ' +
+        'If the API ignores idempotency keys, each may have taken effect twice',
     ),
     progress: z.number().min(0).max(1).describe('Ended jobs out of all; 1 where there is none'),
     held_by: heldBySchema
       .nullable()
       .describe(
-        'The stopped lane in which jobs of the batch wait; if there are several, the one that was stopped last. null: none is stopped. The jobs stay `ready` and go on after `POST /v1/batches/{batch_id}/resume`',
+        'The stopped lane in which jobs of the batch wait; if there are several, the one that was stopped last. ' +
+          'null: none is stopped. The jobs stay `ready` and go on after `POST /v1/batches/{batch_id}/resume`',
       ),
     eta: etaSchema
       .nullable()
       .describe(
-        'When the batch is expected to end. null: it has ended; or it waits for something that is paused, stopped or held; or Sluice cannot estimate the time yet, because no worker runs, or because no rate limit applies and no call has ended',
+        'When the batch is expected to end. null: it has ended; or it waits for something that is paused, stopped ' +
+          'or held; or Sluice cannot estimate the time yet, because no worker runs, or because no rate limit applies ' +
+          'and no call has ended',
       ),
   })
   .meta({
@@ -242,18 +253,6 @@ export const batchItemSchema = z
     ],
   });
 
-/** The longest `wait`, in seconds. Most proxies close a connection that is idle for longer. */
-export const maxWaitSeconds = 60;
-
-/** Of GET /v1/batches/{batch_id}. */
-export const waitParameter = {
-  wait: integerParameter(0, maxWaitSeconds)
-    .optional()
-    .describe(
-      'Seconds to wait for the end of the batch: answers when it is `completed` or `cancelled`, or the time is up, with the batch as it stands then',
-    ),
-};
-
 /** What `/items` can be narrowed to. */
 export const itemFilters = {
   verdict: verdict.optional().describe('Only items with this verdict'),
@@ -262,7 +261,8 @@ export const itemFilters = {
     .enum(['true', 'false'])
     .optional()
     .describe(
-      'true: only items that are `rejected` or a `conflict`, or whose job is `failed`, `held` or `expired`. false: all items',
+      'true: only items that are `rejected` or a `conflict`, or whose job is `failed`, `held` or `expired`. ' +
+        'false: all items',
     ),
 };
 

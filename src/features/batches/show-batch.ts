@@ -1,10 +1,10 @@
 /** Turns a batch into the fields of the API. */
 import type { z } from 'zod';
 import { showSummary as showJob } from '../jobs/show-job.ts';
-import type { BatchProgress, CountedBatch } from './batches.ts';
+import type { CountedBatch } from './batch-status.ts';
+import type { BatchProgress } from './batches.ts';
 import type { Eta } from './estimate.ts';
 import type { BatchSummary } from './lists.ts';
-import type { StoredCallback, UnsentCallback } from './read-callbacks.ts';
 import type { batchProgressSchema, batchSummarySchema, etaSchema } from './schemas.ts';
 
 export function showProgress(batch: BatchProgress): z.output<typeof batchProgressSchema> {
@@ -19,20 +19,11 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
     repeated: batch.repeated,
     ...(batch.superseded > 0 && { superseded: batch.superseded }),
     ...(batch.callbackOf !== null && { callback_of: batch.callbackOf }),
-    ...(batch.callbacks.length > 0 && { callbacks: batch.callbacks.map(showCallback) }),
-    ...(batch.unsentCallbacks.length > 0 && { unsent_callbacks: batch.unsentCallbacks.map(showUnsentCallback) }),
+    ...batch.callbacks,
     progress: batch.progress,
     held_by: batch.heldBy,
     eta: showEta(batch.eta),
   };
-}
-
-function showCallback({ batchId, jobId, event, state, createdAt }: StoredCallback) {
-  return { batch_id: batchId, job_id: jobId, event, state, created_at: createdAt.toISOString() };
-}
-
-function showUnsentCallback({ event, code, message, createdAt }: UnsentCallback) {
-  return { event, code, message, created_at: createdAt.toISOString() };
 }
 
 /** The fields that a callback has too. */

@@ -1,55 +1,71 @@
 /**
- * Predicts the verdicts of a batch and when it would end. Stores nothing and reserves nothing, so the real submission can have
- * a different result.
+ * Predicts the verdicts of a batch and when it would end. Stores nothing and reserves nothing, so the real submission
+ * can have a different result.
  */
 
+import type { Database } from '../../db/database.ts';
 import { readClock } from '../../db/read-clock.ts';
 import { keyVerdicts } from '../../engine/decisions/items/idempotency.ts';
-import type { ItemVerdict, RequestKey, Submission, SubmittedItem } from '../../engine/decisions/items/submission.ts';
+import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
 import { groupName, withLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
-import type { Verdict } from '../../engine/model/jobs/job.ts';
-import { isEnded } from '../../engine/model/jobs/state-machine.ts';
-import { countPackedCalls, type Eta, estimateSubmission } from '../batches/estimate.ts';
+import { countPackedCalls, estimateSubmission } from '../batches/estimate.ts';
+import { showEta } from '../batches/show-batch.ts';
+import { checkCallback } from './check-callback.ts';
+import type { DryRunAnswer } from './response-schemas.ts';
+import { hasUnfinishedJob, showVerdicts } from './show-verdicts.ts';
 import { checkItems } from './store/check-items.ts';
 import { withEarlierKeys } from './store/earlier-keys.ts';
 import { examineAhead } from './store/examine-ahead.ts';
 import { findIgnored } from './store/find-ignored.ts';
+import type { BatchToInsert } from './store/insert-batch.ts';
 import { markUnretryable } from './store/mark-unretryable.ts';
 import { withNamedJobs } from './store/named-jobs.ts';
+import { readReplay } from './store/read-replay.ts';
 import { lockReplaced } from './store/replace-jobs.ts';
 import { reusedKey } from './store/store-items.ts';
 import { readKnownKeys } from './store/take-keys.ts';
-import { checkCallback, findReplay, type SubmitDependencies } from './submit-batch.ts';
-
-export interface DryRun {
-  /** On the database's clock. */
-  readonly at: Date;
-  readonly correlationId: string | null;
-  /** `jobId` is null if the batch itself would create the job. */
-  readonly items: readonly ItemVerdict[];
-  readonly eta: Eta | null;
-  readonly packing: Awaited<ReturnType<typeof countPackedCalls>>;
-}
+import type { SubmitDependencies } from './submit-batch.ts';
 
 /**
- * Throws a ProblemError `idempotency_key_reused` if the request key is known with another body, as a submission would. If the
- * key is known with the same body, it returns the current verdicts of the items, not the first response.
+ * Throws a ProblemError `idempotency_key_reused` if the request key is known with another body, as a submission would.
+ * If the key is known with the same body, it returns the current verdicts of the items, not the first response.
  */
-export async function dryRunBatch(
-  deps: SubmitDependencies,
-  tenant: string,
-  { correlationId, callback, items }: Submission,
-  requestKey: RequestKey | null,
-): Promise<DryRun> {
+export async function dryRunBatch(deps: SubmitDependencies, sent: BatchToInsert): Promise<DryRunAnswer> {
   const { database } = deps;
+  const { tenant, requestKey, correlationId, callback, items } = sent;
   await checkCallback(deps, callback);
-  if (requestKey !== null) await findReplay(database, tenant, requestKey);
+  if (requestKey !== null) await readReplay(database, tenant, requestKey);
   const examined = await withEarlierKeys(database, tenant, await examineAhead(database, tenant, items));
   const { checked, groups } = await withLaneGroups(database, async (client) => {
     const indexes = [...examined.keys()];
     const found = await checkItems(client, tenant, examined, indexes);
     return { groups: found.groups, checked: (await lockReplaced(client, tenant, found.items, indexes)).items };
   });
+  const nowUs = await readClock(database);
+  const verdicts = await predictVerdicts(database, tenant, checked, nowUs);
+  const planned = {
+    jobs: verdicts.flatMap(({ verdict }, index) => (verdict === 'accepted' ? [checked[index]!.job!] : [])),
+    groups: new Map([...new Set(groups)].flatMap((group) => (group === undefined ? [] : [[groupName(group), group]]))),
+  };
+  const unfinished = verdicts.filter(hasUnfinishedJob);
+  // A held job has not ended, and a person decides when it does.
+  const canEstimate = unfinished.length > 0 && unfinished.every(({ jobState }) => jobState !== 'held');
+  const jobIds = [...new Set(unfinished.flatMap(({ jobId }) => jobId ?? []))];
+  const createdAt = new Date(Math.floor(nowUs / 1_000));
+  const shown = showVerdicts({ createdAt, correlationId, items: verdicts }, sent, false);
+  return {
+    ...shown,
+    dry_run: true,
+    batch_id: null,
+    replayed: false,
+    eta: canEstimate ? showEta(await estimateSubmission(database, { tenant, ...planned, jobIds, nowUs })) : null,
+    packing: (await countPackedCalls(planned)) ?? undefined,
+    items: shown.items.map((item) => (item.verdict === 'rejected' ? item : { ...item, job_id: item.job_id ?? null })),
+  };
+}
+
+/** `jobId` is null if the batch itself would create the job. */
+async function predictVerdicts(database: Database, tenant: string, checked: readonly SubmittedItem[], nowUs: number) {
   const keyed = checked.map(({ job, issues }) =>
     job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: issues.length === 0 },
   );
@@ -59,10 +75,9 @@ export async function dryRunBatch(
     tenant,
     keys.map((key) => [key, null]),
   );
-  const nowUs = await readClock(database);
   const decided = await withNamedJobs(database, tenant, checked, keyVerdicts(keyed, known));
   const ignored = await findIgnored(database, checked, decided);
-  const scheduledOf = ({ job }: SubmittedItem) => job!.runAt !== null && Date.parse(job!.runAt) * 1_000 > nowUs;
+  const isScheduled = ({ job }: SubmittedItem) => job!.runAt !== null && Date.parse(job!.runAt) * 1_000 > nowUs;
   const verdicts = decided.map((each, index): ItemVerdict => {
     const { key, keySource, issues } = checked[index]!;
     const { verdict } = each;
@@ -72,35 +87,8 @@ export async function dryRunBatch(
     const known = 'known' in each ? each.known : null;
     const jobId = known?.jobId ?? null;
     if (verdict === 'conflict') return { ...base, jobId, issues: [reusedKey(index)] };
-    const jobState = known === null ? (scheduledOf(checked[first]!) ? 'scheduled' : 'ready') : known.jobState;
+    const jobState = known === null ? (isScheduled(checked[first]!) ? 'scheduled' : 'ready') : known.jobState;
     return { ...base, jobId, jobState, ignored: ignored.get(index) ?? null };
   });
-  const planned = {
-    jobs: verdicts.flatMap(({ verdict }, index) => (verdict === 'accepted' ? [checked[index]!.job!] : [])),
-    groups: new Map([...new Set(groups)].flatMap((group) => (group === undefined ? [] : [[groupName(group), group]]))),
-  };
-  return {
-    at: new Date(Math.floor(nowUs / 1_000)),
-    correlationId,
-    items: await markUnretryable(database, verdicts),
-    eta: await etaOf(),
-    packing: await countPackedCalls(planned),
-  };
-
-  async function etaOf(): Promise<Eta | null> {
-    const behind = verdicts.filter(({ verdict, jobState }) => counts(verdict) && jobState !== null);
-    const unfinished = behind.filter(({ jobState }) => !isEnded(jobState!));
-    // A held job has not ended, and a person decides when it does.
-    if (unfinished.length === 0 || unfinished.some(({ jobState }) => jobState === 'held')) return null;
-    return estimateSubmission(database, {
-      tenant,
-      ...planned,
-      jobIds: [...new Set(unfinished.flatMap(({ jobId }) => jobId ?? []))],
-      nowUs,
-    });
-  }
-}
-
-function counts(verdict: Verdict): boolean {
-  return verdict === 'accepted' || verdict === 'duplicate';
+  return markUnretryable(database, verdicts);
 }

@@ -1,7 +1,8 @@
 /**
- * Turns the text of a request into a `Submission`: parses it, adds the defaults, checks each item, and computes its fingerprint.
- * It needs no definitions and no database. Bodies stay JSON text, because parsing can change numbers.
- * Members named `__proto__` are refused in the envelope, the defaults, items and headers. Inside a body, they are ordinary data.
+ * Turns the text of a request into a `Submission`: parses it, adds the defaults, checks each item, and computes its
+ * fingerprint. It needs no definitions and no database. Bodies stay JSON text, because parsing can change numbers.
+ * Members named `__proto__` are refused in the envelope, the defaults, items and headers. Inside a body, they are
+ * ordinary data.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -91,7 +92,9 @@ function readEnvelope(text: string) {
   const defaultsText = JSON.stringify({ ...defaults, body: undefined }) + (defaultBody?.text ?? '');
   const defaultsBytes = Buffer.byteLength(defaultsText) * items.length;
   if (defaultsBytes > maxDefaultsBytes) {
-    const detail = `the defaults of all ${items.length} items have ${defaultsBytes} bytes together, the limit is ${maxDefaultsBytes}; send fewer items in one batch`;
+    const detail =
+      `the defaults of all ${items.length} items have ${defaultsBytes} bytes together, ` +
+      `the limit is ${maxDefaultsBytes}; send fewer items in one batch`;
     throw new ProblemError('payload_too_large', detail);
   }
   const context: ItemContext = { queue, deriveKeys, defaults, defaultBody };

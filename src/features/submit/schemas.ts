@@ -1,16 +1,13 @@
 /**
- * A submission and its verdicts. Items are checked separately from the envelope (`read-submission.ts`): an invalid item is
+ * The body of a submission. Items are checked separately from the envelope (`read-submission.ts`): an invalid item is
  * rejected alone, but an invalid envelope fails the whole request.
  */
 import { z } from 'zod';
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
 import { maxItems } from '../../engine/decisions/items/submission.ts';
 import { definitionName, maxTimeoutMs } from '../../engine/model/definitions/definitions.ts';
-import { issueSchema, problemSchema } from '../../http/problem-details.ts';
-import { instant, jobState, keySource, sample } from '../../http/schemas.ts';
 import { labelIssue, maxLabelLength } from '../../system/request/item-label.ts';
 import { maxFieldLength, maxKeyLength } from '../../system/request/request-rules.ts';
-import { batchProgressSchema, countsSchema, etaSchema, ignoredSchema, verdict } from '../batches/schemas.ts';
 import { callbackSchema } from './callback-schemas.ts';
 import { maxMetadataBytes } from './item-metadata.ts';
 
@@ -41,7 +38,9 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      `Identifies the call within the tenant: 1 to ${maxKeyLength} Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless the batch has \`derive_keys\``,
+      `Identifies the call within the tenant: 1 to ${maxKeyLength} Unicode code points, no control characters, no ` +
+        'lone surrogates, no white space at the ends; compared code point by code point. Required unless the batch ' +
+        'has `derive_keys`',
     ),
   label: z
     .string()
@@ -50,14 +49,17 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      `What people call the item, such as \`row 17: ada@example.com\`: at most ${maxLabelLength} Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared`,
+      `What people call the item, such as \`row 17: ada@example.com\`: at most ${maxLabelLength} Unicode code ` +
+        'points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not ' +
+        'count when items, batches or lines are compared',
     ),
   metadata: z
     .record(z.string(), z.unknown())
     .nullable()
     .optional()
     .describe(
-      `A JSON object of up to ${maxMetadataBytes} bytes, which comes back with the job, its answer and its results. It is not sent, and does not count when items are compared`,
+      `A JSON object of up to ${maxMetadataBytes} bytes, which comes back with the job, ` +
+        'its answer and its results. It is not sent, and does not count when items are compared',
     ),
   upstream: definitionName.optional().describe('The upstream to call; required here or in `defaults`'),
   method: z.enum(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']).optional().describe('Default: POST'),
@@ -72,13 +74,16 @@ export const itemSchema = z.strictObject({
     .record(z.string(), z.string().max(maxFieldLength))
     .optional()
     .describe(
-      "Headers of the call. They replace all headers of `defaults`. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header",
+      'Headers of the call. They replace all headers of `defaults`. ' +
+        "Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header",
     ),
   body: z
     .unknown()
     .optional()
     .describe(
-      'Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. No body and `null` differ',
+      'Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of ' +
+        'the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as ' +
+        'such a form. No body and `null` differ',
     ),
   body_text: z
     .string()
@@ -94,14 +99,18 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      'The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`',
+      'The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a ' +
+        'time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs ' +
+        '`supersede`',
     ),
   supersede: z
     .boolean()
     .nullable()
     .optional()
     .describe(
-      'true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at`',
+      'true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, ' +
+        'if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its ' +
+        'own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at`',
     ),
   priority: z
     .number()
@@ -127,7 +136,8 @@ export const itemSchema = z.strictObject({
     .refine((costs) => Object.keys(costs).length <= 32, 'must name at most 32 rate limits')
     .optional()
     .describe(
-      'Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), or `cost` if they have none. Replaces all `costs` of `defaults`',
+      'Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), ' +
+        'or `cost` if they have none. Replaces all `costs` of `defaults`',
     ),
   max_attempts: z.number().int().min(1).max(1000).nullable().optional().describe("Default: the upstream's"),
   timeout_ms: z
@@ -138,7 +148,8 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      "Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage",
+      "Time limit for one call, in milliseconds. Default: the upstream's. " +
+        "A timeout under a tenth of the upstream's never counts as an outage",
     ),
   payload_version: z
     .string()
@@ -150,13 +161,16 @@ export const itemSchema = z.strictObject({
     .nullable()
     .optional()
     .describe(
-      'The key of an earlier job that this item corrects. When the item is accepted, that job is cancelled or dismissed and is never sent again. If it runs, has succeeded or was replaced already, the item is rejected with `cannot_replace`. If the earlier call may have had its effect, the new job is `held`',
+      'The key of an earlier job that this item corrects. When the item is accepted, that job is cancelled or ' +
+        'dismissed and is never sent again. If it runs, has succeeded or was replaced already, the item is rejected ' +
+        'with `cannot_replace`. If the earlier call may have had its effect, the new job is `held`',
     ),
   duplicate_of: z
     .uuid()
     .optional()
     .describe(
-      'The id of an earlier job with this `idempotency_key`. The item is a duplicate of that job, even if the key is forgotten or the request differs. It never makes a job: without that job, it is rejected',
+      'The id of an earlier job with this `idempotency_key`. The item is a duplicate of that job, ' +
+        'even if the key is forgotten or the request differs. It never makes a job: without that job, it is rejected',
     ),
 });
 
@@ -181,7 +195,8 @@ export const envelopeSchema = z.strictObject({
     .union([z.boolean(), z.literal('with_partition')], { error: 'must be true, false or "with_partition"' })
     .optional()
     .describe(
-      'true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false',
+      'true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: ' +
+        'the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false',
     ),
   callback: callbackSchema
     .nullable()
@@ -217,169 +232,9 @@ export const batchSchema = envelopeSchema
     ],
   });
 
-const verdictSchema = z.object({
-  index: z.number().int().describe('Position in the batch, from 0'),
-  idempotency_key: z.string().nullable().describe('null: none, or not a legal one'),
-  key_source: keySource.optional(),
-  verdict: verdict.describe(
-    '`accepted`: durable, will run. `duplicate`: the key was already used for the same request. `conflict`: the key was already used for a different request. `rejected`: see `errors`',
-  ),
-  job_id: z.uuid().optional().describe('Id of the new job, or of the existing job with this key'),
-  job_state: jobState.optional().describe('State of that job when this was answered'),
-  needs_retry: z
-    .literal(true)
-    .optional()
-    .describe(
-      'The existing job ended as failed, cancelled or expired; it does not run again by itself. Absent if it is overtaken, superseded or replaced',
-    ),
-  ignored: ignoredSchema,
-  errors: z.array(issueSchema).optional().describe('The errors; empty or absent if there are none'),
-});
-
-const warnings = z
-  .array(z.string())
-  .optional()
-  .describe(
-    'For people: a derived key has made a duplicate of an item that may need its own call. Absent if there are none',
-  );
-
-const verdictExample = {
-  index: 0,
-  idempotency_key: 'ord-1',
-  key_source: 'given',
-  verdict: 'accepted',
-  job_id: sample.jobId,
-  job_state: 'ready',
-};
-
-const conflictExample = {
-  ...verdictExample,
-  index: 1,
-  verdict: 'conflict',
-  job_state: undefined,
-  errors: [
-    {
-      pointer: '/items/1/idempotency_key',
-      code: 'idempotency_key_reused',
-      message: 'the key was already used for a different request',
-    },
-  ],
-};
-
-export const batchAnswerSchema = z
-  .object({
-    batch_id: z.uuid().describe('Id of the batch'),
-    status: z
-      .enum(['processing', 'completed'])
-      .describe(
-        '`completed`: the batch has no unfinished job, for example because all items were rejected; `counts` has the verdicts',
-      ),
-    created_at: instant.describe('When it was stored'),
-    correlation_id: z.string().nullable().describe('As given with the batch; null: none was'),
-    replayed: z
-      .boolean()
-      .describe('The request was sent before under the same Idempotency-Key; this is the first answer again'),
-    counts: countsSchema,
-    warnings,
-    items: z.array(verdictSchema).describe('In the order of the items sent'),
-  })
-  .meta({
-    id: 'BatchAnswer',
-    description: 'One verdict per item, in order',
-    examples: [
-      {
-        batch_id: sample.batchId,
-        status: 'processing',
-        created_at: sample.at,
-        correlation_id: 'import-7',
-        replayed: false,
-        counts: { total: 2, accepted: 1, duplicate: 0, conflict: 1, rejected: 0 },
-        items: [verdictExample, conflictExample],
-      },
-    ],
-  });
-
-export type BatchAnswer = z.output<typeof batchAnswerSchema>;
-
-/** `?dry_run=true`: what would become of the batch. */
-export const dryRunAnswerSchema = batchAnswerSchema
-  .extend({
-    dry_run: z.literal(true).describe('Nothing was stored'),
-    // openapi-fetch drops a member whose only type is null.
-    batch_id: z
-      .null()
-      .meta({ description: 'There is none: nothing was stored', type: ['string', 'null'], const: null }),
-    replayed: z.literal(false).describe('A dry run is never a replay'),
-    eta: etaSchema.nullable().describe('When the batch would end if it were submitted now'),
-    packing: z
-      .object({
-        jobs: z.int().describe('Accepted items whose upstream has `packs`, outside FIFO queues'),
-        calls: z
-          .int()
-          .describe(
-            'The calls that they make if they all wait together. Splits, and windows that count items, can add calls',
-          ),
-        costs: z.record(z.string(), z.int()).describe('What these calls cost, by rate limit'),
-      })
-      .optional()
-      .describe('The calls of the items that may go in packs. Absent: there are no such items'),
-    items: z
-      .array(
-        verdictSchema.extend({
-          job_id: z
-            .uuid()
-            .nullable()
-            .optional()
-            .describe('Id of the existing job with this key; null if this batch would create the job'),
-        }),
-      )
-      .describe('In the order of the items sent'),
-  })
-  .meta({ id: 'DryRunAnswer', description: 'The verdicts that a batch would get, and when it would be done' });
-
-export type DryRunAnswer = z.output<typeof dryRunAnswerSchema>;
-
-/** Of POST /v1/batches. */
-export const dryRunParameter = {
-  dry_run: z
-    .enum(['true', 'false'])
-    .optional()
-    .describe('true: return the expected verdicts, and store nothing. For JSON batches'),
-};
-
 /** One line of a stream. */
 export const streamLineSchema = itemSchema.meta({
   id: 'StreamLine',
   description: 'One item per line, each at most 16 MiB, any number of them; blank lines are ignored',
   examples: [{ idempotency_key: 'ord-3', upstream: 'stripe', path: '/v1/charges', body: { amount: 9 } }],
 });
-
-/**
- * openapi-fetch types a response as the union of all its media types, so `batch_id` compiles only if a line has it too. No value
- * fits this schema.
- */
-const noBatchId = {
-  batch_id: z
-    .never()
-    .optional()
-    .meta({ description: 'Never sent. A stream has it in `Sluice-Batch-Id`', type: 'string' }),
-};
-
-/** A line of the answer to a stream: a verdict for each line in order, then one that ends it. */
-export const streamAnswerSchema = z
-  .union([
-    verdictSchema.extend({
-      replayed: z.literal(true).optional().describe('The line was stored before; this is its first verdict again'),
-      ...noBatchId,
-    }),
-    z.object({
-      summary: batchProgressSchema.describe('The last line of a stream that is complete'),
-      warnings,
-      ...noBatchId,
-    }),
-    z.object({
-      error: problemSchema.describe('The last line of a stream that failed; send the stream again to resume it'),
-      ...noBatchId,
-    }),
-  ])
-  .meta({ id: 'StreamAnswer', description: 'One line of the answer', examples: [verdictExample] });

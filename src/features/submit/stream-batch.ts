@@ -1,54 +1,26 @@
 /**
- * The use case of POST /v1/batches as a stream. Lines are stored in chunks as they arrive, and verdicts are returned as soon as
- * they are durable. Neither side waits for the other, except to limit memory. If a client sends an interrupted stream again with
- * its request key, stored lines are compared and answered again, and then the batch continues.
+ * The use case of POST /v1/batches as a stream. Lines are stored in chunks as they arrive, and verdicts are returned as
+ * soon as they are durable. Neither side waits for the other, except to limit memory. If a client sends an interrupted
+ * stream again with its request key, stored lines are compared and answered again, and then the batch continues.
  *
- * Invariants: a verdict is returned after its commit, and in order. One stream at a time adds to a batch. A batch ends only if
- * the client has sent the end of its stream.
+ * Invariants: a verdict is returned after its commit, and in order. One stream at a time adds to a batch. A batch ends
+ * only if the client has sent the end of its stream.
  */
-import { v4 as newHolder } from 'uuid';
+
 import { DatabaseUnavailableError } from '../../db/database.ts';
-import type { ItemVerdict, RequestKey, SubmittedItem } from '../../engine/decisions/items/submission.ts';
-import type { Callback } from '../../engine/model/jobs/callback.ts';
-import { type Clock, LongWork } from '../../system/clock.ts';
+import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
+import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
-import type { FairTurns } from '../../system/fair-turns.ts';
-import type { MemoryShare } from '../../system/memory-budget.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type BatchProgress, getBatch } from '../batches/batches.ts';
 import { keyWarnings, mayWarn } from './key-warnings.ts';
 import { chunkLines, type StreamLine } from './line-chunks.ts';
+import { holdSeconds, type IncomingStream, type OpenBatch, type StreamDependencies } from './open-batch.ts';
 import { appendToBatch } from './store/append-to-batch.ts';
-import { type BegunStream, beginStream, endStream, releaseStream, renewStream } from './store/batch-streams.ts';
-import { insertCallback } from './store/callback-rows.ts';
+import { endStream, releaseStream, renewStream } from './store/batch-streams.ts';
 import { withExactNumbers } from './store/earlier-keys.ts';
 import { readVerdicts } from './store/read-replay.ts';
-import { checkCallback, reusedRequestKey, type SubmitDependencies } from './submit-batch.ts';
 import { VerdictQueue } from './verdict-queue.ts';
-
-export interface StreamDependencies extends SubmitDependencies {
-  readonly clock: Clock;
-  /** Limits how many chunks are stored at once, and lets tenants take turns. */
-  readonly chunkTurns: FairTurns;
-}
-
-export interface IncomingStream {
-  readonly tenant: string;
-  readonly name?: string | undefined;
-  readonly correlationId: string | null;
-  readonly callback: Callback | null;
-  /** Its fingerprint covers everything except the lines. */
-  readonly requestKey: RequestKey | null;
-  /** The trace context of the request. undefined: it had none. */
-  readonly traceparent?: string | undefined;
-  /**
-   * Aborts the stream. The caller passes the reason that the client gets. A failure here aborts it too. After that, the remaining
-   * lines are read and dropped.
-   */
-  readonly stop: AbortController;
-  /** Memory for lines that are not stored yet. */
-  readonly memory: MemoryShare;
-}
 
 export type StreamEvent =
   | { readonly kind: 'verdicts'; readonly items: readonly ItemVerdict[] }
@@ -57,84 +29,15 @@ export type StreamEvent =
   /** The last event of any other stream. */
   | { readonly kind: 'failed'; readonly error: unknown };
 
-export interface OpenStream {
-  readonly batchId: string;
-  /** Items below this index were stored before this stream started. */
-  readonly stored: number;
-  /** Stores the lines at the database's pace, whether or not the events are read. Call it once. */
-  run(lines: AsyncIterable<readonly StreamLine[]>): AsyncIterable<StreamEvent>;
-}
-
-/** After a crash, other processes can take over the batch after this time. */
-const holdSeconds = 10;
 /** Between two renewals while no chunk is stored. */
 const renewMs = 3_000;
 /** A client that is silent for this time may have lost its connection. Others may then take over its batch. */
 const silentMs = 60_000;
-/** How long to wait for the end of another stream. Usually, Sluice notices a broken connection while the client reconnects. */
-const patienceMs = 1_500;
-const scanMs = 100;
 
-/**
- * Creates the batch, or finds the one to resume. Throws a ProblemError `stream_in_progress` if another stream adds to it, and
- * `idempotency_key_reused` if the request key belongs to another request.
- */
-export async function openStream(deps: StreamDependencies, stream: IncomingStream): Promise<OpenStream> {
-  const holder = newHolder();
-  const begun = await begin(deps, stream, holder);
-  const { batchId, stored } = begun;
-  return {
-    batchId,
-    stored,
-    run: (lines) => new Intake(deps, stream, { batchId, stored, holder, held: begun.kind === 'held' }).run(lines),
-  };
-}
-
-async function begin(
-  deps: StreamDependencies,
-  { tenant, name, correlationId, callback, requestKey, traceparent }: IncomingStream,
-  holder: string,
-): Promise<Extract<BegunStream, { kind: 'held' | 'ended' }>> {
-  const { database, clock } = deps;
-  const endMs = clock.monotonicMs() + patienceMs;
-  while (true) {
-    const begun = await beginStream(database, {
-      tenant,
-      name,
-      correlationId,
-      requestKey,
-      traceparent,
-      holder,
-      holdSeconds,
-      async onCreated(client, batchId) {
-        if (callback === null) return;
-        await checkCallback({ ...deps, database: client }, callback, '/query/callback_upstream');
-        await insertCallback(client, batchId, callback);
-      },
-    });
-    if (begun.kind === 'held' || begun.kind === 'ended') return begun;
-    if (begun.kind === 'reused') throw reusedRequestKey(begun.batchId);
-    if (clock.monotonicMs() >= endMs) {
-      throw new ProblemError('stream_in_progress', `another stream is sending the lines of batch ${begun.batchId}`, {
-        retryAfterSeconds: Math.max(1, Math.ceil(begun.leftSeconds)),
-      });
-    }
-    await clock.sleep(scanMs);
-  }
-}
-
-interface Batch {
-  readonly batchId: string;
-  readonly stored: number;
-  readonly holder: string;
-  /** Whether this stream may add to the batch. Otherwise the batch has ended, and its lines can only be answered again. */
-  readonly held: boolean;
-}
-
-class Intake {
+export class StreamIntake {
   readonly #deps: StreamDependencies;
   readonly #stream: IncomingStream;
-  readonly #batch: Batch;
+  readonly #batch: OpenBatch;
   readonly #verdicts: VerdictQueue;
   readonly #over: WakeSignal;
   readonly #warnings = new Set<string>();
@@ -144,7 +47,7 @@ class Intake {
   #heardMs: number;
   #storedMs: number;
 
-  constructor(deps: StreamDependencies, stream: IncomingStream, batch: Batch) {
+  constructor(deps: StreamDependencies, stream: IncomingStream, batch: OpenBatch) {
     this.#deps = deps;
     this.#stream = stream;
     this.#batch = batch;
@@ -157,6 +60,7 @@ class Intake {
     });
   }
 
+  /** Stores the lines at the database's pace, whether or not the events are read. Call it once. */
   run(lines: AsyncIterable<readonly StreamLine[]>): AsyncIterable<StreamEvent> {
     let failure: { readonly error: unknown } | undefined;
     if (this.#batch.held) void this.#holdOn().catch((error: unknown) => this.#stream.stop.abort(error));

@@ -26,8 +26,8 @@ export class SubmissionReader {
   }
 
   /**
-   * Reads a submission and hands it to `store` when the tenant's turn comes, so that few are in memory at a time. Throws as
-   * `readSubmission`. @param hasKey the fingerprint is needed
+   * Reads a submission and hands it to `store` when the tenant's turn comes, so that few are in memory at a time.
+   * Throws as `readSubmission`. @param hasKey the fingerprint is needed
    */
   async read<T>(
     { tenant, bytes, hasKey }: { readonly tenant: string; readonly bytes: Buffer; readonly hasKey: boolean },

@@ -8,8 +8,8 @@ import { z } from 'zod';
 import { defaultQueue } from '../../../engine/decisions/items/submission.ts';
 import { maxTimeoutMs } from '../../../engine/model/definitions/definitions.ts';
 import { type Callback, type CallbackEvent, callbackEvents } from '../../../engine/model/jobs/callback.ts';
+import { invalidParameter } from '../../../http/invalid-parameter.ts';
 import { integerParameter } from '../../../http/list-schemas.ts';
-import { ProblemError } from '../../../system/errors.ts';
 import { callbackSchema } from '../callback-schemas.ts';
 import { readCallback } from '../read-callback.ts';
 import { envelopeSchema, itemSchema, type SentDefaults } from '../schemas.ts';
@@ -110,10 +110,4 @@ export function refuseStreamParameters(query: StreamParameters): void {
   const name = Object.keys(query).find((each) => Object.hasOwn(streamParameters, each));
   if (name === undefined) return;
   throw invalidParameter(name, 'is for streams (application/x-ndjson); a JSON batch has it in its body');
-}
-
-function invalidParameter(name: string, message: string): ProblemError {
-  return new ProblemError('invalid_request', `the query parameters: ${name} ${message}`, {
-    errors: [{ pointer: `/query/${name}`, code: 'invalid', message }],
-  });
 }

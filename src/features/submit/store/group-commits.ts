@@ -15,7 +15,10 @@ import { type BatchToInsert, insertBatch, insertBatches } from './insert-batch.t
 const small = { items: 20, bodyLength: 8 * 1024 };
 /** A transaction that takes longer waits for a lock or for a distant database. The next one then begins beside it. */
 const patienceMs = 25;
-/** SQLSTATEs that a batch may not meet alone: conflicts with other transactions, and a full disk, which still allows replays. */
+/**
+ * SQLSTATEs that a batch may not meet alone: conflicts with other transactions, and a full disk, which still allows
+ * replays.
+ */
 const avoidableStates = /^(40001|40P01|53100)$/;
 
 interface Waiting {

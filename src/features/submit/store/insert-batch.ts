@@ -17,7 +17,9 @@ export interface BatchToInsert extends Submission {
   readonly traceparent?: string | undefined;
 }
 
-/** Writes what must be committed together with the batches. It is committed only if all batches that it gets are new. */
+/**
+ * Writes what must be committed together with the batches. It is committed only if all batches that it gets are new.
+ */
 type Alongside<T> = (client: TransactionClient, batches: readonly T[]) => Promise<unknown>;
 
 /** `insertBatches` for one batch of any size. */
@@ -33,8 +35,8 @@ export async function insertBatch(
 }
 
 /**
- * The batches are durable when this returns. The result is in their order. null: another request has the request key, and
- * nothing of this batch was stored. All batches must have the same tenant.
+ * The batches are durable when this returns. The result is in their order. null: another request has the request key,
+ * and nothing of this batch was stored. All batches must have the same tenant.
  */
 export async function insertBatches<T extends BatchToInsert>(
   database: Database,

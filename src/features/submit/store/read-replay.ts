@@ -9,35 +9,35 @@ import type { Database } from '../../../db/database.ts';
 import { hex, orm } from '../../../db/orm.ts';
 import { batches, batchItems, storedItems } from '../../../db/schema.ts';
 import type { BatchVerdict, ItemVerdict, RequestKey } from '../../../engine/decisions/items/submission.ts';
+import { ProblemError } from '../../../system/errors.ts';
 import { withExactNumbers } from './earlier-keys.ts';
 import { markUnretryable } from './mark-unretryable.ts';
 
-export type Replay =
-  /** With the verdicts and job states of the first response. */
-  | { readonly kind: 'same'; readonly batch: BatchVerdict }
-  /** The key belongs to another request. */
-  | { readonly kind: 'other'; readonly batchId: string };
-
-/** null: the tenant has no batch with this key. */
-export async function readReplay(database: Database, tenant: string, requestKey: RequestKey): Promise<Replay | null> {
+/** null: the tenant has no batch with this key. Throws a ProblemError if the key belongs to another request. */
+export async function readReplay(
+  database: Database,
+  tenant: string,
+  requestKey: RequestKey,
+): Promise<BatchVerdict | null> {
   const { id, createdAt, correlationId } = batches;
   const [batch] = await orm(database, 'read-replay')
     .select({ id, createdAt, correlationId, fingerprint: hex(batches.requestFingerprint) })
     .from(batches)
     .where(and(eq(batches.tenant, tenant), eq(batches.requestKey, requestKey.key)));
   if (batch === undefined) return null;
-  const other = { kind: 'other', batchId: batch.id } as const;
   const isRounded =
     batch.fingerprint !== requestKey.fingerprint && batch.fingerprint !== requestKey.labelledFingerprint;
-  if (isRounded && batch.fingerprint !== requestKey.roundedFingerprint) return other;
+  if (isRounded && batch.fingerprint !== requestKey.roundedFingerprint) throw reusedRequestKey(batch.id);
   const items = await readVerdicts(database, batch.id, { from: 0, max: null });
-  if (isRounded && (await withExactNumbers(database, tenant, items)).size > 0) return other;
+  if (isRounded && (await withExactNumbers(database, tenant, items)).size > 0) throw reusedRequestKey(batch.id);
   // A batch can be visible before the standby has it: after a restart of the server, or if a person cancelled the wait.
   await commitNothing(database);
-  return {
-    kind: 'same',
-    batch: { batchId: batch.id, createdAt: batch.createdAt, correlationId: batch.correlationId, items },
-  };
+  return { batchId: batch.id, createdAt: batch.createdAt, correlationId: batch.correlationId, items };
+}
+
+export function reusedRequestKey(batchId: string): ProblemError {
+  const detail = `the Idempotency-Key was used for batch ${batchId}, whose request was different; use a new key`;
+  return new ProblemError('idempotency_key_reused', detail);
 }
 
 /**

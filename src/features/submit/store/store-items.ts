@@ -1,12 +1,13 @@
 /**
- * Stores items in one transaction, with the same number of statements however many there are. The order of the steps is the
- * lock order of all intakes: queues and upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes, the row of the
- * batch, jobs that are superseded. A usual intake has two round trips: up to the lanes, and from the batch to the commit.
+ * Stores items in one transaction, with the same number of statements however many there are. The order of the steps is
+ * the lock order of all intakes: queues and upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes,
+ * the row of the batch, jobs that are superseded. A usual intake has two round trips: up to the lanes, and from the
+ * batch to the commit.
  *
  * Invariants:
  * - A key is taken in the same commit that stores its job.
- * - If several batches have the same key at once, exactly one accepts it. The others wait for its commit and find the key
- *   known.
+ * - If several batches have the same key at once, exactly one accepts it. The others wait for its commit and find the
+ *   key known.
  * - Keys are inserted in sorted order, so that two batches never wait for each other.
  * - `job_seq` numbers the accepted items in their order.
  */
@@ -51,11 +52,11 @@ export interface StoredItems {
 }
 
 /**
- * Checks the items, takes their keys, makes their jobs and stores their rows: everything that is the same for a new batch
- * and for one that grows. It is the last work of its `inIntake`, because it may commit.
+ * Checks the items, takes their keys, makes their jobs and stores their rows: everything that is the same for a new
+ * batch and for one that grows. It is the last work of its `inIntake`, because it may commit.
  * Several batches get the verdicts that they would get one after the other.
- * @param growStream adds the summary to the row of a stream's batch. It must send that statement before its first `await`,
- * because the rows of the items are sent behind it
+ * @param growStream adds the summary to the row of a stream's batch. It must send that statement before its first
+ * `await`, because the rows of the items are sent behind it
  */
 export async function storeItems(
   { client, begin }: Intake,
@@ -179,7 +180,8 @@ export function reusedKey(index: number): Issue {
     pointer: `/items/${index}/idempotency_key`,
     code: 'idempotency_key_reused',
     message:
-      'the key was already used for a different request; the first job is untouched. Send a changed request under a new key. To correct the first job, also set "replaces" to the old key',
+      'the key was already used for a different request; the first job is untouched. ' +
+      'Send a changed request under a new key. To correct the first job, also set "replaces" to the old key',
   };
 }
 

@@ -5,7 +5,7 @@ import { inTransaction } from '../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { ensureLaneGroups } from '../../../../src/engine/io/definitions/lane-groups.ts';
 import { holdLanes } from '../../../../src/engine/io/definitions/lanes.ts';
-import { readBatchItems } from '../../../../src/features/batches/read-batches.ts';
+import { readBatchItems } from '../../../../src/features/batches/read-items.ts';
 import { type JobPage, type ListedJob, listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';
 import { readVerdicts } from '../../../../src/features/submit/store/read-replay.ts';
@@ -118,7 +118,7 @@ t.test('an accepted item is its job, without a row beside it, and reads as any o
   t.same(again, stored, 'also once the jobs have gone on');
   const now = await readBatchItems(database, batchId, { verdict: null, state: null, after: -1, limit: 100 });
   t.same(
-    now.map(({ index, jobId, jobState }) => [index, jobId, jobState]),
+    now.map((item) => [item.index, item.job_id, item.job_state]),
     stored.map(({ index, jobId, jobState }) => [index, jobId, jobState === 'ready' ? 'running' : jobState]),
   );
 });

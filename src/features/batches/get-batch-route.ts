@@ -1,0 +1,78 @@
+/**
+ * GET /v1/batches/{batch_id}: poll a batch, or wait for its end. Clients that poll the same batch share one call of
+ * `getBatch` (batch-counts.ts), and clients that wait share one watch (batch-watches.ts).
+ */
+import type { FastifyInstance, FastifyReply } from 'fastify';
+import type { ZodTypeProvider } from 'fastify-type-provider-zod';
+import { z } from 'zod';
+import { integerParameter } from '../../http/list-schemas.ts';
+import { preferredWait } from '../../http/prefer.ts';
+import { batchParameter } from '../../http/schemas.ts';
+import { untilGone } from '../../http/send-stream.ts';
+import type { BatchCounts } from './batch-counts.ts';
+import type { BatchWatches } from './batch-watches.ts';
+import { batchProgressSchema } from './schemas.ts';
+import { showProgress } from './show-batch.ts';
+
+export interface ProgressReaders {
+  readonly counts: BatchCounts;
+  readonly watches: BatchWatches;
+  readonly closing: AbortSignal;
+}
+
+/** The longest `wait`, in seconds. Most proxies close a connection that is idle for longer. */
+const maxWaitSeconds = 60;
+
+const querystring = z.strictObject({
+  wait: integerParameter(0, maxWaitSeconds)
+    .optional()
+    .describe(
+      'Seconds to wait for the end of the batch: ' +
+        'answers when it is `completed` or `cancelled`, or the time is up, with the batch as it stands then',
+    ),
+});
+
+const headers = z.looseObject({
+  prefer: z
+    .string()
+    .optional()
+    .describe('`wait=30` works like the query parameter, which takes precedence. Unknown preferences are ignored'),
+});
+
+export function getBatchRoute(app: FastifyInstance, { counts, watches, closing }: ProgressReaders): void {
+  app.withTypeProvider<ZodTypeProvider>().get(
+    '/v1/batches/:batch_id',
+    {
+      config: { scope: 'read', sharesReads: true },
+      schema: {
+        operationId: 'getBatch',
+        summary: 'Read a batch',
+        description:
+          'Returns the progress and the expected end of the batch. With `wait` (or the header `Prefer: wait=30`, ' +
+          `RFC 7240, at most ${maxWaitSeconds}; the answer then has \`Preference-Applied\`) it answers when the ` +
+          'batch is done or the time is up, whichever is first. ' +
+          'The response is 200 in both cases, so check `status`.',
+        tags: ['batches'],
+        params: batchParameter,
+        headers,
+        querystring,
+        response: { 200: batchProgressSchema.describe('The current state') },
+      },
+    },
+    async (request, reply) => {
+      const { wait } = request.query;
+      const preferred = wait === undefined ? preferredWait(request.headers.prefer, maxWaitSeconds) : undefined;
+      const seconds = wait ?? preferred ?? 0;
+      const name = { tenant: request.principal.tenant, batchId: request.params.batch_id };
+      const batch = seconds > 0 ? await waitForEnd(name, seconds, reply) : await counts.read(name.tenant, name.batchId);
+      if (preferred !== undefined) reply.header('preference-applied', `wait=${preferred}`);
+      return showProgress(batch);
+    },
+  );
+
+  /** Also stops waiting when the client disconnects or the server closes. */
+  function waitForEnd(name: { tenant: string; batchId: string }, seconds: number, reply: FastifyReply) {
+    const { signal, release } = untilGone(reply, closing);
+    return watches.waitForEnd(name, seconds * 1000, signal).finally(release);
+  }
+}

@@ -1,12 +1,18 @@
 /** Reads the lines of a request body, no faster than the memory budget allows. */
+
+import type { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import { memoryIsFull } from '../../../http/memory-is-full.ts';
+import { markLineEnd } from '../../../http/slow-clients.ts';
 import { LongWork } from '../../../system/clock.ts';
-import type { MemoryShare } from '../../../system/memory-budget.ts';
 import type { StreamLine } from '../line-chunks.ts';
-import { sizeOf } from './read-line.ts';
+import type { IncomingStream } from '../open-batch.ts';
+import type { SubmissionReader } from '../submission-reader.ts';
+import { type LineContext, readLine, sizeOf } from './read-line.ts';
 import { LineSplitter, maxLineBytes, type RawLine } from './split-lines.ts';
 
+/** A longer line could take over 25 ms to read. */
+const maxAtOnce = 32 * 1024;
 /** A stream can wait longer than a single request. */
 const longestMemoryWaitMs = 60_000;
 /**
@@ -17,17 +23,20 @@ const maxUncounted = 1_048_576;
 
 /** After `stop`, it reads and discards the rest, so that the client can finish its write. */
 export async function* readLines(
+  reader: SubmissionReader,
+  request: IncomingMessage,
   body: Readable,
-  read: (raw: RawLine, index: number) => StreamLine | Promise<StreamLine>,
-  stop: AbortSignal,
-  memory: MemoryShare,
-  onPiece: (isBetweenLines: boolean) => void,
+  { tenant, context, stop, memory }: IncomingStream & { readonly context: LineContext },
 ): AsyncGenerator<readonly StreamLine[]> {
   let splitter = new LineSplitter();
   const work = new LongWork();
   let index = 0;
   /** The memory that is taken for the unfinished line. */
   let reserved = 0;
+  const read = (raw: RawLine) =>
+    raw.kind === 'line' && sizeOf(raw) > maxAtOnce
+      ? reader.readLine(tenant, raw.bytes, index++, context)
+      : readLine(raw, index++, context);
   const take = async (bytes: number) => {
     if (!(await memory.take(bytes, longestMemoryWaitMs))) throw memoryIsFull();
   };
@@ -40,7 +49,7 @@ export async function* readLines(
   };
   for await (const piece of body) {
     await work.rest();
-    if (stop.aborted) {
+    if (stop.signal.aborted) {
       // Drops the unfinished line, whose memory is not counted any more.
       splitter = new LineSplitter();
       continue;
@@ -54,10 +63,10 @@ export async function* readLines(
         lines = [];
         await take(size);
       }
-      lines.push(await read(raw, index++));
+      lines.push(await read(raw));
       await work.rest();
     }
-    onPiece(splitter.isBetweenLines);
+    markLineEnd(request, splitter.isBetweenLines);
     yield lines;
     if (reserved === 0 && splitter.keptBytes > maxUncounted) {
       await take(maxLineBytes);
@@ -69,6 +78,6 @@ export async function* readLines(
   }
   for (const raw of splitter.end()) {
     if (!tryTake(sizeOf(raw))) await take(sizeOf(raw));
-    yield [await read(raw, index++)];
+    yield [await read(raw)];
   }
 }

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { defaultQueue } from '../../../engine/decisions/items/submission.ts';
+import { defaultQueue, type Submission } from '../../../engine/decisions/items/submission.ts';
 import { maxTimeoutMs } from '../../../engine/model/definitions/definitions.ts';
 import { type Callback, type CallbackEvent, callbackEvents } from '../../../engine/model/jobs/callback.ts';
 import { invalidParameter } from '../../../http/invalid-parameter.ts';
@@ -61,10 +61,7 @@ function text<T extends z.ZodType>(field: z.ZodOptional<z.ZodNullable<T>>): z.Zo
 
 export type StreamParameters = z.output<z.ZodObject<typeof streamParameters>>;
 
-export interface ReadParameters {
-  readonly name: string | undefined;
-  readonly correlationId: string | null;
-  readonly callback: Callback | null;
+export interface ReadParameters extends Omit<Submission, 'items'> {
   readonly context: LineContext;
   /** Hex SHA-256: two streams under one Idempotency-Key must agree in it. */
   readonly fingerprint: string;

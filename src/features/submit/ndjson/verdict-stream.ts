@@ -20,9 +20,7 @@ import { type StreamEvent, StreamIntake } from '../stream-batch.ts';
 import type { SubmissionReader } from '../submission-reader.ts';
 import { readRequestKey, readTraceparent, type SubmitRequest } from '../submit-request.ts';
 import type { OpenStreams } from './open-streams.ts';
-import { readLine, sizeOf } from './read-line.ts';
 import { readLines } from './read-lines.ts';
-import type { RawLine } from './split-lines.ts';
 import { readParameters } from './stream-parameters.ts';
 
 export const ndjson = 'application/x-ndjson';
@@ -38,34 +36,17 @@ export interface StreamHandlerDependencies extends StreamDependencies {
 
 /** Responds with 202 and streams the verdicts. Throws a ProblemError if the stream cannot be opened. */
 export async function handleStream(deps: StreamHandlerDependencies, request: SubmitRequest, reply: FastifyReply) {
-  const { tenant } = request.principal;
-  const { dry_run: dryRun, ...query } = request.query;
-  if (dryRun === 'true') {
-    throw invalidParameter('dry_run', 'is for JSON batches; a stream (application/x-ndjson) has no dry run');
-  }
-  deps.streams.add(tenant, reply.raw);
-  const key = readRequestKey(request);
-  const { context, fingerprint, ...envelope } = readParameters(query);
-  const requestKey = key === null ? null : { key, fingerprint };
-  const stop = new AbortController();
-  const memory = new MemoryShare(deps.memory, tenant);
-  const stream = { ...envelope, tenant, requestKey, traceparent: readTraceparent(request), stop, memory };
+  const stream = admitStream(deps, request, reply);
   const batch = await openBatch(deps, stream);
   const { batchId, stored } = batch;
-
   const body = (request.body ?? undefined) as Readable | undefined;
-  const close = () => stop.abort(deps.closing.reason);
+  const close = () => stream.stop.abort(deps.closing.reason);
   if (deps.closing.aborted) close();
   deps.closing.addEventListener('abort', close);
   request.facts.batch_id = batchId;
   request.facts.resumed_from = stored;
-  const onPiece = (isBetweenLines: boolean) => markLineEnd(request.raw, isBetweenLines);
-  onPiece(true);
-  const read = (raw: RawLine, index: number) =>
-    sizeOf(raw) > maxAtOnce && raw.kind === 'line'
-      ? deps.reader.readLine(tenant, raw.bytes, index, context)
-      : readLine(raw, index, context);
-  const lines = readLines(body ?? Readable.from([]), read, stop.signal, memory, onPiece);
+  markLineEnd(request.raw, true);
+  const lines = readLines(deps.reader, request.raw, body ?? Readable.from([]), stream);
   const events = new StreamIntake(deps, stream, batch).run(lines);
 
   const show = async function* (): AsyncGenerator<string> {
@@ -92,6 +73,22 @@ export async function handleStream(deps: StreamHandlerDependencies, request: Sub
   return reply;
 }
 
+/** Reads the head of the request, and counts the stream against its tenant's limit. */
+function admitStream(deps: StreamHandlerDependencies, request: SubmitRequest, reply: FastifyReply) {
+  const { tenant } = request.principal;
+  const { dry_run: dryRun, ...query } = request.query;
+  if (dryRun === 'true') {
+    throw invalidParameter('dry_run', 'is for JSON batches; a stream (application/x-ndjson) has no dry run');
+  }
+  deps.streams.add(tenant, reply.raw);
+  const key = readRequestKey(request);
+  const { fingerprint, ...parameters } = readParameters(query);
+  const requestKey = key === null ? null : { key, fingerprint };
+  const stop = new AbortController();
+  const memory = new MemoryShare(deps.memory, tenant);
+  return { ...parameters, tenant, requestKey, traceparent: readTraceparent(request), stop, memory };
+}
+
 /** @param stored the items below this index were stored by an earlier stream */
 function showEvent(logger: Logger, request: SubmitRequest, event: StreamEvent, stored: number): string {
   if (event.kind === 'failed') return problemLine(logger, request, event.error);
@@ -102,9 +99,6 @@ function showEvent(logger: Logger, request: SubmitRequest, event: StreamEvent, s
     item.index < stored ? { ...showVerdict(item), replayed: true } : showVerdict(item);
   return event.items.map((item) => `${JSON.stringify(show(item))}\n`).join('');
 }
-
-/** A longer line could take over 25 ms to read. */
-const maxAtOnce = 32 * 1024;
 
 /** Bounds how long a complete response stays open. */
 const longestWaitMs = 2_000;

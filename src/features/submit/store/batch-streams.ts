@@ -12,16 +12,10 @@ import { fn } from '../../../db/functions.ts';
 import { clockTime, hex, inSeconds, orm } from '../../../db/orm.ts';
 import { batches, batchStreams as streams } from '../../../db/schema.ts';
 import { inTransaction, RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
-import type { RequestKey } from '../../../engine/decisions/items/submission.ts';
 import { newId } from './ascending-ids.ts';
+import type { BatchToInsert } from './insert-batch.ts';
 
-export interface StreamToBegin {
-  readonly tenant: string;
-  readonly name?: string | undefined;
-  readonly correlationId: string | null;
-  readonly requestKey: RequestKey | null;
-  /** The trace context of the request. undefined: it had none. */
-  readonly traceparent?: string | undefined;
+export interface StreamToBegin extends Omit<BatchToInsert, 'items' | 'callback'> {
   /** A UUID that identifies this stream. */
   readonly holder: string;
   readonly holdSeconds: number;

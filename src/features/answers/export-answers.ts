@@ -6,8 +6,8 @@ import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { followBatch } from '../batches/batch-events.ts';
 import type { Following } from '../batches/batch-watches.ts';
-import { requireBatch } from '../batches/batches.ts';
 import type { EventPosition } from '../batches/event-position.ts';
+import { requireBatch } from '../batches/get-batch.ts';
 import { type AnswerFilter, readAnswer, readAnswers, type StoredAnswer } from './queries.ts';
 
 export { type ResultAnswer, readResultAnswers, type StoredAnswer } from './queries.ts';

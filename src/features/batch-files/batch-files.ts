@@ -10,7 +10,7 @@ import { batches, batchFiles } from '../../db/schema.ts';
 import { inTransaction } from '../../db/transaction.ts';
 import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
-import { requireBatch } from '../batches/batches.ts';
+import { requireBatch } from '../batches/get-batch.ts';
 import type { BatchFile, FileSettings } from './schemas.ts';
 
 const partBytes = 524_288;

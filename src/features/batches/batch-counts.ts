@@ -10,7 +10,7 @@ import type { Clock } from '../../system/clock.ts';
 import { deadlines } from '../../system/deadlines.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { FairTurns } from '../../system/fair-turns.ts';
-import { type BatchProgress, getBatch } from './batches.ts';
+import { type BatchProgress, getBatch } from './get-batch.ts';
 
 /** Counts that run at once in this process, so that the database has time for other work. Tenants take turns. */
 const maxAtOnce = 2;

@@ -6,8 +6,8 @@
 import { DatabaseUnavailableError } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import { type BatchLook, type Following, isDone } from './batch-watches.ts';
-import type { BatchProgress } from './batches.ts';
 import { type EventPosition, eventId, isVisible, positionIn } from './event-position.ts';
+import type { BatchProgress } from './get-batch.ts';
 import type { JobEvent } from './read-batch-events.ts';
 
 export type BatchEvent =

@@ -15,8 +15,8 @@ import { FairTurns } from '../../system/fair-turns.ts';
 import { jointReads } from '../../system/joint-reads.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { BatchCounts } from './batch-counts.ts';
-import { type BatchProgress, requireBatch } from './batches.ts';
 import { parseSnapshot, type Snapshot } from './event-position.ts';
+import { type BatchProgress, requireBatch } from './get-batch.ts';
 import { type JobEvent, readBatchEvents, readBatchSnapshot } from './read-batch-events.ts';
 import { findLastUnfinished, findMoved, findUnfinished, type UnfinishedJob } from './read-unfinished.ts';
 

@@ -7,7 +7,7 @@ import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../engine/io
 import { isLegalTransition } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
-import { type BatchDependencies, type BatchProgress, getBatch } from './batches.ts';
+import { type BatchDependencies, type BatchProgress, getBatch } from './get-batch.ts';
 
 /** A job changes its state a few times a second at most, so five attempts to catch it are enough unless it always runs. */
 const maxLooks = 5;

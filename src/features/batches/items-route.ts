@@ -10,7 +10,7 @@ import { batchParameter } from '../../http/schemas.ts';
 import { sendStream } from '../../http/send-stream.ts';
 import type { Logger } from '../../system/logger.ts';
 import { ndjson } from '../submit/ndjson/verdict-stream.ts';
-import type { BatchDependencies } from './batches.ts';
+import type { BatchDependencies } from './get-batch.ts';
 import { exportBatchItems, listBatchItems } from './list-items.ts';
 import type { BatchItem } from './read-items.ts';
 import { batchItemSchema, exportLineSchema, itemFilters } from './schemas.ts';

@@ -1,6 +1,6 @@
 /** The items of a batch with the states of their jobs, as one page or as an export. */
 
-import { type BatchDependencies, requireBatch } from './batches.ts';
+import { type BatchDependencies, requireBatch } from './get-batch.ts';
 import { type BatchItem, findUnsuccessfulJobs, type ItemFilter, readBatchItems } from './read-items.ts';
 
 /**

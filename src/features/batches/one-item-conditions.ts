@@ -10,7 +10,7 @@ import { heldByOf } from '../../engine/decisions/reports/states.ts';
 import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import type { ListedJob } from '../jobs/lists.ts';
 import { activeStates, noJobs } from './batch-status.ts';
-import { type BatchProgress, noObstacles } from './batches.ts';
+import { type BatchProgress, noObstacles } from './get-batch.ts';
 
 type Conditions = Map<string, Pick<BatchProgress, 'condition' | 'heldBy'>>;
 

@@ -2,8 +2,8 @@
 import type { z } from 'zod';
 import { showSummary as showJob } from '../jobs/show-job.ts';
 import type { CountedBatch } from './batch-status.ts';
-import type { BatchProgress } from './batches.ts';
 import type { Eta } from './estimate.ts';
+import type { BatchProgress } from './get-batch.ts';
 import type { BatchSummary } from './lists.ts';
 import type { batchProgressSchema, batchSummarySchema, etaSchema } from './schemas.ts';
 

@@ -2,7 +2,7 @@
 
 import { resumeRestored } from '../../engine/io/definitions/restored.ts';
 import { resumeLanesOfBatch, resumeUpstreamNow, wasHeldByFuse } from '../../engine/io/jobs/stopped-lanes.ts';
-import { type BatchDependencies, type BatchProgress, getBatch, requireBatch } from '../batches/batches.ts';
+import { type BatchDependencies, type BatchProgress, getBatch, requireBatch } from '../batches/get-batch.ts';
 import { actOnFailures } from '../failures/failures.ts';
 import { type DefinitionDependencies, getDefinition, setPaused } from './manage-definitions.ts';
 

@@ -3,7 +3,7 @@
  * request, the same request does the rest.
  */
 
-import { requireBatch } from '../batches/batches.ts';
+import { requireBatch } from '../batches/get-batch.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { dismissJobs } from './dismiss-jobs.ts';
 import { keepingOrder } from './keep-order.ts';

@@ -17,7 +17,7 @@ import { isCallback } from '../../engine/model/jobs/callback.ts';
 import { LongWork } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { asAscii, storableJson, untranslatableCharacter } from '../../system/storable-text.ts';
-import { requireBatch } from '../batches/batches.ts';
+import { requireBatch } from '../batches/get-batch.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { type JudgedState, judgeAnswer, type StoredResponse, type Verdict } from './judge-answer.ts';
 import { judgeInPack } from './judge-in-pack.ts';

@@ -1,6 +1,6 @@
 /** Closes a batch at a person's request: no more lines of its stream will follow. */
 
-import { type BatchDependencies, type BatchProgress, getBatch } from '../batches/batches.ts';
+import { type BatchDependencies, type BatchProgress, getBatch } from '../batches/get-batch.ts';
 import { closeStream } from './store/batch-streams.ts';
 
 /**

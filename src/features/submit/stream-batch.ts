@@ -12,7 +12,7 @@ import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/su
 import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { type BatchProgress, getBatch } from '../batches/batches.ts';
+import { type BatchProgress, getBatch } from '../batches/get-batch.ts';
 import { keyWarnings, mayWarn } from './key-warnings.ts';
 import { chunkLines, type StreamLine } from './line-chunks.ts';
 import { holdSeconds, type IncomingStream, type OpenBatch, type StreamDependencies } from './open-batch.ts';

@@ -3,11 +3,11 @@ import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
+import { scopes } from '../../system/access.ts';
 import { type ApiKeyDependencies, createApiKey, deleteApiKey, getApiKey } from './api-keys.ts';
-import { meRoutes } from './me-route.ts';
+import { listTenants } from './list-tenants.ts';
 import { listApiKeys } from './queries.ts';
 import { apiKeyRequestSchema, apiKeySchema, newApiKeySchema } from './schemas.ts';
-import { tenantRoutes } from './tenants-route.ts';
 
 export { createIdentify } from './api-keys.ts';
 
@@ -17,6 +17,29 @@ const path = '/admin/api-keys';
 const tags = ['API keys'];
 const access = { scope: 'admin' } as const;
 const idParameter = z.object({ id: z.string().describe('Id of the API key') });
+
+const tenantSchema = z.object({ name: z.string().describe('Send it as `Sluice-Tenant` to act for this tenant') }).meta({
+  id: 'Tenant',
+  description: 'An owner of batches, jobs, accounts and API keys',
+  examples: [{ name: 'acme' }],
+});
+
+/** What a client cannot try without harm: a release without labels rejects each item that has one. */
+const features = ['labels'];
+
+const meSchema = z
+  .object({
+    keys_enabled: z.boolean().describe('Requests need an API key'),
+    name: z.string().nullable().describe('Name of the key that was sent; null: none was'),
+    tenant: z.string().describe('The tenant whose data it sees'),
+    scopes: z.array(z.enum(scopes)).describe('What it allows'),
+    features: z.array(z.string()).describe('`labels`: an item can have a `label`. Earlier releases have no such list'),
+  })
+  .meta({
+    id: 'Me',
+    description: 'What the sender of a request may do',
+    examples: [{ keys_enabled: true, name: 'importer', tenant: 'acme', scopes: ['submit', 'read'], features }],
+  });
 
 export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): Promise<void> {
   const typed = app.withTypeProvider<ZodTypeProvider>();
@@ -99,6 +122,45 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
       return reply.code(204).send(null);
     },
   );
-  tenantRoutes(app, deps);
-  meRoutes(app, deps);
+
+  typed.get(
+    '/admin/tenants',
+    {
+      config: { scope: 'admin' },
+      schema: {
+        operationId: 'listTenants',
+        summary: 'List tenants',
+        description: 'Lists `default` and each tenant that has an API key, an account or a batch, by name.',
+        tags: ['API keys'],
+        querystring: z.strictObject(listParameters),
+        response: { 200: listOf(tenantSchema).describe('A page of tenants') },
+      },
+    },
+    async (request) => {
+      const after = await request.openCursor(z.string());
+      const { items, next } = await listTenants(deps.database, after, request.query.limit);
+      return { items, next_cursor: await request.sealCursor(next) };
+    },
+  );
+
+  typed.get(
+    '/v1/me',
+    {
+      config: { scope: 'any' },
+      schema: {
+        operationId: 'getMe',
+        summary: 'Read what your key allows',
+        description: 'Any key will do. 401: the service needs a key, and none or an unknown one was sent.',
+        tags: ['API keys'],
+        response: { 200: meSchema.describe('Your key') },
+      },
+    },
+    async ({ principal }) => ({
+      keys_enabled: deps.adminKey !== undefined,
+      name: principal.name,
+      tenant: principal.tenant,
+      scopes: scopes.filter((scope) => principal.scopes.has(scope)),
+      features,
+    }),
+  );
 }

@@ -4,17 +4,11 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import type { BatchRetried, FailureOptions } from '../client/index.ts';
 import { print } from '../system/terminal.ts';
 import { batchArguments } from './batch-arguments.ts';
+import { batchCommand } from './batch-command.ts';
 import { overtakenAdvice } from './failure-lines.ts';
 import { beforeRetry } from './held-notes.ts';
-import {
-  clientCommand,
-  clientHelp,
-  exitCodes,
-  openClient,
-  runClientCommand,
-  type ServiceOptions,
-} from './run-client-command.ts';
-import { fullBatchId, fullJobId } from './short-ids.ts';
+import { exitCodes } from './run-client-command.ts';
+import { fullJobId } from './short-ids.ts';
 
 const actions = {
   retry: {
@@ -39,54 +33,48 @@ Exit codes:
   ${exitCodes.notAll}    some jobs could not be ${actions[action].done}; "sluice explain KEY" says more about one of them
   ${exitCodes.usage}    wrong arguments or environment
   ${exitCodes.unreachable}    the service could not be reached or is not ready
-  ${exitCodes.refused}    refused: the batch does not exist, the job of --like is not a failure, or the API key has no access
-${clientHelp}`;
+  ${exitCodes.refused}    refused: the batch does not exist, the job of --like is not a failure, or the API key has no access`;
 
 type Filter = NonNullable<FailureOptions['filter']>;
 
-interface ActionOptions extends Filter, ServiceOptions {
+interface ActionOptions extends Filter {
   readonly like?: string;
   readonly pack?: string;
-  readonly dryRun?: true;
+  readonly dryRun?: boolean;
 }
 
 export function failureActionCommand(action: Action): Command {
   const { done } = actions[action];
-  return clientCommand(
-    new Command(action)
-      .description(`${action} the jobs of a batch that did not succeed`)
-      .argument('<batch>', 'id of the batch, or its last 8 characters')
-      .option('--like <job>', 'only jobs with the same cause as this job; "sluice failures" names one for each cause')
-      .option('--status <status>', 'only jobs whose last response had this HTTP status', httpStatus)
-      .addOption(
-        new Option('--state <state>', 'only jobs in this state').choices(['failed', 'held', 'expired', 'cancelled']),
-      )
-      .option('--reason <reason>', 'only jobs with this reason')
-      .option('--upstream <name>', 'only jobs of this upstream')
-      .option('--pack <id>', 'only jobs of this pack; "sluice explain" names the pack of a job')
-      .option('--dry-run', 'only print the number of jobs'),
-  )
-    .addHelpText('after', helpOf(action))
-    .action((id: string, { url, tenant, dryRun: asked, like, pack, ...plain }: ActionOptions) =>
-      runClientCommand(async (signal) => {
-        const dryRun = asked ?? false;
-        const client = openClient({ url, tenant });
-        const batchId = await fullBatchId(client, id, signal);
-        const others = pack === undefined ? plain : { ...plain, pack_id: pack };
-        const filter = like === undefined ? others : { ...others, like_job: await fullJobId(client, like, signal) };
-        if (action === 'retry') print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
-        const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal });
-        if ('retried' in result && filter.state === undefined) print(unnamedStates(result), 'stderr');
-        const { skipped } = result;
-        const jobs = 'retried' in result ? result.retried : result.dismissed;
-        const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
-        print(`${jobs} ${jobs === 1 ? 'job' : 'jobs'} ${dryRun ? `to ${action}` : done}${left}`);
-        if ('retried' in result && result.overtaken) print(`Overtaken: ${result.overtaken}. ${overtakenAdvice}`);
-        if (action === 'retry' && jobs > 0 && !dryRun)
-          print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
-        return skipped === 0 ? exitCodes.ok : exitCodes.notAll;
-      }),
-    );
+  const command = new Command(action)
+    .description(`${action} the jobs of a batch that did not succeed`)
+    .option('--like <job>', 'only jobs with the same cause as this job; "sluice failures" names one for each cause')
+    .option('--status <status>', 'only jobs whose last response had this HTTP status', httpStatus)
+    .addOption(
+      new Option('--state <state>', 'only jobs in this state').choices(['failed', 'held', 'expired', 'cancelled']),
+    )
+    .option('--reason <reason>', 'only jobs with this reason')
+    .option('--upstream <name>', 'only jobs of this upstream')
+    .option('--pack <id>', 'only jobs of this pack; "sluice explain" names the pack of a job')
+    .option('--dry-run', 'only print the number of jobs');
+  return batchCommand(
+    command,
+    helpOf(action),
+    async ({ client, batchId, signal }, { dryRun = false, like, pack, ...plain }: ActionOptions) => {
+      const others = pack === undefined ? plain : { ...plain, pack_id: pack };
+      const filter = like === undefined ? others : { ...others, like_job: await fullJobId(client, like, signal) };
+      if (action === 'retry') print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
+      const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal });
+      if ('retried' in result && filter.state === undefined) print(unnamedStates(result), 'stderr');
+      const { skipped } = result;
+      const jobs = 'retried' in result ? result.retried : result.dismissed;
+      const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
+      print(`${jobs} ${jobs === 1 ? 'job' : 'jobs'} ${dryRun ? `to ${action}` : done}${left}`);
+      if ('retried' in result && result.overtaken) print(`Overtaken: ${result.overtaken}. ${overtakenAdvice}`);
+      if (action === 'retry' && jobs > 0 && !dryRun)
+        print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
+      return skipped === 0 ? exitCodes.ok : exitCodes.notAll;
+    },
+  );
 }
 
 /** The warning for a retry without `--state`. A service of an earlier release gives no `by_state`. */

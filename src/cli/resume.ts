@@ -3,15 +3,8 @@
 import { Command } from 'commander';
 import { print } from '../system/terminal.ts';
 import { batchArguments } from './batch-arguments.ts';
-import {
-  clientCommand,
-  clientHelp,
-  exitCodes,
-  openClient,
-  runClientCommand,
-  type ServiceOptions,
-} from './run-client-command.ts';
-import { fullBatchId } from './short-ids.ts';
+import { batchCommand } from './batch-command.ts';
+import { exitCodes } from './run-client-command.ts';
 
 const help = `
 When an API refuses all calls, for example with a 401, Sluice stops calling it. Correct the cause, then resume the batch.
@@ -21,27 +14,17 @@ Exit codes:
   ${exitCodes.ok}    resumed, or nothing was stopped
   ${exitCodes.usage}    wrong arguments or environment
   ${exitCodes.unreachable}    the service could not be reached or is not ready
-  ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access
-${clientHelp}`;
+  ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access`;
 
 export function resumeCommand(): Command {
-  return clientCommand(
-    new Command('resume')
-      .description('continue a batch that was stopped, for example by a 401')
-      .argument('<batch>', 'id of the batch, or its last 8 characters'),
-  )
-    .addHelpText('after', help)
-    .action((id: string, service: ServiceOptions) =>
-      runClientCommand(async (signal) => {
-        const client = openClient(service);
-        const batchId = await fullBatchId(client, id, signal);
-        const before = await client.getBatch(batchId, { signal });
-        const { status, jobs } = await client.resumeBatch(batchId, { signal });
-        const wasStopped = before.held_by !== null || jobs.held < before.jobs.held;
-        print(`batch ${batchId} ${wasStopped ? 'resumed' : `was not stopped; it is ${status}`}`);
-        if (jobs.held > 0) print(`Held jobs need a decision: sluice failures ${batchArguments(batchId, client)}`);
-        if (status === 'processing') print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
-        return exitCodes.ok;
-      }),
-    );
+  const command = new Command('resume').description('continue a batch that was stopped, for example by a 401');
+  return batchCommand(command, help, async ({ client, batchId, signal }) => {
+    const before = await client.getBatch(batchId, { signal });
+    const { status, jobs } = await client.resumeBatch(batchId, { signal });
+    const wasStopped = before.held_by !== null || jobs.held < before.jobs.held;
+    print(`batch ${batchId} ${wasStopped ? 'resumed' : `was not stopped; it is ${status}`}`);
+    if (jobs.held > 0) print(`Held jobs need a decision: sluice failures ${batchArguments(batchId, client)}`);
+    if (status === 'processing') print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
+    return exitCodes.ok;
+  });
 }

@@ -2,18 +2,11 @@
 
 import { Command } from 'commander';
 import { print, printData } from '../system/terminal.ts';
+import { batchCommand } from './batch-command.ts';
 import { notesOf, refusedNote } from './batch-notes.ts';
 import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
 import { openProgressView } from './progress-view.ts';
-import {
-  clientCommand,
-  clientHelp,
-  exitCodes,
-  openClient,
-  runClientCommand,
-  type ServiceOptions,
-} from './run-client-command.ts';
-import { fullBatchId } from './short-ids.ts';
+import { exitCodes } from './run-client-command.ts';
 
 const help = `
 Progress goes to stderr, the result to stdout. The result counts unsuccessful jobs by cause. Notes on stderr show suspect successes,
@@ -26,30 +19,17 @@ Exit codes:
   ${exitCodes.unreachable}    the service could not be reached or is not ready
   ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access
   ${exitCodes.held}    the remaining jobs are held or stopped: a person has to decide
-  ${exitCodes.interrupted}  interrupted; the batch continues
-${clientHelp}`;
-
-interface WatchOptions extends ServiceOptions {
-  readonly json?: true;
-}
+  ${exitCodes.interrupted}  interrupted; the batch continues`;
 
 export function watchCommand(): Command {
-  return clientCommand(
-    new Command('watch')
-      .description('show the progress of a batch until it ends; the exit code tells whether it succeeded')
-      .argument('<batch>', 'id of the batch, or its last 8 characters')
-      .option('--json', 'write the batch as JSON to stdout, as GET /v1/batches/{batch_id} returns it'),
-  )
-    .addHelpText('after', help)
-    .action((id: string, { json, ...service }: WatchOptions) =>
-      runClientCommand(async (signal) => {
-        const client = openClient(service);
-        const batchId = await fullBatchId(client, id, signal);
-        const batch = await followBatch({ client, batchId, view: openProgressView(), signal });
-        if (json) printData(JSON.stringify(batch));
-        else print(await endOf(client, batch, signal));
-        print([...refusedNote(batch), ...(await notesOf(client, batch, { signal }))], 'stderr');
-        return exitCodeOf(batch);
-      }),
-    );
+  const command = new Command('watch')
+    .description('show the progress of a batch until it ends; the exit code tells whether it succeeded')
+    .option('--json', 'write the batch as JSON to stdout, as GET /v1/batches/{batch_id} returns it');
+  return batchCommand(command, help, async ({ client, batchId, signal }, { json }: { readonly json?: true }) => {
+    const batch = await followBatch({ client, batchId, view: openProgressView(), signal });
+    if (json) printData(JSON.stringify(batch));
+    else print(await endOf(client, batch, signal));
+    print([...refusedNote(batch), ...(await notesOf(client, batch, { signal }))], 'stderr');
+    return exitCodeOf(batch);
+  });
 }

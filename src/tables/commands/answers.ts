@@ -1,16 +1,8 @@
 /** `sluice answers BATCH`: prints the answers of a batch, as lines or as a table. */
 
 import { Command, InvalidArgumentError, Option } from 'commander';
-import {
-  clientCommand,
-  clientHelp,
-  exitCodes,
-  openClient,
-  runClientCommand,
-  type ServiceOptions,
-  UsageError,
-} from '../../cli/run-client-command.ts';
-import { fullBatchId } from '../../cli/short-ids.ts';
+import { batchCommand, type NamedBatch } from '../../cli/batch-command.ts';
+import { exitCodes, UsageError } from '../../cli/run-client-command.ts';
 import type { AnswerOptions } from '../../client/index.ts';
 import { jobStates } from '../../system/job-values.ts';
 import { printStream } from '../../system/terminal.ts';
@@ -28,10 +20,9 @@ Exit codes:
   ${exitCodes.ok}    printed
   ${exitCodes.usage}    wrong arguments or environment
   ${exitCodes.unreachable}    the service did not respond for 5 minutes
-  ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access
-${clientHelp}`;
+  ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access`;
 
-interface AnswersCommandOptions extends ServiceOptions, Pick<AnswerOptions, 'state' | 'status'> {
+interface AnswersCommandOptions extends Pick<AnswerOptions, 'state' | 'status'> {
   readonly csv?: true;
   readonly excel?: true;
   readonly fields?: string;
@@ -40,34 +31,25 @@ interface AnswersCommandOptions extends ServiceOptions, Pick<AnswerOptions, 'sta
 }
 
 export function answersCommand(): Command {
-  return clientCommand(
-    new Command('answers')
-      .description('print the answers of a batch as lines or as a table')
-      .argument('<batch>', 'id of the batch, or its last 8 characters')
-      .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
-      .option('--status <status>', 'only responses with this HTTP status', httpStatus)
-      .option('--csv', 'print a table for a spreadsheet')
-      .option('--excel', 'with --csv: add a byte order mark and end rows with CRLF')
-      .option('--fields <names>', 'columns of the table, separated by commas')
-      .option('--follow', 'print answers as they arrive, until the batch has ended')
-      .addOption(new Option('--format <format>', 'form of the lines').choices(['sluice', 'openai']).default('sluice')),
-  )
-    .addHelpText('after', help)
-    .action((batchId: string, options: AnswersCommandOptions) =>
-      runClientCommand(async (signal) => {
-        await printStream(piecesOf(batchId, options, signal), options.csv ? 'csv' : 'lines', signal);
-        return exitCodes.ok;
-      }),
-    );
+  const command = new Command('answers')
+    .description('print the answers of a batch as lines or as a table')
+    .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
+    .option('--status <status>', 'only responses with this HTTP status', httpStatus)
+    .option('--csv', 'print a table for a spreadsheet')
+    .option('--excel', 'with --csv: add a byte order mark and end rows with CRLF')
+    .option('--fields <names>', 'columns of the table, separated by commas')
+    .option('--follow', 'print answers as they arrive, until the batch has ended')
+    .addOption(new Option('--format <format>', 'form of the lines').choices(['sluice', 'openai']).default('sluice'));
+  return batchCommand(command, help, async (batch, options: AnswersCommandOptions) => {
+    await printStream(piecesOf(batch, options), options.csv ? 'csv' : 'lines', batch.signal);
+    return exitCodes.ok;
+  });
 }
 
 async function* piecesOf(
-  id: string,
-  { csv, excel, fields, follow, format, state, status, ...service }: AnswersCommandOptions,
-  signal: AbortSignal,
+  { client, batchId, signal }: NamedBatch,
+  { csv, excel, fields, follow, format, state, status }: AnswersCommandOptions,
 ): AsyncGenerator<string | Uint8Array> {
-  const client = openClient(service);
-  const batchId = await fullBatchId(client, id, signal);
   if (csv) {
     if (follow) throw new UsageError('--follow is for lines, not for --csv');
     yield* client.answerTable(batchId, { fields: fields?.split(','), excel, state, status, signal });

@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { codeOf } from '../system/error-code.ts';
 import type { Issue } from '../system/errors.ts';
+import { namesOf } from '../system/json/json-pointer.ts';
 import { StartError } from '../system/start-error.ts';
 import { blobBytes } from '../system/text-file/bytes.ts';
 import { FileError } from '../system/text-file/file-error.ts';
@@ -29,7 +30,7 @@ export async function openDefinitionsFile(path: string): Promise<DefinitionsFile
     throw new StartError([`${path}: is not ${formatOf(path, text)}: ${message} (${position})`]);
   }
   const lineAbout = (pointer: string, message: string) =>
-    `${path}: ${pointer || '/'} ${message} (line ${linesBefore(offsetOf(stepsOf(pointer))).length})`;
+    `${path}: ${pointer || '/'} ${message} (line ${linesBefore(offsetOf(namesOf(pointer))).length})`;
   return {
     definitions: value,
     warnings: warnings.map(
@@ -82,12 +83,4 @@ async function parse(path: string, text: string): Promise<Parsed> {
 function pastingIssue(line: string): string | undefined {
   if (line.startsWith('```')) return 'remove the lines that start with ```';
   return line.includes('\u00a0') ? 'the line has a no-break space; replace it with a plain one' : undefined;
-}
-
-/** RFC 6901 section 4. */
-function stepsOf(pointer: string): string[] {
-  return pointer
-    .split('/')
-    .slice(1)
-    .map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
 }

@@ -24,3 +24,18 @@ export async function readPage<T>(path: string, { query = {}, ...request }: Requ
     cursor = page.next_cursor;
   }
 }
+
+export async function* readAll<T>(path: string, query?: Request['query']): AsyncGenerator<T> {
+  let cursor: string | undefined;
+  do {
+    const page = await call<Page<T>>('GET', path, { query: { ...query, cursor, limit: 1000 } });
+    yield* page.items;
+    cursor = page.next_cursor ?? undefined;
+  } while (cursor !== undefined);
+}
+
+export async function namesIn(collection: string): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { name } of readAll<{ name: string }>(collection)) names.push(name);
+  return names;
+}

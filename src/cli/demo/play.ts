@@ -15,6 +15,7 @@ import type { Environment } from '../../config/variables.ts';
 import type { UpstreamOptions } from '../../simulator/upstream.ts';
 import type { UpstreamProcess } from '../../simulator/upstream-process.ts';
 import { systemClock } from '../../system/clock.ts';
+import { counted } from '../../system/counted.ts';
 import { print } from '../../system/terminal.ts';
 import { bulkUpstream, bulkUpstreamInWords, packEntry, provePacks, recordBatch } from './packs.ts';
 import { displayFor, watchBatch } from './progress.ts';
@@ -170,10 +171,6 @@ async function allItems(api: SluiceClient, batch: BatchAnswer, signal: AbortSign
 
 function say(text: string): void {
   print(text.split('\n'));
-}
-
-function counted(count: number, what: string): string {
-  return `${count} ${what}${count === 1 ? '' : 's'}`;
 }
 
 function secondsSince(startMs: number): string {

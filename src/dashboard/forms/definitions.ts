@@ -35,19 +35,6 @@ export function isNotFound(error: unknown): boolean {
   return error instanceof SluiceError && error.status === 404;
 }
 
-export async function namesIn(collection: string): Promise<string[]> {
-  const names: string[] = [];
-  let cursor: string | undefined;
-  do {
-    const page = await call<{ items: Array<{ name: string }>; next_cursor: string | null }>('GET', collection, {
-      query: { cursor, limit: 1000 },
-    });
-    names.push(...page.items.map(({ name }) => name));
-    cursor = page.next_cursor ?? undefined;
-  } while (cursor !== undefined);
-  return names;
-}
-
 /**
  * Stores the differences between `shown` and `edited`. A PUT replaces the whole definition, so this reads the rest first.
  * A change by another user between that read and the PUT is lost.

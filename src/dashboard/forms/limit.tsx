@@ -3,8 +3,9 @@ import { useEffect, useState } from 'preact/hooks';
 import type { RateLimit } from '../../client/api-types.ts';
 import { Loaded } from '../notice.tsx';
 import { type Polled, usePolled } from '../poll.ts';
+import { namesIn } from '../read-page.ts';
 import { link } from '../route.ts';
-import { namesIn, pathOf, rateLimits, upstreams } from './definitions.ts';
+import { pathOf, rateLimits, upstreams } from './definitions.ts';
 import { Create, Delete, Edit, type Kind } from './editor.tsx';
 import type { Definition } from './merge.ts';
 

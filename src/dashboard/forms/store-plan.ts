@@ -5,7 +5,8 @@
 import type { Signal } from '@preact/signals';
 import type { Preset, Upstream } from '../../client/api-types.ts';
 import { call } from '../api.ts';
-import { isNotFound, namesIn, pathOf, rateLimits, upstreams } from './definitions.ts';
+import { namesIn } from '../read-page.ts';
+import { isNotFound, pathOf, rateLimits, upstreams } from './definitions.ts';
 import { InvalidInput } from './form.tsx';
 import type { Definition } from './merge.ts';
 import type { Plan } from './plan.ts';

@@ -10,8 +10,8 @@ import { may, shownTenant } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, needsKey } from '../api.ts';
 import { count, counted } from '../format.ts';
-import type { Page } from '../list.tsx';
 import { problemText, said } from '../notice.tsx';
+import { readAll } from '../read-page.ts';
 import { link, type Route } from '../route.ts';
 import { unsuccessful } from '../state.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
@@ -132,15 +132,6 @@ function Plan({ verb, jobs, byState }: PlanProps) {
 /** A job may have changed since it was selected. */
 async function readSelected(ids: readonly string[]): Promise<JobSummary[]> {
   return (await Promise.all(ids.map((id) => call<JobSummary>('GET', `/v1/jobs/${id}`)))).filter(isActionable);
-}
-
-export async function* readAll<T>(path: string, query: Route['query']): AsyncGenerator<T> {
-  let cursor: string | undefined;
-  do {
-    const page = await call<Page<T>>('GET', path, { query: { ...query, cursor, limit: 1000 } });
-    yield* page.items;
-    cursor = page.next_cursor ?? undefined;
-  } while (cursor !== undefined);
 }
 
 export async function readMatching(filter: Route['query']): Promise<JobSummary[]> {

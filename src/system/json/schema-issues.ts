@@ -6,6 +6,7 @@
 import { z } from 'zod';
 import { type Issue, quoted } from '../errors.ts';
 import { didYouMean } from '../near-name.ts';
+import { namesOf } from './json-pointer.ts';
 
 type ZodIssue = z.core.$ZodIssue;
 type Checked<T> = { readonly value: T; readonly issues?: never } | { readonly value?: never; readonly issues: Issue[] };
@@ -49,12 +50,9 @@ export function issuesInWords(issues: readonly Issue[]): string {
 const predicate = /^(is|are|must|has|have|may|cannot|belongs|does) /;
 
 function inWords({ pointer = '', code, message }: Issue): string {
-  const parts = pointer.split('/').slice(1);
+  const parts = namesOf(pointer);
   const from = parts.findLastIndex((part) => !/^\d+$/.test(part));
-  const field = parts
-    .slice(Math.max(0, from))
-    .map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))
-    .join('/');
+  const field = parts.slice(Math.max(0, from)).join('/');
   if (field === '' || code.startsWith('unknown_') || message.startsWith(`${field} `)) return message;
   const shown = field.length > 80 ? `${field.slice(0, 80)}…` : field;
   return predicate.test(message) ? `${shown} ${message}` : `${shown}: ${message}`;

@@ -5,6 +5,7 @@
 
 import type { ProgressView } from '../../cli/progress-view.ts';
 import type { LineVerdict } from '../../client/index.ts';
+import { counted } from '../../system/counted.ts';
 
 type Issue = NonNullable<LineVerdict['errors']>[number];
 
@@ -75,10 +76,11 @@ export class IssueLines {
       if (more === 0) continue;
       if (isRefused) folded += more;
       this.#view.say(
-        `… and ${moreOf(more, this.#unit)} ${this.#kinds.size === 1 ? 'alike' : `like ${this.#unit} ${line}`}`,
+        `… and ${counted(more, `more ${this.#unit}`)} ${this.#kinds.size === 1 ? 'alike' : `like ${this.#unit} ${line}`}`,
       );
     }
-    if (this.#unreported > 0) this.#view.say(`… and ${moreOf(this.#unreported, this.#unit)} refused for other reasons`);
+    if (this.#unreported > 0)
+      this.#view.say(`… and ${counted(this.#unreported, `more ${this.#unit}`)} refused for other reasons`);
     if (folded + this.#unreported > 0) this.#view.say(`all of them: ${where}`);
     for (const warning of warnings) this.#view.say(`Warning: ${warning}`);
     const count = this.#replayedRejected;
@@ -95,10 +97,6 @@ function ignoredWords(fields: NonNullable<LineVerdict['ignored']>): string {
     ? 'It gets no call, and has the answer for another account. Give each account its own keys, or use --derive-keys-with-partition for lines without a key'
     : 'The earlier job does not change';
   return `duplicate, with ignored ${fields.join(', ')}. ${remedy}`;
-}
-
-function moreOf(count: number, unit: string): string {
-  return `${count} more ${unit}${count === 1 ? '' : 's'}`;
 }
 
 /** The field and the message, without the index of the item, because the line number is printed. */

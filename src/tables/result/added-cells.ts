@@ -2,6 +2,8 @@
  * The cells that a result table adds to each row: state, status, message, and values from the answer. Values are cut from the
  * text of the answer, so numbers keep their digits. The writer of the table makes formulas harmless.
  */
+
+import { namesOf } from '../../system/json/json-pointer.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 import { type EntryText, messageOf } from './entries.ts';
 
@@ -25,8 +27,7 @@ export function addedColumn(text: string, earlier: readonly AddedColumn[]): Adde
     throw new SyntaxError(`The output has a column "${name}" already. Choose another name.`);
   }
   if (header !== undefined) return { name, header };
-  const steps = source.split('/').slice(1);
-  return { name, path: steps.map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~')) };
+  return { name, path: namesOf(source) };
 }
 
 export function columnNames(added: ReadonlyArray<{ readonly name: string }>): string[] {

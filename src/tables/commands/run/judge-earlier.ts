@@ -3,10 +3,10 @@
  * their states. The calls of other files stay as they are.
  */
 import type { Judged } from '../../../features/failures/judge-jobs.ts';
+import { counted } from '../../../system/counted.ts';
 import { type GatherOptions, KnownCalls } from '../../submission/known-calls.ts';
 import { inLookups } from '../../submission/receipts.ts';
 import type { OwnKeys, Submission } from '../../submission/submission.ts';
-import { counted } from './tally.ts';
 
 /** The newest job of each row, in groups. For an edited row, also the job that it would replace. */
 export async function* earlierJobs(

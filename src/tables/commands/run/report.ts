@@ -6,13 +6,14 @@ import { failureLines, shortMessage } from '../../../cli/failure-lines.ts';
 import { endOf, exitCodeOf } from '../../../cli/follow-batch.ts';
 import { exitCodes } from '../../../cli/run-client-command.ts';
 import type { BatchProgress, FailureGroup, SuspectGroup } from '../../../client/index.ts';
+import { counted } from '../../../system/counted.ts';
 import { holdsUnsentRows } from '../../submission/plan-summary.ts';
 import { hasRows } from '../../submission/submission.ts';
 import type { FirstFailures } from '../local/first-calls.ts';
 import { nextSteps } from './next-steps.ts';
 import { type Outcome, type Run, uninterrupted } from './send-calls.ts';
 import { suspectRows } from './suspect-rows.ts';
-import { counted, takenLines, tallyLine } from './tally.ts';
+import { takenLines, tallyLine } from './tally.ts';
 
 export interface Report {
   readonly exitCode: number;

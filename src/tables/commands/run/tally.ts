@@ -1,5 +1,6 @@
 /** Counts what a run has sent, by comparing the attempts of each job with those before the run, and says it in words. */
 import type { SluiceClient } from '../../../client/index.ts';
+import { counted } from '../../../system/counted.ts';
 import { HashIndex, hashOf } from '../../submission/hash-index.ts';
 import type { Plan } from '../../submission/plan-submission.ts';
 import { inLookups, receiptsOf } from '../../submission/receipts.ts';
@@ -53,9 +54,4 @@ export function takenLines(rows: number): string[] {
   return [
     `${counted(rows, 'row')} ${rows === 1 ? 'was' : 'were'} taken on the file's word: shown as succeeded, with no known call.`,
   ];
-}
-
-/** `1 call`, `2 calls`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

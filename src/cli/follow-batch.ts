@@ -8,6 +8,7 @@ import { SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { Patience } from '../client/patience.ts';
 import { credentialsRequest } from '../engine/decisions/credentials/credentials-request.ts';
 import { batchArguments } from './batch-arguments.ts';
+import type { NamedBatch } from './batch-command.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
 import { areHeldOvertaken, failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';
 import type { ProgressView } from './progress-view.ts';
@@ -18,12 +19,9 @@ const pollSeconds = 10;
 /** The number of ready jobs to check for one that can continue. */
 const maxLookedAt = 1_000;
 
-export interface Following {
-  readonly client: SluiceClient;
-  readonly batchId: string;
+export interface Following extends NamedBatch {
   readonly view: ProgressView;
   readonly onProgress?: ShowBatch;
-  readonly signal: AbortSignal;
 }
 
 /** If no event arrives for this time, it polls, because a proxy may hold back the events. */

@@ -7,8 +7,6 @@ import { usePolled } from './poll.ts';
 import { type Page, readPage } from './read-page.ts';
 import { Table, type TableProps } from './table.tsx';
 
-export type { Page };
-
 interface ListProps<T> extends Omit<TableProps<T>, 'items'> {
   readonly path: string;
   readonly query?: Query;

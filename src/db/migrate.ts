@@ -123,7 +123,7 @@ async function inTransaction<T>(client: pg.Client, work: () => Promise<T>): Prom
 }
 
 async function isUpToDate(client: pg.Client, queue: Queue): Promise<boolean> {
-  const [needed] = await rowsOf<OldestVersion>(client, selectOldestVersion);
+  const [needed] = await queryRows<OldestVersion>(client, selectOldestVersion);
   if (needed !== undefined && needed.oldest > programVersion) throw new OutdatedError(needed);
   if ((await pendingMigrations(client)).length > 0) return false;
   // Mark the functions first, so that no other version drops them after the check.
@@ -199,7 +199,7 @@ async function bringUpToDate(client: pg.Client, queue: Queue): Promise<void> {
   await runMigrations(client, await pendingMigrations(client));
   if (!(await hasFunctions(client))) await installFunctions(client);
   if (!(await hasDefaultQueue(client, queue))) await createDefaultQueue(client, queue);
-  for (const { role } of await rowsOf<{ role: string }>(client, selectServiceRoles)) {
+  for (const { role } of await queryRows<{ role: string }>(client, selectServiceRoles)) {
     for (const grant of grantsFor(role)) await client.query(grant);
   }
 }
@@ -207,11 +207,11 @@ async function bringUpToDate(client: pg.Client, queue: Queue): Promise<void> {
 async function pendingMigrations(client: pg.Client): Promise<MigrationMeta[]> {
   const all = readMigrationFiles({ migrationsFolder });
   // Not `to_regclass`: its cache may lack a table that another process has created while this one waited.
-  const found = await rowsOf(client, `SELECT FROM pg_tables WHERE schemaname || '.' || tablename = $1`, [
+  const found = await queryRows(client, `SELECT FROM pg_tables WHERE schemaname || '.' || tablename = $1`, [
     migrationsTable,
   ]);
   if (found.length === 0) return all;
-  const [last] = await rowsOf<{ at: number | null }>(client, `SELECT max(created_at) AS at FROM ${migrationsTable}`);
+  const [last] = await queryRows<{ at: number | null }>(client, `SELECT max(created_at) AS at FROM ${migrationsTable}`);
   if (last!.at !== null && !(await hasTables(client))) {
     throw new UnfitDatabaseError(
       'the tables of the schema sluice are gone; restore them, or run DROP SCHEMA sluice_migrations CASCADE to start anew',
@@ -221,7 +221,7 @@ async function pendingMigrations(client: pg.Client): Promise<MigrationMeta[]> {
 }
 
 async function hasTables(client: pg.Client): Promise<boolean> {
-  return (await rowsOf(client, `SELECT FROM pg_tables WHERE schemaname = 'sluice' LIMIT 1`)).length > 0;
+  return (await queryRows(client, `SELECT FROM pg_tables WHERE schemaname = 'sluice' LIMIT 1`)).length > 0;
 }
 
 /** Keeps its record where drizzle's own migrator did. */
@@ -248,7 +248,7 @@ async function runMigrations(client: pg.Client, migrations: readonly MigrationMe
  */
 async function lockTables(client: pg.Client): Promise<void> {
   await client.query('SELECT pg_advisory_xact_lock($1)', [definitionsLock]);
-  const tables = await rowsOf<{ name: string }>(
+  const tables = await queryRows<{ name: string }>(
     client,
     `SELECT format('sluice.%I', tablename) AS name FROM pg_tables WHERE schemaname = 'sluice'
       ORDER BY array_position('{workers,lane_groups}', tablename), tablename`,
@@ -257,7 +257,7 @@ async function lockTables(client: pg.Client): Promise<void> {
 }
 
 async function hasFunctions(client: pg.Client): Promise<boolean> {
-  const exists = (await rowsOf(client, 'SELECT FROM pg_namespace WHERE nspname = $1', [fn])).length > 0;
+  const exists = (await queryRows(client, 'SELECT FROM pg_namespace WHERE nspname = $1', [fn])).length > 0;
   // Fails if the role may not use them.
   if (exists) await client.query(`SELECT ${fn}.clock_us()`);
   return exists;
@@ -271,7 +271,7 @@ async function installFunctions(client: pg.Client): Promise<void> {
 
 /** Drops the functions of versions of which no process has run for a week. Each process records every hour that it runs. */
 export async function dropUnusedFunctions(client: pg.Client): Promise<void> {
-  const unused = await rowsOf<{ name: string }>(
+  const unused = await queryRows<{ name: string }>(
     client,
     `DELETE FROM sluice.function_schemas WHERE used_at < clock_timestamp() - make_interval(days => ${unusedDays}) RETURNING name`,
   );
@@ -283,7 +283,7 @@ export async function dropUnusedFunctions(client: pg.Client): Promise<void> {
  * restored or edited database may lack it.
  */
 async function hasDefaultQueue(client: pg.Client, queue: Queue): Promise<boolean> {
-  return (await rowsOf(client, 'SELECT FROM sluice.queues WHERE name = $1', [queue.name])).length > 0;
+  return (await queryRows(client, 'SELECT FROM sluice.queues WHERE name = $1', [queue.name])).length > 0;
 }
 
 /** Lane groups treat a queue without a row like this one, so they need not be updated. Every file may overwrite revision -1. */
@@ -294,8 +294,4 @@ async function createDefaultQueue(client: pg.Client, queue: Queue): Promise<void
     JSON.stringify(queue.definition),
   ]);
   await client.query('UPDATE sluice.definition_version SET version = version + 1');
-}
-
-function rowsOf<R>(client: pg.Client, text: string, values: readonly unknown[] = []): Promise<R[]> {
-  return queryRows<R>(client, text, values, undefined);
 }

@@ -48,8 +48,8 @@ interface SendOptions extends RowsOptions {
 export function queryRows<R>(
   client: pg.ClientBase,
   text: string,
-  values: readonly unknown[] | undefined,
-  name: string | undefined,
+  values?: readonly unknown[],
+  name?: string,
   { rowMode, onError }: SendOptions = {},
 ): Promise<R[]> {
   return new Promise<R[]>((resolve, reject) => {

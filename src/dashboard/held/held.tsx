@@ -22,7 +22,7 @@ import { type Column, Table } from '../table.tsx';
 import { At } from '../time.tsx';
 import { type Answer, readAnswer, undecided } from './answer.ts';
 import { type Answers, listAsCsv } from './records.ts';
-import { RecordsForm } from './records-form.tsx';
+import { type AnsweringProps, RecordsForm } from './records-form.tsx';
 
 const rowsAtOnce = 200;
 
@@ -72,13 +72,7 @@ async function readHeld({ batch_id: batchId, reason, ...filter }: Route['query']
   return jobs.filter((job) => labels.has(job.job_id)).map((job) => ({ ...job, label: labels.get(job.job_id)! }));
 }
 
-interface CallsProps {
-  readonly jobs: readonly JobSummary[];
-  readonly answers: Answers;
-  readonly fill: (answers: Answers) => void;
-}
-
-function Calls({ jobs, answers, fill }: CallsProps) {
+function Calls({ jobs, answers, fill }: AnsweringProps) {
   const [shown, setShown] = useState(rowsAtOnce);
   // Records say nothing about a call that is held after they were read.
   const [unknown, setUnknown] = useState('');
@@ -148,7 +142,7 @@ function PackNote({ id }: { readonly id: string }) {
   );
 }
 
-function Decisions({ rows, fill }: Pick<CallsProps, 'fill'> & { readonly rows: readonly Row[] }) {
+function Decisions({ rows, fill }: Pick<AnsweringProps, 'fill'> & { readonly rows: readonly Row[] }) {
   const given = rows.filter(({ answer }) => answer.is === 'given');
   const empty = rows.filter(({ answer }) => answer.is === 'empty').map(({ job }) => job);
   const [toRetry, overtaken] = [empty.filter(canRetry), empty.filter((job) => !canRetry(job))];
@@ -209,7 +203,7 @@ function RecordAll({ rows }: { readonly rows: readonly Row[] }) {
   );
 }
 
-function columnsFor(fill: CallsProps['fill']): Column<Row>[] {
+function columnsFor(fill: AnsweringProps['fill']): Column<Row>[] {
   return [
     [
       'Call',

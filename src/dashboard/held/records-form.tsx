@@ -5,7 +5,7 @@ import { counted } from '../format.ts';
 import { Failure } from '../notice.tsx';
 import { type Answers, type Matching, matchingsOf, readRecords } from './records.ts';
 
-interface RecordsFormProps {
+export interface AnsweringProps {
   readonly jobs: readonly JobSummary[];
   readonly answers: Answers;
   readonly fill: (answers: Answers) => void;
@@ -14,7 +14,7 @@ interface RecordsFormProps {
 const noMatch =
   'No record has the label, record, key or metadata of one of these calls. Compare a few by eye before you retry them.';
 
-export function RecordsForm({ jobs, answers, fill }: RecordsFormProps) {
+export function RecordsForm({ jobs, answers, fill }: AnsweringProps) {
   const [text, setText] = useState('');
   const [matchings, setMatchings] = useState<readonly Matching[]>([]);
   const [chosen, setChosen] = useState(0);

@@ -19,8 +19,6 @@ import { overtakenNote } from './failure-groups.tsx';
 import { MayRepeat } from './held-calls.tsx';
 import { canRetry, isActionable, maxJobs } from './job-actions.ts';
 
-export { isActionable };
-
 /** Screen readers read out each report of the progress. */
 const jobsPerReport = 20;
 

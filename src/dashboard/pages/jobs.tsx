@@ -9,8 +9,9 @@ import { InOtherTenants } from '../other-tenants.tsx';
 import { namedPeriods, PeriodFilter } from '../period-filter.tsx';
 import { readPage } from '../read-page.ts';
 import { link, type Route } from '../route.ts';
-import { BulkActions, isActionable } from './bulk-actions.tsx';
+import { BulkActions } from './bulk-actions.tsx';
 import { GroupAction } from './failure-groups.tsx';
+import { isActionable } from './job-actions.ts';
 import { headlineOf, jobColumns } from './job-columns.tsx';
 
 export function Jobs({ filter }: { readonly filter: Route['query'] }) {

@@ -6,11 +6,12 @@ import { FileError } from '../../system/text-file/file-error.ts';
 import { openText } from '../../system/text-file/text.ts';
 import { type CallOptions, type Calls, emptyModes } from '../calls/calls.ts';
 import { kindOf, type PlanOptions, planCalls } from '../calls/plan-calls.ts';
+import type { TableOptions } from '../table/table.ts';
 import { fileBytes } from './file-bytes.ts';
 import { type ItemPipe, openPipe, pipeOf } from './item-pipe.ts';
 import { spool } from './spool.ts';
 
-export interface FileOptions {
+export interface FileOptions extends Omit<TableOptions, 'wanted'> {
   readonly body?: string | undefined;
   readonly empty?: CallOptions['empty'];
   readonly header?: readonly string[] | undefined;
@@ -18,10 +19,6 @@ export interface FileOptions {
   readonly mergeEqual?: true | undefined;
   readonly rows?: CallOptions['rows'];
   readonly decimal?: string | undefined;
-  readonly sheet?: string | undefined;
-  readonly delimiter?: string | undefined;
-  readonly encoding?: string | undefined;
-  readonly headerRow?: number | undefined;
   readonly dryRun?: true | undefined;
 }
 

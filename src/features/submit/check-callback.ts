@@ -15,9 +15,8 @@ export async function checkCallback(
 ): Promise<void> {
   if (callback === null) return;
   if (!signsCallbacks) {
-    const detail =
-      `callbacks are signed with ${callbackSecretName}, which is not set; ` + 'set it in every process of the service';
-    throw new ProblemError('callback_secret_missing', detail);
+    const cause = `callbacks are signed with ${callbackSecretName}, which is not set`;
+    throw new ProblemError('callback_secret_missing', `${cause}; set it in every process of the service`);
   }
   const stored = await readStored(database, 'upstreams', callback.upstream);
   if (stored !== undefined && stored.definition.accounts !== 'required') return;

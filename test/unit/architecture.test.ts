@@ -61,15 +61,6 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   system: [],
 };
 
-/** Files that also import a higher part. */
-const upwards: Readonly<Record<string, string>> = {
-  // Creates the default queue.
-  'src/db/migrate.ts': 'engine',
-  // The types of columns, and of what the database reports in notices.
-  'src/db/schema.ts': 'engine',
-  'src/db/ended-jobs.ts': 'engine',
-};
-
 function partOf(path: string): string {
   return path.split('/')[1]!.replace(/\.tsx?$/, '');
 }
@@ -82,7 +73,7 @@ t.test('imports go down only', async (t) => {
       t.fail(`${path} is in no known part of the code`);
       continue;
     }
-    const wrong = imports.filter((each) => ![part, 'system', upwards[path], ...may].includes(partOf(each)));
+    const wrong = imports.filter((each) => ![part, 'system', ...may].includes(partOf(each)));
     t.same(wrong, [], path);
   }
 });
@@ -180,7 +171,9 @@ t.test('the client brings nothing of the service along but the clock', async (t)
 const query = /\.query[<(]|\borm\(|drizzle-orm/;
 
 t.test('routes and schemas contain no SQL', async (t) => {
-  for (const { path, code } of src.filter((source) => /^src\/features\/.*(routes?|schemas)\.ts$/.test(source.path))) {
+  for (const { path, code } of src.filter((source) =>
+    /^src\/features\/.*(plugin|routes?|schemas)\.ts$/.test(source.path),
+  )) {
     t.notMatch(code, query, path);
   }
 });

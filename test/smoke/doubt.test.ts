@@ -11,9 +11,13 @@ for (const [what, definition, sqlState] of [
 ] as const) {
   t.test(`of ${what}, at most one per slot is in doubt, also while settles fail`, async (t) => {
     const { store, settles, start, calls } = await setup(t, definition, 200);
-    const worker = await start();
+    // The worker itself begins the failures. While this test waits for a count, all jobs could end.
+    const worker = await start({
+      pass() {
+        if (calls() >= 80 && settles.failed === 0) settles.failWith = sqlState;
+      },
+    });
     t.ok((await maxInDoubt(store, () => calls() >= 80)) <= slots, 'at full speed');
-    settles.failWith = sqlState;
     await eventually('all slots wait for a write', () => worker.unwritten >= slots);
     const tries = settles.failed + 3;
     t.equal(await maxInDoubt(store, () => settles.failed >= tries), slots, 'while settles fail');

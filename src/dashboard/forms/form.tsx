@@ -109,11 +109,9 @@ export function issuesOf(error: Error): readonly Issue[] {
   }
   return error.problem.errors.map(({ pointer, code, message }) => ({
     pointer: fieldOfCode[code] ?? pointer ?? '',
-    message: code === 'base_url_private' ? privateAddress : message,
+    message: message.replace('set allow_private_addresses', 'tick “Allow private addresses”'),
   }));
 }
-
-const privateAddress = 'is not a public address: tick “Allow private addresses” if calls may go there';
 
 /** Errors whose pointer names no member. */
 const fieldOfCode: Partial<Record<string, string>> = { invalid_name: '/name', limit_covers_nothing: '/upstreams' };

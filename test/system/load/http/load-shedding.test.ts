@@ -24,6 +24,8 @@ t.test(
   'while the event loop lags, what is expensive is refused, what watches and steers is not; then it is over',
   async (t) => {
     const { app, logLines } = await setup(t, { loopDelayMs: 100 });
+    // The first request for the document takes so long that the overload would end meanwhile.
+    await app.inject('/openapi.json');
     // On a busy machine, the start itself can make the loop lag.
     await t.resolves(
       eventually('it is taken', async () => (await app.inject(batch)).statusCode === 422),

@@ -60,7 +60,7 @@ t.test('run finds the calls of each account again, with the option or the settin
   await writeFile(file, JSON.stringify({ derive_keys: 'with_partition', items: [{ body: 1 }] }));
   const known = await run({ partitionKey: 'b' });
   t.match(known, containing('This run sent nothing (0 calls); 1 answer came from earlier runs'));
-  t.notMatch(known, /ignored|Warning/);
+  t.notMatch(known, /ignored(?!\.test)|Warning/);
   t.match(await run({ partitionKey: 'd' }), containing('This run sent 1 call'));
 });
 

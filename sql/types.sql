@@ -314,7 +314,7 @@ create type fn.outcome as (
   code text,              -- AttemptCode (src/engine/decisions/outcome/settle.ts)
   message text,           -- the upstream's own message; null: the call succeeded
   rule int,               -- the rule of the upstream that decided
-  effect boolean,         -- the call may have had its effect
+  counts_as_sent boolean, -- its Effect (src/engine/decisions/outcome/effect.ts) is not `none`
   unknown boolean,        -- the effect of the call is unknown
   unused boolean,         -- the call surely never left, so its permit goes back
   verdict text,           -- for a reconcile call: its result

@@ -13,10 +13,10 @@ declare
   first_call sluice.attempts;
 begin
   if p_first_sent is null then return null; end if;
-  -- A 503 counts as sent, so that a change of the address holds its job.
+  -- p_first_sent can be the time of a call that was turned away.
   select * into first_call
     from sluice.attempts a
-   where a.job_id = p_job and a.ended_at >= p_first_sent and (fn.may_be_handled(a) or a.status = 503)
+   where a.job_id = p_job and a.ended_at >= p_first_sent and fn.effect_of(a) <> 'none'
    order by a.number
    limit 1;
   if found and not fn.may_be_handled(first_call) then

@@ -1,17 +1,21 @@
 -- What the calls of a job may have done at the API. These answers are derived from the attempts each time, so a new
 -- judgement of a response corrects them.
 
--- Whether the API may have handled this call, and so may know its key. A 503 says that the server has not
--- (RFC 9110, 15.6.4), and so does a rule that means `unavailable`. A refusal that spends nothing is a stop.
--- The response to a pack can say it of one element.
-create function fn.may_be_handled(a sluice.attempts) returns boolean language sql immutable as $$
-  select case a.outcome
-    when 'throttled' then false
-    when 'not_sent' then false
-    when 'rejected' then a.charged <> 'none'
-    when 'error' then a.status is distinct from 503 and coalesce(a.code, '') not in ('unavailable', 'not_applied')
-    else true
+-- The Effect of a call (src/engine/decisions/outcome/effect.ts). A refusal that spends nothing is a stop.
+create function fn.effect_of(a sluice.attempts) returns text language sql immutable as $$
+  select case
+    when a.outcome in ('throttled', 'not_sent') or a.outcome = 'rejected' and a.charged = 'none'
+      or a.outcome = 'error' and a.code in ('unavailable', 'not_applied') then 'none'
+    when a.outcome = 'error' and a.status = 503 then 'turned_away'
+    when a.outcome = 'rejected' or a.code = 'judged_refusal' then 'refused'
+    when a.outcome = 'success' then 'applied'
+    else 'in_doubt'
   end
+$$;
+
+-- Whether the API may know the key of this call.
+create function fn.may_be_handled(a sluice.attempts) returns boolean language sql immutable as $$
+  select fn.effect_of(a) not in ('none', 'turned_away')
 $$;
 
 -- Whether a job has succeeded, or the API may have handled one of its calls without refusing it.
@@ -22,7 +26,7 @@ begin
 end $$;
 
 create function fn.may_have_acted(a sluice.attempts) returns boolean language sql immutable as $$
-  select fn.may_be_handled(a) and a.outcome <> 'rejected' and a.code is distinct from 'judged_refusal'
+  select fn.effect_of(a) in ('applied', 'in_doubt')
 $$;
 
 -- Whether a call since this time, which was no pack, may have had its effect.

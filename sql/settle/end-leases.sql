@@ -24,7 +24,7 @@ begin
               fn.is_unknown_after(r, o) as outcome_unknown,
               r.admitted_at + o.sent_after_ms * interval '1 millisecond' as sent_at,
               coalesce(r.admitted_at + o.ended_after_ms * interval '1 millisecond', p_now) as ended_at,
-              r.outcome_unknown and o.effect as is_repeat),
+              r.outcome_unknown and o.counts_as_sent as is_repeat),
   repeated as (
     insert into sluice.repeated_jobs (job_id)
     select j.job_id from job j
@@ -88,7 +88,8 @@ create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns
   select case
     when r.rank = fn.ticket_rank() then null
     when o.next in ('done', 'held') then o.next
-    when (o.effect or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at) then 'held'
+    when (o.counts_as_sent or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at)
+    then 'held'
     else o.next
   end
 $$;
@@ -109,7 +110,7 @@ create function fn.first_sent_after(r sluice.running_jobs, o fn.outcome) returns
     when o.code = 'not_applied' and not o.unknown then null
     else coalesce(
       r.first_sent_at,
-      case when o.effect then r.admitted_at + coalesce(o.sent_after_ms, 0) * interval '1 millisecond' end)
+      case when o.counts_as_sent then r.admitted_at + coalesce(o.sent_after_ms, 0) * interval '1 millisecond' end)
   end
 $$;
 

@@ -16,7 +16,7 @@ declare
   v_lanes bigint[] := translate(p_request ->> 'lanes', '[]', '{}');
   -- A change of the address holds the jobs that return after a possible effect, so it must wait for this settle.
   v_returning text[] := array(
-    select distinct o.upstream from unnest(outcomes) o where o.next in ('ready', 'scheduled') and o.effect);
+    select distinct o.upstream from unnest(outcomes) o where o.next in ('ready', 'scheduled') and o.counts_as_sent);
   needs_decision boolean;
   v_now timestamptz;
   ended fn.ended[];

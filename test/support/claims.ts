@@ -226,7 +226,7 @@ export function settleRow(job: ClaimedJob, fields: Partial<SettleRow> = {}): Set
     response: null,
     error: null,
     rule: null,
-    mayHaveHadEffect: true,
+    effect: 'applied',
     outcomeUnknown: false,
     answeredWithoutThrottle: true,
     throttle: null,
@@ -247,7 +247,7 @@ export function throttledFor(delayMs: number | null): Partial<SettleRow> {
     outcome: 'throttled',
     charge: 'throttle',
     status: 429,
-    mayHaveHadEffect: false,
+    effect: 'none',
     answeredWithoutThrottle: false,
     throttle: { delayMs, header: delayMs === null ? null : String(delayMs / 1000) },
   };
@@ -292,7 +292,7 @@ export const stoppedLane = {
   outcome: 'rejected',
   charge: 'none',
   status: 401,
-  mayHaveHadEffect: false,
+  effect: 'none',
 } as const satisfies Partial<SettleRow>;
 
 /** What settles a job whose outcome nobody knows, and a person has to decide. */
@@ -309,7 +309,7 @@ export const neverLeft = {
   outcome: null,
   charge: 'none',
   permitUnused: true,
-  mayHaveHadEffect: false,
+  effect: 'none',
 } as const satisfies Partial<SettleRow>;
 
 /** Runs a claim at the only group, and commits it after `meanwhile`. The claim leases no job. */

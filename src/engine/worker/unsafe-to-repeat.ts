@@ -3,8 +3,9 @@
  * its outcome is written, and its group gets no prefetched jobs. `outcome/settle.ts` decides where such a job goes after a crash.
  */
 
+import { mayActTwice, repeatRisk } from '../decisions/outcome/effect.ts';
 import { givesUp, overtimePauseMs } from '../decisions/outcome/give-up.ts';
-import { keyMayBeForgotten, mayActTwice, type SettledJob } from '../decisions/outcome/settle.ts';
+import type { SettledJob } from '../decisions/outcome/settle.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 
@@ -19,14 +20,10 @@ export function isUnsafeToRepeat(
   // The call lasts, the lease runs out, and another worker needs some time to take the job.
   const repeatInMs = (job.timeoutMs ?? upstream.timeout_ms) + 2 * leaseSeconds * 1000;
   const pauseMs = overtimePauseMs((job.failingAgeMs ?? 0) + repeatInMs, 1);
+  const call = { method: job.method, supersede: job.supersede === true, firstSentAgeMs: job.firstSentAgeMs ?? 0 };
   return (
     mayActTwice(upstream, job.method) ||
-    upstream.on_unknown === 'hold' ||
     givesUp(job, upstream, { spent: 1, nextInMs: repeatInMs + pauseMs, mayHaveActed: true }) ||
-    keyMayBeForgotten(
-      { firstSentAgeMs: job.firstSentAgeMs ?? 0, supersede: job.supersede === true },
-      upstream,
-      repeatInMs,
-    )
+    repeatRisk(call, upstream, repeatInMs) !== null
   );
 }

@@ -9,11 +9,12 @@ import { headersToKeep } from '../../engine/decisions/outcome/answer-headers.ts'
 import { maxParsedBytes } from '../../engine/decisions/outcome/answer-json.ts';
 import { contentTypeOf } from '../../engine/decisions/outcome/answer-text.ts';
 import { matchesContains } from '../../engine/decisions/outcome/conditions.ts';
+import { isUnsafeMethod } from '../../engine/decisions/outcome/effect.ts';
 import { isEventStream } from '../../engine/decisions/outcome/event-stream.ts';
 import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/excerpt.ts';
 import { readAnswer } from '../../engine/decisions/outcome/meaning.ts';
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
-import { type AttemptCode, isUnsafeMethod } from '../../engine/decisions/outcome/settle.ts';
+import type { AttemptCode } from '../../engine/decisions/outcome/settle.ts';
 import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import { messageOfAnswer } from '../../engine/decisions/outcome/upstream-message.ts';
 import { withEvents } from '../../engine/io/attempt/with-events.ts';

@@ -16,7 +16,7 @@ const unknown: Partial<SettleRow> = {
 const asked = {
   outcome: null,
   charge: 'none',
-  mayHaveHadEffect: false,
+  effect: 'none',
   outcomeUnknown: true,
   sentAfterMs: 5,
   endedAfterMs: 25,
@@ -118,7 +118,7 @@ t.test(
     await store.settle([second!], { ...unclear, next: { kind: 'ready' } });
     const [third] = (await store.claim(1)).jobs;
     t.equal(third!.reconcileFailures, 2);
-    await store.settle([third!], { next: { kind: 'ready' }, outcome: null, charge: 'none', mayHaveHadEffect: false });
+    await store.settle([third!], { next: { kind: 'ready' }, outcome: null, charge: 'none', effect: 'none' });
     const [fourth] = (await store.claim(1)).jobs;
     t.match(
       fourth,
@@ -175,7 +175,7 @@ t.test('a question uses its permit; one that was not sent gives it back', async 
     next: { kind: 'ready' },
     outcome: null,
     charge: 'none',
-    mayHaveHadEffect: false,
+    effect: 'none',
     permitUnused: true,
   } as const;
   await store.settle((await store.claim(1)).jobs, untouched);

@@ -59,7 +59,7 @@ t.test('every outcome moves its job to exactly one place, with what it spent on 
     next: { kind: 'ready' },
     outcome: null,
     charge: 'none',
-    mayHaveHadEffect: false,
+    effect: 'none',
   });
   t.same(await stateTables(store), { ready: 1, running: 1, parked: 2, done: 1 });
   const attempts = await store.database.query(
@@ -430,7 +430,7 @@ t.test('a permit comes back too late to count: nothing is given back to a window
     outcome: null,
     charge: 'none',
     permitUnused: true,
-    mayHaveHadEffect: false,
+    effect: 'none',
   });
   t.equal((await store.claim(2)).jobs.length, 0, 'the two of now still count');
 });

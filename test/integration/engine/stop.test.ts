@@ -124,7 +124,7 @@ t.test('calls that were in flight when the lane stopped decide nothing', async (
 });
 
 t.test('a job that is throttled again while others succeed waits alone, and closes nothing', async (t) => {
-  const throttled = { outcome: 'throttled', charge: 'throttle', status: 429, mayHaveHadEffect: false } as const;
+  const throttled = { outcome: 'throttled', charge: 'throttle', status: 429, effect: 'none' } as const;
   const settleThrottled = (store: Claims, jobs: Awaited<ReturnType<Claims['claim']>>['jobs']) =>
     store.settle(jobs, {
       ...throttled,

@@ -10,7 +10,7 @@
 
 import type { Reconcile, Upstream } from '../../model/definitions/definitions.ts';
 import { callbackAttempts, callbackDelayMs, isCallback } from '../../model/jobs/callback.ts';
-import type { ClaimedJob, EndedState, Ledger, Method } from '../../model/jobs/job.ts';
+import type { ClaimedJob, EndedState, Ledger } from '../../model/jobs/job.ts';
 import {
   type CallResult,
   type Charge,
@@ -18,6 +18,7 @@ import {
   missingSecretCode,
   type OutcomeClass,
 } from '../../model/jobs/outcome.ts';
+import { type Effect, effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './effect.ts';
 import { attemptsSpent, givesUp, isTimeUp, outlastsThrottle, overtimePauseMs, tryForMs } from './give-up.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
 import { mayFollowEffect, redirectError, unknownRedirectMessage } from './redirect.ts';
@@ -78,8 +79,8 @@ export interface Settlement {
   readonly retryAfterCapped: boolean;
   /** A response came that was not a throttle, so after a cooldown, more calls may start. */
   readonly answeredWithoutThrottle: boolean;
-  /** The call was sent, and the response was no throttle, no stop and no `unavailable`. */
-  readonly mayHaveHadEffect: boolean;
+  /** Of this call. */
+  readonly effect: Effect;
   /** Whether the outcome of some call of the job is unknown from now on. */
   readonly outcomeUnknown: boolean;
   /** For a reconcile call: its result. Otherwise null. */
@@ -153,7 +154,7 @@ function decideCall(job: SettledJob, upstream: Upstream, result: SettledCall, co
       if (result.code === missingSecretCode) return waitForSecret(job, upstream, result.error);
       return {
         ...withoutAnswer(job, 'not_sent', result.error),
-        next: retryOrEnd(job, upstream, context, 'never_left', backoff(job, upstream, context)),
+        next: retryOrEnd(job, upstream, context, 'none', backoff(job, upstream, context)),
       };
     case 'no_answer': {
       // Ended by a shutdown: another worker can take the job at once.
@@ -181,33 +182,6 @@ export function asksFirst(
   upstream: Upstream,
 ): upstream is Upstream & { readonly reconcile: Reconcile } {
   return upstream.reconcile !== null && (job.outcomeUnknown || keyMayBeForgotten(job, upstream)) && !isCallback(job);
-}
-
-/** The upstream's `on_unknown`. By default, an effect is not risked twice if the upstream does not recognise keys. */
-export function onUnknownOf(upstream: Upstream, method: Method, supersede = false): 'resend' | 'hold' {
-  return upstream.on_unknown ?? (mayActTwice(upstream, method) && !supersede ? 'hold' : 'resend');
-}
-
-/** Whether a repeat of a call may have its effect again. */
-export function mayActTwice(upstream: Upstream & { readonly mayIgnoreKeys?: boolean }, method: Method): boolean {
-  const ignoresKeys = upstream.idempotency_header === null || upstream.mayIgnoreKeys === true;
-  return ignoresKeys && isUnsafeMethod(method);
-}
-
-/** Whether the method is not idempotent (RFC 9110, 9.2.2). */
-export function isUnsafeMethod(method: Method): boolean {
-  return method === 'POST' || method === 'PATCH';
-}
-
-/**
- * Whether the upstream may have forgotten the key in `inMs` milliseconds. Then the call could have its effect twice.
- */
-export function keyMayBeForgotten(
-  { firstSentAgeMs, supersede }: Pick<SettledJob, 'firstSentAgeMs' | 'supersede'>,
-  upstream: Upstream,
-  inMs = 0,
-): boolean {
-  return firstSentAgeMs !== null && supersede !== true && firstSentAgeMs + inMs > upstream.key_ttl_s * 1000;
 }
 
 /** A job whose time is up would not be sent again anyway, so it needs no person. */
@@ -241,7 +215,7 @@ function decideAnswer(
   const isRefusal = meaning === 'retry' || (meaning === 'fail' && rule === null);
   if (isRefusal && status === 409 && job.outcomeUnknown) {
     const next = waitForEarlierCall(job, upstream, requestedDelayMs(retryAfter), context);
-    return { ...withoutAnswer(job, 'error', null), ...answered, next, charge: 'none', mayHaveHadEffect: true };
+    return { ...withoutAnswer(job, 'error', null), ...answered, next, charge: 'none', effect: 'in_doubt' };
   }
   if (isRefusal && hidesEffect(job, upstream, reading)) {
     const seen = mayFollowEffect(status) ? { ...unknown, error: error ?? unknownRedirectMessage(answer) } : unknown;
@@ -262,20 +236,21 @@ function decideAnswer(
     case 'stop':
       return { ...withoutAnswer(job, 'rejected', null), ...answered, next: stoppedBy(upstream, rule), charge: 'none' };
     case 'retry': {
-      const next = retryOrEnd(job, upstream, context, status === 503 ? 'turned_away' : 'handled', delayMs);
-      return { ...withoutAnswer(job, 'error', null), ...answered, next, mayHaveHadEffect: true };
+      const effect = effectOfError(status);
+      const next = retryOrEnd(job, upstream, context, effect, delayMs);
+      return { ...withoutAnswer(job, 'error', null), ...answered, next, effect };
     }
     case 'unavailable': {
-      const next = retryOrEnd(job, upstream, context, 'never_left', delayMs);
+      const next = retryOrEnd(job, upstream, context, 'none', delayMs);
       // As a call without a connection, it does not show that the API takes calls again.
       const down = { code: 'unavailable', answeredWithoutThrottle: false } as const;
       return { ...withoutAnswer(job, 'error', null), ...answered, ...down, next };
     }
     case 'hold':
-      return { ...unknown, next: heldUnknown, mayHaveHadEffect: true, outcomeUnknown: true };
+      return { ...unknown, next: heldUnknown, effect: 'in_doubt', outcomeUnknown: true };
     case 'fail': {
       const next: Next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' };
-      const refused = { mayHaveHadEffect: true, error: error ?? redirectError(answer) };
+      const refused = { effect: 'refused', error: error ?? redirectError(answer) } as const;
       return { ...withoutAnswer(job, 'rejected', null), ...answered, ...refused, next };
     }
   }
@@ -291,10 +266,9 @@ export function stoppedBy({ rules }: Upstream, rule: number | null): Next {
 function hidesEffect(job: SettledJob, upstream: Upstream, { status, declared }: Reading): boolean {
   // The reconcile call may have missed an earlier call that is still running.
   if (status === 409) return upstream.reconcile !== null && job.attemptsUsed > 0;
-  if (declared || onUnknownOf(upstream, job.method, job.supersede) !== 'hold') return false;
+  if (declared || !isNeverRepeated(job, upstream)) return false;
   if (mayFollowEffect(status)) return isUnsafeMethod(job.method) && !isCallback(job);
-  // A 503 says that the server did not handle the request (RFC 9110, 15.6.4).
-  return status >= 500 && status !== 503;
+  return status >= 500 && effectOfError(status) === 'in_doubt';
 }
 
 /** After an unknown outcome, a 409 means that the earlier call may still be running. Such a job never fails. */
@@ -321,7 +295,7 @@ export function succeeded(rule: number | null, error: string | null): Settlement
     retryAfterMs: null,
     retryAfterCapped: false,
     answeredWithoutThrottle: true,
-    mayHaveHadEffect: true,
+    effect: 'applied',
     outcomeUnknown: false,
     reconciliation: null,
     error,
@@ -358,7 +332,7 @@ function throttled(job: SettledJob, upstream: Upstream, { rule, retryAfter, stat
     rule,
     ...waitAsked(retryAfter),
     answeredWithoutThrottle: false,
-    mayHaveHadEffect: false,
+    effect: 'none',
     outcomeUnknown: job.outcomeUnknown,
     reconciliation: null,
     error: null,
@@ -384,31 +358,28 @@ function outcomeUnknown(
   delayMs: number | null,
   seen: Omit<Settlement, 'next'>,
 ): Settlement {
-  return { ...seen, next: afterUnknown(job, upstream, context, delayMs), mayHaveHadEffect: true, outcomeUnknown: true };
+  return { ...seen, next: afterUnknown(job, upstream, context, delayMs), effect: 'in_doubt', outcomeUnknown: true };
 }
 
 function afterUnknown(job: SettledJob, upstream: Upstream, context: SettleContext, delayMs: number | null): Next {
   // A reconcile call spends no attempt and has no effect, so it comes first.
   if (upstream.reconcile !== null) return laterOrNow(pauseAfterAttempt(job, upstream, context, delayMs));
-  if (onUnknownOf(upstream, job.method, job.supersede) === 'hold') return heldUnknown;
-  return retryOrEnd(job, upstream, context, 'handled', delayMs);
+  if (isNeverRepeated(job, upstream)) return heldUnknown;
+  return retryOrEnd(job, upstream, context, 'in_doubt', delayMs);
 }
-
-/** How far a failed call got. `turned_away`: a 503, with which a server says that it has not handled the request. */
-type Reach = 'never_left' | 'turned_away' | 'handled';
 
 /** Where the job goes after a call that spent an attempt. @param usualMs the pause if it has attempts left */
 function retryOrEnd(
   job: SettledJob,
   upstream: Upstream,
   context: SettleContext,
-  reach: Reach,
+  effect: Effect,
   usualMs: number | null,
 ): Next {
   const delayMs = pauseAfterAttempt(job, upstream, context, usualMs);
   const nextInMs = (context.tookMs ?? 0) + (delayMs ?? 0);
-  if (givesUp(job, upstream, { spent: 1, nextInMs, mayHaveActed: reach !== 'never_left' })) return exhausted;
-  const key = { ...job, firstSentAgeMs: job.firstSentAgeMs ?? (reach === 'handled' ? 0 : null) };
+  if (givesUp(job, upstream, { spent: 1, nextInMs, mayHaveActed: effect !== 'none' })) return exhausted;
+  const key = { ...job, firstSentAgeMs: job.firstSentAgeMs ?? (effect === 'in_doubt' ? 0 : null) };
   // With `reconcile`, a reconcile call comes before the next send.
   if (upstream.reconcile === null && keyMayBeForgotten(key, upstream, delayMs ?? 0)) {
     return afterForgottenKey(job, upstream, nextInMs);
@@ -466,7 +437,7 @@ function withoutAnswer(
     retryAfterMs: null,
     retryAfterCapped: false,
     answeredWithoutThrottle: false,
-    mayHaveHadEffect: false,
+    effect: 'none',
     outcomeUnknown: job.outcomeUnknown,
     reconciliation: null,
     error,

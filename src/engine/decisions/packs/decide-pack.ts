@@ -10,13 +10,12 @@ import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { keptBytesOf } from '../outcome/answer-body.ts';
 import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
+import { effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/effect.ts';
 import { attemptsSpent } from '../outcome/give-up.ts';
 import { readAnswer } from '../outcome/meaning.ts';
 import {
   decideDoubt,
   decideSettlement,
-  keyMayBeForgotten,
-  mayActTwice,
   type SettleContext,
   type SettledCall,
   type SettledJob,
@@ -138,7 +137,7 @@ function decideByElement(
   const isNotApplied = usual.outcome === 'error' || usual.outcome === 'throttled';
   return {
     ...usual,
-    ...(isNotApplied && { code: 'not_applied', mayHaveHadEffect: false }),
+    ...(isNotApplied && { code: 'not_applied', effect: 'none' }),
     // `rule` counts the rules of the upstream.
     rule: null,
     isExplained: (usual.rule ?? Infinity) < (list.rules?.length ?? 0),
@@ -153,11 +152,11 @@ function decideByWhole(job: SettledJob, terms: Terms): Decided {
   const { pack, upstream, result, context } = terms;
   const usual = decideSettlement(job, upstream, result, context);
   if (usual.outcome === 'success') return { ...usual, isSettled: true };
-  if (result.kind !== 'answered' || !usual.mayHaveHadEffect) return usual;
+  if (result.kind !== 'answered' || usual.effect === 'none') return usual;
   const { status } = result.answer;
   const size = pack.jobs.length;
   const fails = usual.outcome === 'rejected';
-  const isServerError = usual.serverError === true && status !== 503;
+  const isServerError = usual.serverError === true && effectOfError(status) === 'in_doubt';
   const isDeclared = status === tooLarge || pack.entry?.split_on.includes(status) === true;
   // A seal keeps a repeatable pack whole only while a repeat can show more.
   const isBound = pack.isSealed && !(pack.isRepeatable && (fails || hasNoAttemptLeft(terms)));
@@ -207,14 +206,13 @@ function withSeal(job: SettledJob, decided: Decided, terms: Terms): JobDecision 
   };
 }
 
-function isSealedAfter(
-  { isSettled, isInDoubt, mayHaveHadEffect, outcome, serverError }: Decided,
-  terms: Terms,
-): boolean {
+function isSealedAfter({ isSettled, isInDoubt, effect, serverError }: Decided, terms: Terms): boolean {
   const { pack, result } = terms;
   if (isSettled) return false;
-  const isTurnedAway = result.kind === 'answered' && result.answer.status === 503 && outcome !== 'unknown';
-  if (!mayHaveHadEffect || isTurnedAway || (outcome === 'rejected' && !serverError)) return pack.isSealed;
+  // A rule can fail a job at a 5xx, but the API may have applied a part of its pack.
+  const ofPack =
+    effect === 'refused' && serverError && result.kind === 'answered' ? effectOfError(result.answer.status) : effect;
+  if (ofPack !== 'in_doubt') return pack.isSealed;
   return !pack.isRepeatable || !(isInDoubt || hasNoAttemptLeft(terms));
 }
 

@@ -39,7 +39,7 @@ export function asSplit(usual: Settlement, size: number, mayBeApplied = false): 
         : { kind: 'ready' },
     outcome: 'error',
     charge: 'none',
-    mayHaveHadEffect: mayBeApplied,
+    effect: mayBeApplied ? 'in_doubt' : 'none',
     outcomeUnknown: false,
     error: `the pack of ${size} jobs was refused as a whole, and is split`,
     ...(!mayBeApplied && { code: 'not_applied' }),

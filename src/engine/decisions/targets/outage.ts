@@ -112,8 +112,8 @@ function hasOwnResult({ inPack, outcome }: Call['row']): boolean {
   return outcome === 'success' || (outcome === 'rejected' && inPack?.list !== undefined);
 }
 
-function isOnlyCall(call: Call, { inPack, mayHaveHadEffect }: Call['row'] = call.row): boolean {
-  return ((inPack ?? call).maxAttempts ?? call.lane.maxAttempts) === 1 && mayHaveHadEffect;
+function isOnlyCall(call: Call, { inPack, effect }: Call['row'] = call.row): boolean {
+  return ((inPack ?? call).maxAttempts ?? call.lane.maxAttempts) === 1 && effect !== 'none';
 }
 
 function failureOf({ memory }: Target, call: Call, blame: Blame): Failure {

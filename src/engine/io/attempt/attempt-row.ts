@@ -64,7 +64,7 @@ export function toRow(
     retryAfterMs: settlement.retryAfterMs,
     retryAfterCapped: settlement.retryAfterCapped,
     answeredWithoutThrottle: settlement.answeredWithoutThrottle,
-    mayHaveHadEffect: settlement.mayHaveHadEffect,
+    effect: settlement.effect,
     outcomeUnknown: settlement.outcomeUnknown,
     reconciliation,
     error: settlement.error,

@@ -118,8 +118,8 @@ t.test('a later job overtakes only if the API may have handled a call without re
   const { add, work, act } = await useOrderedJobs(t);
   const cases = [
     ['a', { status: 503 }, 'ok'],
-    ['b', { status: 200, code: 'unavailable', mayHaveHadEffect: false }, 'ok'],
-    ['c', { status: null, outcome: 'not_sent', mayHaveHadEffect: false }, 'ok'],
+    ['b', { status: 200, code: 'unavailable', effect: 'none' }, 'ok'],
+    ['c', { status: null, outcome: 'not_sent', effect: 'none' }, 'ok'],
     ['d', { status: 500 }, 'overtaken'],
     ['e', { status: null, outcome: 'timeout', outcomeUnknown: true }, 'overtaken'],
   ] as const;

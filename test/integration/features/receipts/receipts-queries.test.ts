@@ -28,7 +28,7 @@ const applied: Partial<SettleRow> = {
   charge: 'none',
   status: 200,
   reconciliation: 'applied',
-  mayHaveHadEffect: false,
+  effect: 'none',
 };
 const exhausted: Partial<SettleRow> = {
   next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },

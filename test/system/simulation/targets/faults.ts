@@ -54,7 +54,7 @@ export const targetFaults: readonly TargetFault[] = [
     firstSeed: 59,
     breaks: 'sent at most once',
     suits: (scenario) => hasOutage(scenario) && scenario.events.some(({ once }) => once),
-    row: (row) => (row.outage === null ? row : { ...row, mayHaveHadEffect: false }),
+    row: (row) => (row.outage === null ? row : { ...row, effect: 'none' }),
   },
   {
     name: 'a cooldown lasts nine tenths of Retry-After',

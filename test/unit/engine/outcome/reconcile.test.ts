@@ -69,7 +69,7 @@ t.test('applied ends the job as succeeded by what the upstream said, and charges
     retryAfterMs: null,
     retryAfterCapped: false,
     answeredWithoutThrottle: true,
-    mayHaveHadEffect: false,
+    effect: 'none',
     outcomeUnknown: false,
     reconciliation: 'applied',
     error: null,
@@ -113,7 +113,7 @@ t.test('401 stops the lane, and the outcome is as unknown as before', async (t) 
       outcome: null,
       charge: 'none',
       outcomeUnknown: true,
-      mayHaveHadEffect: false,
+      effect: 'none',
     }),
   );
   t.type(settlement.error, 'string');
@@ -138,7 +138,7 @@ t.test('any other answer, and none, is asked again after a backoff and charges n
     t.equal(settlement.charge, 'none');
     t.equal(settlement.outcome, null);
     t.equal(settlement.outcomeUnknown, true, 'still');
-    t.equal(settlement.mayHaveHadEffect, false);
+    t.equal(settlement.effect, 'none');
     t.type(settlement.error, 'string');
   }
   t.same(ask(answered(500), { reconcileFailures: 2, attemptsUsed: 0 }).next, scheduled(1000), 'by failures in a row');

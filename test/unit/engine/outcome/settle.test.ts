@@ -1,9 +1,8 @@
 import fc from 'fast-check';
 import t from 'tap';
+import { keyMayBeForgotten, repeatRisk } from '../../../../src/engine/decisions/outcome/effect.ts';
 import {
   decideSettlement,
-  keyMayBeForgotten,
-  onUnknownOf,
   refuseLateResend,
   type SettledCall,
   type SettledJob,
@@ -65,7 +64,7 @@ t.test('2xx succeeds by its response and clears an unknown outcome', async (t) =
       retryAfterMs: null,
       retryAfterCapped: false,
       answeredWithoutThrottle: true,
-      mayHaveHadEffect: true,
+      effect: 'applied',
       outcomeUnknown: false,
       reconciliation: null,
       error: null,
@@ -106,7 +105,7 @@ t.test('401 stops the lane: the job stays in it and has spent nothing', async (t
     retryAfterMs: null,
     retryAfterCapped: false,
     answeredWithoutThrottle: true,
-    mayHaveHadEffect: false,
+    effect: 'none',
     outcomeUnknown: true,
     reconciliation: null,
     error: null,
@@ -127,7 +126,7 @@ t.test('408, 425 and 5xx are retried after a backoff and spend an attempt', asyn
     t.equal(settlement.outcome, 'error');
     t.equal(settlement.charge, 'attempt');
     t.equal(settlement.throttle, null);
-    t.equal(settlement.mayHaveHadEffect, true);
+    t.equal(settlement.effect !== 'none', true);
     t.equal(settlement.outcomeUnknown, false);
   }
 });
@@ -166,7 +165,7 @@ t.test('429 waits in its place, spends a throttle, and tells the cooldown', asyn
     retryAfterMs: 30_000,
     retryAfterCapped: false,
     answeredWithoutThrottle: false,
-    mayHaveHadEffect: false,
+    effect: 'none',
     outcomeUnknown: false,
     reconciliation: null,
     error: null,
@@ -313,7 +312,7 @@ t.test('a call that surely never left spends an attempt and leaves the outcome k
     retryAfterMs: null,
     retryAfterCapped: false,
     answeredWithoutThrottle: false,
-    mayHaveHadEffect: false,
+    effect: 'none',
     outcomeUnknown: false,
     reconciliation: null,
     error: 'connect ECONNREFUSED',
@@ -340,7 +339,7 @@ t.test('an expired permit spends nothing and is no attempt', async (t) => {
     retryAfterMs: null,
     retryAfterCapped: false,
     answeredWithoutThrottle: false,
-    mayHaveHadEffect: false,
+    effect: 'none',
     outcomeUnknown: true,
     reconciliation: null,
     error: null,
@@ -358,7 +357,7 @@ t.test('sent and unanswered is unknown: resent by default, with the same budget'
       retryAfterMs: null,
       retryAfterCapped: false,
       answeredWithoutThrottle: false,
-      mayHaveHadEffect: true,
+      effect: 'in_doubt',
       outcomeUnknown: true,
       reconciliation: null,
       error: `it was a ${reason}`,
@@ -374,7 +373,7 @@ t.test('what a drain or a lost lease left unanswered is due at once, and charged
     t.equal(settlement.outcome, 'unknown');
     t.equal(settlement.charge, 'attempt');
     t.equal(settlement.outcomeUnknown, true);
-    t.equal(settlement.mayHaveHadEffect, true);
+    t.equal(settlement.effect !== 'none', true);
     t.same(settle(result, { attemptsUsed: 4 }).next, exhausted, 'poison that kills its worker comes to an end');
   }
 });
@@ -389,6 +388,8 @@ t.test('on_unknown hold parks the job at once, whatever is left of its budget', 
 
 t.test('hold is the default only where nothing deduplicates an effect', async (t) => {
   const keyless = upstream({ idempotency_header: null });
+  const onUnknownOf = (terms, method, supersede = false) =>
+    repeatRisk({ method, supersede, firstSentAgeMs: 0 }, terms) === null ? 'resend' : 'hold';
   const table = (['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const).map((method) => onUnknownOf(keyless, method));
   t.same(table, ['resend', 'hold', 'resend', 'hold', 'resend']);
   for (const method of ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const) {
@@ -565,16 +566,16 @@ t.test('property: the rules of accounting hold for every job, upstream and end o
             !job.outcomeUnknown || settlement.outcomeUnknown || outcome === 'success',
           'a success is the end': (outcome === 'success') === (next.kind === 'done' && next.state === 'succeeded'),
           'what may have had an effect was sent':
-            !settlement.mayHaveHadEffect || ['no_answer', 'lease_expired', 'answered'].includes(result.kind),
+            settlement.effect === 'none' || ['no_answer', 'lease_expired', 'answered'].includes(result.kind),
           'no resend after the key is forgotten':
             next.kind !== 'scheduled' ||
             (job.firstSentAgeMs ?? 0) + next.delayMs <= definition.key_ttl_s * 1000 ||
-            (job.firstSentAgeMs === null && !settlement.mayHaveHadEffect),
+            (job.firstSentAgeMs === null && settlement.effect === 'none'),
           'only an unknown outcome is held at once by on_unknown':
             next.kind !== 'held' ||
             settlement.outcomeUnknown ||
             job.firstSentAgeMs !== null ||
-            settlement.mayHaveHadEffect,
+            settlement.effect !== 'none',
         };
         for (const [rule, holds] of Object.entries(rules)) if (!holds) throw new Error(`broken: ${rule}`);
       },
@@ -600,7 +601,7 @@ t.test(
         next: { kind: 'scheduled', delayMs: 7_000, reason: 'missing_secret' },
         outcome: 'not_sent',
         charge: 'none',
-        mayHaveHadEffect: false,
+        effect: 'none',
       }),
     );
     t.match(decideSettlement(claimedJob({ calls: 18 }), its, missing, context).next, strictly({ kind: 'scheduled' }));

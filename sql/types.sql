@@ -118,7 +118,8 @@ create type fn.position as (rank int, seq bigint);
 
 -- A ready job that a claim may take.
 create type fn.candidate as (
-  at tid, rank int, seq bigint, job_id uuid, cost int, bytes int, costs jsonb, expires_at timestamptz, sealed_pack uuid
+  at tid, rank int, seq bigint, job_id uuid, cost int, bytes int, costs jsonb, expires_at timestamptz, sealed_pack uuid,
+  asks_first boolean
 );
 
 -- What a job costs in its windows (cost.sql).
@@ -317,7 +318,10 @@ create type fn.outcome as (
   counts_as_sent boolean, -- its Effect (src/engine/decisions/outcome/effect.ts) is not `none`
   unknown boolean,        -- the effect of the call is unknown
   unused boolean,         -- the call surely never left, so its permit goes back
-  verdict text,           -- for a reconcile call: its result
+  verdict text,           -- for a search for the job's record: its result
+  is_uncounted boolean,   -- that search brings the job no nearer to a hold
+  has_answer boolean,     -- the response is to be stored
+  asks_first boolean,     -- as in jobs; null: as before
   costs jsonb,            -- what the call has cost, by rate limit, if the response says it
   content_type text,      -- of the response; null: application/json
   missing text,           -- `incomplete`: a part of the response is not stored; `none`: nothing is; null: everything is
@@ -338,7 +342,7 @@ create type fn.needed_lock as (
 
 -- A lease that a settle has ended.
 create type fn.ended as (
-  job_id uuid, lane_id bigint, group_id int, next text, admitted_at timestamptz, tracked boolean, cost int,
+  job_id uuid, epoch int, lane_id bigint, group_id int, next text, admitted_at timestamptz, tracked boolean, cost int,
   charges text,           -- fn.charge_marks; null: none
   costs jsonb,            -- what the call has cost, by rate limit, if the response says it
   unused boolean,         -- the call surely never left

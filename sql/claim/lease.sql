@@ -73,6 +73,9 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
                      then fn.age_ms(fn.key_age_start(x.job_id, x.first_sent_at, j.key_age_from), start.at)
                 end as "firstSentAgeMs",
                 case when x.outcome_unknown then fn.age_ms(fn.last_doubt_at(x.job_id), start.at) end as "doubtAgeMs",
+                case when x.first_sent_at is not null
+                     then fn.last_call(x.job_id, j.key_age_from, start.at) end as "lastCall",
+                j.asks_first as "asksFirst",
                 fn.age_ms(x.failing_since, start.at) as "failingAgeMs", x.probes_path as "probesPath",
                 x.reconcile_failures as "reconcileFailures", x.permit_ms as "permitMs", x.slot_wait_ms as "slotWaitMs",
                 x.settle_from as "settleFrom", x.group_id as "groupId",

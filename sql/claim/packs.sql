@@ -70,7 +70,7 @@ declare
 begin
   select * into leader from sluice.jobs j where j.id = p_job.job_id;
   v_entry := fn.pack_entry_of(leader, (p_allowance.packing).entries);
-  if v_entry is null or p_gate.probes_path then return pack; end if;
+  if v_entry is null or p_gate.probes_path or leader.asks_first then return pack; end if;
   v_element := fn.pack_element_of(leader.body, fn.path_of_pointer(v_entry ->> 'items'), fn.key_path_of(v_entry));
   if v_element.bytes is null
      or (select fn.shuns_packs(r, p_allowance.packing) from sluice.ready_jobs r where r.ctid = p_job.at) then
@@ -151,7 +151,7 @@ begin
            is not distinct from (leader.method, leader.path, leader.timeout_ms, leader.supersede,
                                  leader.payload_version, leader.pack_cap, leader.headers::jsonb)
        and j.sealed_pack is null and not j.body_is_text and not fn.is_callback(j.key_source, j.idempotency_key)
-       and not fn.shuns_packs(r, p_packing)
+       and not j.asks_first and not fn.shuns_packs(r, p_packing)
      order by r.rank, r.seq
        for update of r skip locked
   loop

@@ -29,10 +29,11 @@ begin
     select fn.new_candidate(
              at => r.ctid, rank => r.rank, seq => r.seq, job_id => r.job_id, cost => r.cost,
              bytes => coalesce(octet_length(j.body), 0), costs => j.costs, expires_at => r.expires_at,
-             sealed_pack => j.sealed_pack) as job,
+             sealed_pack => j.sealed_pack, asks_first => j.asks_first) as job,
            j.sealed_pack is not null as is_sealed
       from sluice.ready_jobs r
-     cross join lateral (select x.body, x.costs, x.sealed_pack from sluice.jobs x where x.id = r.job_id offset 0) j
+     cross join lateral (select x.body, x.costs, x.sealed_pack, x.asks_first
+                           from sluice.jobs x where x.id = r.job_id offset 0) j
      where r.lane_id = l.id and (r.rank, r.seq) > (v_after.rank, v_after.seq)
        and (r.expires_at is null or r.expires_at > p_now)
        and r.seq > coalesce(p_gate.after_seq, -1)

@@ -24,7 +24,7 @@ declare
   fits boolean := true;
 begin
   foreach job in array search.jobs loop
-    if room.estimates or job.cost is distinct from priced.cost or job.costs is distinct from priced.costs then
+    if room.estimates or not fn.costs_the_same(job, priced) then
       priced := job;
       price := fn.price_of(fn.costs_of(job, room.windows), room.windows);
       if p_gate.permit_ms is not null then marks := fn.charge_marks(room.windows, null, price.costs); end if;
@@ -84,6 +84,11 @@ begin
     left_tickets => room.left_tickets, retry_at => coalesce(booking.retry_at, search.retry_at),
     tracks_in_flight => p_gate.tracks_in_flight, is_closed => false, busy => false, is_held_back => false);
 end $$;
+
+-- PostgreSQL inlines this function.
+create function fn.costs_the_same(a fn.candidate, b fn.candidate) returns boolean language sql immutable as $$
+  select (a.cost, a.costs, a.asks_first) is not distinct from (b.cost, b.costs, b.asks_first)
+$$;
 
 -- Whether a lane that has given p_jobs may give one more. It takes its share of the jobs, or more while it is behind
 -- the next lane. The first job may have any size. PostgreSQL inlines this function.

@@ -43,9 +43,10 @@ begin
   v_now := fn.at_us(fn.clock_us());
 
   if v_running.job_id is not null then perform fn.block_during_call(v_running); end if;
-  -- A reconcile call or the probe of a path is not recorded as an attempt.
+  -- A question is not recorded as an attempt.
   if v_running.pack_id is not null
-     or v_running.job_id is not null and v_running.probes_path is not true and not exists (
+     or v_running.job_id is not null and v_running.probes_path is not true
+     and not (select j.asks_first from sluice.jobs j where j.id = v_job) and not exists (
        select 1 from sluice.upstreams u
         where u.name = v_batch.upstream and jsonb_typeof(u.definition -> 'reconcile') = 'object'
           and (v_waiting.outcome_unknown

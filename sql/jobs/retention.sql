@@ -19,12 +19,6 @@ begin
     using p_after, p_after_id, p_before, p_max;
 end $$;
 
--- The attempt whose response ended a job. None if the job ended without a call (a reconciliation, a receipt).
-create function fn.deciding_attempt(p_job uuid, p_status smallint, p_calls int) returns setof sluice.attempts
-language sql stable as $$
-  select * from sluice.attempts a where a.job_id = p_job and a.number = p_calls and p_status is not null
-$$;
-
 -- Writes the receipts of ended jobs whose rows are about to be deleted, if their keys are still kept.
 create function fn.archive_receipts(p_jobs uuid[]) returns int language plpgsql
 set sluice.plan = 'lookups' as $$
@@ -39,7 +33,7 @@ begin
     join sluice.done_jobs d on d.job_id = u.id
     join sluice.jobs j on j.id = u.id
     join sluice.idempotency_keys k on k.tenant = j.tenant and k.key = j.idempotency_key and k.job_id = j.id
-    left join lateral fn.deciding_attempt(d.job_id, d.status, d.calls) a on not fn.lacks_answer(a)
+    left join lateral fn.deciding_response(d.job_id, d.status, d.calls, d.evidence) a on not a.lacks_answer
       on conflict (job_id) do nothing;
   get diagnostics v_written = row_count;
   return v_written;

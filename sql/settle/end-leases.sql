@@ -14,7 +14,7 @@ begin
               o.outcome, o.verdict, o.next, o.state, o.reason, o.evidence, o.status, o.delay_ms, o.charged, o.costs,
               o.unused, o.retry_after_ms, o.capped, o.truncated, o.sha256, o.error, o.code, o.excerpt, o.message,
               o.rule, o.content_type, o.headers, o.missing, o.suspect, o.seals, o.pack_cap, o.pack_list,
-              fn.next_state_after(r, o) as goes_to,
+              o.has_answer, o.asks_first, fn.next_state_after(r, o) as goes_to,
               r.calls + (o.outcome is not null)::int as calls,
               r.attempts_used + (o.charged = 'attempt')::int as attempts_used,
               r.throttles + (o.charged = 'throttle')::int as throttles,
@@ -30,10 +30,6 @@ begin
     select j.job_id from job j
      where j.is_repeat and (select x.method from sluice.jobs x where x.id = j.job_id) in ('POST', 'PATCH')
         on conflict do nothing),
-  question as (
-    insert into sluice.reconciliations (job_id, epoch, started_at, sent_at, at, status, verdict, error)
-    select j.job_id, j.epoch, j.admitted_at, j.sent_at, j.ended_at, j.status, j.verdict, j.error
-      from job j where j.verdict is not null),
   attempt as (
     insert into sluice.attempts (
       job_id, number, epoch, worker_id, outcome, charged, status, started_at, booked_for, sent_at, ended_at,
@@ -50,12 +46,13 @@ begin
       job_id => j.job_id, lane_id => j.lane_id, group_id => j.group_id, next => j.next, admitted_at => j.admitted_at,
       tracked => j.counted, cost => j.cost, charges => j.charges, costs => j.costs, unused => j.unused,
       sent_at => j.sent_at, ended_at => j.ended_at, status => j.status, pack_id => j.pack_id, seals => j.seals,
-      pack_cap => j.pack_cap)), '{}') as ended,
+      pack_cap => j.pack_cap, epoch => j.epoch)), '{}') as ended,
+    bool_or(j.verdict is not null or j.asks_first is not null) as has_questions,
     fn.end_jobs(array_agg(fn.new_done_job(
       job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,
       calls => j.calls, attempts_used => j.attempts_used, throttles => j.throttles, first_sent_at => j.first_sent_at,
       outcome_unknown => j.outcome_unknown, answer_missing => j.missing, suspect => j.suspect,
-      status => case when j.verdict is null then j.status end,
+      status => case when j.verdict is null or j.has_answer then j.status end,
       message => case when j.state = 'failed' then coalesce(j.message, j.error) end,
       cause => case when j.state = 'failed'
                     then fn.cause(j.job_id, j.reason, j.status, coalesce(j.message, j.error)) end
@@ -79,6 +76,7 @@ begin
     )) filter (where j.goes_to in ('scheduled', 'held')))
     -- The condition writes the attempts first, because fn.end_jobs reads them.
     into written from job j where (select count(*) from attempt) >= 0;
+  if written.has_questions then perform fn.record_questions(written.ended, p_outcomes); end if;
   return written.ended;
 end $$;
 
@@ -97,8 +95,8 @@ $$;
 -- How many reconcile calls in a row have given no clear verdict.
 create function fn.reconcile_failures_after(r sluice.running_jobs, o fn.outcome) returns int language sql stable as $$
   select case
-    when o.verdict in ('throttled', 'unclear') then r.reconcile_failures + 1
-    when o.verdict is null then r.reconcile_failures
+    when o.verdict is null or o.is_uncounted then r.reconcile_failures
+    when o.verdict in ('throttled', 'unclear') and o.asks_first is null then r.reconcile_failures + 1
     else 0
   end
 $$;
@@ -121,6 +119,7 @@ language sql stable as $$
     r.failing_since,
     case when o.pack_cap is not null and o.status < 500 then null
          when o.outcome in ('error', 'timeout', 'not_sent', 'unknown') or o.outcome = 'throttled' and o.status = 503
+           or o.is_uncounted
          then coalesce(r.booked_for, r.admitted_at) end)
 $$;
 

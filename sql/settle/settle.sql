@@ -96,6 +96,11 @@ begin
     from unnest(p_bodies) with ordinality b (body, nth)
     join unnest(p_outcomes) o on o.body = b.nth
     join sluice.attempts a on a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.worker_id = p_worker
+  union all
+  select q.job_id, fn.number_of_question(), p_bodies[o.body]
+    from unnest(p_outcomes) o
+    join sluice.reconciliations q on q.job_id = any (array[o.job_id]) and q.epoch = o.epoch and q.verdict = o.verdict
+   where o.body is not null and o.verdict is not null
       on conflict (job_id, number) do nothing;
 end $$;
 

@@ -275,10 +275,11 @@ begin
   end loop;
   if v_failed <> '{}' then
     -- The refusal of a pack may be the fault of any of its jobs. If it is refused again, it is split.
+    -- The refusal of a question says nothing about the job's call.
     v_failed := array(
       select f.id from unnest(v_failed) f (id)
-       where (select a.pack_size > 1 from sluice.attempts a where a.job_id = f.id order by a.number desc limit 1)
-             is not true);
+       where (select a.pack_size > 1 or fn.question_message(a) is not null
+                from sluice.attempts a where a.job_id = f.id order by a.number desc limit 1) is not true);
     v_failed := fn.end_jobs(fn.take_ready(v_failed), 'failed', 'rejected_by_upstream', p_now);
     update sluice.done_jobs d
        set evidence = 'response',

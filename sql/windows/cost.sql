@@ -32,8 +32,9 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   j fn.candidate;
 begin
-  select x.job_id, x.cost, (select y.costs from sluice.jobs y where y.id = x.job_id) into j.job_id, j.cost, j.costs
+  select x.job_id, x.cost into j.job_id, j.cost
     from sluice.ready_jobs x where x.lane_id = p_lane and (x.expires_at is null or x.expires_at > v_now) order by x.rank, x.seq limit 1;
+  select y.costs, y.asks_first into j.costs, j.asks_first from sluice.jobs y where y.id = j.job_id;
   return case when found then fn.costs_of(j, p_windows) end;
 end $$;
 
@@ -46,6 +47,7 @@ declare
   costs bigint[] := '{}';
   v_cost bigint;
 begin
+  if j.asks_first then return array_fill(1, array[cardinality(p_windows)]); end if;
   for i in 1 .. cardinality(p_windows) loop
     r := p_windows[i].rule;
     v_cost := (j.costs ->> fn.parent_limit(r.name))::bigint;

@@ -1547,7 +1547,7 @@ export interface DismissedJob {
   failing_since: string | null;
   /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
   gives_up_at: string | null;
-  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
+  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
   /** The job has succeeded, but its response looks like an error; else null */
   suspect: Suspect | null;
@@ -1614,6 +1614,8 @@ export interface DismissedJob {
     status: number | null;
     /** `applied` ends the job, and `absent` sends the call again. After any other verdict, Sluice asks again */
     verdict: "applied" | "absent" | "throttled" | "unclear";
+    /** Why it has not ended the doubt */
+    error?: string;
   }[];
   /** 1 if this request dismissed the job, or would without `dry_run`; else 0 */
   dismissed: number;
@@ -2243,7 +2245,7 @@ export interface Job {
   failing_since: string | null;
   /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
   gives_up_at: string | null;
-  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
+  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
   /** The job has succeeded, but its response looks like an error; else null */
   suspect: Suspect | null;
@@ -2310,6 +2312,8 @@ export interface Job {
     status: number | null;
     /** `applied` ends the job, and `absent` sends the call again. After any other verdict, Sluice asks again */
     verdict: "applied" | "absent" | "throttled" | "unclear";
+    /** Why it has not ended the doubt */
+    error?: string;
   }[];
 }
 
@@ -2416,7 +2420,7 @@ export interface JobSummary {
   failing_since: string | null;
   /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
   gives_up_at: string | null;
-  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
+  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
   /** The job has succeeded, but its response looks like an error; else null */
   suspect: Suspect | null;
@@ -3545,7 +3549,7 @@ export interface Receipt {
   truncated: boolean;
   /** SHA-256 of the response bytes that were read, in hex */
   sha256: string | null;
-  /** The source of the outcome: the upstream's answer, a receipt from the receiver, or the response to a reconcile call */
+  /** The source of the outcome: the upstream's answer, a receipt from the receiver, or the response to a lookup or a reconcile call */
   evidence: "response" | "receipt" | "reconciled" | null;
   /** What the receiver said with its evidence */
   note: string | null;
@@ -3684,6 +3688,8 @@ export interface Result {
   partition_key: string | null;
   /** The record that the call changes; null: none */
   ordering_key: string | null;
+  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
+  evidence: "response" | "receipt" | "reconciled" | null;
 }
 
 /** A page of the feed of results */
@@ -4470,12 +4476,69 @@ export interface Upstream {
     probe_path?: string | null;
   } | null;
   /**
-   * If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job
+   * For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies
+   * @maxItems 50
+   */
+  lookups?: {
+    /** The method of the calls that create a record */
+    method: "POST" | "PUT";
+    /**
+     * The job's whole path, without its query. `*` matches any text within one segment
+     * @maxLength 200
+     * @pattern ^\/[^?#\s]*$
+     */
+    path: string;
+    /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
+    body?: Partial<
+      Record<
+        string,
+        | string
+        | number
+        | boolean
+        | null
+        | {
+            /** Whether the value is missing, null, `""`, `[]` or `{}` */
+            empty: boolean;
+          }
+      >
+    >;
+    /**
+     * Points to the unique reference of the record in the job's body
+     * @maxLength 512
+     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     */
+    key: string;
+    /**
+     * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched
+     * @maxLength 2000
+     */
+    get: string;
+    /**
+     * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
+     * @maxLength 512
+     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     */
+    list?: string;
+    /**
+     * Points to the reference in a record. Default: `key`
+     * @maxLength 512
+     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     */
+    record_key?: string;
+    /**
+     * If the record is missing so long after the call, the job is sent again. Default: a missing record proves nothing, and the job is held
+     * @min 0
+     * @max 2592000
+     */
+    absent_after_s?: number;
+  }[];
+  /**
+   * The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job
    * @default null
    */
   reconcile: {
     /**
-     * Sluice sends a GET to this path; `{key}` is replaced by the outbound key, percent-encoded
+     * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
      * @pattern ^\/
      */
     path: string;
@@ -5020,12 +5083,69 @@ export interface UpstreamDefinitionInput {
     probe_path?: string | null;
   } | null;
   /**
-   * If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job
+   * For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies
+   * @maxItems 50
+   */
+  lookups?: {
+    /** The method of the calls that create a record */
+    method: "POST" | "PUT";
+    /**
+     * The job's whole path, without its query. `*` matches any text within one segment
+     * @maxLength 200
+     * @pattern ^\/[^?#\s]*$
+     */
+    path: string;
+    /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
+    body?: Partial<
+      Record<
+        string,
+        | string
+        | number
+        | boolean
+        | null
+        | {
+            /** Whether the value is missing, null, `""`, `[]` or `{}` */
+            empty: boolean;
+          }
+      >
+    >;
+    /**
+     * Points to the unique reference of the record in the job's body
+     * @maxLength 512
+     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     */
+    key: string;
+    /**
+     * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched
+     * @maxLength 2000
+     */
+    get: string;
+    /**
+     * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
+     * @maxLength 512
+     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     */
+    list?: string;
+    /**
+     * Points to the reference in a record. Default: `key`
+     * @maxLength 512
+     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     */
+    record_key?: string;
+    /**
+     * If the record is missing so long after the call, the job is sent again. Default: a missing record proves nothing, and the job is held
+     * @min 0
+     * @max 2592000
+     */
+    absent_after_s?: number;
+  }[];
+  /**
+   * The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job
    * @default null
    */
   reconcile?: {
     /**
-     * Sluice sends a GET to this path; `{key}` is replaced by the outbound key, percent-encoded
+     * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
      * @pattern ^\/
      */
     path: string;
@@ -5447,9 +5567,65 @@ export interface UpstreamPatchInput {
     /** In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test */
     probe_path?: string | null;
   } | null;
-  /** If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job */
+  /** For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies */
+  lookups?:
+    | {
+        /** The method of the calls that create a record */
+        method: "POST" | "PUT";
+        /**
+         * The job's whole path, without its query. `*` matches any text within one segment
+         * @maxLength 200
+         * @pattern ^\/[^?#\s]*$
+         */
+        path: string;
+        /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
+        body?: Partial<
+          Record<
+            string,
+            | string
+            | number
+            | boolean
+            | null
+            | {
+                /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                empty: boolean;
+              }
+          >
+        >;
+        /**
+         * Points to the unique reference of the record in the job's body
+         * @maxLength 512
+         * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+         */
+        key: string;
+        /**
+         * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched
+         * @maxLength 2000
+         */
+        get: string;
+        /**
+         * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
+         * @maxLength 512
+         * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+         */
+        list?: string;
+        /**
+         * Points to the reference in a record. Default: `key`
+         * @maxLength 512
+         * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+         */
+        record_key?: string;
+        /**
+         * If the record is missing so long after the call, the job is sent again. Default: a missing record proves nothing, and the job is held
+         * @min 0
+         * @max 2592000
+         */
+        absent_after_s?: number;
+      }[]
+    | null;
+  /** The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job */
   reconcile?: {
-    /** Sluice sends a GET to this path; `{key}` is replaced by the outbound key, percent-encoded */
+    /** Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that */
     path?: string | null;
     /** Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list */
     applied_when?:

@@ -832,6 +832,8 @@ export const jobs = sluice.table(
     sealedPack: uuid('sealed_pack'),
     /** After a split: the most jobs in its next pack. null: `max_items`. */
     packCap: smallint('pack_cap'),
+    /** Its next call is a question (sql/jobs/questions.sql). */
+    asksFirst: boolean('asks_first').notNull().default(false),
   },
   (t) => [
     index('jobs_batch').on(t.batchId, t.itemIndex, t.id),
@@ -1150,7 +1152,7 @@ export const answers = sluice.table(
   'answers',
   {
     jobId: uuid('job_id').notNull(),
-    /** The number of the attempt. */
+    /** The number of the attempt, or `fn.number_of_question`. */
     number: integer('number').notNull(),
     /** See src/engine/io/settle/packed-body.ts. */
     body: bytea('body').notNull(),
@@ -1176,6 +1178,13 @@ export const reconciliations = sluice.table(
     status: smallint('status'),
     verdict: text('verdict', { enum: ['applied', 'absent', 'throttled', 'unclear'] }).notNull(),
     error: text('error'),
+    /** What each limit has counted for it. null: as much as for the job's own call. */
+    cost: integer('cost'),
+    /** Of the record that a lookup has found, as in `attempts`. */
+    excerpt: text('excerpt'),
+    truncated: boolean('truncated'),
+    sha256: bytea('sha256'),
+    headers: text('headers'),
   },
   (t) => [primaryKey({ name: 'reconciliations_pkey', columns: [t.jobId, t.epoch] })],
 );

@@ -59,7 +59,9 @@ export interface SentCall {
   readonly body: string;
 }
 
-export type Respond = CallResult | ((call: SentCall) => CallResult);
+export type Respond =
+  | CallResult
+  | ((call: SentCall, request: { path: string; headers: Record<string, string> }) => CallResult);
 
 /** The API accepts each element, and lists them in reverse order. */
 export function accepting({ body }: SentCall): CallResult {
@@ -113,10 +115,12 @@ export async function usePackedJobs(
       for (const { job, upstream } of await store.claim(slots)) {
         const names = jobsOfCall(job).map(({ idempotencyKey }) => idempotencyKey);
         const sender = {
-          async send({ method, headers, body }) {
+          async send({ method, url, headers, body }) {
             const call = { names: names.join(''), method, key: headers['idempotency-key'], body: String(body) };
             sent.push(call);
-            return typeof respond === 'function' ? respond(call) : respond;
+            return typeof respond === 'function'
+              ? respond(call, { path: url.pathname + url.search, headers })
+              : respond;
           },
         };
         const clock = new SteppedClock();

@@ -287,7 +287,7 @@ only(
 t.test('the model and the decisions wait for nothing, draw nothing, and know no machine', async (t) => {
   const exceptions = {
     'src/engine/decisions/credentials/vault.ts': 'draws the nonce of a cipher, which no caller may choose',
-    'src/engine/decisions/requests/build-request.ts': 'draws a key that must never repeat',
+    'src/engine/decisions/requests/question.ts': 'draws a key that must never repeat',
     'src/engine/decisions/items/count-calls.ts': 'counts items that are too many for an array',
   };
   for (const { path, code, imports } of src.filter((source) =>
@@ -300,7 +300,7 @@ t.test('the model and the decisions wait for nothing, draw nothing, and know no 
       path,
     );
     const modules = [...code.matchAll(/from '(node:[\w/]+|pg|undici|fastify|pino)'/g)].map((match) => match[1]);
-    const pure = ['node:crypto', 'node:net', 'node:util', 'node:url'];
+    const pure = ['node:crypto', 'node:net', 'node:util', 'node:url', 'node:querystring'];
     t.same(
       modules.filter((name) => !pure.includes(name!)),
       [],

@@ -62,7 +62,7 @@ export class Outcomes {
     const { job, permit } = call;
     const noted = this.#responses.note(call.target, permit.checkTimes(outcome));
     const row = job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version };
-    if (row.outcome === null && row.pathProbe === undefined && job.permitMs !== null && !permit.isWithdrawn) {
+    if (row.permitUnused && row.asksFirst === undefined && job.permitMs !== null && !permit.isWithdrawn) {
       // A prefetched job has only waited too long for its slot.
       if (!job.prefetched) pace.expired();
       journal.permitsExpired(1);

@@ -71,7 +71,7 @@ const columns = `
   attempt.content_type as "contentType", attempt.number, long.bytes as "packedBytes", attempt.lacks_answer as "lacksElement",
   coalesce(attempt.headers, '{}')::json as headers, done.suspect - 'rule' - 'pageRule' as suspect,
   case when parked.state = 'held' and parked.reason = 'outcome_unknown'
-       then (select coalesce(${fn}.seal_message(x), x.message) from sluice.attempts x
+       then (select coalesce(${fn}.question_message(x), ${fn}.seal_message(x), x.message) from sluice.attempts x
               where x.job_id = parked.job_id and x.number = parked.calls)
        else attempt.message end as message,
   case when done.evidence = 'receipt' then receipt.excerpt
@@ -82,10 +82,10 @@ const columns = `
 
 /** Joins behind `jobRows`. */
 const answerRows = `
-  left join lateral (select x.*, ${fn}.lacks_answer(x) from ${fn}.deciding_attempt(done.job_id, done.status, done.calls) x
+  left join lateral (select * from ${fn}.deciding_response(done.job_id, done.status, done.calls, done.evidence) x
                       where done.evidence is distinct from 'receipt' offset 0) attempt on true
   left join lateral (select octet_length(x.body) as bytes from sluice.answers x
-                      where x.job_id = attempt.job_id and x.number = attempt.number and not attempt.lacks_answer offset 0) long on true
+                      where x.job_id = done.job_id and x.number = attempt.number and not attempt.lacks_answer offset 0) long on true
   left join lateral (select * from sluice.receipts x where x.job_id = done.job_id and done.evidence = 'receipt' offset 0) receipt on true`;
 
 /** The responses for accepted and duplicate items, in order, in groups. */
@@ -116,6 +116,7 @@ export interface ResultAnswer extends StoredAnswer {
   /** Why the job failed, even if it got no response. */
   readonly failure: string | null;
   readonly replacedBy: string | null;
+  readonly evidence: string | null;
   /** Only if no response has ended the job, and it is no success. `message`: the API's words, or else what went wrong. */
   readonly lastCall: { readonly status: number | null; readonly message: string | null } | null;
 }
@@ -132,9 +133,9 @@ export async function* readResultAnswers(
   const rows = await database.query<Row>(
     `select e.nth::int - 1 as index, job.idempotency_key as key, e.job_id as "jobId", job.batch_id as "batchId",
             nullif(job.partition_key, '') as "partitionKey", job.ordering_key as "orderingKey",
-            case when done.state = 'failed' then done.message end as failure, done.replaced_by as "replacedBy",
+            done.evidence, case when done.state = 'failed' then done.message end as failure, done.replaced_by as "replacedBy",
             case when done.status is null and done.state is distinct from 'succeeded' then (
-              select json_build_object('status', x.status, 'message', coalesce(${fn}.seal_message(x), x.message, x.error))
+              select json_build_object('status', x.status, 'message', coalesce(${fn}.question_message(x), ${fn}.seal_message(x), x.message, x.error))
                 from sluice.attempts x where x.job_id = e.job_id order by x.number desc limit 1) end as "lastCall", ${columns}
        from unnest($1::uuid[], $2::bigint[]) with ordinality e (job_id, note_id, nth) ${jobRows('e.job_id')} ${answerRows}
       where job.id is null

@@ -8,6 +8,7 @@ import { ProblemError } from '../../system/errors.ts';
 import { type Overtaking, withOvertaking } from './overtaken.ts';
 import {
   readAttempts,
+  readFoundRecord,
   readJob,
   readReconciliations,
   readReportedBody,
@@ -64,6 +65,10 @@ async function responseOf(
 ): Promise<Response | null> {
   if (!isEnded(state) || status === null) return null;
   if (evidence === 'receipt') return { ...(await readReportedBody(database, jobId)), status };
+  if (evidence === 'reconciled') {
+    const record = await readFoundRecord(database, jobId);
+    return record && { ...record, status };
+  }
   const attempt = attempts.findLast((each) => each.status === status);
   if (attempt === undefined) return null;
   return { ...attempt, status, ...(attempt.lacksAnswer && { excerpt: null, truncated: false, sha256: null }) };

@@ -105,9 +105,8 @@ const listedView = {
   columns: `job.id, ${summaryColumns}, attempt.truncated, encode(attempt.sha256, 'hex') as sha256`,
   joins: `${summaryJoins('candidate.id')}
     left join lateral (
-      select * from sluice.attempts x
-       where done.status is not null and x.job_id = done.job_id and x.number = done.calls
-         and not ${fn}.lacks_answer(x) offset 0) attempt on true`,
+      select * from ${fn}.deciding_response(done.job_id, done.status, done.calls, done.evidence) x
+       where not x.lacks_answer offset 0) attempt on true`,
 };
 
 /** One page of jobs. */

@@ -74,15 +74,34 @@ export async function readAttempts(database: Database, jobId: string, last = Num
   );
 }
 
-export type StoredReconciliation = Pick<typeof reconciliations.$inferSelect, 'at' | 'status' | 'verdict'>;
+export type StoredReconciliation = Pick<typeof reconciliations.$inferSelect, 'at' | 'status' | 'verdict' | 'error'>;
 
 /** In order. */
 export async function readReconciliations(database: Database, jobId: string): Promise<StoredReconciliation[]> {
   return orm(database, 'read-reconciliations')
-    .select({ at: reconciliations.at, status: reconciliations.status, verdict: reconciliations.verdict })
+    .select({
+      at: reconciliations.at,
+      status: reconciliations.status,
+      verdict: reconciliations.verdict,
+      error: reconciliations.error,
+    })
     .from(reconciliations)
     .where(eq(reconciliations.jobId, jobId))
     .orderBy(reconciliations.epoch);
+}
+
+type FoundRecord = Pick<StoredAttempt, 'excerpt' | 'truncated' | 'sha256' | 'headers'>;
+
+/** The start of the record that a lookup has found. null: retention has deleted it. */
+export async function readFoundRecord(database: Database, jobId: string): Promise<FoundRecord | null> {
+  const [found] = await database.query<FoundRecord & { readonly packed: Buffer | null }>(
+    `select r.excerpt, r.truncated, encode(r.sha256, 'hex') as sha256, r.headers, substring(a.body for $2::int) as packed
+       from sluice.done_jobs d cross join lateral ${fn}.deciding_response(d.job_id, d.status, d.calls, d.evidence) r
+       left join sluice.answers a on a.job_id = $1 and a.number = r.number
+      where d.job_id = $1`,
+    [jobId, packedExcerptBytes],
+  );
+  return found?.packed ? { ...found, excerpt: await unpackExcerpt(found.packed) } : (found ?? null);
 }
 
 /** The body of the receipt that ended the job. The receipt is deleted with its key, before the job. */

@@ -209,7 +209,7 @@ export const jobSchema = z
       .enum(['response', 'receipt', 'reconciled'])
       .nullable()
       .describe(
-        "The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit)",
+        "The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit)",
       ),
     suspect: suspectSchema
       .nullable()
@@ -282,6 +282,7 @@ export const jobSchema = z
             .describe(
               '`applied` ends the job, and `absent` sends the call again. After any other verdict, Sluice asks again',
             ),
+          error: z.string().optional().describe('Why it has not ended the doubt'),
         }),
       )
       .describe('Calls that asked the upstream whether an attempt took effect. They spend no attempts'),

@@ -19,7 +19,11 @@ export function showJob(job: JobView): z.output<typeof jobSchema> {
     previous_job_id: job.previousJobId,
     next_job_id: job.nextJobId,
     attempts: job.attempts.map(showAttempt),
-    reconciliations: job.reconciliations.map(({ at, status, verdict }) => ({ at: at.toISOString(), status, verdict })),
+    reconciliations: job.reconciliations.map(({ at, error, ...result }) => ({
+      at: at.toISOString(),
+      ...result,
+      ...(error !== null && { error }),
+    })),
   };
 }
 

@@ -41,10 +41,12 @@ export async function readReceipts(
        left join lateral ${keyRow('$1', 'u.key')} k on true
        ${jobRows('k.job_id')}
        left join lateral (select * from sluice.receipts x where x.job_id = k.job_id offset 0) receipt on true
-       left join lateral (select * from ${fn}.deciding_attempt(done.job_id, done.status, done.calls) x
-                           where receipt.job_id is null and not ${fn}.lacks_answer(x) offset 0) attempt on true
+       left join lateral (select * from ${fn}.deciding_response(done.job_id, done.status, done.calls, done.evidence) x
+                           where receipt.job_id is null and not x.lacks_answer offset 0) attempt on true
        left join lateral (select * from sluice.answers x
-                           where x.job_id = k.job_id and x.number = coalesce(receipt.attempts, attempt.number)
+                           where x.job_id = k.job_id
+                             and x.number = case when receipt.evidence = 'reconciled' then ${fn}.number_of_question()
+                                                 else coalesce(receipt.attempts, attempt.number) end
                              and coalesce(receipt.sha256, attempt.sha256) is not null
                              and receipt.evidence is distinct from 'receipt' offset 0) long on true
       order by u.ordinal`,

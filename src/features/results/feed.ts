@@ -161,6 +161,7 @@ export class Feed {
       queue: entry.queue,
       partition_key: answer.partitionKey,
       ordering_key: answer.orderingKey,
+      evidence: answer.evidence,
       ...explainResult(answer),
     };
     const shown = { ...answer, metadata: answer.metadata ?? 'null' };

@@ -4,6 +4,7 @@ import { definitionName } from '../../engine/model/definitions/definitions.ts';
 import { integerParameter, listParameters } from '../../http/list-schemas.ts';
 import { instant, metadataSchema } from '../../http/schemas.ts';
 import { answerSchema } from '../answers/schemas.ts';
+import { jobSchema } from '../jobs/schemas.ts';
 
 export const resultParameters = z.strictObject({
   cursor: z
@@ -31,6 +32,7 @@ const resultSchema = answerSchema
     ordering_key: z.string().nullable().describe('The record that the call changes; null: none'),
     metadata: metadataSchema.nullable().describe('As given with the item; null: none was'),
     state: z.enum(['succeeded', 'failed', 'cancelled', 'expired', 'held']).describe('State of the job'),
+    evidence: jobSchema.shape.evidence,
     message: z
       .string()
       .nullable()

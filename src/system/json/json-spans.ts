@@ -52,3 +52,10 @@ function treeOf(paths: readonly (string | typeof anyName)[][]): Wanted {
   }
   return root;
 }
+
+/** A number equals the text of its digits. null: the JSON text is neither. */
+export function asKey(json: Buffer | undefined): string | null {
+  const text = json?.toString() ?? '';
+  if (text.startsWith('"')) return JSON.parse(text) as string;
+  return /^[-\d]/.test(text) ? text : null;
+}

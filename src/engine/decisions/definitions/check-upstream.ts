@@ -39,6 +39,10 @@ export function upstreamIssues(upstream: Partial<Upstream>, options: CheckOption
     );
   }
   if (reconcile != null) issues.push(...reconcileIssues(reconcile));
+  for (const [at, { get }] of (upstream.lookups ?? []).entries()) {
+    const issue = checkPath(get);
+    if (issue !== null) issues.push({ pointer: `/lookups/${at}/get`, code: 'invalid', message: issue.message });
+  }
   const probeIssue = upstream.outage?.probe_path == null ? null : checkPath(upstream.outage.probe_path);
   if (probeIssue !== null) issues.push({ pointer: '/outage/probe_path', code: 'invalid', message: probeIssue.message });
   if (upstream.tls != null) issues.push(...tlsIssues(upstream.tls, options));

@@ -9,7 +9,7 @@ export type FailingJob = Pick<Ledger, 'attemptsUsed' | 'failingAgeMs'> & Pick<Ca
 type Policy = Pick<Upstream, 'retry'>;
 
 /** A day of failures then costs under 200 calls. */
-const longestPauseMs = 900_000;
+export const longestPauseMs = 900_000;
 
 /**
  * Whether the job fails instead of making another call.

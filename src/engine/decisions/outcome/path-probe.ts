@@ -3,7 +3,7 @@
  * same permits. The job spends nothing, records no attempt, and returns to its position.
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import { cancelledCode } from '../../model/jobs/outcome.ts';
+import { isWithdrawn } from '../../model/jobs/outcome.ts';
 import { readAnswer } from './meaning.ts';
 import { lacksResponse } from './outage.ts';
 import {
@@ -22,8 +22,7 @@ export function decidePathProbe(
   { nowWallMs }: SettleContext,
 ): Settlement {
   const returned = spendNothing(job, null);
-  const isWithdrawn = result.kind === 'permit_expired' || (result.kind === 'not_sent' && result.code === cancelledCode);
-  if (isWithdrawn) return returned;
+  if (result.kind !== 'lease_expired' && isWithdrawn(result)) return returned;
   if (result.kind !== 'answered') {
     // If Sluice cannot even build the GET, the call of a job shows why.
     return { ...returned, pathProbe: result.kind !== 'not_sent' || lacksResponse(result) ? 'failed' : 'passed' };

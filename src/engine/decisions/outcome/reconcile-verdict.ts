@@ -10,7 +10,10 @@ import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './c
 import { findPage } from './suspect-page.ts';
 
 export type Finding =
-  | { readonly verdict: 'applied' | 'absent' }
+  | { readonly verdict: 'applied'; readonly record?: Buffer }
+  | { readonly verdict: 'absent' }
+  /** Several records have the job's reference. */
+  | { readonly verdict: 'several' }
   /** `why` continues the sentence "the reconcile call was answered 200". */
   | { readonly verdict: 'unclear'; readonly why: string };
 

@@ -1,17 +1,19 @@
 /**
- * Decides what the response to a reconcile call means for a job. A reconcile call asks the upstream whether an earlier call
- * with this key had its effect. It takes the place of the job's own call, with the same permits.
+ * Decides what the search for a job's record means for the job. An entry of `lookups` describes that search, or else `reconcile`,
+ * its older form. The search is a question (`requests/question.ts`), so it takes the place of the job's own call.
  *
  * Invariants:
- * - A reconcile call spends neither attempts nor throttles.
- * - The job is sent again only after the upstream has said that the effect is absent.
- * - After `max_throttles` reconcile calls in a row without a clear result, the job is held. While the API is down, `for_s` adds time.
+ * - A search spends neither attempts nor throttles, and its refusal fails no job.
+ * - A job that is unsafe to repeat is sent again only if its record is surely absent, or a person has asked for it.
+ * - Every series of searches ends, at the latest with a hold.
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import { cancelledCode, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { givesUp, hasTime, outlastsThrottle, overtimePauseMs } from './give-up.ts';
-import { readAnswer, requestedDelayMs } from './meaning.ts';
-import { findVerdict, notListed } from './reconcile-verdict.ts';
+import { isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { keyMayBeForgotten, repeatRisk } from './effect.ts';
+import { givesUp, hasTime, longestPauseMs, outlastsThrottle, overtimePauseMs } from './give-up.ts';
+import { findLookup, findRecord, type JobLookup } from './lookup.ts';
+import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
+import { type Finding, findVerdict, notListed } from './reconcile-verdict.ts';
 import { backoffMs } from './retry-policy.ts';
 import {
   exhausted,
@@ -28,102 +30,191 @@ import {
   throttleOf,
 } from './settle.ts';
 
-/** @param job as it was claimed; `asksFirst` is true for it */
+/** With the default backoff, a slow search has one or two minutes to show the record. */
+const maxUnclearLookups = 10;
+/** A lookup that is throttled or refused for longer than this and `for_s` will not work without a person. */
+const longestRefusalMs = 86_400_000;
+
+interface Search {
+  readonly job: SettledJob;
+  readonly upstream: Upstream;
+  readonly context: SettleContext;
+  /** null: `reconcile` describes it. */
+  readonly lookup: JobLookup | null;
+  readonly isBlind: boolean;
+}
+
+/**
+ * @param job as it was claimed; `asksFirst` is true for it
+ * @param isBlind `reconcile` searches for a key that the job's request does not contain
+ */
 export function decideReconciliation(
   job: SettledJob,
   upstream: Upstream,
   result: SettledCall,
   context: SettleContext,
+  isBlind = false,
 ): Settlement {
-  const backoff = () => backoffMs(upstream.retry, job.reconcileFailures + 1, context.random01);
-  switch (result.kind) {
-    case 'permit_expired':
-      return spendNothing(job, null);
-    case 'not_sent':
-      if (result.code === cancelledCode) return spendNothing(job, result.error);
-      return unclear(job, upstream, { delayMs: backoff(), error: result.error, whileDown: context });
-    case 'no_answer':
-      // Ended by a shutdown: another worker can ask at once.
-      return unclear(job, upstream, {
-        delayMs: result.reason === 'aborted' ? null : backoff(),
-        error: result.error,
-        whileDown: context,
-      });
-    case 'lease_expired':
-      return unclear(job, upstream, { delayMs: backoff(), error: 'the worker lost its lease', whileDown: context });
-    case 'answered':
-      return decideAnswer(job, upstream, result.answer, { context, backoff });
-  }
+  const search = { job, upstream, context, lookup: findLookup(job, upstream), isBlind };
+  if (result.kind === 'answered') return decideAnswer(search, result.answer);
+  if (result.kind === 'lease_expired') return afterFailure(search, backoff(search), 'the worker lost its lease');
+  const error = 'error' in result ? result.error : null;
+  if (isWithdrawn(result)) return spendNothing(job, error);
+  // Ended by a shutdown: another worker can ask at once.
+  const isAborted = result.kind === 'no_answer' && result.reason === 'aborted';
+  return afterFailure(search, isAborted ? null : backoff(search), error);
 }
 
-function decideAnswer(
-  job: SettledJob,
-  upstream: Upstream,
-  answer: UpstreamAnswer,
-  { context, backoff }: { readonly context: SettleContext; readonly backoff: () => number },
-): Settlement {
-  const { meaning, rule, retryAfter, status } = readAnswer(answer, upstream, context.nowWallMs);
-  // Precedence: a rule, then the lists of `reconcile`, then the usual meaning of a status.
-  const ruled = rule === null ? null : meaning;
-  const found =
-    status === 429 || upstream.reconcile === null ? notListed : findVerdict(upstream.reconcile, answer, status);
-  const applied = found.verdict === 'applied' && (ruled === null || ruled === 'success');
-  // A rule that declares a 2xx harmless does not say what the search has found.
-  const isHarmless = ruled === 'success' && status >= 200 && status <= 299;
-  const absent = found.verdict === 'absent' && (ruled === null || ruled === 'fail' || isHarmless);
-  if (meaning === 'throttle' && !applied && !absent) {
-    const outlasts = outlastsThrottle(job, upstream, status);
-    const next: Next = triedTooOften(job, upstream) && !outlasts ? heldUnknown : { kind: 'ready' };
-    return { ...asked(job, 'throttled'), next, throttle: throttleOf(retryAfter, upstream) };
-  }
+function decideAnswer(search: Search, answer: UpstreamAnswer): Settlement {
+  const { upstream, context, lookup } = search;
+  const reading = readAnswer(answer, upstream, context.nowWallMs);
+  const { meaning, status } = reading;
+  const found = findEvidence(search, answer, reading);
+  const seen = `the ${lookup ? 'lookup' : 'reconcile call'} was answered ${status}`;
+  const delayMs = requestedDelayMs(reading.retryAfter) ?? backoff(search);
   const answered = { answeredWithoutThrottle: true };
-  if (applied) {
-    const next: Next = { kind: 'done', state: 'succeeded', reason: null, evidence: 'reconciled' };
-    return { ...asked(job, 'applied'), ...answered, next, outcomeUnknown: false };
+  if (found.verdict === 'unclear') {
+    const error = seen + found.why;
+    if (meaning === 'throttle' || meaning === 'stop') return afterRefusal(search, reading, error);
+    if (meaning === 'unavailable') return { ...afterFailure(search, delayMs, error), code: 'unavailable' };
+    if (status >= 500) return { ...afterFailure(search, delayMs, error), ...answered };
   }
-  if (absent) {
-    // The earlier call may have spent the last attempt.
-    const next: Next = givesUp(job, upstream, { spent: 0, nextInMs: 0, mayHaveActed: true })
-      ? exhausted
-      : { kind: 'ready' };
-    return { ...asked(job, 'absent'), ...answered, next, outcomeUnknown: false };
+  return {
+    ...afterFinding(search, found, { seen, status, delayMs }),
+    ...answered,
+    ...(lookup && { lookup: 'answered' }),
+  };
+}
+
+/** A rule of the upstream goes before what the search has found, and that goes before the usual meaning of a status. */
+function findEvidence({ upstream: { reconcile }, lookup }: Search, answer: UpstreamAnswer, reading: Reading): Finding {
+  const { meaning, rule, status } = reading;
+  let found = notListed;
+  if (lookup !== null) found = findRecord(lookup, answer, status);
+  else if (reconcile !== null && status !== 429) found = findVerdict(reconcile, answer, status);
+  if (rule === null || found.verdict === 'unclear') return found;
+  const overruled: Finding = { verdict: 'unclear', why: `, which rule ${rule} reads as "${meaning}"` };
+  if (found.verdict !== 'absent') return meaning === 'success' ? found : overruled;
+  // An error inside a 2xx can have an empty list too. Only `absent_when` can name such an error as an absence.
+  if (meaning === 'fail') return lookup === null || status > 299 ? found : overruled;
+  return meaning === 'success' && (lookup !== null || status <= 299) ? found : overruled;
+}
+
+function afterFinding(
+  search: Search,
+  found: Finding,
+  { seen, status, delayMs }: { readonly seen: string; readonly status: number; readonly delayMs: number },
+): Settlement {
+  const { job, lookup, isBlind } = search;
+  switch (found.verdict) {
+    case 'applied': {
+      const next: Next = { kind: 'done', state: 'succeeded', reason: null, evidence: 'reconciled' };
+      return {
+        ...asked(search, 'applied', null),
+        next,
+        outcomeUnknown: false,
+        ...(found.record && { record: found.record }),
+      };
+    }
+    case 'several':
+      return askAgain(search, delayMs, `${seen} with several records that have the job's reference`);
+    case 'unclear':
+      if (isBlind && status <= 299) return withoutEvidence(search, delayMs, seen + blindText);
+      return (lookup ? withoutEvidence : askAgain)(search, delayMs, seen + found.why);
+    case 'absent': {
+      if (isBlind) return withoutEvidence(search, delayMs, seen + blindText);
+      const afterSeconds = lookup === null ? 0 : lookup.entry.absent_after_s;
+      const missing = `${seen} without the record, which proves nothing`;
+      if (afterSeconds === undefined) return withoutEvidence(search, delayMs, `${missing} without absent_after_s`);
+      const leftMs = afterSeconds * 1000 - ageMs(job);
+      if (leftMs <= 0) return sendAgain(search, 'absent', null);
+      const next = laterOrNow(Math.ceil(Math.min(leftMs, Math.max(1000, 2 * ageMs(job)))));
+      return { ...asked(search, 'unclear', `${missing} before absent_after_s`), next, isUncounted: true };
+    }
   }
-  const why = found.verdict === 'unclear' ? found.why : `, which rule ${rule} reads as "${meaning}"`;
-  const error = `the reconcile call was answered ${status}${why}`;
-  if (meaning === 'stop')
-    return {
-      ...asked(job, 'unclear'),
-      ...answered,
-      next: triedTooOften(job, upstream) ? heldUnknown : stoppedBy(upstream, rule),
-      error,
-    };
-  const delayMs = requestedDelayMs(retryAfter) ?? backoff();
-  if (meaning === 'unavailable') {
-    return { ...unclear(job, upstream, { delayMs, error, whileDown: context }), code: 'unavailable' };
+}
+
+const blindText = ', but it searches for a key that the request does not contain; use lookups';
+
+/** The search works, but proves nothing. */
+function withoutEvidence(search: Search, delayMs: number, error: string): Settlement {
+  const { job, upstream, isBlind } = search;
+  const { isRetried = false, isRepeatable = null } = job.lastCall ?? {};
+  const isSafe = !job.asksFirst && (isRepeatable ?? repeatRisk(job, upstream) === null);
+  if ((isSafe || isRetried) && !keyMayBeForgotten(job, upstream)) return sendAgain(search, 'unclear', error);
+  return isBlind ? { ...asked(search, 'unclear', error), next: heldUnknown } : askAgain(search, delayMs, error);
+}
+
+function sendAgain(search: Search, verdict: ReconcileVerdict, error: string | null): Settlement {
+  const { job, upstream } = search;
+  // The earlier call may have spent the last attempt.
+  const isOver = givesUp(job, upstream, { spent: 0, nextInMs: 0, mayHaveActed: true });
+  return {
+    ...asked(search, verdict, error),
+    next: isOver ? exhausted : { kind: 'ready' },
+    outcomeUnknown: isOver && verdict !== 'absent',
+    ...(job.asksFirst && { asksFirst: false }),
+  };
+}
+
+/** A throttle or a stop. The credentials may only lack the right to read, so a lookup stops no lane, and waits by itself. */
+function afterRefusal(search: Search, { meaning, rule, status, retryAfter }: Reading, error: string): Settlement {
+  const { job, upstream, context, lookup } = search;
+  const isThrottle = meaning === 'throttle';
+  const refusal: Settlement = isThrottle
+    ? { ...asked(search, 'throttled', lookup && error), throttle: throttleOf(retryAfter, upstream) }
+    : { ...asked(search, 'unclear', error), answeredWithoutThrottle: true, next: stoppedBy(upstream, rule) };
+  if (lookup === null) {
+    const outlasts = isThrottle && outlastsThrottle(job, upstream, status);
+    return askedTooOften(search) && !outlasts ? { ...refusal, next: heldUnknown } : refusal;
   }
-  return { ...unclear(job, upstream, { delayMs, error, whileDown: status >= 500 ? context : undefined }), ...answered };
+  const isUncounted = ageMs(job) < longestRefusalMs || hasTime(job, upstream);
+  const pauseMs = isThrottle ? overtimePauseMs(failingMs(job), context.random01) : growingPauseMs(search);
+  const next = !isUncounted && askedTooOften(search) ? heldUnknown : laterOrNow(pauseMs);
+  return { ...refusal, next, isUncounted, lookup: 'refused' };
 }
 
-function triedTooOften(job: SettledJob, upstream: Upstream): boolean {
-  return job.reconcileFailures + 1 > upstream.retry.max_throttles;
+/** The search has failed as calls do in an outage, so `for_s` adds time. @param delayMs null: at once */
+function afterFailure(search: Search, delayMs: number | null, error: string | null): Settlement {
+  const { job, upstream, context, lookup } = search;
+  const pauseMs = Math.max(
+    delayMs ?? 0,
+    lookup ? growingPauseMs(search) : overtimePauseMs(failingMs(job), context.random01),
+  );
+  const usesTime = (lookup !== null || askedTooOften(search)) && hasTime(job, upstream, pauseMs);
+  if (!usesTime) return askAgain(search, delayMs, error);
+  return { ...asked(search, 'unclear', error), next: laterOrNow(pauseMs), isUncounted: true };
 }
 
-interface Unclear {
-  /** null: ask again at once. */
-  readonly delayMs: number | null;
-  readonly error: string;
-  /** Given if the call failed as calls do in an outage. */
-  readonly whileDown: SettleContext | undefined;
+function askAgain(search: Search, delayMs: number | null, error: string | null): Settlement {
+  return { ...asked(search, 'unclear', error), next: askedTooOften(search) ? heldUnknown : laterOrNow(delayMs) };
 }
 
-function unclear(job: SettledJob, upstream: Upstream, { delayMs, error, whileDown }: Unclear): Settlement {
-  const unanswered = { ...asked(job, 'unclear'), error };
-  if (!triedTooOften(job, upstream)) return { ...unanswered, next: laterOrNow(delayMs) };
-  if (whileDown === undefined) return { ...unanswered, next: heldUnknown };
-  const pauseMs = Math.max(delayMs ?? 0, overtimePauseMs(job.failingAgeMs ?? 0, whileDown.random01));
-  return { ...unanswered, next: hasTime(job, upstream, pauseMs) ? laterOrNow(pauseMs) : heldUnknown };
+function askedTooOften({ job, upstream, lookup }: Search): boolean {
+  return job.reconcileFailures >= (lookup === null ? upstream.retry.max_throttles : maxUnclearLookups - 1);
 }
 
-function asked(job: SettledJob, reconciliation: ReconcileVerdict): Omit<Settlement, 'next'> {
-  return { ...spendNothing(job, null), reconciliation };
+/** A lookup has few tries, so chance may only halve its pause. */
+function backoff({ job, upstream, context: { random01 }, lookup }: Search): number {
+  return backoffMs(upstream.retry, job.reconcileFailures + 1, lookup === null ? random01 : (1 + random01) / 2);
+}
+
+/** For results that do not count, and so do not lengthen the backoff. */
+function growingPauseMs(search: Search): number {
+  return Math.max(
+    backoff(search),
+    Math.min(longestPauseMs, Math.ceil(Math.min(ageMs(search.job), failingMs(search.job)) / 4)),
+  );
+}
+
+function ageMs({ lastCall }: SettledJob): number {
+  return Math.max(0, lastCall?.ageMs ?? 0);
+}
+
+function failingMs({ failingAgeMs }: SettledJob): number {
+  return failingAgeMs ?? 0;
+}
+
+function asked({ job, lookup }: Search, reconciliation: ReconcileVerdict, error: string | null): Settlement {
+  return { ...spendNothing(job, error), reconciliation, ...(lookup && { lookup: 'failed' }) };
 }

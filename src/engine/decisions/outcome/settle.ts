@@ -1,6 +1,6 @@
 /**
  * Decides what a response, or its absence, means for a job: where the job goes, what the call has spent, and how long to
- * wait. Reconcile calls are decided in `reconcile.ts`.
+ * wait. The search for a job's record is decided in `reconcile.ts`.
  *
  * Invariants:
  * - A throttle never spends an attempt.
@@ -8,7 +8,7 @@
  * - Nothing is sent again after the upstream may have forgotten the key, unless it carries a whole new value.
  */
 
-import type { Reconcile, Upstream } from '../../model/definitions/definitions.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
 import { callbackAttempts, callbackDelayMs, isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob, EndedState, Ledger } from '../../model/jobs/job.ts';
 import {
@@ -20,6 +20,7 @@ import {
 } from '../../model/jobs/outcome.ts';
 import { type Effect, effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './effect.ts';
 import { attemptsSpent, givesUp, isTimeUp, outlastsThrottle, overtimePauseMs, tryForMs } from './give-up.ts';
+import { findLookup, type JobRequest } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
 import { mayFollowEffect, redirectError, unknownRedirectMessage } from './redirect.ts';
 import type { RetryAfter } from './retry-after.ts';
@@ -85,6 +86,14 @@ export interface Settlement {
   readonly outcomeUnknown: boolean;
   /** For a reconcile call: its result. Otherwise null. */
   readonly reconciliation: ReconcileVerdict | null;
+  /** For a lookup: how the API took it. `refused`: with a throttle or a stop. */
+  readonly lookup?: 'answered' | 'refused' | 'failed';
+  /** The search brings the job no nearer to a hold. */
+  readonly isUncounted?: boolean;
+  /** The JSON text that a lookup has found. It is the job's answer. */
+  readonly record?: Buffer;
+  /** The new value in the job's ledger. Absent: as before. */
+  readonly asksFirst?: boolean;
   /** For a GET of `outage.probe_path`: its result. */
   readonly pathProbe?: 'failed' | 'passed' | 'throttled';
   /** What went wrong, in words and without secrets of the upstream; null: nothing. */
@@ -93,6 +102,8 @@ export interface Settlement {
   readonly code?: AttemptCode;
   /** The response is a 5xx, or counts as one. */
   readonly serverError?: boolean;
+  /** A rule or `--expect` wants a person to look. */
+  readonly isHeldByRule?: boolean;
   /** Why the response fails the `--expect` of a run. */
   readonly unmet?: string;
 }
@@ -105,7 +116,8 @@ const maxCallsWithoutSecret = 20;
 
 /** What a decision needs of a job. */
 export type SettledJob = Ledger &
-  Pick<ClaimedJob, 'method' | 'maxAttempts' | 'timeoutMs' | 'keySource' | 'idempotencyKey' | 'supersede'>;
+  JobRequest &
+  Pick<ClaimedJob, 'maxAttempts' | 'timeoutMs' | 'keySource' | 'idempotencyKey' | 'supersede'>;
 
 /** How a call ended, or that its worker has lost the lease. The call was probably sent then. */
 export type SettledCall = CallResult | { readonly kind: 'lease_expired' };
@@ -127,7 +139,20 @@ export function decideSettlement(
   context: SettleContext,
 ): Settlement {
   if (isCallback(job)) return decideCallback(job, upstream, result, context);
-  return decideCall(job, upstream, result, context);
+  return askInsteadOfHolding(job, upstream, decideCall(job, upstream, result, context), context);
+}
+
+/** A lookup takes the place of a hold for an unknown outcome, unless a rule has asked for that hold. */
+export function askInsteadOfHolding<S extends Settlement>(
+  job: SettledJob,
+  upstream: Upstream,
+  decided: S,
+  context: SettleContext,
+): S {
+  const { next, isHeldByRule, retryAfterMs } = decided;
+  if (next !== heldUnknown || isHeldByRule || findLookup(job, upstream) === null) return decided;
+  const delayMs = pauseAfterAttempt(job, upstream, context, retryAfterMs || backoff(job, upstream, context));
+  return { ...decided, next: laterOrNow(delayMs), asksFirst: true };
 }
 
 /** A receiver that is down or misconfigured for hours must still hear of the batch. It recognises repeats by `webhook-id`. */
@@ -168,19 +193,20 @@ function decideCall(job: SettledJob, upstream: Upstream, result: SettledCall, co
   }
 }
 
-/** Holds or ends a job if the upstream may have forgotten its key while the job waited. null: the job may be sent. */
+/** For a claimed job without a question. Its key may have expired, or its lookup may be gone. null: the job may be sent. */
 export function refuseLateResend(job: SettledJob, upstream: Upstream): Settlement | null {
+  if (job.asksFirst) {
+    return { ...spendNothing(job, null), asksFirst: false, ...(!job.lastCall?.isRetried && { next: heldUnknown }) };
+  }
   if (!keyMayBeForgotten(job, upstream) || isCallback(job)) return null;
-  return { ...spendNothing(job, null), next: afterForgottenKey(job, upstream, 0) };
+  const next = afterForgottenKey(job, upstream, 0);
+  const canAsk = next === heldUnknown && findLookup(job, upstream) !== null;
+  return { ...spendNothing(job, null), ...(canAsk ? { asksFirst: true } : { next }) };
 }
 
-/**
- * Whether a reconcile call must come first, because the outcome of an earlier call is unknown, or the key may be forgotten.
- */
-export function asksFirst(
-  job: SettledJob,
-  upstream: Upstream,
-): upstream is Upstream & { readonly reconcile: Reconcile } {
+/** Whether a search for the job's record comes before its next call. `reconcile` also searches if a repeat would be safe. */
+export function asksFirst(job: SettledJob, upstream: Upstream): boolean {
+  if (job.asksFirst) return true;
   return upstream.reconcile !== null && (job.outcomeUnknown || keyMayBeForgotten(job, upstream)) && !isCallback(job);
 }
 
@@ -247,7 +273,7 @@ function decideAnswer(
       return { ...withoutAnswer(job, 'error', null), ...answered, ...down, next };
     }
     case 'hold':
-      return { ...unknown, next: heldUnknown, effect: 'in_doubt', outcomeUnknown: true };
+      return { ...unknown, next: heldUnknown, effect: 'in_doubt', outcomeUnknown: true, isHeldByRule: true };
     case 'fail': {
       const next: Next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' };
       const refused = { effect: 'refused', error: error ?? redirectError(answer) } as const;
@@ -358,14 +384,14 @@ function outcomeUnknown(
   delayMs: number | null,
   seen: Omit<Settlement, 'next'>,
 ): Settlement {
-  return { ...seen, next: afterUnknown(job, upstream, context, delayMs), effect: 'in_doubt', outcomeUnknown: true };
-}
-
-function afterUnknown(job: SettledJob, upstream: Upstream, context: SettleContext, delayMs: number | null): Next {
+  const doubt = { ...seen, effect: 'in_doubt', outcomeUnknown: true } as const;
+  const isUnsafe = isNeverRepeated(job, upstream);
   // A reconcile call spends no attempt and has no effect, so it comes first.
-  if (upstream.reconcile !== null) return laterOrNow(pauseAfterAttempt(job, upstream, context, delayMs));
-  if (isNeverRepeated(job, upstream)) return heldUnknown;
-  return retryOrEnd(job, upstream, context, 'in_doubt', delayMs);
+  if (upstream.reconcile !== null) {
+    const next = laterOrNow(pauseAfterAttempt(job, upstream, context, delayMs));
+    return { ...doubt, next, ...(isUnsafe && { asksFirst: true }) };
+  }
+  return { ...doubt, next: isUnsafe ? heldUnknown : retryOrEnd(job, upstream, context, 'in_doubt', delayMs) };
 }
 
 /** Where the job goes after a call that spent an attempt. @param usualMs the pause if it has attempts left */

@@ -14,6 +14,7 @@ import { effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/effect
 import { attemptsSpent } from '../outcome/give-up.ts';
 import { readAnswer } from '../outcome/meaning.ts';
 import {
+  askInsteadOfHolding,
   decideDoubt,
   decideSettlement,
   type SettleContext,
@@ -66,7 +67,7 @@ export function decidePack(pack: Pack, upstream: Upstream, result: SettledCall, 
   const decided = pack.jobs.map((job, at) => {
     const member = asMember(job, pack);
     const own = results && decideByResult(member, results.jobs[at]!, results.isAboutJobs, terms);
-    return withSeal(job, own ?? decideByWhole(member, terms), terms);
+    return withSeal(job, askInsteadOfHolding(job, upstream, own ?? decideByWhole(member, terms), context), terms);
   });
   return { call: decideCall(decided, results !== null, terms), jobs: decided };
 }
@@ -91,6 +92,8 @@ function forPack(upstream: Upstream, { isRepeatable }: Pack): Upstream {
     answers: { ...upstream.answers, keep: 'full' },
     on_unknown: !isRepeatable && mayActTwice(upstream, 'POST') ? 'hold' : upstream.on_unknown,
     reconcile: upstream.idempotency_header === null ? upstream.reconcile : null,
+    // A lookup matches the job as it was submitted, and not as a member.
+    lookups: undefined,
   };
 }
 
@@ -188,7 +191,7 @@ function hasNoAttemptLeft({ pack, upstream }: Terms): boolean {
 function withSeal(job: SettledJob, decided: Decided, terms: Terms): JobDecision {
   const { pack, upstream } = terms;
   const { isSettled, isInDoubt, cap, list, ...settlement } = decided;
-  const isSealed = upstream.idempotency_header !== null && isSealedAfter(decided, terms);
+  const isSealed = upstream.idempotency_header !== null && !decided.asksFirst && isSealedAfter(decided, terms);
   // An earlier pack or a person's retry may have left a doubt, which this pack's key cannot end.
   const hasOldDoubt = job.outcomeUnknown && settlement.outcome !== 'success' && !(pack.isSealed && isSettled);
   return {

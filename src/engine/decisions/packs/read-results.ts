@@ -4,11 +4,10 @@
  * Invariant: a job gets an element only if that element names it, by its key, its index or its position.
  */
 import { parseJson } from '../../../system/json/json-pointer.ts';
-import { jsonAt, jsonElements, jsonMatches } from '../../../system/json/json-spans.ts';
+import { asKey, jsonAt, jsonElements, jsonMatches } from '../../../system/json/json-spans.ts';
 import type { PackEntry, ResultList } from '../../model/definitions/pack-entry.ts';
 import { maxParsedBytes } from '../outcome/answer-json.ts';
 import { matchesBody } from '../outcome/conditions.ts';
-import { asKey } from './pack-element.ts';
 
 export interface Element {
   readonly kind: 'element';

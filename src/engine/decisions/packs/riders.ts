@@ -30,7 +30,11 @@ function lastForm(row: SettleRow): SettleRow {
 }
 
 /** The job spends nothing, and goes into a pack of at most half the size. After a 5xx, it keeps its backoff. */
-export function asSplit(usual: Settlement, size: number, mayBeApplied = false): Settlement & { readonly cap: number } {
+export function asSplit(
+  { asksFirst: _, ...usual }: Settlement,
+  size: number,
+  mayBeApplied = false,
+): Settlement & { readonly cap: number } {
   return {
     ...usual,
     next:

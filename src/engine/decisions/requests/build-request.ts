@@ -1,19 +1,17 @@
 /**
- * Builds the request of a job or pack, a reconcile call, a probe and a live call. Each builder chooses the method, the path, the
+ * Builds the request of a job or pack, and of a live call. Each builder chooses the method, the path, the
  * body and Sluice's own headers. All end in `finishRequest`, which applies the credentials.
  */
-import { randomUUID } from 'node:crypto';
+
 import { defaultTenant } from '../../../system/access.ts';
-import { hasParentSegment } from '../../../system/request/path-segments.ts';
-import { splitQuery } from '../../../system/request/request-rules.ts';
-import type { Reconcile, Upstream } from '../../model/definitions/definitions.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { NotSent } from '../credentials/fill-secrets.ts';
 import { declareHeaders, preparedOf } from './declare-headers.ts';
 import { finishRequest, type RequestSources } from './finish-request.ts';
 import { refuseOtherOrganisation } from './other-organisation.ts';
-import { derivedPrefix, keyPlaceholder, outboundKey, outboundKeyOf } from './outbound-key.ts';
+import { derivedPrefix, outboundKey, outboundKeyOf } from './outbound-key.ts';
 import type { OutboundRequest } from './outbound-request.ts';
 import { BodyError } from './request-body/body-error.ts';
 import { encodeBody, isForm } from './request-body/encode-body.ts';
@@ -56,48 +54,6 @@ export function buildOutboundRequest(
     key: outboundKeyOf,
     isCallback: isCallback(job),
   });
-}
-
-/**
- * Builds a reconcile call: a GET of the path in `reconcile`, with the key percent-encoded. It has the headers of the job's
- * own call, except the idempotency header, the number of the attempt and the content type.
- */
-export function buildReconcileRequest(
-  job: ClaimedJob,
-  upstream: Upstream & { readonly reconcile: Reconcile },
-  sources: RequestSources,
-  traceparent: string,
-): OutboundRequest | NotSent {
-  const { idempotencyKey: key } = job;
-  // A function, because `$&` in a replacement text has a special meaning.
-  const encoded = encodeURIComponent(outboundKeyOf(job));
-  const path = upstream.reconcile.path.replaceAll(keyPlaceholder, () => encoded);
-  const [pathname] = splitQuery(path);
-  // URL parsers also remove a single dot between slashes.
-  if (hasParentSegment(pathname) || /\/(?:\.|%2e)(?:\/|$)/i.test(pathname)) {
-    const error = `the key ${key} as a part of the path of reconcile would lead to another path; put {key} into its query`;
-    return { kind: 'not_sent', code: 'invalid_path', error };
-  }
-  const request = buildGet(job, upstream, path, { traceparent, 'sluice-job-id': job.jobId }, sources);
-  // Even a bare status depends on the body, which may be an empty list.
-  return 'kind' in request ? request : { ...request, parsesBody: true };
-}
-
-/** A GET of Sluice's own, with the address and the credentials of a job's call. */
-export function buildGet(
-  job: ClaimedJob,
-  upstream: Upstream,
-  path: string,
-  ownHeaders: Readonly<Record<string, string>>,
-  sources: RequestSources,
-): OutboundRequest | NotSent {
-  const headers = { ...ownHeaders };
-  const declared = declareHeaders(headers, job, upstream, sources);
-  if ('kind' in declared) return declared;
-  delete headers['content-type'];
-  const call = { method: 'GET', path, headers, body: null, declared, timeoutMs: upstream.timeout_ms } as const;
-  // Under the job's key, a receiver could take the job's own call for a repeat of this one.
-  return finishRequest(job, upstream, sources, { ...call, key: () => `${derivedPrefix}${randomUUID()}` });
 }
 
 export interface LiveRequest {

@@ -1,5 +1,5 @@
 /**
- * The last step of every request to an upstream: of a job, a pack, a probe, a reconcile call and a live call.
+ * The last step of every request to an upstream: of a job, a pack, a question and a live call.
  *
  * Invariant: credentials are applied when the URL, the headers and the bytes are final, and for each call anew. So a signature
  * covers what is sent, and never ages in the queue.

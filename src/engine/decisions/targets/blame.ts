@@ -100,14 +100,14 @@ export function findsApiDown(refusal: Pick<Refusal, 'status' | 'wasSent'>): bool
 }
 
 /** null: the call was not refused. */
-export function refusalKindOf({ throttle, outage, next, outcome, charge }: SettleRow): RefusalKind | null {
+export function refusalKindOf({ throttle, outage, next, outcome, charge, lookup }: SettleRow): RefusalKind | null {
   if (throttle !== null) return 'throttle';
-  if (next.kind === 'stopped' || (outcome === 'rejected' && charge === 'none')) return 'stop';
+  if (next.kind === 'stopped' || lookup === 'refused' || (outcome === 'rejected' && charge === 'none')) return 'stop';
   return outage === null ? null : 'failure';
 }
 
-export function isSuccess({ outcome, reconciliation }: SettleRow): boolean {
-  return outcome === 'success' || reconciliation === 'applied' || reconciliation === 'absent';
+export function isSuccess({ outcome, reconciliation, lookup }: SettleRow): boolean {
+  return outcome === 'success' || reconciliation === 'applied' || reconciliation === 'absent' || lookup === 'answered';
 }
 
 /** A small batch has no later call. So a failure is dated back to its claim, and further if the job may have caused it. */

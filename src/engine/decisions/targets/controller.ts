@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { forgetBlame, grow, throttle } from './cooldown.ts';
-import { excuse, fail, notePathProbe, succeed } from './outage.ts';
+import { excuse, fail, haveCallsFailed, notePathProbe, succeed } from './outage.ts';
 import { adjustPace } from './pace.ts';
 import { noteQuota } from './quota.ts';
 import {
@@ -21,7 +21,7 @@ import {
   type TargetKey,
   type Token,
 } from './state.ts';
-import { accept, refuse, refuseLiveCall } from './stop.ts';
+import { accept, afterLookup, refuse, refuseLiveCall } from './stop.ts';
 
 export interface Reaction {
   /** The outcomes to write, in their order. */
@@ -85,9 +85,10 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     if (row.answeredWithoutThrottle) forgetBlame(target, call);
     if (!current.has(call)) continue;
     if (row.pathProbe !== undefined) notePathProbe(target, host, call);
+    const speaksFor = (level: Target) => row.lookup === undefined || !haveCallsFailed(level);
     if (isSuccess(row)) {
-      noteSuccess(target, call);
-      for (const level of [target, host]) succeed(level, call);
+      if (speaksFor(target)) noteSuccess(target, call);
+      for (const level of [target, host].filter(speaksFor)) succeed(level, call);
     }
     const inOutage =
       kind === 'failure' ? fail(target, lane.scope === '' ? null : host, call, isFollowed(calls, nth)) : null;
@@ -96,6 +97,7 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     if (inOutage === null && row.answeredWithoutThrottle) {
       // A live call is no probe of an outage. Only its success counts.
       for (const level of targets.over(lane)) {
+        if (level.outage_since !== null && !speaksFor(level)) continue;
         if (!row.isLive || level.reason !== 'outage' || (isSuccess(row) && level.outage_since === null))
           grow(level, call);
       }
@@ -118,7 +120,12 @@ function isFollowed(calls: readonly Call[], nth: number): boolean {
   const { lane, nowMs } = calls[nth]!;
   const isSameTarget = (other: Lane) => other.upstream === lane.upstream && other.scope === lane.scope;
   return calls.some(
-    (call, at) => at > nth && isSameTarget(call.lane) && isSuccess(call.row) && startOf(call) + surelyWorkedMs >= nowMs,
+    (call, at) =>
+      at > nth &&
+      isSameTarget(call.lane) &&
+      isSuccess(call.row) &&
+      !call.row.lookup &&
+      startOf(call) + surelyWorkedMs >= nowMs,
   );
 }
 
@@ -131,7 +138,8 @@ function reactInLanes(calls: readonly Call[]): Pick<Reaction, 'stops' | 'tokens'
     const key = `${lane.token?.upstream}/${lane.token?.partition_key}`;
     const token = row.tokenVersion === undefined ? null : (tokens.get(key) ?? (lane.token && { ...lane.token }));
     const stop = stops.get(lane) ?? null;
-    if (refusalKindOf(row) !== 'stop') stops.set(lane, accept(stop, token, call, failed));
+    if (row.lookup !== undefined) stops.set(lane, afterLookup(stop, token, call));
+    else if (refusalKindOf(row) !== 'stop') stops.set(lane, accept(stop, token, call, failed));
     else if (!row.isLive) stops.set(lane, refuse(stop, token, call));
     else if (token !== null) refuseLiveCall(token, call);
     if (token !== null && !isDeepStrictEqual(token, lane.token)) tokens.set(key, token);

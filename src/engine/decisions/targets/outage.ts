@@ -146,8 +146,14 @@ function remember(level: Target, { row }: Call, own: Failure): void {
   const others = level.memory.failures?.filter(isOther) ?? [];
   // Jobs without blame are the evidence for a real outage, so they are forgotten last.
   others.sort((one, other) => Number(other.blame === 'sure') - Number(one.blame === 'sure'));
-  level.memory.failures = [...others.slice(-row.outage!.failures), own];
+  const isOfLookups = row.lookup !== undefined && !haveCallsFailed(level);
+  level.memory.failures = [...others.slice(-row.outage!.failures), isOfLookups ? { ...own, isOfLookups } : own];
   level.failed_job = own.jobId;
+}
+
+/** An API can answer searches while its writes fail. So only the success of a call ends what calls have begun. */
+export function haveCallsFailed({ memory }: Target): boolean {
+  return memory.failures?.some(({ isOfLookups }) => !isOfLookups) === true;
 }
 
 /** No call has had a response since an outage closed it. */

@@ -105,6 +105,8 @@ export interface Failure {
   readonly foundApiDown?: boolean;
   /** The failure has held the job, and no call has succeeded since. */
   readonly isHeld?: boolean;
+  /** It is the failure of a lookup, and so were all that came before it. */
+  readonly isOfLookups?: boolean;
   /** Earlier releases have stored only jobs without blame. */
   readonly blame?: Blame;
 }

@@ -13,7 +13,7 @@
 
 import { messageOfRow } from '../outcome/settle-row.ts';
 import { amend } from '../packs/riders.ts';
-import { isSuccess, isToBlame, surelyWorkedMs } from './blame.ts';
+import { isSuccess, isToBlame, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { excuse } from './outage.ts';
 import type { Call, Stop, Token } from './state.ts';
 
@@ -41,8 +41,7 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   const { jobId, row, nowMs, lane } = call;
   if (stop !== null && isProbe(stop, call)) {
     // The next probe gets a new token.
-    if (token !== null && !hasOldCredentials(token, call) && (token.quietUntilMs ?? 0) <= nowMs)
-      Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: nowMs + quietMs });
+    dropToken(token, call);
     // `fn.first_refusals` reads the code. Release 1.0.0 reads the end of the sentence, so that must stay as it is.
     if (!stop.refused.includes(jobId))
       amend(call, (each) => ({ ...each, code: 'stop_probe', error: 'the lane is still stopped (stop_probe)' }));
@@ -90,6 +89,21 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   // No other job can show who is to blame, so this one waits until a token may be fetched.
   else amend(call, (each) => ({ ...each, next: { kind: 'scheduled', reason: null, delayMs: quietForMs } }));
   return resumed(next, call, nowMs);
+}
+
+/**
+ * Credentials can have the right to write but not to read, or the reverse. So a lookup begins no stop, and blames no job.
+ * If it succeeds as the probe, the other lookups may follow, and the next call is a try.
+ */
+export function afterLookup(stop: Stop | null, token: Token | null, call: Call): Stop | null {
+  if (refusalKindOf(call.row) === 'stop') dropToken(token, call);
+  if (stop === null || !isProbe(stop, call)) return stop;
+  return isSuccess(call.row) ? resumed(stop, call, call.nowMs) : postponeProbe(stop, call);
+}
+
+function dropToken(token: Token | null, call: Call): void {
+  if (token === null || hasOldCredentials(token, call) || (token.quietUntilMs ?? 0) > call.nowMs) return;
+  Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: call.nowMs + quietMs });
 }
 
 /** Repeats a refused live call once, if it can get another token. Otherwise its caller gets the response. */

@@ -36,7 +36,7 @@ export function toRow(
   const answer = result?.kind === 'answered' ? result.answer : null;
   const failed =
     result !== null && failedAsInOutage(result, settlement) && !gaveUpEarly(job, upstream, settlement, callMs);
-  const { outcome, reconciliation, pathProbe, code } = settlement;
+  const { outcome, reconciliation, pathProbe } = settlement;
   const row: SettleRow = {
     jobId: job.jobId,
     epoch: job.epoch,
@@ -71,7 +71,8 @@ export function toRow(
   };
   if (outcome === 'success') return row;
   const isOfRun = 'mayIgnoreKeys' in upstream;
-  return { ...row, ...(code && { code }), ...(pathProbe && { pathProbe }), ...(isOfRun && { isOfRun }) };
+  const { record: _, ...decided } = settlement;
+  return { ...decided, ...row, ...(isOfRun && { isOfRun }) };
 }
 
 /**

@@ -1,8 +1,7 @@
 /**
  * One attempt, as a pipeline: builds the request, sends it, decides what the response means, and returns the row for the
- * settle. If the outcome of an earlier call is unknown and the upstream supports it, the attempt sends a reconcile call
- * instead. A job that leads a pack makes one call for all its jobs (`pack-row.ts`).
- * In an outage, it may send a GET of `outage.probe_path` instead. It uses no database and never throws: every error becomes an outcome.
+ * settle. A question can take the place of the job's call (`question.ts`). A job that leads a pack makes one call for all its jobs
+ * (`pack-row.ts`). It uses no database and never throws: every error becomes an outcome.
  */
 import { randomBytes } from 'node:crypto';
 import type { Clock } from '../../../system/clock.ts';
@@ -10,13 +9,11 @@ import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts
 import type { Logger } from '../../../system/logger.ts';
 import type { NotSent } from '../../decisions/credentials/fill-secrets.ts';
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
+import { keptBytesOf } from '../../decisions/outcome/answer-body.ts';
 import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import { isEventStream } from '../../decisions/outcome/event-stream.ts';
-import { decidePathProbe } from '../../decisions/outcome/path-probe.ts';
 import { costsByUnit, readQuota } from '../../decisions/outcome/rate-headers.ts';
-import { decideReconciliation } from '../../decisions/outcome/reconcile.ts';
 import {
-  asksFirst,
   decideSettlement,
   heldUnknown,
   refuseLateResend,
@@ -26,10 +23,12 @@ import {
 import { forAllJobs, type SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { refuseUnknownAccount } from '../../decisions/outcome/unknown-account.ts';
 import { isTooLateToRepeat } from '../../decisions/packs/decide-pack.ts';
+import { elementAnswer } from '../../decisions/packs/element-answer.ts';
 import { amend } from '../../decisions/packs/riders.ts';
-import { buildGet, buildOutboundRequest, buildReconcileRequest } from '../../decisions/requests/build-request.ts';
+import { buildOutboundRequest } from '../../decisions/requests/build-request.ts';
 import type { RequestSources } from '../../decisions/requests/finish-request.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
+import { buildQuestion, type Question, questionOf } from '../../decisions/requests/question.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
@@ -107,7 +106,7 @@ async function makeAttempt(
   live: LiveSteps | undefined,
 ): Promise<SettleRow> {
   const { clock, faultPoints = noFaultPoints } = deps;
-  const purpose = purposeOf(job, upstream);
+  let question: Question | null = null;
   const pack = job.pack ? openPack(job, job.pack) : undefined;
   const endedAfterMs = () => clock.monotonicMs() - terms.startedAtMs;
   const conclude = async (result: CallResult, accept?: string): Promise<SettleRow> => {
@@ -119,23 +118,28 @@ async function makeAttempt(
     let row: SettleRow;
     if (pack !== undefined) row = await packRow(pack, upstream, { ...ended, accept }, context);
     else {
-      const settlement = decisions[purpose](job, upstream, result, context);
-      const isStored = answer !== null && purpose === 'job' && live === undefined;
-      const response = isStored ? await responseToStore(answer, upstream, settlement, { job, accept }) : null;
-      row = toRow(job, upstream, settlement, { result, response, endedAfterMs: afterMs, callMs });
+      const settlement = (question?.decide ?? decideSettlement)(job, upstream, result, context);
+      const record = answer && settlement.record && elementAnswer(answer, settlement.record, keptBytesOf(upstream));
+      const stored = record ?? (question === null && live === undefined ? answer : null);
+      const response = stored && (await responseToStore(stored, upstream, settlement, { job, accept }));
+      const own = record && result.kind === 'answered' ? { ...result, answer: record } : result;
+      row = toRow(job, upstream, settlement, { result: own, response, endedAfterMs: afterMs, callMs });
     }
     return answer === null ? row : withQuota(row, pack?.call ?? job, upstream, answer, clock, callMs);
   };
   try {
+    const ofAccount = upstreamOfAccount(upstream, job.account);
+    question = questionOf(job, ofAccount, deps);
     const refused =
-      refuseUnknownAccount(job, upstream) ?? (purpose === 'job' ? refuseRepeat(job, pack, upstream) : null);
+      refuseUnknownAccount(job, upstream) ?? (question === null ? refuseRepeat(job, pack, upstream) : null);
     if (refused !== null) return forAllJobs(job, { ...toRow(job, upstream, refused, noCall), permitUnused: true });
     const watched = deps.secretWatch?.watchCall();
     const sources = watched === undefined ? deps : { ...deps, readSecret: watched.readSecret };
     const request =
       live?.build(sources) ??
       pack?.notSent ??
-      buildRequest(pack?.call ?? job, upstreamOfAccount(upstream, job.account), sources, traceparent);
+      (question && buildQuestion(question, job, ofAccount, sources, traceparent)) ??
+      buildOutboundRequest(pack?.call ?? job, ofAccount, sources, traceparent);
     const sent = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
     const isStream = sent.kind === 'answered' && isEventStream(contentTypeOf(sent.answer));
     const result = live?.read(sent) ?? (isStream ? await readStream(sent, job, upstream) : sent);
@@ -148,33 +152,10 @@ async function makeAttempt(
   }
 }
 
-function purposeOf(job: ClaimedJob, upstream: Upstream): keyof typeof decisions {
-  if (job.probesPath) return 'probe';
-  return !job.pack && asksFirst(job, upstream) ? 'reconcile' : 'job';
-}
-
 /** Holds or ends what the API may no longer recognise by its key. null: the call may be made. */
 function refuseRepeat(job: ClaimedJob, pack: OutboundPack | undefined, upstream: Upstream): Settlement | null {
   if (pack === undefined) return refuseLateResend(job, upstream);
   return isTooLateToRepeat(pack, upstream) ? { ...spendNothing(job, null), next: heldUnknown } : null;
-}
-
-const decisions = { job: decideSettlement, reconcile: decideReconciliation, probe: decidePathProbe };
-
-function buildRequest(
-  job: ClaimedJob,
-  upstream: Upstream,
-  sources: RequestSources,
-  traceparent: string,
-): OutboundRequest | NotSent {
-  if (job.probesPath) {
-    const path = upstream.outage?.probe_path;
-    if (path == null)
-      return { kind: 'not_sent', code: 'invalid_path', error: 'the upstream has no probe_path any more' };
-    return buildGet(job, upstream, path, { traceparent }, sources);
-  }
-  if (!job.pack && asksFirst(job, upstream)) return buildReconcileRequest(job, upstream, sources, traceparent);
-  return buildOutboundRequest(job, upstream, sources, traceparent);
 }
 
 /** The refusal of a secret that has changed since says nothing about the lane. */

@@ -1,10 +1,10 @@
 /**
- * The fields and values of definitions that release 1.0.0 cannot read. It reads `retry`, `outage` and rules strictly, so one
+ * The fields and values of definitions that an earlier release cannot read. It reads `retry`, `outage` and rules strictly, so one
  * unknown member stops its claims. It ignores an unknown field at the top, and would send calls without it.
  * So a new field is optional in its schema, and is stored and shown only while it is in use.
  */
 
-import { type Release, release1_1, takeOverFor } from '../../../db/take-over.ts';
+import { type Release, release1_1, release1_2, takeOverFor } from '../../../db/take-over.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import { valuesAt } from '../../../system/json/json-pointer.ts';
 import { pathSecretsIn } from '../../decisions/credentials/path-secrets.ts';
@@ -37,6 +37,7 @@ export const newFeatures: readonly NewFeature[] = [
     release1_1,
   ),
   ...newCredentials('standard_webhooks', ['secret'], release1_1),
+  { kind: 'upstreams', pointer: '/lookups', since: release1_2 },
 ];
 
 /** A new type of credentials, with the fields that no older type has. */

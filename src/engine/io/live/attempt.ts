@@ -99,7 +99,13 @@ async function makeCall(
 
 /** The caller needs the whole body, and decides by itself what follows an error. */
 function forLiveCalls(upstream: Upstream): Upstream {
-  return { ...upstream, reconcile: null, on_unknown: 'resend', answers: { ...upstream.answers, keep: 'full' } };
+  return {
+    ...upstream,
+    reconcile: null,
+    lookups: undefined,
+    on_unknown: 'resend',
+    answers: { ...upstream.answers, keep: 'full' },
+  };
 }
 
 function withEvents(sent: CallResult, relay: Relay | undefined, isAborted: boolean): CallResult {

@@ -169,7 +169,7 @@ export async function fullestInterval(
 
 /** SQL for what the claim expected the call `c` of the job `j` to cost under a limit that is no job limit. */
 export function estimateOf(limit: string): string {
-  return `coalesce((c.pack_costs ->> ${limit})::bigint, (j.costs ->> ${limit})::bigint, j.cost)`;
+  return `coalesce(c.question_cost, (c.pack_costs ->> ${limit})::bigint, (j.costs ->> ${limit})::bigint, j.cost)`;
 }
 
 /** SQL for what a limit counts of this cost of the job `j`. */
@@ -188,8 +188,9 @@ export function sentCalls(from: string, to: string): string {
     select job_id, started_at, coalesce(greatest(sent_at, booked_for), started_at) as at, costs,
            case when outcome = 'throttled'
                 then ended_at + least(coalesce(retry_after_ms, 0), 1e10) * interval '1 millisecond' end as cools_until,
-           case when pack_size > 1 then (select p.costs from sluice.packs p where p.id = pack_id) end as pack_costs
+           case when pack_size > 1 then (select p.costs from sluice.packs p where p.id = pack_id) end as pack_costs,
+           null::int as question_cost
       from sluice.attempts where ${admitted} and rides is null and (sent_at is not null or outcome = 'unknown')
     union all
-    select job_id, started_at, sent_at, null, null, null from sluice.reconciliations where ${admitted} and sent_at is not null)`;
+    select job_id, started_at, sent_at, null, null, null, cost from sluice.reconciliations where ${admitted} and sent_at is not null)`;
 }

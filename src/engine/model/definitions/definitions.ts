@@ -8,6 +8,7 @@ import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
 import { algorithmFields, algorithmNames } from '../windows/rate-window.ts';
 import { accountOriginsSchema } from './account-origins.ts';
 import { costFromSchema } from './costs.ts';
+import { lookupsSchema } from './lookup.ts';
 import { packsSchema } from './pack-entry.ts';
 import { conditionsSchema, rulesSchema } from './rule.ts';
 
@@ -84,7 +85,9 @@ export const reconcileSchema = z.strictObject({
   path: z
     .string()
     .regex(/^\//, 'must start with /')
-    .describe('Sluice sends a GET to this path; `{key}` is replaced by the outbound key, percent-encoded'),
+    .describe(
+      "Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that",
+    ),
   applied_when: z
     .array(reconcileEntry)
     .min(1)
@@ -249,11 +252,17 @@ export const upstreamSchema = z.strictObject({
     .describe(
       'Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection',
     ),
+  lookups: lookupsSchema
+    .overwrite(unlessUnused)
+    .optional()
+    .describe(
+      'For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies',
+    ),
   reconcile: reconcileSchema
     .nullable()
     .default(null)
     .describe(
-      'If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job',
+      'The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job',
     ),
   pace: z
     .enum(['auto', 'even', 'off'])

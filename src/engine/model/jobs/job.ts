@@ -47,8 +47,21 @@ export interface Ledger {
   readonly outcomeUnknown: boolean;
   /** With `outcomeUnknown`: since the end of the last call on which the API may still be working. */
   readonly doubtAgeMs?: number | null;
-  /** Reconcile calls in a row without a clear result. */
+  /** Searches for its record in a row without a clear result. */
   readonly reconcileFailures: number;
+  /** It would be held if no search could end its doubt. So it must not make its own call. */
+  readonly asksFirst?: boolean;
+  readonly lastCall?: LastCall | null;
+}
+
+/** The last call of a job that the API may have handled. */
+export interface LastCall {
+  /** Since its end. */
+  readonly ageMs: number;
+  /** It has held the job, and a person has decided to send the job again. */
+  readonly isRetried: boolean;
+  /** Of its pack. null: it was an ordinary call. */
+  readonly isRepeatable: boolean | null;
 }
 
 /** The ledger of a job under its first lease. */

@@ -69,3 +69,8 @@ export type CallResult =
       readonly bodyError?: string;
       readonly bodyTimedOut?: boolean;
     };
+
+/** Whether the worker itself has kept the call from leaving. */
+export function isWithdrawn(result: CallResult): boolean {
+  return result.kind === 'permit_expired' || (result.kind === 'not_sent' && result.code === cancelledCode);
+}

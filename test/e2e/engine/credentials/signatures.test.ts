@@ -10,15 +10,13 @@ import t, { type Test } from 'tap';
 import { type OldestVersion, selectOldestVersion } from '../../../../src/db/program-version.ts';
 import { release1_1 } from '../../../../src/db/take-over.ts';
 import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
-import {
-  buildGet,
-  buildLiveRequest,
-  buildReconcileRequest,
-} from '../../../../src/engine/decisions/requests/build-request.ts';
+import { buildLiveRequest } from '../../../../src/engine/decisions/requests/build-request.ts';
 import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
+import { buildQuestion } from '../../../../src/engine/decisions/requests/question.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { listen } from '../../../support/listen.ts';
+import { buildSearch } from '../../../support/questions.ts';
 import { newKey, recordingServer, useVault } from '../../../support/vault-api.ts';
 
 const aws = {
@@ -157,8 +155,8 @@ t.test('a probe, a reconcile call and a live call are signed too', async (t) => 
   const live = { method: 'POST', path: '/a', headers: { 'idempotency-key': 'mine' }, body: Buffer.from('{}') };
   const build = (job: ReturnType<typeof claimedJob>) =>
     [
-      buildGet(job, api, '/health', {}, sources),
-      buildReconcileRequest(job, { ...api, reconcile: api.reconcile! }, sources, ''),
+      buildQuestion({ path: '/health' }, job, api, sources, ''),
+      buildSearch(job, { ...api, reconcile: api.reconcile! }, sources, ''),
       buildLiveRequest(live, job, api, sources),
     ].map((request) => {
       const { method, url, headers, body } = request as OutboundRequest;

@@ -2,10 +2,7 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import t from 'tap';
-import {
-  buildOutboundRequest,
-  buildReconcileRequest,
-} from '../../../../src/engine/decisions/requests/build-request.ts';
+import { buildOutboundRequest } from '../../../../src/engine/decisions/requests/build-request.ts';
 import { checkItemHeaders, checkPath } from '../../../../src/engine/decisions/requests/check-item.ts';
 import { outboundKey } from '../../../../src/engine/decisions/requests/outbound-key.ts';
 import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
@@ -14,6 +11,7 @@ import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { isConnectionHeader } from '../../../../src/system/request/request-rules.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { buildSearch } from '../../../support/questions.ts';
 
 const trace = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
 
@@ -207,7 +205,7 @@ t.test('buildOutboundRequest', async (t) => {
   });
 });
 
-t.test('buildReconcileRequest', async (t) => {
+t.test('buildSearch', async (t) => {
   const question = (
     job: Partial<ClaimedJob> = {},
     path = '/charges?key={key}',
@@ -216,7 +214,7 @@ t.test('buildReconcileRequest', async (t) => {
   ) => {
     const { reconcile, ...others } = upstream({ ...definition, reconcile: { path } });
     if (reconcile === null) throw new Error('cannot be');
-    return buildReconcileRequest(
+    return buildSearch(
       claimedJob(job),
       { ...others, reconcile },
       { readSecret: (name) => secrets[name], clock: { wallMs: () => 0 } },

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
 import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
-import { buildReconcileRequest } from '../../../../src/engine/decisions/requests/build-request.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
+import { buildSearch } from '../../../support/questions.ts';
 
 const path = '/issues?q={key}';
 const none = { status: 200, body: { '': { empty: true } } };
@@ -84,7 +84,7 @@ t.test('the body of a reconcile call is read, however little of an answer is kep
   for (const answers of [{ keep: 'none' }, { keep: 'full', max_bytes: 1 }]) {
     const definition = upstream({ reconcile: { path }, answers });
     const asked = { ...definition, reconcile: definition.reconcile! };
-    t.has(buildReconcileRequest(claimedJob(), asked, { readSecret: () => undefined, clock: { wallMs: () => 0 } }, ''), {
+    t.has(buildSearch(claimedJob(), asked, { readSecret: () => undefined, clock: { wallMs: () => 0 } }, ''), {
       parsesBody: true,
     });
   }

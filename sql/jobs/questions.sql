@@ -1,0 +1,76 @@
+-- What the database knows of the questions about a job (src/engine/decisions/requests/question.ts). A job with
+-- `asks_first` never makes its own call, so it costs 1 and joins no pack. A settle and a retry write that column.
+
+-- `LastCall` (src/engine/model/jobs/job.ts). null: the job has made no call.
+create function fn.last_call(p_job uuid, p_decided timestamptz, p_now timestamptz) returns json
+language plpgsql stable as $$
+begin
+  return (
+    select json_build_object(
+             'ageMs', fn.age_ms(greatest(a.ended_at, a.late_at), p_now), 'isRetried', p_decided > a.ended_at is true,
+             'isRepeatable', (select p.is_repeatable from sluice.packs p where p.id = a.pack_id))
+      from sluice.attempts a
+     where a.job_id = p_job and fn.may_be_handled(a)
+     order by a.number desc
+     limit 1);
+end $$;
+
+-- What the last question after this call has seen, if it left the doubt. Otherwise null.
+create function fn.question_message(a sluice.attempts) returns text language plpgsql stable as $$
+begin
+  return (select q.error
+            from sluice.reconciliations q
+           where q.job_id = a.job_id and q.epoch > a.epoch
+           order by q.epoch desc
+           limit 1);
+end $$;
+
+-- Whether a lookup may find the record of a job that a person retries. Only the address that got the call is asked.
+create function fn.may_look_up(j sluice.jobs, p_lane bigint, p_first_sent timestamptz) returns boolean
+language plpgsql stable as $$
+declare
+  v_lookups jsonb := (select u.definition -> 'lookups' from sluice.upstreams u where u.name = j.upstream collate "C");
+begin
+  if p_first_sent is null or j.sealed_pack is not null or fn.pack_entry_of(j, v_lookups) is null then
+    return false;
+  end if;
+  return not fn.has_moved(j.upstream, p_lane, (select max(a.started_at) from sluice.attempts a where a.job_id = j.id));
+end $$;
+
+-- The number under which sluice.answers has the long body of a question that has ended its job.
+create function fn.number_of_question() returns int language sql immutable as $$
+  select 0
+$$;
+
+-- The response that ended a job: that of its last call, or the record that a lookup has found.
+create function fn.deciding_response(p_job uuid, p_status smallint, p_calls int, p_evidence text)
+returns table (
+  number int, excerpt text, truncated boolean, sha256 bytea, content_type text, headers text, message text,
+  lacks_answer boolean
+) language sql stable as $$
+  select a.number, a.excerpt, a.truncated, a.sha256, a.content_type, a.headers, a.message, fn.lacks_answer(a)
+    from sluice.attempts a
+   where a.job_id = p_job and a.number = p_calls and p_status is not null and p_evidence is distinct from 'reconciled'
+  union all
+  select fn.number_of_question(), q.excerpt, q.truncated, q.sha256, null, q.headers, null, false
+    from sluice.reconciliations q
+   where q.job_id = p_job and q.verdict = 'applied' and p_status is not null and p_evidence = 'reconciled'
+$$;
+
+-- A step of a settle: stores what the questions have seen, and which jobs ask next.
+create function fn.record_questions(p_ended fn.ended[], p_outcomes fn.outcome[]) returns void language plpgsql as $$
+begin
+  insert into sluice.reconciliations (
+    job_id, epoch, started_at, sent_at, at, status, verdict, error, cost, excerpt, truncated, sha256, headers)
+  select e.job_id, e.epoch, e.admitted_at, e.sent_at, e.ended_at, o.status, o.verdict, o.error,
+         (select 1 from sluice.jobs x where x.id = e.job_id and x.asks_first), answer.*
+    from unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+    left join lateral (
+      select o.excerpt, o.truncated, decode(o.sha256, 'hex'), o.headers where o.has_answer) answer on true
+   where o.verdict is not null;
+  update sluice.jobs x set asks_first = o.asks_first
+    from unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+   where o.asks_first is not null and x.id = any (array[o.job_id]);
+end $$;

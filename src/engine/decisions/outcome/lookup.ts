@@ -1,0 +1,81 @@
+/**
+ * Finds the entry of `lookups` for a job, and the job's record in the response. A wrong "applied" loses a call, and a wrong
+ * "absent" doubles one, so every doubt makes the response unclear. `reconcile.ts` decides what follows for the job.
+ */
+import { parseJson } from '../../../system/json/json-pointer.ts';
+import { asKey, jsonAt, jsonElements } from '../../../system/json/json-spans.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { type Lookup, placeholderPattern } from '../../model/definitions/lookup.ts';
+import { matchPath } from '../../model/definitions/path-pattern.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { answerUtf8, contentTypeOf } from './answer-text.ts';
+import { matchesBody } from './conditions.ts';
+import type { Finding } from './reconcile-verdict.ts';
+
+export interface JobLookup {
+  readonly entry: Lookup;
+  /** The value at `key`. */
+  readonly reference: string;
+  /** `get`, filled in. */
+  readonly path: string;
+}
+
+export type JobRequest = Pick<ClaimedJob, 'method' | 'path' | 'body' | 'bodyIsText'>;
+
+/** Dots would lead to another path, and a quote could end a text in the API's query language. Half a character has no encoding. */
+const unusableReference = /^\.*$|["'\\]|\p{Surrogate}/u;
+
+/** null: the job is treated as without lookups. */
+export function findLookup(
+  { method, path, body, bodyIsText }: JobRequest,
+  { lookups }: Pick<Upstream, 'lookups'>,
+): JobLookup | null {
+  if (lookups === undefined || body === null || bodyIsText) return null;
+  for (const entry of lookups) {
+    const stars = entry.method === method ? matchPath(entry.path, path) : null;
+    if (stars === null || (entry.body !== undefined && !matchesBody(entry.body, parseJson(body)))) continue;
+    const reference = asKey(jsonAt(Buffer.from(body), [entry.key])?.[0]);
+    if (reference === null || unusableReference.test(reference)) return null;
+    return { entry, reference, path: fillPath(entry.get, reference, stars) };
+  }
+  return null;
+}
+
+function fillPath(get: string, reference: string, stars: readonly string[]): string {
+  return get.replace(placeholderPattern, (_, name: string, at: number) => {
+    if (name === 'key') return encodeURIComponent(reference);
+    // It is encoded as a segment, in which these characters have no meaning.
+    const star = stars[Number(name) - 1]!;
+    return get.lastIndexOf('?', at) === -1 ? star : star.replace(/[&+;=]/g, encodeURIComponent);
+  });
+}
+
+/** @param status the status that the response counts as */
+export function findRecord({ entry, reference }: JobLookup, answer: UpstreamAnswer, status: number): Finding {
+  const { list, key, record_key = key } = entry;
+  if (status === 404 && list === undefined) return { verdict: 'absent' };
+  if (status < 200 || status > 299) return unclear('');
+  if (!answer.complete) return unclear(', but its body is too long or broke off');
+  const text = answerUtf8(answer.body, contentTypeOf(answer));
+  const json = text && jsonAt(text, [''])?.[0];
+  if (!json) return unclear(', but not with JSON');
+  const records = list === undefined ? [json] : recordsAt(json, list);
+  if (records === null) return unclear(`, but has no array at "${list}"`);
+  if (records.length === 0) return { verdict: 'absent' };
+  const [record, second] = records.filter((each) => asKey(jsonAt(each, [record_key])?.[0]) === reference);
+  if (record === undefined) return unclear(`, but no record in it has the job's reference at "${record_key}"`);
+  return second === undefined ? { verdict: 'applied', record } : { verdict: 'several' };
+}
+
+/** Some APIs leave an empty array out, as in `{ "QueryResponse": {} }`. A bare `{}` could be any response. */
+function recordsAt(json: Buffer, list: string): Buffer[] | null {
+  const parentPointer = list.slice(0, Math.max(0, list.lastIndexOf('/')));
+  const [array, parent] = jsonAt(json, [list, parentPointer])!;
+  if (array !== undefined) return jsonElements(array);
+  return parentPointer !== '' && /^\{\s*\}$/.test(parent?.toString() ?? '') ? [] : null;
+}
+
+function unclear(why: string): Finding {
+  return { verdict: 'unclear', why };
+}

@@ -1,0 +1,50 @@
+/** An entry of `lookups` on an upstream: how to find the record that a call creates, at an API without idempotency keys. */
+import { z } from 'zod';
+import { jsonPointerOrRootSchema, jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+import { storableTextSchema } from '../../../system/storable-text.ts';
+import { packEntrySchema } from './pack-entry.ts';
+import { conditionsSchema } from './rule.ts';
+
+/** `{key}`, or the number of a `*` in `path`. */
+export const placeholderPattern = /\{(\w+)\}/g;
+
+const lookupSchema = z
+  .strictObject({
+    method: z.enum(['POST', 'PUT']).describe('The method of the calls that create a record'),
+    path: packEntrySchema.shape.path,
+    body: conditionsSchema.shape.body.describe(
+      "Conditions on the job's body, as in a rule. Use them if one path both creates and updates",
+    ),
+    key: jsonPointerSchema.describe("Points to the unique reference of the record in the job's body"),
+    get: storableTextSchema
+      .max(2000)
+      .describe(
+        'The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched',
+      ),
+    list: jsonPointerOrRootSchema
+      .optional()
+      .describe(
+        'Points to the array of records in the response; `""` is the whole body. Default: the response is one record',
+      ),
+    record_key: jsonPointerSchema.optional().describe('Points to the reference in a record. Default: `key`'),
+    absent_after_s: z
+      .number()
+      .min(0)
+      .max(2_592_000)
+      .optional()
+      .describe(
+        'If the record is missing so long after the call, the job is sent again. Default: a missing record proves nothing, and the job is held',
+      ),
+  })
+  .superRefine(({ path, get }, context) => {
+    const refuse = (message: string) => context.addIssue({ code: 'custom', path: ['get'], message });
+    const known = path.split('*').map((_, at) => (at === 0 ? '{key}' : `{${at}}`));
+    const used: string[] = get.match(placeholderPattern) ?? [];
+    const unknown = used.find((name) => !known.includes(name));
+    if (unknown !== undefined) refuse(`has ${unknown}, but can have only ${known.join(', ')}`);
+    else if (used.length === 0) refuse('must have {key}, which stands for the reference of the record');
+  });
+
+export const lookupsSchema = z.array(lookupSchema).max(50);
+
+export type Lookup = z.output<typeof lookupSchema>;

@@ -1,0 +1,224 @@
+/** A search for its record ends the doubt about a job, and nothing else lets an unsafe call be sent again. */
+import t from 'tap';
+import { reap } from '../../../src/engine/worker/maintenance.ts';
+import { systemClock } from '../../../src/system/clock.ts';
+import { passTime } from '../../support/counted-clock.ts';
+import { elements, lost, response, usePackedJobs } from '../../support/packed-jobs.ts';
+
+const lookup = {
+  method: 'POST',
+  path: '/orders',
+  key: '/ref',
+  get: '/orders?ref={key}',
+  list: '/orders',
+  absent_after_s: 60,
+};
+const order = (ref, fields = {}) => ({ idempotency_key: ref, path: '/orders', body: { ref }, ...fields });
+const listing = (...refs) => response(200, { orders: refs.map((ref) => ({ id: `id-${ref}`, ref })) });
+const findsAll = ({ names }) => listing(names);
+const created = response(201, { id: 'new' });
+
+async function setup(t, upstream = {}, ofPack = {}) {
+  // The first use of lookups takes the database over.
+  const store = await usePackedJobs(t, { idempotency_header: null, lookups: [lookup], ...upstream }, ofPack, {
+    fresh: true,
+  });
+  /** Lets time pass, and returns the requests of one claim. */
+  async function after(seconds, respond, slots = 20) {
+    await passTime(store, seconds * 1000);
+    const requests = [];
+    await store.work((call, { path }) => {
+      requests.push(`${call.method} ${path}`);
+      return typeof respond === 'function' ? respond(call) : respond;
+    }, slots);
+    return requests;
+  }
+  return {
+    ...store,
+    after,
+    async lose(...items) {
+      await store.add(...items);
+      await store.work(lost);
+    },
+    async repeat(times, respond) {
+      const requests = [];
+      for (let round = 0; round < times; round += 1) requests.push(...(await after(1000, respond)));
+      return requests;
+    },
+    results: async () => (await store.get('/v1/results')).body.items,
+  };
+}
+
+t.test('the found record is the answer of the job, short or long', async (t) => {
+  const { add, after, job, results, get } = await setup(t);
+  await add(order('a'), order('b'));
+  await after(0, response(502, 'x'.repeat(30_000)));
+  const records = [{ ref: 'a' }, { ref: 'b', text: 'y'.repeat(30_000) }];
+  await after(1, response(200, { orders: [{ ref: 'ab' }, ...records] }));
+  for (const record of records) {
+    const result = (await results()).find(({ idempotency_key }) => idempotency_key === record.ref);
+    t.hasStrict(result, { state: 'succeeded', evidence: 'reconciled', status: 200, complete: true, body: record });
+    const excerpt = JSON.stringify(record);
+    t.hasStrict(await job(record.ref), { attempts_used: 1, response: { status: 200, excerpt } });
+    t.ok(JSON.stringify((await get(`/v1/receipts/${record.ref}`)).body).includes(JSON.stringify(excerpt)));
+  }
+});
+
+t.test('a missing record counts only after absent_after_s since the latest call', async (t) => {
+  const { lose, after, states } = await setup(t);
+  await lose(order('a'));
+  for (const ending of [lost, created]) {
+    t.same(await after(58, listing()), ['GET /orders?ref=a']);
+    t.same(await after(3, listing()), ['GET /orders?ref=a']);
+    t.same(await after(0, ending), ['POST /orders']);
+  }
+  t.same(await states(), { succeeded: 'a' });
+});
+
+t.test('ten unclear results hold the job, and a retry looks once more before it sends', async (t) => {
+  const { lose, after, repeat, results, act, states } = await setup(t);
+  await lose(order('a'), order('b'));
+  t.equal((await repeat(12, listing('other'))).length, 20);
+  t.same(await states(), { held: 'ab' });
+  t.match((await results())[0].message, /no record in it has the job's reference/);
+  await act('a', 'retry');
+  await act('b', 'retry');
+  await after(0, listing('b'));
+  t.same(await after(0, created), ['POST /orders']);
+  t.same(await states(), { succeeded: 'ab' });
+});
+
+t.test('throttles, stops and an outage within for_s hold no job', async (t) => {
+  const { lose, add, after, repeat, states } = await setup(t, { retry: { for_s: 86_400 } });
+  await lose(order('a'));
+  for (const status of [429, 502, 401]) t.equal((await repeat(11, response(status))).length, 11);
+  await add(order('b'));
+  t.same(await after(0, created), ['POST /orders'], 'a refused lookup stops no call');
+  await after(1000, findsAll);
+  t.same(await states(), { succeeded: 'ab' });
+});
+
+t.test('a lookup that is refused for a day holds its job', async (t) => {
+  const { lose, after, repeat, states } = await setup(t);
+  await lose(order('a'));
+  await after(86_400, response(401));
+  await repeat(10, response(401));
+  t.same(await states(), { held: 'a' });
+});
+
+t.test('a search that works does not end an outage of calls', async (t) => {
+  const { add, after, repeat, states } = await setup(t, { outage: { failures: 2 } });
+  await add(order('a'), order('b'));
+  await after(0, response(502));
+  await repeat(2, findsAll);
+  t.same(await states(), { succeeded: 'ab' });
+  await add(order('c'), order('d'));
+  t.same(await after(1, created), ['POST /orders']);
+});
+
+t.test('a lookup as the probe of a stop fails no job, and the next call is a try', async (t) => {
+  const { lose, add, after, states } = await setup(t, { retry: { base_ms: 1 } });
+  await lose(order('a'));
+  await after(20, listing());
+  await add(order('b'), order('c'), order('d'));
+  await after(0, response(401), 1);
+  await after(0, response(401), 1);
+  t.same(await after(70, findsAll), ['GET /orders?ref=a']);
+  t.same(await after(0, created), ['POST /orders']);
+  t.equal((await states()).failed, undefined);
+});
+
+t.test('a lookup costs 1, in the window and in its audit', async (t) => {
+  const { putLimit, lose, after, get } = await setup(t);
+  await putLimit('daily', { limit: 8, per: 86_400, upstreams: ['api'] });
+  await lose(order('a', { cost: 7 }));
+  t.same(await after(1, findsAll), ['GET /orders?ref=a']);
+  t.equal((await get('/admin/rate-windows/daily/audit')).body.max_starts, 8);
+});
+
+t.test('a job is held if a rule says so, or if its lookup or its address is gone', async (t) => {
+  const { add, lose, after, define, job, act, states } = await setup(t, { rules: [{ status: 418, then: 'hold' }] });
+  await add(order('a'));
+  await after(0, response(418));
+  await lose(order('b'));
+  await define({ lookups: [] });
+  t.same(await after(100, created), []);
+  t.same(await states(), { held: 'ab' });
+  await define();
+  await lose(order('c'));
+  await define({ base_url: 'https://other.example.test' });
+  t.equal((await job('c')).reason, 'upstream_changed');
+  await act('c', 'retry');
+  t.same(await after(100, created), ['POST /orders']);
+});
+
+t.test('with keys, a lookup comes only when the key has expired', async (t) => {
+  const { lose, after } = await setup(t, { idempotency_header: 'Idempotency-Key', key_ttl_s: 100 });
+  await lose(order('a'));
+  t.same(await after(1, lost), ['POST /orders']);
+  t.same([...(await after(200, findsAll)), ...(await after(0, findsAll))], ['GET /orders?ref=a']);
+});
+
+t.test('a crash during the call or the lookup leads to a lookup', async (t) => {
+  const { add, claim, database, after, job } = await setup(t);
+  await add(order('a'));
+  for (const _ of ['call', 'lookup']) {
+    await passTime({ database }, 10_000);
+    await claim();
+    await database.query(`update sluice.workers set lease_expires_at = 'epoch'`);
+    t.equal(await reap({ database, clock: systemClock }), 1);
+    await database.query(`update sluice.workers set lease_expires_at = 'infinity'`);
+  }
+  t.same(await after(10, findsAll), ['GET /orders?ref=a']);
+  t.equal((await job('a')).attempts.length, 1);
+});
+
+for (const [idempotency_header, doubt] of [
+  [null, lost],
+  ['Idempotency-Key', response(422)],
+]) {
+  t.test(
+    `each job of a PUT pack is looked up alone, and the missing ones share a pack (${idempotency_header})`,
+    async (t) => {
+      const ofPack = {
+        ...lookup,
+        method: 'PUT',
+        path: '/bulk/*',
+        key: '/inputs/0/id',
+        record_key: '/ref',
+        get: '/{1}?ref={key}',
+      };
+      const { add, after, names, states } = await setup(
+        t,
+        { idempotency_header, lookups: [ofPack] },
+        { method: 'PUT' },
+      );
+      await add(...elements('abc', { method: 'PUT' }));
+      await after(0, doubt);
+      const asked = await after(100, ({ names }) => (names === 'b' ? listing('b') : listing()));
+      t.same(asked.sort(), ['GET /contacts?ref=a', 'GET /contacts?ref=b', 'GET /contacts?ref=c']);
+      t.same(await names(), ['ac']);
+      t.same(await states(), { succeeded: 'abc' });
+    },
+  );
+}
+
+t.test('reconcile proves nothing about a request without its key', async (t) => {
+  const { lose, after, act, states } = await setup(t, { lookups: [], reconcile: { path: '/orders/{key}' } });
+  await lose(order('a', { path: '/refunds', body: {} }), order('b', { method: 'PUT', path: '/stock/7', body: {} }));
+  await after(1, ({ names }) => (names === 'a' ? response(404) : response(200, [])));
+  t.same(await after(1, created), ['PUT /stock/7']);
+  t.same(await states(), { held: 'a', succeeded: 'b' });
+  await act('a', 'retry');
+  await after(1, response(404));
+  t.same(await after(1, created), ['POST /refunds'], 'a person has decided');
+});
+
+t.test('the refusal of a reconcile call fails no job', async (t) => {
+  const { lose, add, after, states } = await setup(t, { lookups: [], reconcile: { path: '/orders/{key}' } });
+  await lose(order('a'));
+  await add(order('b'));
+  t.same(await after(1, response(401), 1), ['GET /orders/a']);
+  await after(1, created, 1);
+  t.same(await states(), { ready: 'a', succeeded: 'b' });
+});

@@ -1,0 +1,68 @@
+import t from 'tap';
+import { findLookup, findRecord } from '../../../../src/engine/decisions/outcome/lookup.ts';
+import { outboundKeyOf } from '../../../../src/engine/decisions/requests/outbound-key.ts';
+import { findSentKey } from '../../../../src/engine/decisions/requests/sent-key.ts';
+import { claimedJob, upstream } from '../../../support/claimed-job.ts';
+import { response } from '../../../support/packed-jobs.ts';
+import { buildSearch } from '../../../support/questions.ts';
+
+const sources = { readSecret: () => undefined, clock: { wallMs: () => 0 } };
+const entry = { method: 'POST', path: '/shops/*/orders', key: '/ref', get: '/{1}?shop={1}&ref={key}' };
+const withLookup = (fields = {}) => upstream({ idempotency_header: null, lookups: [{ ...entry, ...fields }] });
+const order = (body, fields = {}) => claimedJob({ method: 'POST', path: '/shops/a&b/orders?x=1', body, ...fields });
+
+t.test('a lookup applies to a job with a usable reference, which stays text in its path', async (t) => {
+  const pathOf = (body, fields) => findLookup(order(body), withLookup(fields))?.path;
+  t.equal(pathOf('{"ref":"{1}/ü&$&"}'), '/a&b?shop=a%26b&ref=%7B1%7D%2F%C3%BC%26%24%26');
+  t.match(pathOf('{"ref":12345678901234567891}'), /=12345678901234567891$/);
+  for (const ref of ['', '..', "o'clock", 'a"', 'a\\', '\ud800', null, true, {}, undefined])
+    t.equal(pathOf(JSON.stringify({ ref })), undefined);
+  const creates = { body: { '/id': { empty: true } } };
+  t.ok(pathOf('{"ref":"a"}', creates));
+  t.equal(pathOf('{"ref":"a","id":1}', creates), undefined);
+  t.throws(() => withLookup({ get: '/orders' }), /must have \{key\}/);
+  t.throws(() => withLookup({ get: '/{2}/{key}' }), /can have only/);
+});
+
+t.test('only the own record, an empty list or the 404 of a single record is evidence', async (t) => {
+  for (const [list, status, body, verdict] of [
+    ['/q/all', 200, { q: { all: [{ ref: 71 }, { ref: '7' }] } }, 'applied'],
+    ['/q/all', 200, { q: { all: [{ ref: 7 }, { ref: 7 }] } }, 'several'],
+    ['/q/all', 200, { q: { all: [{ ref: 71 }] } }, 'unclear'],
+    ['/q/all', 200, { q: {} }, 'absent'],
+    ['/q/all', 200, { q: { other: [] } }, 'unclear'],
+    ['/all', 200, {}, 'unclear'],
+    ['/all', 200, { all: null }, 'unclear'],
+    ['/all', 404, { all: [] }, 'unclear'],
+    ['', 200, ' [ ]\n', 'absent'],
+    ['', 200, '<html>', 'unclear'],
+    ['', 200, '', 'unclear'],
+    [undefined, 200, { ref: 7 }, 'applied'],
+    [undefined, 200, [], 'unclear'],
+    [undefined, 404, {}, 'absent'],
+  ]) {
+    const lookup = findLookup(order('{"ref":7}'), withLookup({ list }));
+    t.equal(findRecord(lookup, response(status, body).answer, status).verdict, verdict, JSON.stringify([list, body]));
+  }
+});
+
+t.test('a question has no header that describes a body or a condition', async (t) => {
+  const headers = { 'if-none-match': '*', 'content-md5': 'x', 'x-http-method-override': 'PUT', 'x-shop': '1' };
+  const request = buildSearch(order('{"ref":7}', { headers, asksFirst: true }), withLookup(), sources);
+  t.same(
+    Object.keys(headers).filter((name) => name in request.headers),
+    ['x-shop'],
+  );
+});
+
+t.test('reconcile searches for the key that the request contains', async (t) => {
+  const jobOf = (idempotencyKey, fields) => order('{}', { tenant: 'shop', idempotencyKey, ...fields });
+  const sent = (key, fields) => findSentKey(jobOf(key, fields), withLookup(), sources);
+  t.equal(sent('ü/1', { body: String.raw`{"a":"\u00fc\/1"}` }), 'ü/1');
+  t.equal(sent('a b', { path: '/x?ref=a%20b' }), 'a b');
+  t.equal(sent('a&b', { body: '<ref>a&amp;b</ref>', bodyIsText: true }), 'a&b');
+  t.equal(sent('o-1', { headers: { 'x-ref': 'o-1' } }), 'o-1');
+  t.equal(sent('17', { body: '[170, 17.5, 0.17, "a17"]' }), null);
+  const hash = outboundKeyOf(jobOf('o-1'));
+  t.equal(sent('o-1', { body: JSON.stringify(['o-1', hash]) }), hash);
+});

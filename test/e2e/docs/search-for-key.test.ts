@@ -25,7 +25,7 @@ t.test('a search hit ends the job, and an empty list repeats the call only with 
       retry: { ...definition.retry, base_ms: 10, cap_ms: 20 },
       reconcile: { ...definition.reconcile, ...more },
     });
-    const { items } = await client.submit(name, [{ idempotency_key: name, path: '/issues' }]);
+    const { items } = await client.submit(name, [{ idempotency_key: name, path: '/issues', body: { body: name } }]);
     const { state } = await client.waitForJob(items[0]!.job_id!, 60_000, (job) =>
       ['succeeded', 'held'].includes(job.state),
     );

@@ -35,17 +35,20 @@ t.test('an outage fails at most one job of a FIFO lane, and the others keep thei
 });
 
 t.test('an outage fails at most one job if new jobs are rare', async (t) => {
-  const host = await downFor(t, 3_000, 503);
+  let status = 503;
+  const host = await recordingServer(t, () => ({ status }));
   const stage = await useStage(t, host.url, fewAttempts);
   await stage.work();
+  // Each job arrives after the one before has failed. Two that fail at the same moment may just be bad jobs.
+  await stage.completed(await stage.addJobs('a', 1));
   const ids: string[] = [];
-  for (const name of ['a', 'b', 'c', 'd']) {
+  for (const name of ['b', 'c', 'd']) {
+    const enough = host.calls.length + fewAttempts.retry.max_attempts;
     ids.push(await stage.addJobs(name, 1));
-    // Long enough for a job to use up its attempts alone.
-    await clock.sleep(800);
+    await eventually('as many calls as a job has attempts', () => host.calls.length >= enough);
   }
-  const failed = (await Promise.all(ids.map(stage.completed))).filter(({ jobs }) => jobs.succeeded !== 1);
-  t.ok(failed.length <= 1, `${failed.length} jobs failed`);
+  status = 200;
+  for (const id of ids) t.equal((await stage.completed(id)).jobs.succeeded, 1);
 });
 
 t.test('an outage repeats no job with max_attempts 1', async (t) => {

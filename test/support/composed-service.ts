@@ -27,8 +27,9 @@ export async function useComposedService(
   t: Test,
   secrets: Readonly<Record<string, string>> = {},
   env: Readonly<Record<string, string>> = {},
+  { fresh = false } = {},
 ): Promise<ComposedTestService> {
-  const { database, connectionString } = await createTestDatabase(t, { max: 2 });
+  const { database, connectionString } = await createTestDatabase(t, { max: 2, fresh });
   const config = loadConfig({
     DATABASE_URL: connectionString,
     PORT: '0',

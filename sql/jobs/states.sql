@@ -28,7 +28,8 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   v_note bigint := (select fn.note_results(array_agg(j.job_id), v_now) from unnest(p_jobs) j where j.eligible_at is null);
 begin
-  perform fn.note_change('jobs_held', array_agg(j.job_id)) from unnest(p_jobs) j where j.eligible_at is null;
+  perform fn.note_change('jobs_held', array_agg(j.job_id)), fn.tell_held(array_agg(j.job_id))
+     from unnest(p_jobs) j where j.eligible_at is null;
   insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cause, due_at, cost, expires_at, parked_at, epoch, calls,
                                   attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures,
                                   note_id, failing_since)

@@ -99,3 +99,18 @@ begin
       json_build_object('state', p_state, 'reason', p_reason, 'jobs', cardinality(p_jobs), 'job_ids', p_jobs[:10]);
   end if;
 end $$;
+
+-- Reports in the same way how many jobs of each upstream have become held.
+create function fn.tell_held(p_jobs uuid[]) returns void language plpgsql strict
+set client_min_messages = notice set sluice.plan = 'indexes' as $$
+declare
+  v_held record;
+begin
+  for v_held in
+    select (select j.upstream from sluice.jobs j where j.id = h.id) as upstream, count(*) as jobs
+      from unnest(p_jobs) h (id)
+     group by 1
+  loop
+    raise notice 'sluice: jobs held' using detail = to_json(v_held);
+  end loop;
+end $$;

@@ -6,17 +6,16 @@ import { loadSecrets } from '../config.ts';
 import { hasPlainReference, pathSecretsIn, plainTextWarning } from '../engine/decisions/credentials/path-secrets.ts';
 import {
   checkConfigFile,
-  omitsIdempotencyHeader,
+  idempotencyHeaderWarning,
   omitsPer,
-  omittedHeaderWarning,
   omittedPerWarning,
 } from '../engine/decisions/definitions/check-definitions.ts';
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
 import { packWarnings } from '../engine/decisions/packs/pack-warnings.ts';
-import { retryPolicySchema } from '../engine/model/definitions/definitions.ts';
-import { membersOf } from '../engine/model/definitions/sound-fields.ts';
+import { retryPolicySchema, upstreamSchema } from '../engine/model/definitions/definitions.ts';
+import { membersOf, soundFields } from '../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../system/errors.ts';
 import { jsonPointer } from '../system/json/schema-issues.ts';
 import { StartError } from '../system/start-error.ts';
@@ -44,7 +43,8 @@ export function checkCommand(): Command {
       for (const [name, upstream] of Object.entries(upstreams)) {
         const warn = (pointer: string, message: string) =>
           print(lineAbout(`/upstreams/${name}${pointer}`, `warning: ${message}`), 'stderr');
-        if (omitsIdempotencyHeader(upstream)) warn('/idempotency_header', omittedHeaderWarning);
+        const ofHeader = idempotencyHeaderWarning(upstream);
+        if (ofHeader !== null) warn('/idempotency_header', ofHeader);
         for (const message of addressWarnings(upstream.base_url, skipSecrets ? null : environment))
           warn('/base_url', message);
         for (const { pointer, message } of packWarnings(upstream)) warn(pointer, message);
@@ -59,8 +59,12 @@ export function checkCommand(): Command {
         }
       }
       // On stderr, because programs compare stdout.
-      for (const [name, { retry }] of Object.entries(upstreams)) {
-        print(`${file}: ${name} ${describeTries(retry)}`, 'stderr');
+      for (const [name, upstream] of Object.entries(upstreams)) {
+        const notes = [describeTries(upstream.retry), ...describeDoubts(upstream)];
+        print(
+          notes.map((note) => `${file}: ${name} ${note}`),
+          'stderr',
+        );
       }
       print(`${file}: no faults`);
     });
@@ -85,6 +89,33 @@ export function describeTries(written: unknown): string {
   // The jitter halves the pauses on average.
   const isShort = Math.max(forSeconds, pauseSeconds / 2) < shortTrySeconds;
   return `tries a failing job ${tries}${isShort ? advice : ''}`;
+}
+
+/** What happens to a create whose response is lost, where `lookups` could do better. */
+export function describeDoubts(written: unknown): string[] {
+  const { idempotency_header, on_unknown, reconcile, lookups = [] } = soundFields(upstreamSchema, written);
+  const notes = lookups
+    .filter(({ absent_after_s }) => absent_after_s === undefined)
+    .map(
+      ({ method, path }) => `holds ${method} ${path} if its lookup finds no record, because it has no absent_after_s`,
+    );
+  if (reconcile) {
+    const calls = `every call of the upstream${lookups.length > 0 ? ' that has no lookup' : ''}`;
+    return [
+      ...notes,
+      `has "reconcile", which judges ${calls} by one search. A call for another kind of record can then take effect twice. Use "lookups" instead`,
+    ];
+  }
+  if (idempotency_header !== null) return notes;
+  if (on_unknown === 'resend') {
+    return [
+      'repeats a POST whose response is lost, so it can take effect twice. To search for its record first, use "lookups" without on_unknown',
+    ];
+  }
+  if (lookups.length > 0) return notes;
+  return [
+    'holds a POST whose response is lost for a person. To let Sluice search for its record instead, add "lookups"',
+  ];
 }
 
 function inWords(seconds: number): string {

@@ -98,6 +98,7 @@ export async function openStore(
     logger,
     faultPoints,
     onEndedJobs: (ended) => journal.jobsEnded(ended),
+    onHeldJobs: (held) => journal.jobsHeld(held),
   });
   journal.readFrom(database);
   parts.add('pool', () => closePool(database, logger, clock));

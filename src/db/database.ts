@@ -15,7 +15,7 @@ import { Client, type ClientConfig } from './client.ts';
 import { clientConfig } from './client-config.ts';
 import { type Connections, connectPatiently, trackConnection, withClient } from './connections.ts';
 import type { DatabaseUrl } from './database-url.ts';
-import { type EndedJobs, readEndedJobs } from './ended-jobs.ts';
+import { type EndedJobs, type HeldJobs, readEndedJobs, readHeldJobs } from './ended-jobs.ts';
 import { firstFree } from './first-free.ts';
 import { liftTransactionTimeout } from './settings.ts';
 import { SilenceWatch } from './silence-watch.ts';
@@ -57,6 +57,7 @@ export interface DatabaseOptions {
   readonly faultPoints?: FaultPoints;
   /** Jobs that a statement has ended without the outcome of a call. */
   readonly onEndedJobs?: (ended: EndedJobs) => void;
+  readonly onHeldJobs?: (held: HeldJobs) => void;
 }
 
 /** Opens a pool. It connects when it is first used, so this never fails. */
@@ -69,6 +70,7 @@ export function openDatabase({
   limits: changed = {},
   faultPoints = noFaultPoints,
   onEndedJobs,
+  onHeldJobs,
 }: DatabaseOptions): Database {
   const limits = { ...deadlines, ...changed };
   // The pool has one time limit for a turn and for a connect; a connect gets its own, shorter one.
@@ -97,6 +99,8 @@ export function openDatabase({
     client.on('notice', (notice) => {
       const ended = readEndedJobs(notice);
       if (ended !== undefined) onEndedJobs?.(ended);
+      const held = readHeldJobs(notice);
+      if (held !== undefined) onHeldJobs?.(held);
       // `raise warning` in sql/.
       if (notice.code === '01000') logger.warn({ warning: notice.message }, 'a warning of the database');
     });

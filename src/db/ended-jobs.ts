@@ -1,6 +1,6 @@
 /**
  * Some jobs end without a call: they expire, are cancelled or can never start. The database reports them with a notice to
- * the client that sent the statement (fn.tell_ended in sql/jobs/waiting-jobs.sql).
+ * the client that sent the statement (fn.tell_ended in sql/jobs/waiting-jobs.sql). It reports all jobs that become held in the same way.
  */
 import type { doneJobs } from './schema.ts';
 
@@ -21,4 +21,14 @@ export interface Notice {
 /** undefined: the notice is not about ended jobs. */
 export function readEndedJobs({ message, detail }: Notice): EndedJobs | undefined {
   return message === 'sluice: jobs ended' && detail !== undefined ? (JSON.parse(detail) as EndedJobs) : undefined;
+}
+
+export interface HeldJobs {
+  readonly upstream: string;
+  readonly jobs: number;
+}
+
+/** undefined: the notice is not about held jobs. */
+export function readHeldJobs({ message, detail }: Notice): HeldJobs | undefined {
+  return message === 'sluice: jobs held' && detail !== undefined ? (JSON.parse(detail) as HeldJobs) : undefined;
 }

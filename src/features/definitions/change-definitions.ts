@@ -9,9 +9,8 @@ import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import { hasPlainReference, plainTextWarning } from '../../engine/decisions/credentials/path-secrets.ts';
 import { type AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
 import {
-  omitsIdempotencyHeader,
+  idempotencyHeaderWarning,
   omitsPer,
-  omittedHeaderWarning,
   omittedPerWarning,
   schemas,
 } from '../../engine/decisions/definitions/check-definitions.ts';
@@ -93,7 +92,8 @@ export function parse<K extends DefinitionKind>(
 
 /** @param definition as it was given, without defaults */
 export function warnOfRisks({ logger, secrets }: DefinitionDependencies, upstream: string, definition: unknown): void {
-  if (omitsIdempotencyHeader(definition)) logger?.warn({ upstream }, omittedHeaderWarning);
+  const ofHeader = idempotencyHeaderWarning(definition);
+  if (ofHeader !== null) logger?.warn({ upstream }, ofHeader);
   if (hasPlainReference(String(membersOf(definition).base_url), secrets)) logger?.warn({ upstream }, plainTextWarning);
   for (const { pointer, message } of packWarnings(definition)) logger?.warn({ upstream, pointer }, message);
 }

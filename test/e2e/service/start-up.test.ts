@@ -133,7 +133,10 @@ t.test('check tells every fault without a database, and its exit code says wheth
   const env = { SLUICE_SECRETS: 'API_KEY,OTHER', API_KEY: 'a-secret-value', OTHER: 'x' };
   const good = await run(t, folder, ['check', 'mine.json'], env).ended;
   t.same([good.code, good.stdout], [0, 'mine.json: no faults\n']);
-  t.match(good.stderr, /^mine\.json: api tries a failing job 5 times, [^\n]*retry\.for_s[^\n]*\n$/);
+  t.match(
+    good.stderr,
+    /^mine\.json: api tries a failing job 5 times, [^\n]*retry\.for_s[^\n]*\nmine\.json: api holds a POST [^\n]*"lookups"\n$/,
+  );
 
   const cells = await run(t, folder, ['cells', 'mine.json']).ended;
   t.same(cells, { code: 0, stdout: 'api\n', stderr: '' }, 'needs no secrets');

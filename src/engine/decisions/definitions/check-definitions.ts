@@ -105,13 +105,18 @@ export function omitsPer(definition: unknown): boolean {
 
 export const omittedPerWarning = 'a rate limit has no "per": a stored limit keeps its period, and a new one gets 1 s';
 
-/** Whether a valid upstream leaves open if its API honours idempotency keys. The default says that it does. */
-export function omitsIdempotencyHeader(definition: unknown): boolean {
-  return membersOf(definition).idempotency_header === undefined;
-}
+/** These are valid names of a header, but their author means that there is none. */
+const wordForNoHeader = /^(?:null|nil|none|false|off|no|undefined|disabled|[~0-])$/i;
 
-export const omittedHeaderWarning =
-  'an upstream has no "idempotency_header": Sluice assumes that the API honours Idempotency-Key. If it does not, a repeated POST takes effect twice. Name the header, or set it to null';
+/** For a valid upstream that may get repeats under a key without its author's knowledge. null: it states its header, or has none. */
+export function idempotencyHeaderWarning(definition: unknown): string | null {
+  const header = membersOf(definition).idempotency_header;
+  if (header === undefined) {
+    return 'an upstream has no "idempotency_header": Sluice assumes that the API honours Idempotency-Key. If it does not, a repeated POST takes effect twice. Name the header, or set it to null';
+  }
+  if (typeof header !== 'string' || !wordForNoHeader.test(header)) return null;
+  return `"idempotency_header" is the text "${header}": Sluice sends a header of that name and repeats calls, so a POST can take effect twice. If the API has no idempotency keys, write null without quotes`;
+}
 
 /** A definition in the input takes the place of the stored one. */
 function accountsIssues(input: Record<string, unknown>, { ofAccounts }: KnownNames, options: CheckOptions): Issue[] {

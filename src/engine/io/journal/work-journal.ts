@@ -1,10 +1,10 @@
 /**
  * Reports the work of this process: metrics, and a few log lines. It logs when the calls to an upstream start to fail, when they
- * recover, when they are slowed, and when a job has failed for good. Repeated lines are only counted. No call waits for this code.
+ * recover, when they are slowed, and when a job has failed or is held. Repeated lines are only counted. No call waits for this code.
  */
 
 import type { Database } from '../../../db/database.ts';
-import type { EndedJobs } from '../../../db/ended-jobs.ts';
+import type { EndedJobs, HeldJobs } from '../../../db/ended-jobs.ts';
 import type { Clock } from '../../../system/clock.ts';
 import type { ProblemCode } from '../../../system/errors.ts';
 import { LineLimit } from '../../../system/line-limit.ts';
@@ -22,6 +22,7 @@ import { describePace } from '../../model/windows/pace-in-force.ts';
 import type { FetchEnd, TokenLease } from '../tokens/token-store.ts';
 import { CallCounts } from './call-counts.ts';
 import { readFailedJobs } from './failed-jobs.ts';
+import { HeldLines } from './held-lines.ts';
 import { PaceLines } from './pace-lines.ts';
 
 /** The number of observed upstreams and partitions. The oldest one is removed first. */
@@ -60,6 +61,7 @@ export class WorkJournal {
   readonly #options: JournalOptions;
   readonly #health = new Map<string, UpstreamHealth>();
   readonly #paces = new PaceLines();
+  readonly #held = new HeldLines();
   readonly #upstreams = new Set<string>();
   readonly #failedJobs: LineLimit;
   readonly #troubles: LineLimit;
@@ -93,6 +95,7 @@ export class WorkJournal {
   }
 
   flush(all = false): void {
+    this.#logHeld(all);
     for (const pace of this.#paces.flush(this.#options.clock.monotonicMs())) this.#logPace(pace);
     for (const { kind, lines } of this.#failedJobs.flush(all)) {
       this.#options.logger.warn({ upstream: kind, jobs: lines }, 'more jobs failed');
@@ -199,6 +202,11 @@ export class WorkJournal {
     if (reported.length > 0) void this.#logFailed(reported);
   }
 
+  jobsHeld(held: HeldJobs): void {
+    this.#held.add(held);
+    this.#logHeld(false);
+  }
+
   paceLowered(pace: LoweredPace): void {
     if (this.#paces.note(pace, this.#options.clock.monotonicMs())) this.#logPace(pace);
   }
@@ -256,6 +264,12 @@ export class WorkJournal {
       correlation_id: job.correlationId,
     };
     logger[level](state === 'fine' ? ids : { ...ids, ...evidence }, message);
+  }
+
+  #logHeld(all: boolean): void {
+    const { clock, logger } = this.#options;
+    for (const held of this.#held.take(clock.monotonicMs(), all))
+      logger.warn(held, 'jobs are held: they need a decision');
   }
 
   #logPace(pace: LoweredPace): void {

@@ -31,6 +31,14 @@ t.test('the log warns once at each start with the file, and at each PUT', async 
   await t.rejects(putDefinition(deps, 'upstreams', 'refused', { base_url, timeout_ms: 0 }));
   await putDefinition(deps, 'queues', 'mail', {});
   t.strictSame(warned(), [['omitted', true]]);
+  for (const idempotency_header of ['null', 'None', 'FALSE', 'off', 'Nonce', 'X-Off']) {
+    await putDefinition(deps, 'upstreams', idempotency_header.toLowerCase(), { base_url, idempotency_header });
+  }
+  t.strictSame(
+    warned(),
+    ['null', 'none', 'false', 'off'].map((name) => [name, true]),
+    'a word for no header',
+  );
 });
 
 t.test('sluice check warns with the line, and accepts the file', async (t) => {
@@ -42,7 +50,8 @@ t.test('sluice check warns with the line, and accepts the file', async (t) => {
   await checkCommand()
     .parseAsync([join(folder, 'sluice.json')], { from: 'user' })
     .finally(() => captures.map(({ restore }) => restore()));
-  const warnings = written.stderr.replace(/^.* tries a failing job .*\n/gm, '');
+  t.match(written.stderr, /: none holds a POST .*"lookups"\n/);
+  const warnings = written.stderr.replace(/^.* (tries a failing job|none holds a POST) .*\n/gm, '');
   t.match(warnings, /^[^\n]*\/upstreams\/omitted\/idempotency_header warning: [^\n]*twice[^\n]*\(line 3\)\n$/);
   t.match(written.stdout, /no faults\n$/);
 });

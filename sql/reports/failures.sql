@@ -158,18 +158,18 @@ begin
              f.job_id in (select o.job_id from fn.overtaken(fn.ordered_failures(p_tenant, p_batch)) o) as is_overtaken
         from failure f group by 1, f.state, is_overtaken)
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id,
-           coalesce(a.seal_message, a.message, a.error),
+           coalesce(a.question_message, a.seal_message, a.message, a.error),
            a.status is not null and a.rule is null and fn.has_success_near(g.first_id, j.upstream),
            (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = g.first_id)) is true, a.code,
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u
              where u.name = j.upstream collate "C" and j.max_attempts is null
-               and (u.definition #>> '{retry,max_attempts}' is distinct from '1'
-                    or a.outcome in ('not_sent', 'throttled') or a.code = 'unavailable')),
+               and (u.definition #>> '{retry,max_attempts}' is distinct from '1' or a.effect = 'none')),
            g.is_overtaken
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f
-      left join lateral (select x.*, fn.seal_message(x) from sluice.attempts x
+      left join lateral (select x.*, fn.seal_message(x), fn.question_message(x), fn.effect_of(x) as effect
+                           from sluice.attempts x
                           where x.job_id = g.job_id and f.state in ('failed', 'held')
                           order by x.number desc limit 1) a on true
      order by g.jobs desc, g.last_at desc limit p_max;
@@ -186,3 +186,23 @@ returns table ("jobId" uuid, cause text, status int) language sql stable as $$
    cross join lateral (select * from fn.failures() x where x.job_id = asked.id offset 0) f
    where (select j.tenant from sluice.jobs j where j.id = asked.id) = p_tenant
 $$;
+
+-- The kinds of call among the cancelled jobs of a batch whose outcome is unknown.
+create function fn.cancelled_in_doubt(p_batch uuid) returns table (upstream text, method text, supersede boolean)
+language plpgsql stable set sluice.plan = 'indexes' as $$
+declare
+  v_ends record;
+begin
+  select * into v_ends from fn.ends_of_batch(p_batch);
+  return query
+    with ended as (
+      select d.*, false as is_duplicate from sluice.done_jobs d where d.job_id between v_ends.first_id and v_ends.last_id
+      union all
+      select d.*, true from fn.duplicated_jobs(p_batch) i
+       cross join lateral (select * from sluice.done_jobs x where x.job_id = i.job_id offset 0) d)
+    select distinct j.upstream::text, j.method::text, j.supersede
+      from ended d
+     cross join lateral (select * from sluice.jobs x where x.id = d.job_id offset 0) j
+     where d.state = 'cancelled' and d.outcome_unknown and d.dismissed_at is null
+       and (d.is_duplicate or j.batch_id = p_batch);
+end $$;

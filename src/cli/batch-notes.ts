@@ -4,11 +4,12 @@
  */
 
 import { refusedWords } from '../client/advice/refused-words.ts';
+import { cancelledInDoubtNote } from '../client/held-jobs.ts';
 import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../client/index.ts';
 import { batchArguments } from './batch-arguments.ts';
 import { heldInDoubt, isRedirected, labelNote, shortMessage } from './failure-lines.ts';
 import { wentThrough } from './held-notes.ts';
-import { type AdviceContext, longerRetryAdvice, suspectAdvice, throttleAdvice } from './rule-advice.ts';
+import { type AdviceContext, longerRetryAdvice, lookupAdvice, suspectAdvice, throttleAdvice } from './rule-advice.ts';
 
 export interface NoteOptions {
   readonly signal: AbortSignal;
@@ -28,13 +29,15 @@ export async function notesOf(client: SluiceClient, batch: BatchProgress, option
   const { batch_id: batchId, jobs, suspects, repeated } = batch;
   const { signal, localApi } = options;
   const context = { batchId, tenant: client.tenant, isLocal: localApi !== undefined };
-  const failures = jobs.failed + jobs.held > 0 ? await client.batchFailures(batchId, { signal }) : [];
+  const failures = jobs.failed + jobs.held + jobs.cancelled > 0 ? await client.batchFailures(batchId, { signal }) : [];
   const isInDoubt = jobs.held > 0 && heldInDoubt(failures, batch) !== 'none';
   return [
     ...(suspects > 0 ? await suspectLines(client, context, options) : []),
     ...new Set(failures.flatMap((group) => throttleAdvice(group, context))),
     ...new Set(failures.flatMap((group) => longerRetryAdvice(group, context))),
     ...(failures.some(isRedirected) ? [redirectNote] : []),
+    ...(failures.some((group) => group.cancelled_in_doubt) ? [cancelledInDoubtNote] : []),
+    ...new Set(failures.flatMap((group) => lookupAdvice(group, context))),
     ...(isInDoubt && !options.isRun ? wentThrough(batchArguments(batchId, client), false) : []),
     ...(repeated > 0 ? [repeatedNote(repeated)] : []),
   ];

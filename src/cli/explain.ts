@@ -49,7 +49,7 @@ async function findJob(client: SluiceClient, key: string, signal: AbortSignal): 
   return fullJobId(client, key, signal);
 }
 
-export function explanationLines(job: Job, { waiting_on, failing, pack }: Explanation): string[] {
+export function explanationLines(job: Job, { waiting_on, failing, pack, cancelled_in_doubt }: Explanation): string[] {
   const { job_id, idempotency_key, label, state, reason, upstream, method, path, attempts } = job;
   const lines = [
     `${label || idempotency_key}: ${state}${reason === null ? '' : `, ${reason}`}`,
@@ -66,6 +66,7 @@ export function explanationLines(job: Job, { waiting_on, failing, pack }: Explan
   }
   // An earlier release has no such fields.
   if (pack) lines.push(pack);
+  if (cancelled_in_doubt) lines.push('Its call may have taken effect, so a retry can apply it twice.');
   if (failing) lines.push(failing.replace(/\s+/g, ' '));
   if (job.replaced_by !== null) lines.push(`replaced by job ${job.replaced_by}`);
   else if (job.superseded_by) lines.push(`superseded by job ${job.superseded_by}`);

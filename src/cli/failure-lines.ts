@@ -1,6 +1,7 @@
 /** Formats the failures of a batch for all commands, with the upstream's own messages. */
 import { mayHaveTakenEffect } from '../client/held-jobs.ts';
 import type { BatchProgress, FailureGroup, SluiceClient } from '../client/index.ts';
+import { mayFollowEffect } from '../engine/decisions/outcome/redirect.ts';
 import { batchArguments } from './batch-arguments.ts';
 
 /** The number of causes to print. Further ones are counted. */
@@ -28,7 +29,9 @@ export async function failuresOf(
   const correct = occurs('failed')
     ? ['To correct one: send it under a new idempotency_key, with "replaces": "OLD KEY"']
     : [];
-  return [...causes, ...list, ...retryLines(batch, occurs), ...correct];
+  const unsafeStates = groups.filter(isUnsafeToRetry).map(({ state }) => state);
+  const retries = retryLines(batch, (state) => occurs(state) && !unsafeStates.includes(state));
+  return [...causes, ...list, ...retries, ...correct];
 }
 
 export const overtakenAdvice =
@@ -72,7 +75,12 @@ export function heldInDoubt(groups: readonly FailureGroup[], { jobs }: BatchProg
 
 /** Whether these jobs have failed with a redirect that often follows an applied call. */
 export function isRedirected({ reason, status }: FailureGroup): boolean {
-  return reason === 'rejected_by_upstream' && (status === 302 || status === 303);
+  return reason === 'rejected_by_upstream' && status !== null && mayFollowEffect(status);
+}
+
+/** Whether a retry of these ended jobs can repeat an effect. Then no command is proposed, and `batch-notes.ts` says why. */
+export function isUnsafeToRetry(group: FailureGroup): boolean {
+  return group.cancelled_in_doubt === true || isRedirected(group);
 }
 
 /** `30 × stripe answered 422, for example: VAT id BAD3 is not valid (job 01a2…) [row 17: Ada]`, the most frequent cause first. */

@@ -3,6 +3,7 @@
 import { harmless, type Rule } from '../client/advice/harmless-rule.ts';
 import { ruleEffect } from '../client/advice/rule-effect.ts';
 import type { FailureGroup, Job, SuspectGroup } from '../client/index.ts';
+import { isUnsafeMethod } from '../engine/decisions/outcome/effect.ts';
 import { batchArguments } from './batch-arguments.ts';
 
 /** Where a rule goes. */
@@ -38,7 +39,7 @@ export function suspectAdvice(
       `To send the jobs that fail by it again: sluice retry ${batchArguments(batchId, { tenant })} --state failed. ${rulesAt === '/rules' ? 'A POST or PATCH' : 'A job of a pack'} is held instead, and an overtaken job is skipped.`,
     ];
   }
-  const isHeld = rule.then === 'hold' || method === undefined || method === 'POST' || method === 'PATCH';
+  const isHeld = rule.then === 'hold' || method === undefined || isUnsafeMethod(method);
   return [
     `If such an answer is an error, run the command again with: ${ruleOption(rule)}${isHeld ? '' : ' --retry'}`,
     ...(rule.then === 'unavailable' ? [ruleEffect(rule)] : []),
@@ -71,6 +72,14 @@ export function longerRetryAdvice({ retry, upstream }: FailureGroup, { isLocal }
   if (retry == null || isLocal) return [];
   return [
     `Jobs failed because ${upstream} was unavailable. So that later jobs outlast an outage, add to its definition: "retry": ${JSON.stringify(retry)}`,
+  ];
+}
+
+/** For jobs that are held for an unknown outcome. A run without a service has no lookups. */
+export function lookupAdvice({ state, reason, upstream }: FailureGroup, { isLocal }: AdviceContext): string[] {
+  if (state !== 'held' || reason !== 'outcome_unknown' || isLocal) return [];
+  return [
+    `If the held calls create records, "lookups" in the definition of ${upstream} lets Sluice decide later ones by itself.`,
   ];
 }
 

@@ -1927,9 +1927,11 @@ export interface Explanation {
   failing: string | null;
   /** For people: the job is sealed in a pack, was split, or is held because of its pack, and what to do. null: none of these */
   pack: string | null;
+  /** The job was cancelled after a call that may have taken effect, and a retry can apply it twice. Absent: false */
+  cancelled_in_doubt?: boolean;
   /** Everything that blocks the job, starting with causes that block its whole lane; empty: the next claim takes the job */
   waiting_on: {
-    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread or limited to a number in flight, and its turn has not come. `scheduled`: its `run_at`, or the backoff of a retry. `fifo`: a job before it in its lane is unfinished. `order`: an earlier job of its ordering key is unfinished; if that job is in another queue, the waits of its lane follow. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
+    /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread or limited to a number in flight, and its turn has not come. `scheduled`: its `run_at`, the backoff of a retry, or the pause before a lookup. `fifo`: a job before it in its lane is unfinished. `order`: an earlier job of its ordering key is unfinished; if that job is in another queue, the waits of its lane follow. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
     kind:
       | "scheduled"
       | "slot"
@@ -1991,6 +1993,8 @@ export interface FailureGroup {
   label: string | null;
   /** The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken */
   overtaken: boolean;
+  /** Some of the jobs were cancelled after a call that may have taken effect, and a retry can apply them twice. Absent: false */
+  cancelled_in_doubt?: boolean;
   /** Many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that */
   rule: {
     /** A status, a class such as `"5xx"`, or a list of them */

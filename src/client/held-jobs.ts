@@ -1,4 +1,4 @@
-/** Which held jobs a retry could apply twice. The command line and the dashboard say so before they send one again. */
+/** Which jobs a retry could apply twice. The command line and the dashboard say so before they send one again. */
 
 /** These reasons hold a job before its call. */
 const beforeTheCall = ['unknown_account', 'missing_secret'];
@@ -7,6 +7,9 @@ const beforeTheCall = ['unknown_account', 'missing_secret'];
 export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
   return !beforeTheCall.includes(reason ?? '');
 }
+
+export const cancelledInDoubtNote =
+  'Some cancelled calls may have taken effect, so a retry can apply them twice. Look in the records of the API first.';
 
 interface Selection {
   readonly state?: string;

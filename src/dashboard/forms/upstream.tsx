@@ -35,7 +35,7 @@ const kind: Kind = {
       member: 'idempotency_header',
       label: 'Idempotency header',
       nullable: true,
-      hint: 'Such as Idempotency-Key. Name one only if the API honours it: Sluice then repeats a POST whose answer was lost.',
+      hint: 'Such as Idempotency-Key. Name one only if the API honours it: Sluice then repeats a POST whose answer was lost. Otherwise leave this empty.',
     },
     { member: 'timeout_ms', label: 'Time limit of a call, in milliseconds', kind: 'number' },
     { member: 'retry/for_s', ...tryForLook },
@@ -52,7 +52,8 @@ const kind: Kind = {
   hasCredentials: true,
   canPatch: true,
   resets: { outage: { failures: null, within_s: null, max_s: null, probe_path: null } },
-  othersHint: 'For example headers, retry and rules. Headers are shown as written, so put tokens into the credentials.',
+  othersHint:
+    'For example headers, retry, rules and lookups. Headers are shown as written, so put tokens into the credentials.',
   link: (name) => link('upstreams', name),
 };
 

@@ -4,7 +4,7 @@
  */
 
 import type { FailureGroup, FailureGroups as Groups } from '../../client/api-types.ts';
-import { countInDoubt, mayHaveTakenEffect } from '../../client/held-jobs.ts';
+import { cancelledInDoubtNote, countInDoubt, mayHaveTakenEffect } from '../../client/held-jobs.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
@@ -84,7 +84,12 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
             </a>
           )}
           {mayChange && !overtaken && (!isInDoubt || jobs > maxJobs) && (
-            <GroupAction label="Retry" path={retryPath} filter={{ ...filter, state: group.state }} />
+            <GroupAction
+              label="Retry"
+              path={retryPath}
+              filter={{ ...filter, state: group.state }}
+              note={group.cancelled_in_doubt ? cancelledInDoubtNote : undefined}
+            />
           )}
           {mayChange && (
             <GroupAction
@@ -103,6 +108,12 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
         <Example of={group} />
       </p>
       {isInDoubt && <p>The API may have applied these calls, so they are held until you decide.</p>}
+      {isInDoubt && reason === 'outcome_unknown' && (
+        <p class="under">
+          If they create records, <code>lookups</code> of the upstream lets Sluice decide later ones by itself.
+        </p>
+      )}
+      {group.cancelled_in_doubt && <p>{cancelledInDoubtNote}</p>}
       {overtaken && (
         <p>
           Later jobs of their ordering keys were sent, so a retry could overwrite newer values. Submit the current value

@@ -7,11 +7,11 @@ import { counted } from '../format.ts';
 import { readAnswer } from '../held/answer.ts';
 import { nameOf } from './label.tsx';
 
-export function MayRepeat({ jobs }: { readonly jobs: number }) {
+export function MayRepeat({ jobs, state = 'held' }: { readonly jobs: number; readonly state?: JobSummary['state'] }) {
   return (
     <p>
-      <strong>{counted(jobs, 'held call')} may have taken effect already.</strong> A retry can repeat the effect. Look
-      in the records of the API first. If a call went through, record that instead.
+      <strong>{counted(jobs, `${state} call`)} may have taken effect already.</strong> A retry can repeat the effect.
+      Look in the records of the API first.{state === 'held' && ' If a call went through, record that instead.'}
     </p>
   );
 }

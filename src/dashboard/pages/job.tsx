@@ -206,10 +206,10 @@ const reasons: Record<Explanation['waiting_on'][number]['kind'], string> = {
   ended: 'It is',
 };
 
-function RetryInDoubt({ isOfPack }: { readonly isOfPack: boolean }) {
+function RetryInDoubt({ state, isOfPack }: { readonly state: JobData['state']; readonly isOfPack: boolean }) {
   return (
     <>
-      <MayRepeat jobs={1} />
+      <MayRepeat jobs={1} state={state} />
       {isOfPack && (
         <p>
           A retry of this job alone does not keep the key of its pack. To retry all its jobs at once, choose{' '}
@@ -224,16 +224,18 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
   const { state, reason, dismissed_at } = job;
   const pack_id = packOf(job);
   const isInDoubt = state === 'held' && mayHaveTakenEffect(reason);
+  const { data: cancelled } = usePolled<Explanation>(state === 'cancelled' ? `${path}/explain` : undefined);
+  const mayRepeat = isInDoubt || (state === 'cancelled' && cancelled?.cancelled_in_doubt === true);
   const act = (verb: string, done: string) => async () => {
     await call('POST', `${path}/${verb}`);
     return done;
   };
   return (
     <div class="buttons">
-      {may('submit') && canRetry(job) && (
+      {may('submit') && canRetry(job) && (state !== 'cancelled' || cancelled !== undefined) && (
         <Action
-          main={!isInDoubt}
-          ask={isInDoubt ? async () => <RetryInDoubt isOfPack={pack_id !== null} /> : undefined}
+          main={!mayRepeat}
+          ask={mayRepeat ? async () => <RetryInDoubt state={state} isOfPack={pack_id !== null} /> : undefined}
           run={act('retry', `The job will run again${pack_id === null ? ', with the same idempotency key' : ''}.`)}
         >
           Retry

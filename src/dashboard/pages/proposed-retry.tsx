@@ -17,7 +17,8 @@ export function ProposedRetry({ upstream, retry, next }: ProposedRetryProps) {
   const ask = async () => (
     <p>
       A job of {upstream} whose calls keep failing will be tried for {time} before it fails. Meanwhile, it blocks its
-      ordering key or FIFO lane, and its batch does not end. A call that is unsafe to repeat is still held.
+      ordering key or FIFO lane, and its batch does not end. A call that is unsafe to repeat is still held, or looked
+      up.
     </p>
   );
   const run = async () => {

@@ -27,7 +27,28 @@ export function Timeline({ job }: { readonly job: Job }) {
         </details>
       )}
       <ol class="timeline">{stepsOf(job).slice(-callsShown)}</ol>
+      <Searches searches={job.reconciliations} />
     </>
+  );
+}
+
+const findings: Record<Job['reconciliations'][number]['verdict'], string> = {
+  applied: 'the API has the record',
+  absent: 'the API did not have the record',
+  throttled: 'the search was throttled',
+  unclear: 'the result was unclear',
+};
+
+function Searches({ searches }: { readonly searches: Job['reconciliations'] }) {
+  const last = searches.at(-1);
+  if (last === undefined) return null;
+  return (
+    <p>
+      Sluice has searched for its record {counted(searches.length, 'time')}.
+      <span class="under">
+        Last search, <At time={last.at} />: {last.error ?? findings[last.verdict]}
+      </span>
+    </p>
   );
 }
 

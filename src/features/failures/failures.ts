@@ -5,6 +5,7 @@
 
 import { requireBatch } from '../batches/get-batch.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
+import { markCancelledDoubts } from './cancelled-doubts.ts';
 import { dismissJobs } from './dismiss-jobs.ts';
 import { keepingOrder } from './keep-order.ts';
 import {
@@ -45,7 +46,7 @@ export async function groupFailures(
 ): Promise<Groups> {
   if (batchId !== null) await requireBatch(database, tenant, batchId);
   return {
-    failures: await readFailureGroups(database, tenant, batchId),
+    failures: await markCancelledDoubts(database, batchId, await readFailureGroups(database, tenant, batchId)),
     suspects: await readSuspectGroups(database, tenant, batchId),
   };
 }

@@ -30,6 +30,8 @@ export interface FailureGroup {
   readonly forSeconds: number | null;
   /** Later jobs of their ordering keys have overtaken all its jobs. Otherwise none of them is overtaken. */
   readonly isOvertaken: boolean;
+  /** See `cancelled-doubts.ts`. */
+  readonly isCancelledInDoubt?: boolean;
 }
 
 /** Suspect successes that one rule would decide. Field names match the API response. */

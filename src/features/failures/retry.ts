@@ -50,7 +50,7 @@ function whyNot(outcome: Exclude<RetryOutcome, { kind: 'retried' | 'overtaken' }
     case 'elsewhere':
       return `only jobs that are ${retryable.join(', ')} can be retried`;
     case 'outcome_unknown':
-      return 'a call was sent and its answer never seen, so a fresh key could do its work twice; retry it with its own key, or put a receipt';
+      return 'a call was sent and its answer never seen, so a fresh key could do its work twice; look in the records of the API, then put a receipt or retry it with its own key';
     case 'undefined':
       return `the queue "${outcome.queue}" or the upstream "${outcome.upstream}" is not defined any more`;
     case 'key_taken':

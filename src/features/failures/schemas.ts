@@ -68,6 +68,12 @@ const failureGroupSchema = z
       .describe(
         'The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken',
       ),
+    cancelled_in_doubt: z
+      .boolean()
+      .optional()
+      .describe(
+        'Some of the jobs were cancelled after a call that may have taken effect, and a retry can apply them twice. Absent: false',
+      ),
     rule: ruleSchema
       .nullable()
       .describe(
@@ -133,6 +139,7 @@ export function showGroups({ failures, suspects }: Groups): z.output<typeof fail
       job_id: group.jobId,
       label: group.label,
       overtaken: group.isOvertaken,
+      ...(group.isCancelledInDoubt && { cancelled_in_doubt: true }),
       rule: throttleRuleFor(group),
       retry: longerRetryFor(group),
     })),

@@ -14,6 +14,7 @@ export interface JobExplanation extends Explanation {
   readonly state: JobState;
   readonly failing: string | null;
   readonly pack: string | null;
+  readonly isCancelledInDoubt: boolean;
 }
 
 /** Only reads. Throws a ProblemError `not_found`, also for a job of another tenant. */
@@ -36,5 +37,13 @@ export async function explainJob(
   const blocker = facts.blocker && { ...facts.blocker, waitingOn };
   const { state, reason } = facts;
   const pack = explainPack(state, reason, facts.pack);
-  return { ...explainWait({ ...facts, blocker }), jobId, state, failing: explainFailing(facts), pack };
+  const isCancelledInDoubt = state === 'cancelled' && facts.doubt?.isRetryUnsafe === true;
+  return {
+    ...explainWait({ ...facts, blocker }),
+    jobId,
+    state,
+    failing: explainFailing(facts),
+    pack,
+    isCancelledInDoubt,
+  };
 }

@@ -29,6 +29,7 @@ import {
 } from '../../engine/model/windows/rate-window.ts';
 import { isJobLimit, parentLimit } from '../../system/job-limit.ts';
 import type { CostFactors } from '../batches/eta.ts';
+import { type Doubt, heldAdvice } from './explain-doubt.ts';
 import type { PackFacts } from './explain-pack.ts';
 
 /** In the order in which the obstacles of a lane are listed. */
@@ -107,6 +108,7 @@ export interface WaitFacts {
   /** Of the job, or else of a job that it waits behind. */
   readonly failing?: ObstacleOf<'failing'> | undefined;
   readonly pack?: PackFacts | null;
+  readonly doubt?: Doubt | null;
 }
 
 interface Blocker {
@@ -148,11 +150,15 @@ export function explainWait(facts: WaitFacts): Explanation {
 }
 
 /** What fails, since when, and when Sluice gives up. null: nothing does. */
-export function explainFailing({ failing, nowUs }: WaitFacts): string | null {
+export function explainFailing({ failing, nowUs, doubt }: WaitFacts): string | null {
   if (failing === undefined) return null;
   const now = new Date(nowUs / 1000);
   const subject = failing.is_ahead ? `The earlier job ${failing.job_id}` : 'The job';
-  return `${subject} has been failing ${failingSince(failing, now)}. ${giveUpOf({ ...failing, jobs: 1 }, now)}`;
+  const next =
+    doubt?.search && !failing.is_ahead
+      ? `Its call may have taken effect, so a ${doubt.search} comes before any repeat.`
+      : giveUpOf({ ...failing, jobs: 1 }, now);
+  return `${subject} has been failing ${failingSince(failing, now)}. ${next}`;
 }
 
 function positionOf({ ahead, fifo }: WaitFacts): number {
@@ -167,17 +173,18 @@ function wait(
   return { kind, name, partitionKey, untilUs, detail };
 }
 
-function leaseWait({ lease, calls, nowUs }: WaitFacts): Wait {
+function leaseWait({ lease, calls, nowUs, doubt }: WaitFacts): Wait {
+  const request = doubt?.search ? `its ${doubt.search}` : `call ${calls + 1}`;
   const untilUs = lease?.expiresAtUs ?? null;
   const isOver = untilUs === null || untilUs <= nowUs;
   const detail = isOver
-    ? `its worker has lost the lease on call ${calls + 1}; it is taken back within seconds`
-    : `call ${calls + 1} is under way; the lease is renewed for as long as its worker lives`;
+    ? `its worker has lost the lease on ${request}; it is taken back within seconds`
+    : `${request} is under way; the lease is renewed for as long as its worker lives`;
   return wait('lease', lease?.workerId ?? null, { untilUs, detail });
 }
 
-function heldWait({ reason }: WaitFacts): Wait {
-  return wait('held', reason, { detail: 'a person decides: retry it, cancel it, or put a receipt' });
+function heldWait({ reason, doubt }: WaitFacts): Wait {
+  return wait('held', reason, { detail: heldAdvice(reason, doubt) });
 }
 
 /** The windows, tokens and slots at the time when the job is due are unknown. */
@@ -190,9 +197,11 @@ function scheduledWaits(facts: WaitFacts): Wait[] {
   return [wait('scheduled', null, { untilUs: dueAtUs, detail: whyLater(facts) }), ...laneWaits(facts).filter(outlasts)];
 }
 
-function whyLater({ calls, reason, hasInheritedBackoff }: WaitFacts): string {
+function whyLater({ calls, reason, hasInheritedBackoff, doubt }: WaitFacts): string {
   if (hasInheritedBackoff) return 'it has inherited the backoff of the job that it superseded';
   if (reason !== null) return `${reason}: it waits for its next try`;
+  if (doubt?.search)
+    return `it waits for a ${doubt.search}${doubt.seen === null ? '' : `; its last search: ${doubt.seen}`}`;
   return calls === 0
     ? 'its run_at is in the future'
     : `call ${calls} failed with a temporary error; this is its backoff`;

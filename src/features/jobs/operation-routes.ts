@@ -110,6 +110,7 @@ function showExplanation({
   waitingOn,
   failing,
   pack,
+  isCancelledInDoubt,
 }: JobExplanation): z.output<typeof explanationSchema> {
   return {
     job_id: jobId,
@@ -118,6 +119,7 @@ function showExplanation({
     position,
     failing,
     pack,
+    ...(isCancelledInDoubt && { cancelled_in_doubt: true }),
     waiting_on: waitingOn.map(({ kind, name, partitionKey, untilUs, detail }) => ({
       kind,
       name,

@@ -18,19 +18,22 @@ import { type WindowSize, windowSizeJson } from '../../engine/io/windows/account
 import { windowStateJson } from '../../engine/io/windows/read-rate-windows.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { WaitFacts, WindowFacts } from './explain.ts';
+import { findDoubt, type SentJob } from './explain-doubt.ts';
 import { failingSinceOfRows } from './job-summary.ts';
 
 /** null: the tenant has no such job. */
 export async function readWait(
   database: Database,
   { tenant, jobId }: { readonly tenant: string; readonly jobId: string },
-  { queue, rateLimits }: JobDefinitions,
+  { upstream, queue, rateLimits }: JobDefinitions,
 ): Promise<WaitFacts | null> {
   const read = async (client: TransactionClient): Promise<WaitFacts | null> => {
     const position = await readPosition(client, tenant, jobId);
     if (position === null) return null;
+    const mayBeInDoubt = upstream !== undefined && position.calls > 0 && position.state !== 'succeeded';
     return {
       ...position,
+      doubt: mayBeInDoubt ? findDoubt(await readSentJob(client, jobId), position.reason, upstream) : null,
       obstacles: (await readLaneObstacles(client, [position.laneId], { jobId, tenant })).obstacles,
       ahead: await readAhead(client, position),
       fifo: queue?.ordering === 'fifo' ? await readOrder(client, jobId, position) : null,
@@ -68,6 +71,22 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
     'read-job-position',
   );
   return row === undefined || row.state === null ? null : { ...row, state: row.state };
+}
+
+async function readSentJob(client: TransactionClient, jobId: string): Promise<SentJob> {
+  const [job] = await client.query<SentJob>(
+    `select job.method, job.path, job.body, job.body_is_text as "bodyIsText", job.supersede, job.asks_first as "asksFirst",
+            job.key_source as "keySource", job.idempotency_key as "idempotencyKey",
+            coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown) as "outcomeUnknown",
+            ${fn}.age_ms(
+              ${fn}.key_age_start(job.id, coalesce(running.first_sent_at, parked.first_sent_at, ready.first_sent_at), job.key_age_from),
+              ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
+            (select ${fn}.question_message(a) from sluice.attempts a where a.job_id = job.id order by a.number desc limit 1) as seen
+       from (select $1::uuid as id) asked ${jobRows('asked.id')}`,
+    [jobId],
+    'read-sent-job',
+  );
+  return job!;
 }
 
 async function readAhead(client: TransactionClient, { laneId, rank, seq }: JobPosition): Promise<WaitFacts['ahead']> {

@@ -17,6 +17,8 @@ const failoverNoticeMs = 86_400_000;
 
 const showHeld = { action: 'held_jobs', label: 'Show the held jobs' } as const;
 
+const heldAdvice =
+  "Look in the API's records first. Record each call that went through, and retry or cancel the others.";
 const whyNoRetry = 'Later jobs of their ordering keys were sent, so a retry is refused.';
 const overtakenAdvice = `${whyNoRetry} Submit the current value of each record if the API lacks it, and dismiss the jobs.`;
 
@@ -170,7 +172,7 @@ function liveRefused({ upstream, calls, result, reason, first_at: since }: LiveR
 function orderBlocked({ first_at: since, is_overtaken, ...group }: Snapshot['blocking'][number]): Problem {
   const { upstream, jobs } = group;
   const title = `Later jobs for ${upstream} wait behind ${numberOfJobs(jobs)} that ${jobs === 1 ? 'is' : 'are'} held${is_overtaken ? ' and overtaken' : ''}.`;
-  const decide = is_overtaken ? 'Dismiss each of them, because a retry is refused.' : 'Retry or cancel each held job.';
+  const decide = is_overtaken ? 'Dismiss each of them, because a retry is refused.' : heldAdvice;
   const advice = `${decide} The later jobs then continue in order.`;
   return problem({ kind: 'order_blocked', needs_action: true, title, advice, since, ...group, cure: showHeld });
 }
@@ -192,7 +194,7 @@ function held(snapshot: Snapshot): Problem[] {
       : `${numberOfJobs(jobs)} for ${upstream} ${jobs === 1 ? 'needs' : 'need'} your decision.`;
     const advice = is_overtaken
       ? `${overtakenAdvice} Until then, they block their keys.`
-      : "Look in the API's records first. Record each call that went through, and retry or cancel the others.";
+      : `${heldAdvice} For creates, "lookups" of the upstream can do that for you.`;
     return problem({ kind: 'held', needs_action: true, title, advice, jobs, tenant, upstream, cure: showHeld });
   });
 }

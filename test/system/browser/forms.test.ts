@@ -23,6 +23,7 @@ const api = await useUpstream(thisFile, {
   rules: [
     { path: '/refused', answer: { status: 401, body: JSON.stringify({ message: `Wrong token ${markup}` }) } },
     { path: '/busy', answer: { status: 429, headers: [['Retry-After', '600']] } },
+    { path: '/orders', answer: { status: 502 } },
     { path: '/me', answer: { status: 200, body: JSON.stringify({ user: markup }) } },
   ],
 });
@@ -328,6 +329,37 @@ t.test('a new upstream has no idempotency header, and a limit can change its alg
   await page.keyboard.press('Enter');
   await sees('Saved daily.');
   t.match(await ask('GET', path), strictly({ limit: 500, per: 30, algorithm: 'sliding_window', calendar: undefined }));
+});
+
+t.test('a saved upstream keeps its lookups, and the page of a job shows its doubt', async (t) => {
+  const path = '/admin/upstreams/searched';
+  const lookups = [{ method: 'POST', path: '/orders', key: '/ref', get: '/me?ref={key}', list: '' }];
+  const retry = { base_ms: 1, cap_ms: 1 };
+  await ask('PUT', path, {
+    base_url: api.url,
+    allow_private_addresses: true,
+    idempotency_header: null,
+    retry,
+    lookups,
+  });
+  await page.goto(`${url}/#/upstreams/searched?edit`);
+  await page.getByRole('heading', { name: 'searched' }).waitFor();
+  await page.getByText('More settings').click();
+  const others = field('Other fields, as JSON');
+  await others.fill(JSON.stringify({ ...JSON.parse(await others.inputValue()), key_ttl_s: 600 }));
+  await field('Address').press('Enter');
+  await sees('Saved searched.');
+  t.hasStrict(await ask('GET', path), { lookups, key_ttl_s: 600 });
+
+  const item = { idempotency_key: 'order-1', upstream: 'searched', path: '/orders', body: { ref: 'order-1' } };
+  const { items } = await ask('POST', '/v1/batches', { items: [item] });
+  await page.goto(`${url}/#/jobs/${items[0].job_id}`);
+  await sees(/searched for its record 10 times/);
+  await press('Cancel');
+  await page.getByRole('button', { name: 'It went through' }).waitFor({ state: 'detached' });
+  await press('Retry');
+  await sees(/1 cancelled call may have taken effect/);
+  await page.keyboard.press('Escape');
 });
 
 t.test(

@@ -204,8 +204,13 @@ export function refuseLateResend(job: SettledJob, upstream: Upstream): Settlemen
   return { ...spendNothing(job, null), ...(canAsk ? { asksFirst: true } : { next }) };
 }
 
+export type AskingJob = Pick<
+  SettledJob,
+  'asksFirst' | 'outcomeUnknown' | 'firstSentAgeMs' | 'supersede' | 'keySource' | 'idempotencyKey'
+>;
+
 /** Whether a search for the job's record comes before its next call. `reconcile` also searches if a repeat would be safe. */
-export function asksFirst(job: SettledJob, upstream: Upstream): boolean {
+export function asksFirst(job: AskingJob, upstream: Upstream): boolean {
   if (job.asksFirst) return true;
   return upstream.reconcile !== null && (job.outcomeUnknown || keyMayBeForgotten(job, upstream)) && !isCallback(job);
 }

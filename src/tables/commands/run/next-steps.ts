@@ -1,6 +1,6 @@
 /** What the user of a table can do about its failed and held rows. Advice must neither repeat an effect nor repeat a refusal. */
 
-import { areAllOvertaken, areHeldOvertaken, heldInDoubt, isRedirected } from '../../../cli/failure-lines.ts';
+import { areAllOvertaken, areHeldOvertaken, heldInDoubt, isUnsafeToRetry } from '../../../cli/failure-lines.ts';
 import type { FailureGroup } from '../../../client/index.ts';
 import { hasRows } from '../../submission/submission.ts';
 import { errorAdvice } from '../local/error-advice.ts';
@@ -57,9 +57,9 @@ export function nextSteps(
       ...(refused.length > 0 ? [correct] : []),
       ...(isInDoubt && !isOvertaken ? [decide] : []),
     ],
-    // --retry would also send the rows that a redirect has failed, and repeat their effect.
+    // --retry would also send the rows that may have taken effect.
     retry:
-      others > 0 && !groups.some(isRedirected) && !areAllOvertaken(groups)
+      others > 0 && !groups.some(isUnsafeToRetry) && !areAllOvertaken(groups)
         ? ['To send the failed rows again, add --retry.']
         : [],
     held: held.length > 0 ? [`Held: ${listOf(held)}. ${isOvertaken ? overtakenHeld : heldAdvice}`] : [],

@@ -94,7 +94,7 @@ t.test('a held job that is overtaken blocks its key, and the overview says to di
   t.match(
     await problems('order_blocked'),
     strictly([
-      { jobs: 1, advice: /^Retry or cancel/ },
+      { jobs: 1, advice: /^Look in the API's records first.* retry or cancel/ },
       { jobs: 2, advice: /^Dismiss/ },
     ]),
   );

@@ -1,0 +1,68 @@
+/**
+ * Says what Sluice does about a job whose call may have taken effect, and what a person can do. Pure.
+ * It asks the functions that the worker asks, and proposes neither a retry nor a receipt before a look at the API's records.
+ */
+import { isNeverRepeated, type RepeatRisk, repeatRisk } from '../../engine/decisions/outcome/effect.ts';
+import { findLookup, type JobRequest } from '../../engine/decisions/outcome/lookup.ts';
+import { type AskingJob, asksFirst } from '../../engine/decisions/outcome/settle.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+
+export interface SentJob extends JobRequest, AskingJob {
+  /** What the last search since its last call has seen, if that left the doubt. */
+  readonly seen: string | null;
+}
+
+export interface Doubt extends Pick<SentJob, 'method' | 'seen'> {
+  /** What Sluice sends in place of the job's next call. */
+  readonly search: 'lookup' | 'reconcile call' | null;
+  readonly hasLookup: boolean;
+  readonly risk: RepeatRisk | null;
+  /** If the job has ended, a retry can apply it twice. The claim would only hold it for an expired key. */
+  readonly isRetryUnsafe: boolean;
+}
+
+/** null: no call of the job is in doubt. */
+export function findDoubt(job: SentJob, reason: string | null, upstream: Upstream): Doubt | null {
+  const asks = asksFirst(job, upstream);
+  if (!asks && !job.outcomeUnknown && reason !== 'outcome_unknown') return null;
+  const hasLookup = findLookup(job, upstream) !== null;
+  const search = hasLookup ? 'lookup' : upstream.reconcile && 'reconcile call';
+  return {
+    method: job.method,
+    seen: job.seen,
+    search: asks ? search : null,
+    hasLookup,
+    risk: repeatRisk(job, upstream),
+    isRetryUnsafe: job.outcomeUnknown && isNeverRepeated(job, upstream),
+  };
+}
+
+/** What to correct for a job that is held before its call. */
+const corrections: Readonly<Record<string, string>> = {
+  missing_secret: 'give the workers the secret',
+  unknown_account: 'put its account',
+};
+
+const risks: Readonly<Record<RepeatRisk, string>> = {
+  no_key: 'the API has no idempotency keys',
+  key_expired: 'the API may have forgotten its key',
+  declared: 'on_unknown is "hold"',
+};
+
+export function heldAdvice(reason: string | null, doubt: Doubt | null = null): string {
+  const correction = corrections[reason ?? ''];
+  if (correction !== undefined && !doubt?.risk) return `a person decides: ${correction} and retry it, or cancel it`;
+  return [
+    `a person decides: an earlier call may have taken effect${doubt?.risk ? `, and ${risks[doubt.risk]}` : ''}`,
+    "Look in the API's records first. If the call went through, put a receipt; otherwise retry or cancel the job",
+    ...(correction === undefined ? [] : [`Before a retry, ${correction}`]),
+    ...(reason === 'outcome_unknown' && doubt !== null ? aboutLookups(doubt) : []),
+  ].join('. ');
+}
+
+function aboutLookups({ method, seen, hasLookup }: Doubt): string[] {
+  const saw = seen === null ? [] : [`Its last search: ${seen}`];
+  if (hasLookup) return [...saw, 'A retry makes its lookup first, but sends the call if that proves nothing'];
+  if (method !== 'POST' && method !== 'PUT') return saw;
+  return [...saw, 'No entry of "lookups" applies to it. For a create, such an entry lets Sluice find the record'];
+}

@@ -15,7 +15,7 @@ create type fn.gate as (
   closed_name text,
   tracks_in_flight boolean,  -- something counts the calls in flight, so the leases must be countable
   is_probe boolean,          -- the next call tests a target, and the lane may choose its job (probes.sql)
-  is_try boolean,            -- the next call tests the credentials of a stopped lane
+  risks_one_job boolean,     -- the next call is the probe of an outage or the try of a stop, so it takes no riders
   probe_excludes uuid[],     -- the next call should be for another job than these …
   probe_needs_other_job boolean,  -- … and if there is no other job, no call starts
   probe_any_position boolean,     -- the next call may be for any job, because a probe has failed or a job is invited

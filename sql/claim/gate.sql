@@ -33,7 +33,7 @@ begin
   a.horizon_us := greatest(a.horizon_us, b.horizon_us);
   a.tracks_in_flight := a.tracks_in_flight or b.tracks_in_flight;
   a.is_probe := a.is_probe or b.is_probe;
-  a.is_try := a.is_try or b.is_try;
+  a.risks_one_job := a.risks_one_job or b.risks_one_job;
   -- A stop has checked that its lane has another job. That need not hold for the job that a cooldown excludes.
   if b.probe_needs_other_job or a.probe_excludes is null then a.probe_excludes := b.probe_excludes; end if;
   a.probe_needs_other_job := a.probe_needs_other_job or b.probe_needs_other_job;

@@ -81,8 +81,7 @@ begin
   pack.is_sealed := false;
   pack.job_ids := array[leader.id];
   pack.riders := '{}';
-  -- A probe or the try of a stop risks only one job.
-  if p_allowance.takes_riders and (p_gate.is_probe or p_gate.is_try) is not true then
+  if p_allowance.takes_riders and p_gate.risks_one_job is not true then
     pack := fn.with_riders(
       pack, leader, v_element, p_gate, p_allowance.packing, p_room.windows,
       fn.room_for_pack(p_room, p_taken, p_booking.start_us), fn.at_us(coalesce(p_booking.start_us, p_now_us)));

@@ -39,7 +39,8 @@ begin
            s.epoch, s.calls, s.missing, s.suspect, a.status, coalesce(a.headers, '{}')::json, a.content_type, a.excerpt, a.truncated,
            encode(a.sha256, 'hex'), a.error, b.job_id is not null, case when octet_length(b.body) <= p_max_bytes then b.body end,
            j.headers::json ->> 'accept',
-           case when a.pack_id is not null then json_build_object('path', j.path, 'list', a.pack_list) end
+           case when a.pack_id is not null
+                then json_build_object('path', j.path, 'list', a.pack_list, 'size', a.pack_size) end
       from unnest(p_jobs) asked (id)
      cross join lateral (select * from fn.judged_by_response() x where x.job_id = asked.id offset 0) s
      cross join lateral (select * from sluice.jobs x where x.id = asked.id and x.tenant = p_tenant offset 0) j

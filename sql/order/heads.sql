@@ -100,6 +100,7 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   retrying sluice.bulk_retries[] := array(select r from sluice.bulk_retries r where r.until > v_now);
   heads uuid[];
+  earlier_heads uuid[];
   outdated uuid[];
   lanes bigint[];
   job fn.waiting_job;
@@ -117,7 +118,7 @@ begin
 
   -- A separate statement, so that it sees the end of each job whose check was deleted.
   with step as materialized (
-    select k.id, s.* from sluice.ordering_keys k cross join lateral fn.next_step(k, retrying, v_now) s
+    select k.id, k.head, s.* from sluice.ordering_keys k cross join lateral fn.next_step(k, retrying, v_now) s
      where k.id = any (p_orders)),
   postponed as (
     insert into sluice.order_checks (order_id, due_at)
@@ -126,10 +127,12 @@ begin
     update sluice.ordering_keys k set head = s.releases from step s
      where k.id = any (array[s.id]) and s.releases is not null)
   select array_agg(s.releases) filter (where s.releases is not null),
+         array_agg(s.head) filter (where s.releases is not null),
          array_agg(s.supersedes) filter (where s.supersedes is not null)
-    into heads, outdated from step s;
+    into heads, earlier_heads, outdated from step s;
 
   if heads is not null then
+    perform fn.pass_on_pack_caps(earlier_heads, heads);
     foreach job in array fn.take_parked(heads) loop
       job.eligible_at := greatest(v_now, (select o.not_before from fn.ordered_job(job.job_id) o),
                                   (select j.run_at from sluice.jobs j where j.id = job.job_id));

@@ -13,6 +13,24 @@ begin
      from unnest(p_ended) e where e.unused and e.pack_id is not null;
 end $$;
 
+-- The size of a refused job passes to the next job of its ordering key, until one succeeds. Otherwise, each new value
+-- of a bad record would spoil a full pack. It waits for no lock, because a lost cap only costs calls.
+create function fn.pass_on_pack_caps(p_from uuid[], p_to uuid[]) returns void language plpgsql as $$
+declare
+  heir record;
+begin
+  for heir in
+    select u.id, earlier.pack_cap
+      from unnest(p_from, p_to) u (earlier_id, id)
+     cross join lateral (select x.id, x.pack_cap from sluice.jobs x
+                          where x.id = u.earlier_id and x.pack_cap is not null offset 0) earlier
+     where (select d.state from sluice.done_jobs d where d.job_id = earlier.id) is distinct from 'succeeded'
+  loop
+    update sluice.jobs j set pack_cap = least(j.pack_cap, heir.pack_cap)
+     where j.id = (select x.id from sluice.jobs x where x.id = heir.id for no key update skip locked);
+  end loop;
+end $$;
+
 -- Deletes each of these packs unless an attempt names it.
 create function fn.forget_packs(p_packs uuid[]) returns void language plpgsql strict as $$
 begin

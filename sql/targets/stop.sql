@@ -56,7 +56,7 @@ begin
   gate.probe_excludes := fn.with_sealed_fellows(gate.probe_excludes);
   gate.probe_needs_other_job := gate.probe_excludes is not null;
   gate.calls := 1;
-  gate.is_try := true;
+  gate.risks_one_job := true;
   gate.tracks_in_flight := true;
   if exists (select 1 from sluice.running_jobs r
               where r.counted and r.group_id = g.id and r.lane_id = s.lane_id and r.admitted_at >= s.at) then

@@ -38,10 +38,14 @@ begin
     gate.calls := least(gate.calls, fn.calls_left(v_target));
     gate.tracks_in_flight := true;
     gate.is_probe := gate.is_probe or v_target.ramp = 1 and gate.calls <= 1 and not p_group.fifo;
+    if v_target.ramp = 1 and (v_target.reason = 'outage' or v_target.outage_since is not null) then
+      gate.risks_one_job := true;
+    end if;
     if fn.probes_path(v_target, p_now) and not p_is_live then gate.probes_path := true; end if;
     -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one.
     -- fn.position_before_probe (sql/claim/probes.sql) chooses the job.
-    if v_target.ramp = 1 and gate.calls <= 1 and v_target.job_id is not null and v_target.kind <> 'host' and not p_group.fifo then
+    if v_target.ramp = 1 and gate.calls <= 1 and v_target.job_id is not null and v_target.kind <> 'host'
+       and not p_group.fifo and v_target.memory #> '{wave,isOfPack}' is null then
       gate.probe_excludes := fn.heads_of(array[v_target.job_id]);
       gate.probe_any_position := v_target.in_row > 1 or fn.invited_lane(v_target) is not null;
     end if;

@@ -13,7 +13,7 @@ import {
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
-import { packWarnings } from '../engine/decisions/packs/pack-warnings.ts';
+import { packWarnings, starvedPacksWarning, starvesPacks } from '../engine/decisions/packs/pack-warnings.ts';
 import { retryPolicySchema, upstreamSchema } from '../engine/model/definitions/definitions.ts';
 import { membersOf, soundFields } from '../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../system/errors.ts';
@@ -51,6 +51,8 @@ export function checkCommand(): Command {
       }
       for (const [name, limit] of Object.entries(rate_limits)) {
         if (omitsPer(limit)) print(lineAbout(`/rate_limits/${name}/per`, `warning: ${omittedPerWarning}`), 'stderr');
+        if (starvesPacks(limit))
+          print(lineAbout(`/rate_limits/${name}/algorithm`, `warning: ${starvedPacksWarning}`), 'stderr');
       }
       for (const [name, accounts] of Object.entries(membersOf(membersOf(definitions).accounts))) {
         for (const [key, account] of Object.entries(membersOf(accounts))) {

@@ -4407,8 +4407,14 @@ export interface Upstream {
        * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
        */
       index?: string;
-      /** What an element means. `retry` and `throttle` say that the API has not applied it */
-      then: "success" | "fail" | "retry" | "throttle" | "hold";
+      /**
+       * For a list by position: pointers to values that a result repeats from its job's element. If a result has another job's value, all jobs are in doubt
+       * @maxItems 10
+       * @minItems 1
+       */
+      echoes?: string[];
+      /** What an element means. `retry`, `throttle` and `split` say that the API has not applied it. `split` sends it in a smaller pack, and fails a job that was alone */
+      then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
       /**
        * The first rule that matches wins over `then`
        * @maxItems 20
@@ -4429,7 +4435,7 @@ export interface Upstream {
           >
         >;
         /** What an element that meets all conditions means */
-        then: "success" | "fail" | "retry" | "throttle" | "hold";
+        then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
         /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
         retry_after?: number | string;
         /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -5014,8 +5020,14 @@ export interface UpstreamDefinitionInput {
        * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
        */
       index?: string;
-      /** What an element means. `retry` and `throttle` say that the API has not applied it */
-      then: "success" | "fail" | "retry" | "throttle" | "hold";
+      /**
+       * For a list by position: pointers to values that a result repeats from its job's element. If a result has another job's value, all jobs are in doubt
+       * @maxItems 10
+       * @minItems 1
+       */
+      echoes?: string[];
+      /** What an element means. `retry`, `throttle` and `split` say that the API has not applied it. `split` sends it in a smaller pack, and fails a job that was alone */
+      then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
       /**
        * The first rule that matches wins over `then`
        * @maxItems 20
@@ -5036,7 +5048,7 @@ export interface UpstreamDefinitionInput {
           >
         >;
         /** What an element that meets all conditions means */
-        then: "success" | "fail" | "retry" | "throttle" | "hold";
+        then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
         /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
         retry_after?: number | string;
         /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -5519,8 +5531,14 @@ export interface UpstreamPatchInput {
            * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
            */
           index?: string;
-          /** What an element means. `retry` and `throttle` say that the API has not applied it */
-          then: "success" | "fail" | "retry" | "throttle" | "hold";
+          /**
+           * For a list by position: pointers to values that a result repeats from its job's element. If a result has another job's value, all jobs are in doubt
+           * @maxItems 10
+           * @minItems 1
+           */
+          echoes?: string[];
+          /** What an element means. `retry`, `throttle` and `split` say that the API has not applied it. `split` sends it in a smaller pack, and fails a job that was alone */
+          then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
           /**
            * The first rule that matches wins over `then`
            * @maxItems 20
@@ -5541,7 +5559,7 @@ export interface UpstreamPatchInput {
               >
             >;
             /** What an element that meets all conditions means */
-            then: "success" | "fail" | "retry" | "throttle" | "hold";
+            then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
             /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
             retry_after?: number | string;
             /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */

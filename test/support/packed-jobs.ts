@@ -133,6 +133,17 @@ export async function usePackedJobs(
     /** The jobs of each call. */
     names: async (respond: Respond = accepting, slots = 20) =>
       (await store.work(respond, slots)).map(({ names }) => names),
+    /** Works until no call is left, but for at most 100 rounds. Returns the jobs of each call. */
+    async drain(respond: Respond): Promise<string[]> {
+      const calls = [];
+      for (let round = 0; round < 100; round++) {
+        const names = await store.names(respond);
+        if (names.length === 0) break;
+        calls.push(...names);
+        await store.later();
+      }
+      return calls;
+    },
     job: async (name: string, path = '') => (await app.inject(`/v1/jobs/${ids.get(name)}${path}`)).json(),
     /** The names of the jobs in each state, joined. */
     async states() {

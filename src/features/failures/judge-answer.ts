@@ -12,7 +12,7 @@ import { matchesContains } from '../../engine/decisions/outcome/conditions.ts';
 import { isUnsafeMethod } from '../../engine/decisions/outcome/effect.ts';
 import { isEventStream } from '../../engine/decisions/outcome/event-stream.ts';
 import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/excerpt.ts';
-import { readAnswer } from '../../engine/decisions/outcome/meaning.ts';
+import { type Reading, readAnswer } from '../../engine/decisions/outcome/meaning.ts';
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settle.ts';
 import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspect.ts';
@@ -45,7 +45,7 @@ export interface StoredResponse
   /** That header of the item. */
   readonly accept: string | null;
   /** null: an ordinary call. With a `list`, the stored body is the job's element of that list. */
-  readonly inPack: { readonly path: string; readonly list: string | null } | null;
+  readonly inPack: { readonly path: string; readonly list: string | null; readonly size: number } | null;
 }
 
 /** What to store. If `from` equals `to`, only the suspicion has changed. */
@@ -63,19 +63,21 @@ export type Judgement = Verdict | 'unchanged' | 'unclear';
  * `unclear`: a rule needs a part of the response that is not stored.
  * @param body null: none is stored
  * @param explainingRules a success that one of the first so many rules decides is not suspect
+ * @param forJob what the reading of a pack's response means for this job
  */
 export async function judgeAnswer(
   stored: StoredResponse,
   body: Buffer | null,
   upstream: Upstream & RunTerms,
   explainingRules = upstream.rules.length,
+  forJob = (reading: Reading): Reading => reading,
 ): Promise<Judgement> {
   const { jobId, epoch, calls, status, state: from, method } = stored;
   const missing = missingOf(stored, body);
   const whole = answerOf(stored, body, missing);
   const rules = upstream.rules.map((rule) => withKnownConditions(rule, whole, missing));
   const answer = await withEvents(whole, { rules, pointers: [] });
-  const { meaning, rule, unmet } = readAnswer(answer, { ...upstream, rules }, 0);
+  const { meaning, rule, unmet } = forJob(readAnswer(answer, { ...upstream, rules }, 0));
   if (rule !== null && rules[rule] !== upstream.rules[rule]) return 'unclear';
   if (upstream.expectation !== undefined && missing !== null && meaning === 'success') return 'unclear';
   const judged = { jobId, epoch, calls, status, from, rule, missing };

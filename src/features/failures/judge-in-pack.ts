@@ -10,10 +10,11 @@
 import { answerUtf8 } from '../../engine/decisions/outcome/answer-text.ts';
 import { withListRules } from '../../engine/decisions/packs/element-answer.ts';
 import { findPackEntry } from '../../engine/decisions/packs/pack-element.ts';
+import { readResults } from '../../engine/decisions/packs/read-results.ts';
+import { fateOf, refusalText } from '../../engine/decisions/packs/table.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import { listsDecideAt, type PackEntry, type ResultList } from '../../engine/model/definitions/pack-entry.ts';
 import type { RunTerms } from '../../engine/model/definitions/run-terms.ts';
-import { jsonAt, jsonElements } from '../../system/json/json-spans.ts';
 import { type Judgement, judgeAnswer, missingOf, type StoredResponse } from './judge-answer.ts';
 
 /** `unclear` also if the definition no longer has the entry or the list. @param body null: none is stored */
@@ -50,13 +51,19 @@ async function judgeWhole(
   entry: PackEntry,
 ): Promise<Judgement> {
   const { status, contentType } = stored;
-  const judged = await judgeAnswer(stored, body, upstream);
+  const { size } = stored.inPack!;
+  const isWhole = body !== null && missingOf(stored, body) === null;
+  const text = isWhole ? answerUtf8(body, contentType ?? 'application/json') : null;
+  // The other jobs of the pack are not known here, so any element may report a success.
+  const { mayHaveElements } = readResults(entry, [], text);
+  const judged = await judgeAnswer(stored, body, upstream, upstream.rules.length, (reading) => {
+    // A new judgement makes no call, so a job that would split is held.
+    const member = { isRepeatable: false, isSealed: false, splitOn: entry.split_on };
+    const fate = fateOf({ ...reading, reportsSuccess: mayHaveElements }, member);
+    return size === 1 || fate === 'as_the_call' ? reading : { ...reading, meaning: 'hold', unmet: refusalText(size) };
+  });
   if (typeof judged === 'string') return judged;
   if (judged.to === 'succeeded' && judged.from !== 'succeeded' && judged.rule === null) return 'unchanged';
-  if (entry.results.length === 0 || !listsDecideAt(entry, status)) return judged;
-  if (body === null || missingOf(stored, body) !== null) return 'unclear';
-  const text = answerUtf8(body, contentType ?? 'application/json');
-  const pointers = entry.results.map(({ list }) => list);
-  const lists = (text && jsonAt(text, pointers)) ?? [];
-  return lists.some((array) => array !== undefined && jsonElements(array)?.length) ? 'unchanged' : judged;
+  if (!mayHaveElements || !listsDecideAt(entry, status)) return judged;
+  return isWhole ? 'unchanged' : 'unclear';
 }

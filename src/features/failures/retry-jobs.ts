@@ -219,7 +219,7 @@ const moveText = `
     update sluice.jobs j
        set lane_id = a.lane_id, retried_at = c.now, key_age_from = case when g.renewed then c.now else j.key_age_from end,
            fresh_keys = j.fresh_keys + case when $3 then 1 else 0 end,
-           pack_cap = null,
+           pack_cap = case when g.renewed and g.outcome_unknown then j.pack_cap end,
            asks_first = not $3 and (j.asks_first or g.renewed and g.outcome_unknown)
                         and ${fn}.may_look_up(j, a.lane_id, g.first_sent_at),
            sealed_pack = case when not $3 then

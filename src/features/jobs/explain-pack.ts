@@ -1,4 +1,7 @@
 /** Says in words what its pack means for a job that has not ended: a seal, a split, or a doubt that holds it. Pure. */
+
+import { keyMayBeForgotten } from '../../engine/decisions/outcome/effect.ts';
+import { fateOf } from '../../engine/decisions/packs/table.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 
 /** The pack in which the job is sealed, or else that of its last call. */
@@ -12,20 +15,27 @@ export interface PackFacts {
   readonly hasElement: boolean;
   /** … or its lists gave no result for the job. */
   readonly isUnlisted: boolean;
-  /** All its jobs are sealed and held, and its entry has not changed. */
+  /** Of the last response. */
+  readonly status: number | null;
+  readonly splitOn: readonly number[];
+  /** Since the first call of the pack that the API may have handled. */
+  readonly keyAgeMs: number | null;
+  readonly keyTtlSeconds: number;
+  /** All its jobs are sealed and held, and neither its entry nor its address has changed. */
   readonly isHeldWhole: boolean;
 }
 
 /** null: no pack affects the job. */
 export function explainPack(state: JobState, reason: string | null, pack: PackFacts | null = null): string | null {
   if (pack === null) return null;
-  if (state === 'held') return reason === 'outcome_unknown' ? `${whyHeld(pack)} ${adviceFor(pack)}` : null;
+  if (state === 'held')
+    return reason === 'outcome_unknown' ? `${whyHeld(pack)} ${adviceFor(pack)}${cureFor(pack)}` : null;
   if (state !== 'ready' && state !== 'scheduled' && state !== 'running') return null;
   if (pack.isSealed) {
     return `The job is sealed in a pack of ${jobs(pack.size)}, which the API may have applied. Sluice repeats that pack only as it was, with the same key and bytes. If you cancel one of its jobs or change its entry in packs, the jobs that are not repeatable are held.`;
   }
   if (pack.cap === null) return null;
-  return `The API has refused its pack as a whole, or the response was too long. So the pack was split, and the job goes in a pack of at most ${jobs(pack.cap)}.`;
+  return `The API has refused its pack as a whole, or gave no results for it. So the pack was split, and the job goes in a pack of at most ${jobs(pack.cap)}.`;
 }
 
 function whyHeld({ size, hasElement, isUnlisted }: PackFacts): string {
@@ -35,10 +45,20 @@ function whyHeld({ size, hasElement, isUnlisted }: PackFacts): string {
     : `The job is held because the API may have applied its pack of ${jobs(size)}, and Sluice cannot repeat that pack safely.`;
 }
 
-function adviceFor({ id, isHeldWhole }: PackFacts): string {
-  return isHeldWhole
-    ? `To send the pack again with the same key and bytes, retry all its jobs at once: POST /admin/dead-letter/redrive with {"filter":{"pack_id":"${id}"}}. Any other retry can apply the job twice.`
-    : 'The pack cannot be sent again with the same key and bytes, so a retry can apply the job twice. Look in the records of the API first.';
+function adviceFor({ id, isHeldWhole, keyAgeMs, keyTtlSeconds }: PackFacts): string {
+  const risk = 'so a retry can apply the job twice. Look in the records of the API first.';
+  if (!isHeldWhole) return `The pack cannot be sent again with the same key and bytes, ${risk}`;
+  if (keyMayBeForgotten({ firstSentAgeMs: keyAgeMs }, { key_ttl_s: keyTtlSeconds }))
+    return `The pack's key has expired (key_ttl_s), ${risk}`;
+  return `To send the pack again with the same key and bytes, retry all its jobs at once: POST /admin/dead-letter/redrive with {"filter":{"pack_id":"${id}"}}. Any other retry can apply the job twice.`;
+}
+
+/** A job that is in doubt after a refusal has the cap 1. */
+function cureFor({ size, cap, status, splitOn, hasElement }: PackFacts): string {
+  if (size === 1 || cap !== 1 || hasElement || status === null || status < 300) return '';
+  const fate = fateOf({ meaning: 'fail', status, rule: null }, { isRepeatable: false, isSealed: false, splitOn });
+  const split = ` If the API applies nothing when it answers ${status}, add ${status} to split_on in the entry of packs, and then retry the jobs.`;
+  return `${fate === 'refused_in_doubt' ? split : ''} If a ${status} has a result for each job, name it in statuses, beside the 2xx that the API uses.`;
 }
 
 function jobs(count: number): string {

@@ -23,6 +23,7 @@ export class Scanner {
   readonly #text: string;
   readonly #decode: (start: number, end: number) => string;
   #at = 0;
+  #spansLeft = Infinity;
 
   /** @param decode returns a part of the text, for a text that has one character for each byte of UTF-8 */
   constructor(text: string, decode = (start: number, end: number): string => text.slice(start, end)) {
@@ -35,7 +36,9 @@ export class Scanner {
     return this.#at;
   }
 
-  document(wanted: Wanted): Span | null {
+  /** null: the text is not JSON, or has more than `maxSpans` wanted values. */
+  document(wanted: Wanted, maxSpans = Infinity): Span | null {
+    this.#spansLeft = maxSpans;
     const span = this.#value(wanted, 0);
     if (span === null) return null;
     this.#skipBlanks();
@@ -62,7 +65,7 @@ export class Scanner {
       const name = members === undefined ? '' : isObject ? this.#name(nameStart, this.#at - 1) : String(index);
       const inside = wanted?.get(name) ?? wanted?.get(anyName);
       const member = this.#value(inside, depth + 1);
-      if (member === null) return null;
+      if (member === null || (inside !== undefined && --this.#spansLeft < 0)) return null;
       if (inside !== undefined) members?.set(name, member);
     }
     return { start, end: this.#at, members };

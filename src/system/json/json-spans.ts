@@ -19,11 +19,12 @@ export function jsonAt(json: Buffer, pointers: readonly string[]): Array<Buffer 
   });
 }
 
-/** As `jsonAt`, but a segment `*` stands for any member or index. Returns all values that it finds. */
-export function jsonMatches(json: Buffer, pointer: string): Buffer[] {
+/** As `jsonAt`, but a segment `*` stands for any member or index. Returns all values that it finds; null: over `max`. */
+export function jsonMatches(json: Buffer, pointer: string, max: number): Buffer[] | null {
   const path = namesOf(pointer).map((name) => (name === '*' ? anyName : name));
-  const root = scannerOf(json).document(treeOf([path]));
-  let spans = root === null ? [] : [root];
+  const root = scannerOf(json).document(treeOf([path]), max);
+  if (root === null) return null;
+  let spans = [root];
   for (const name of path) {
     spans = spans.flatMap(({ members }) =>
       name === anyName ? [...(members?.values() ?? [])] : (members?.get(name) ?? []),
@@ -32,9 +33,9 @@ export function jsonMatches(json: Buffer, pointer: string): Buffer[] {
   return spans.map(({ start, end }) => json.subarray(start, end));
 }
 
-/** The JSON text of each element. null: the bytes do not begin an array. */
-export function jsonElements(array: Buffer): Buffer[] | null {
-  return array[0] === 0x5b ? jsonMatches(array, '/*') : null;
+/** The JSON text of each element. null: the bytes are no array, or it has more than `max` elements. */
+export function jsonElements(array: Buffer, max: number): Buffer[] | null {
+  return array[0] === 0x5b ? jsonMatches(array, '/*', max) : null;
 }
 
 function scannerOf(bytes: Buffer): Scanner {

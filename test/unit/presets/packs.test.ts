@@ -33,10 +33,11 @@ function judge(name: string, call: string, status?: number, json?: unknown) {
   const headers = { 'content-type': 'application/json' };
   const answer = { status, headers, body: Buffer.from(excerpt), excerpt, complete: true, truncated: false };
   const result = status === undefined ? { kind: 'lease_expired' } : { kind: 'answered', answer };
-  const pack = { jobs, keys, entry, isSealed: false, isRepeatable: entry.repeatable };
+  const elements = keys.map((key) => Buffer.from(JSON.stringify({ [entry.key?.slice(1) ?? 'name']: key })));
+  const pack = { jobs, elements, entry, isSealed: false, isRepeatable: entry.repeatable };
   const decided = decidePack(pack, upstreamOf(name), result as never, { random01: 0.5, nowWallMs: 0 }).jobs;
   const fates = decided.map(({ next, outcome, inPack }) => {
-    if (inPack.cap !== undefined) return 'split';
+    if (inPack.cap !== undefined && next.kind !== 'held') return 'split';
     if (outcome === 'throttled') return 'throttled';
     return 'state' in next ? next.state : ['ready', 'scheduled'].includes(next.kind) ? 'again' : next.kind;
   });

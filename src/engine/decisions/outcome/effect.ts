@@ -56,7 +56,7 @@ export function isUnsafeMethod(method: Method): boolean {
 /** This part of the risk also binds a repeat that a rule or a person has asked for. */
 export function keyMayBeForgotten(
   { firstSentAgeMs, supersede }: Omit<RepeatedCall, 'method'>,
-  { key_ttl_s }: RepeatTerms,
+  { key_ttl_s }: Pick<RepeatTerms, 'key_ttl_s'>,
   inMs = 0,
 ): boolean {
   return firstSentAgeMs !== null && supersede !== true && firstSentAgeMs + inMs > key_ttl_s * 1000;

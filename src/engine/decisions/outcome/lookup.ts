@@ -68,11 +68,14 @@ export function findRecord({ entry, reference }: JobLookup, answer: UpstreamAnsw
   return second === undefined ? { verdict: 'applied', record } : { verdict: 'several' };
 }
 
+/** More than a page of any known API has. It bounds the memory for one response. */
+const maxRecords = 50_000;
+
 /** Some APIs leave an empty array out, as in `{ "QueryResponse": {} }`. A bare `{}` could be any response. */
 function recordsAt(json: Buffer, list: string): Buffer[] | null {
   const parentPointer = list.slice(0, Math.max(0, list.lastIndexOf('/')));
   const [array, parent] = jsonAt(json, [list, parentPointer])!;
-  if (array !== undefined) return jsonElements(array);
+  if (array !== undefined) return jsonElements(array, maxRecords);
   return parentPointer !== '' && /^\{\s*\}$/.test(parent?.toString() ?? '') ? [] : null;
 }
 

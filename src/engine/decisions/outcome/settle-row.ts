@@ -36,6 +36,10 @@ export interface InPack {
   /** After and before this call. */
   readonly isSealed: boolean;
   readonly wasSealed: boolean;
+  /** The API has responded, but has not said what it did with this job. */
+  readonly isInDoubt?: boolean | undefined;
+  /** The job splits if an outage gives its attempt back. */
+  readonly splitsIfExcused?: boolean | undefined;
   /** The most jobs in its next pack. */
   readonly cap?: number | undefined;
   /** The `list` of the response from which the stored body comes. */

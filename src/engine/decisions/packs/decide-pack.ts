@@ -1,6 +1,6 @@
 /**
  * Decides what the end of a pack's call means for each of its jobs, and for the call as a whole. Pure. Each job goes through the
- * usual decision (`outcome/settle.ts`), with its own element or with the whole response. This file adds splits and seals.
+ * usual decision (`outcome/settle.ts`), with its own element or with the whole response as `table.ts` reads it.
  *
  * Invariant: after a call that may have applied it, a job that is not repeatable is sealed, held or asked for, or it has ended.
  */
@@ -10,13 +10,15 @@ import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { keptBytesOf } from '../outcome/answer-body.ts';
 import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
-import { effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/effect.ts';
+import { type Effect, effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/effect.ts';
 import { attemptsSpent } from '../outcome/give-up.ts';
 import { readAnswer } from '../outcome/meaning.ts';
+import { backoffMs } from '../outcome/retry-policy.ts';
 import {
   askInsteadOfHolding,
   decideDoubt,
   decideSettlement,
+  laterOrNow,
   type SettleContext,
   type SettledCall,
   type SettledJob,
@@ -25,8 +27,9 @@ import {
 } from '../outcome/settle.ts';
 import type { InPack } from '../outcome/settle-row.ts';
 import { elementAnswer, withListRules } from './element-answer.ts';
-import { type Element, type JobResult, type PackResults, readResults } from './read-results.ts';
-import { asSplit } from './riders.ts';
+import { type Element, type PackResults, readResults } from './read-results.ts';
+import { asSplit, halfOf } from './riders.ts';
+import { fateOf, refusalText, type WholeResponse } from './table.ts';
 
 export interface Pack {
   /** In the order of their elements. */
@@ -35,7 +38,7 @@ export interface Pack {
   readonly isRepeatable: boolean;
   /** Both are needed only for a call that has a response. */
   readonly entry?: PackEntry;
-  readonly keys?: readonly (string | null)[];
+  readonly elements?: readonly Buffer[];
 }
 
 export interface JobDecision extends Settlement {
@@ -52,10 +55,6 @@ export interface PackDecision {
   readonly jobs: readonly JobDecision[];
 }
 
-/** With these statuses, some APIs refuse a whole call because of one element, and some store the other elements anyway. */
-const refusals = [400, 409, 422];
-const tooLarge = 413;
-
 /** Whether a repeat of a sealed pack could apply it twice, because the API may have forgotten its key. */
 export function isTooLateToRepeat({ jobs, isSealed, isRepeatable }: Pack, upstream: Upstream): boolean {
   return isSealed && !isRepeatable && jobs.some((job) => keyMayBeForgotten(job, upstream));
@@ -63,11 +62,15 @@ export function isTooLateToRepeat({ jobs, isSealed, isRepeatable }: Pack, upstre
 
 export function decidePack(pack: Pack, upstream: Upstream, result: SettledCall, context: SettleContext): PackDecision {
   const terms: Terms = { pack, upstream: forPack(upstream, pack), keptBytes: keptBytesOf(upstream), result, context };
-  const results = resultsThatDecide(terms);
+  const { whole, results } = readResponse(terms);
   const decided = pack.jobs.map((job, at) => {
     const member = asMember(job, pack);
-    const own = results && decideByResult(member, results.jobs[at]!, results.isAboutJobs, terms);
-    return withSeal(job, askInsteadOfHolding(job, upstream, own ?? decideByWhole(member, terms), context), terms);
+    const own = results?.jobs[at];
+    let one: Decided;
+    if (own?.kind === 'element') one = decideByElement(member, own, terms);
+    else if (own?.kind === 'unlisted') one = { ...unlistedSuccess, isExplained: results!.isAboutJobs };
+    else one = decideByTable(member, whole, own?.why, terms);
+    return withSeal(job, askInsteadOfHolding(job, upstream, one, context), terms);
   });
   return { call: decideCall(decided, results !== null, terms), jobs: decided };
 }
@@ -83,7 +86,9 @@ interface Terms {
 
 /** `isSettled`: the API has said what it did with the job, so no repeat is needed to find out. */
 type Decided = Omit<JobDecision, 'inPack'> &
-  Pick<InPack, 'cap' | 'list'> & { readonly isSettled?: boolean; readonly isInDoubt?: boolean };
+  Pick<InPack, 'cap' | 'list' | 'splitsIfExcused' | 'isInDoubt'> & { readonly isSettled?: boolean };
+
+const unlistedSuccess: Decided = { ...succeeded(null, null), code: 'unlisted', isSettled: true };
 
 /** A pack needs its whole response. Only its key, and never its method or `on_unknown`, makes a repeat safe. */
 function forPack(upstream: Upstream, { isRepeatable }: Pack): Upstream {
@@ -103,36 +108,28 @@ function asMember(job: SettledJob, { isSealed, isRepeatable }: Pack): SettledJob
   return isSealed ? member : { ...member, firstSentAgeMs: null, outcomeUnknown: false };
 }
 
-/** null: the response is judged as that of one call. */
-function resultsThatDecide({ pack: { entry, keys }, upstream, result, context }: Terms): PackResults | null {
-  if (result.kind !== 'answered' || result.bodyError !== undefined || !entry || !keys) return null;
-  const { answer } = result;
-  const is2xx = answer.status >= 200 && answer.status <= 299;
-  if (!listsDecideAt(entry, answer.status)) return null;
-  const results = readResults(entry, keys, answer.complete ? answerUtf8(answer.body, contentTypeOf(answer)) : null);
-  return results.isAboutJobs || (is2xx && readAnswer(answer, upstream, context.nowWallMs).rule === null)
-    ? results
-    : null;
+/** `whole` null: the call never left. `results` null: the lists do not decide. */
+function readResponse(terms: Terms): { readonly whole: WholeResponse | null; readonly results: PackResults | null } {
+  const { pack, upstream, result, context } = terms;
+  const lost = { whole: { meaning: 'lost', status: 0, rule: null }, results: null } as const;
+  if (result.kind === 'no_answer' || result.kind === 'lease_expired') return lost;
+  if (result.kind !== 'answered' || !pack.entry || !pack.elements) return { whole: null, results: null };
+  const { answer, bodyError } = result;
+  const reading = readAnswer(answer, upstream, context.nowWallMs);
+  if (bodyError !== undefined) return reading.meaning === 'success' ? lost : { whole: reading, results: null };
+  const body = answer.complete ? answerUtf8(answer.body, contentTypeOf(answer)) : null;
+  const results = readResults(pack.entry, pack.elements, body);
+  const whole = { ...reading, reportsSuccess: results.reportsSuccess };
+  const isOverruled = reading.meaning === 'success' && results.mayHaveElements && pack.jobs.length > 1;
+  const isUnexplained = answer.status <= 299 && (reading.rule === null || isOverruled);
+  return listsDecideAt(pack.entry, answer.status) && (results.isAboutJobs || isUnexplained)
+    ? { whole: { ...whole, meaning: 'unlisted', rule: null }, results }
+    : { whole, results: null };
 }
 
-function decideByResult(job: SettledJob, own: JobResult, isAboutJobs: boolean, terms: Terms): Decided {
-  const { pack, result } = terms;
-  const answered = result as Extract<SettledCall, { kind: 'answered' }>;
-  if (own.kind === 'element') return decideByElement(job, own, answered, terms);
-  if (own.kind === 'doubt') {
-    // A smaller pack has a shorter response.
-    const cap = !answered.answer.complete && pack.jobs.length > 1 && { cap: Math.floor(pack.jobs.length / 2) };
-    return { ...inDoubt(job, own.why, terms), code: 'unlisted', unmet: own.why, ...cap };
-  }
-  return { ...succeeded(null, null), code: 'unlisted', isSettled: true, isExplained: isAboutJobs };
-}
-
-function decideByElement(
-  job: SettledJob,
-  { list, bytes }: Element,
-  answered: Extract<SettledCall, { kind: 'answered' }>,
-  { upstream, keptBytes, context }: Terms,
-): Decided {
+function decideByElement(job: SettledJob, { list, bytes, meaning }: Element, terms: Terms): Decided {
+  const { pack, upstream, keptBytes, context } = terms;
+  const answered = terms.result as Extract<SettledCall, { kind: 'answered' }>;
   const element = elementAnswer(answered.answer, bytes, keptBytes);
   // The result is that of the pack's key, so it also ends the doubt about an earlier call with this key.
   const informed = { ...job, outcomeUnknown: false, firstSentAgeMs: null };
@@ -141,6 +138,7 @@ function decideByElement(
   return {
     ...usual,
     ...(isNotApplied && { code: 'not_applied', effect: 'none' }),
+    ...(meaning === 'split' && pack.jobs.length > 1 && asSplit(usual, pack.jobs.length)),
     // `rule` counts the rules of the upstream.
     rule: null,
     isExplained: (usual.rule ?? Infinity) < (list.rules?.length ?? 0),
@@ -151,30 +149,54 @@ function decideByElement(
   };
 }
 
-function decideByWhole(job: SettledJob, terms: Terms): Decided {
+/** @param why the lists leave the job in doubt */
+function decideByTable(job: SettledJob, whole: WholeResponse | null, why: string | undefined, terms: Terms): Decided {
+  const { pack, upstream, context } = terms;
+  const usual = why === undefined ? decideAsCall(job, terms) : decideUnlisted(job, why, terms);
+  // The 409 for a sealed pack only says that its earlier call may still be running.
+  if (whole === null || (usual.charge === 'none' && usual.effect === 'in_doubt')) return usual;
+  const size = pack.jobs.length;
+  const fate = fateOf(whole, { ...pack, splitOn: pack.entry?.split_on ?? [] });
+  if (fate === 'as_the_call') return usual;
+  // The next job of its record inherits the cap.
+  if (size === 1) return usual.outcome === 'rejected' ? { ...usual, cap: 1 } : usual;
+  if (fate === 'refused_in_doubt') {
+    const doubt = why === undefined ? inDoubt(job, refusalText(size), terms) : usual;
+    return { ...doubt, rule: usual.rule, cap: 1 };
+  }
+  const mayBeApplied = fate === 'splits_in_doubt' && effectOfError(whole.status) === 'in_doubt';
+  if (fate !== 'in_doubt') return { ...asSplit(usual, size, mayBeApplied), isSettled: true };
+  const hasOneCall = (job.maxAttempts ?? upstream.retry.max_attempts) === 1;
+  if (!pack.isRepeatable || hasOneCall || usual.next.kind === 'held' || usual.asksFirst) return usual;
+  if (!attemptsSpent(job, upstream, 1)) return { ...usual, splitsIfExcused: job.calls > 0 };
+  const pause = laterOrNow(backoffMs(upstream.retry, job.attemptsUsed + 1, context.random01));
+  const next = usual.next.kind === 'done' ? pause : usual.next;
+  return { ...usual, next, charge: 'none', cap: halfOf(size), isSettled: true };
+}
+
+function decideAsCall(job: SettledJob, terms: Terms): Decided {
   const { pack, upstream, result, context } = terms;
   const usual = decideSettlement(job, upstream, result, context);
   if (usual.outcome === 'success') return { ...usual, isSettled: true };
-  if (result.kind !== 'answered' || usual.effect === 'none') return usual;
-  const { status } = result.answer;
-  const size = pack.jobs.length;
-  const fails = usual.outcome === 'rejected';
-  const isServerError = usual.serverError === true && effectOfError(status) === 'in_doubt';
-  const isDeclared = status === tooLarge || pack.entry?.split_on.includes(status) === true;
-  // A seal keeps a repeatable pack whole only while a repeat can show more.
-  const isBound = pack.isSealed && !(pack.isRepeatable && (fails || hasNoAttemptLeft(terms)));
-  if (size > 1 && !isBound && (fails || (isServerError && usual.rule === null))) {
-    if (isDeclared) return { ...asSplit(usual, size), isSettled: true };
-    if (pack.isRepeatable && (refusals.includes(status) || status === 500))
-      return { ...asSplit(usual, size, true), isSettled: true };
-  }
-  if (size > 1 && fails && (isDeclared || refusals.includes(status))) {
-    const why = `the API has refused a pack of ${size} jobs, and may have applied some of them`;
-    return { ...inDoubt(job, why, terms), rule: usual.rule };
-  }
-  if (isServerError && !usual.outcomeUnknown && !pack.isRepeatable && mayActTwice(upstream, 'POST'))
-    return { ...inDoubt(job, usual.error, terms), rule: usual.rule, serverError: true };
-  return usual;
+  const isUnsafe = !pack.isRepeatable && mayActTwice(upstream, 'POST');
+  return isUnsafe && usual.serverError && !usual.outcomeUnknown && effectOfPack(usual, result) === 'in_doubt'
+    ? { ...inDoubt(job, usual.error, terms), rule: usual.rule, serverError: true }
+    : usual;
+}
+
+function decideUnlisted(job: SettledJob, why: string, terms: Terms): Decided {
+  const { pack, result } = terms;
+  // A smaller pack has a shorter response.
+  const isTooLong = result.kind === 'answered' && !result.answer.complete && pack.jobs.length > 1;
+  const cap = isTooLong ? halfOf(pack.jobs.length) : undefined;
+  return { ...inDoubt(job, why, terms), code: 'unlisted', unmet: why, cap };
+}
+
+/** A rule can fail a job at a 5xx, but the API may have applied a part of its pack. */
+function effectOfPack({ effect, serverError }: Settlement, result: SettledCall): Effect {
+  return effect === 'refused' && serverError && result.kind === 'answered'
+    ? effectOfError(result.answer.status)
+    : effect;
 }
 
 /** A repeat with the same key would get the same response, so only a repeatable job is sent again. */
@@ -183,14 +205,10 @@ function inDoubt(job: SettledJob, why: string | null, { pack, upstream, context 
   return { ...decideDoubt(job, careful, context, why), isInDoubt: true };
 }
 
-function hasNoAttemptLeft({ pack, upstream }: Terms): boolean {
-  return pack.jobs.some((job) => attemptsSpent(job, upstream, 1));
-}
-
 /** @param job as it was claimed */
 function withSeal(job: SettledJob, decided: Decided, terms: Terms): JobDecision {
   const { pack, upstream } = terms;
-  const { isSettled, isInDoubt, cap, list, ...settlement } = decided;
+  const { isSettled, isInDoubt, splitsIfExcused, cap, list, ...settlement } = decided;
   const isSealed = upstream.idempotency_header !== null && !decided.asksFirst && isSealedAfter(decided, terms);
   // An earlier pack or a person's retry may have left a doubt, which this pack's key cannot end.
   const hasOldDoubt = job.outcomeUnknown && settlement.outcome !== 'success' && !(pack.isSealed && isSettled);
@@ -203,20 +221,19 @@ function withSeal(job: SettledJob, decided: Decided, terms: Terms): JobDecision 
       isRepeatable: pack.isRepeatable,
       isSealed,
       wasSealed: pack.isSealed,
+      isInDoubt,
+      splitsIfExcused,
       cap,
       list,
     },
   };
 }
 
-function isSealedAfter({ isSettled, isInDoubt, effect, serverError }: Decided, terms: Terms): boolean {
-  const { pack, result } = terms;
-  if (isSettled) return false;
-  // A rule can fail a job at a 5xx, but the API may have applied a part of its pack.
-  const ofPack =
-    effect === 'refused' && serverError && result.kind === 'answered' ? effectOfError(result.answer.status) : effect;
-  if (ofPack !== 'in_doubt') return pack.isSealed;
-  return !pack.isRepeatable || !(isInDoubt || hasNoAttemptLeft(terms));
+function isSealedAfter(decided: Decided, { pack, upstream, result }: Terms): boolean {
+  if (decided.isSettled) return false;
+  if (effectOfPack(decided, result) !== 'in_doubt') return pack.isSealed;
+  // A seal keeps a repeatable pack whole only while a repeat can show more.
+  return !pack.isRepeatable || !(decided.isInDoubt || pack.jobs.some((job) => attemptsSpent(job, upstream, 1)));
 }
 
 /** @param hasResults the lists have decided */
@@ -225,9 +242,13 @@ function decideCall(jobs: readonly JobDecision[], hasResults: boolean, terms: Te
   const leader = asMember(pack.jobs[0]!, pack);
   const { inPack, element: _, isExplained: __, ...first } = jobs[0]!;
   if (!hasResults) {
-    return inPack.cap === undefined
-      ? first
-      : { ...decideSettlement(leader, upstream, result, context), next: first.next };
+    if (inPack.cap === undefined) return first;
+    // The target stops, or finds its API down, also if no job ends for it. A split at a 500 looks for a bad job.
+    const usual = decideSettlement(leader, upstream, result, context);
+    const looksForJob = result.kind === 'answered' && result.answer.status === 500;
+    return usual.next.kind === 'stopped' || (pack.isRepeatable && usual.effect === 'in_doubt' && !looksForJob)
+      ? usual
+      : { ...usual, next: first.next };
   }
   if (jobs.every(({ outcome, element }) => outcome === 'unknown' && element === undefined)) return first;
   const accepted = succeeded(null, null);

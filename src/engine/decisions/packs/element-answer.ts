@@ -20,7 +20,9 @@ export function elementAnswer({ status, headers }: ResponseHead, element: Buffer
 /** The upstream with the rules of a list in place of its own. The last one matches every element. */
 export function withListRules<U extends Upstream & RunTerms>(upstream: U, { rules = [], then }: ResultList): U {
   const expectation = upstream.expectation && { ...upstream.expectation, ownRules: 0 };
-  return { ...upstream, rules: [...rules, { then }], reconcile: null, expectation };
+  // A job that is alone has no neighbours to blame.
+  const alone = [...rules, { then }].map((rule) => ({ ...rule, then: rule.then === 'split' ? 'fail' : rule.then }));
+  return { ...upstream, rules: alone, reconcile: null, expectation };
 }
 
 /** As much of a response as each of so many jobs stores. */

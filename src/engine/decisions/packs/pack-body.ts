@@ -1,13 +1,12 @@
 /** Joins the bodies of a pack's jobs. The same jobs in the same order always give the same bytes. */
 
 import type { PackEntry } from '../../model/definitions/pack-entry.ts';
-import { onlyElementOf, packKeyOf } from './pack-element.ts';
+import { onlyElementOf } from './pack-element.ts';
 
 export interface PackBody {
   /** The first body, with the elements of all in its array. */
   readonly text: string;
-  /** Of the elements, in their order. */
-  readonly keys: readonly (string | null)[];
+  readonly elements: readonly Buffer[];
 }
 
 const comma = Buffer.from(',');
@@ -22,6 +21,6 @@ export function joinBodies(entry: PackEntry, texts: readonly (string | null)[]):
   const added = elements.slice(1).flatMap((element) => [comma, element]);
   return {
     text: Buffer.concat([around.subarray(0, end), ...added, around.subarray(end)]).toString(),
-    keys: elements.map((element) => packKeyOf(element, entry)),
+    elements,
   };
 }

@@ -5,15 +5,17 @@
  */
 import { parseJson } from '../../../system/json/json-pointer.ts';
 import { asKey, jsonAt, jsonElements, jsonMatches } from '../../../system/json/json-spans.ts';
-import type { PackEntry, ResultList } from '../../model/definitions/pack-entry.ts';
+import { isByPosition, type PackEntry, type ResultList } from '../../model/definitions/pack-entry.ts';
 import { maxParsedBytes } from '../outcome/answer-json.ts';
 import { matchesBody } from '../outcome/conditions.ts';
+import { packKeyOf } from './pack-element.ts';
 
 export interface Element {
   readonly kind: 'element';
   readonly list: ResultList;
   /** A part of the body. */
   readonly bytes: Buffer;
+  readonly meaning: ResultList['then'];
 }
 
 /** `unlisted`: no list names the job, and the entry says that it has then succeeded. */
@@ -24,53 +26,79 @@ export interface PackResults {
   readonly jobs: readonly JobResult[];
   /** The lists say something about single jobs. Otherwise, the response may be about the call as a whole. */
   readonly isAboutJobs: boolean;
+  /** Also those that name no job, or cannot be read. */
+  readonly mayHaveElements: boolean;
+  readonly reportsSuccess: boolean;
 }
 
+/** Over twenty for each job of the largest pack. It bounds the memory for one response. */
+const maxNames = 50_000;
+
 /**
- * @param keys of the jobs in their order (`packKeyOf`)
+ * @param sent the elements of the request, in their order
  * @param body as UTF-8; null: it is not complete, or not valid in its charset
  */
-export function readResults(entry: PackEntry, keys: readonly (string | null)[], body: Buffer | null): PackResults {
-  const allInDoubt = (why: string, isAboutJobs: boolean): PackResults => ({
-    jobs: keys.map(() => ({ kind: 'doubt', why })),
-    isAboutJobs,
+export function readResults(entry: PackEntry, sent: readonly Buffer[], body: Buffer | null): PackResults {
+  const seen = { isAboutJobs: false, mayHaveElements: false, reportsSuccess: false };
+  const allInDoubt = (why: string, mayHaveElements: boolean): PackResults => ({
+    ...seen,
+    mayHaveElements,
+    jobs: sent.map(() => ({ kind: 'doubt', why })),
   });
-  if (body === null) return allInDoubt('the response is too long or cannot be read', false);
+  const hasLists = entry.results.length > 0;
+  if (body === null) return allInDoubt('the response is too long or cannot be read', hasLists);
   const pointers = entry.results.map(({ list }) => list);
-  const isEmpty = body.length < 100 && body.toString().trim() === '';
-  const arrays = isEmpty ? [] : jsonAt(body, pointers);
-  if (arrays === null) return allInDoubt('the response is not JSON', false);
+  const start = body.toString('utf8', 0, 100).trim();
+  const arrays = body.length < 100 && start === '' ? [] : jsonAt(body, pointers);
+  if (arrays === null) return allInDoubt('the response is not JSON', hasLists && /^[[{]/.test(start));
 
-  const positions = positionsByKey(keys);
-  const named = keys.map((): Element[] => []);
+  const positions = positionsByKey(sent.map((element) => packKeyOf(element, entry)));
+  const named = sent.map((): Element[] => []);
+  let namesLeft = maxNames;
   let hasStray = false;
-  let wrongLength: string | undefined;
-  let isAboutJobs = false;
+  let misfit: string | undefined;
   for (const [nth, list] of entry.results.entries()) {
     const array = arrays[nth];
-    const elements = (array && jsonElements(array)) ?? [];
-    hasStray ||= array !== undefined && array[0] !== 0x5b && array.toString() !== 'null';
-    if (list.key === undefined && list.index === undefined && elements.length !== keys.length) {
-      wrongLength ??= `the list "${list.list}" of the response has ${elements.length} elements for ${keys.length} jobs`;
-      isAboutJobs ||= elements.length > 0;
+    const isArray = array?.[0] === 0x5b;
+    const elements = isArray ? jsonElements(array, namesLeft) : [];
+    const tooLong = `the list "${list.list}" of the response has too many elements`;
+    if (elements === null) return allInDoubt(tooLong, true);
+    hasStray ||= array !== undefined && !isArray && array.toString() !== 'null';
+    seen.mayHaveElements ||= elements.length > 0;
+    if (isByPosition(list) && elements.length !== sent.length) {
+      misfit ??= `the list "${list.list}" of the response has ${elements.length} elements for ${sent.length} jobs`;
+      seen.isAboutJobs ||= elements.length > 0;
+      // It may be a list of errors about the call, so only a rule finds a success in it.
+      seen.reportsSuccess ||= elements.some((bytes) => ruleFor(list, bytes)?.then === 'success');
       continue;
     }
+    if (list.echoes?.some((pointer) => echoesAnother(pointer, sent, elements)))
+      misfit ??= `the list "${list.list}" of the response has another order than the request`;
     for (const [at, bytes] of elements.entries()) {
-      const jobs = jobsNamedBy(bytes, at, list, positions).map((position) => named[position ?? -1]);
+      const jobs = jobsNamedBy(bytes, at, list, positions)?.map((position) => named[position ?? -1]);
+      namesLeft -= jobs?.length || 1;
+      if (jobs === undefined || namesLeft < 0) return allInDoubt(tooLong, true);
       hasStray ||= jobs.length === 0 || jobs.includes(undefined);
-      for (const job of jobs) job?.push({ kind: 'element', list, bytes });
+      const meaning = (ruleFor(list, bytes) ?? list).then;
+      for (const job of jobs.filter((each) => each !== undefined)) {
+        job.push({ kind: 'element', list, bytes, meaning });
+        seen.isAboutJobs = true;
+        seen.reportsSuccess ||= meaning === 'success';
+      }
     }
   }
-  isAboutJobs ||= named.some((elements) => elements.length > 0);
-  if (wrongLength !== undefined) return allInDoubt(wrongLength, isAboutJobs);
-  const unlisted: JobResult =
-    entry.unlisted === 'success' && !hasStray
-      ? { kind: 'unlisted' }
-      : {
-          kind: 'doubt',
-          why: `the response has no result for this job${hasStray ? ', but one that names no job' : ''}`,
-        };
-  return { jobs: named.map((elements) => (elements.length === 0 ? unlisted : onlyResultOf(elements))), isAboutJobs };
+  if (misfit !== undefined) return allInDoubt(misfit, seen.mayHaveElements);
+  const why = `the response has no result for this job${hasStray ? ', but one that names no job' : ''}`;
+  const unlisted: JobResult = entry.unlisted === 'success' && !hasStray ? { kind: 'unlisted' } : { kind: 'doubt', why };
+  return { ...seen, jobs: named.map((elements) => (elements.length === 0 ? unlisted : onlyResultOf(elements))) };
+}
+
+/** Whether a result has the value of another job at this pointer, instead of the value of its own job. */
+function echoesAnother(pointer: string, sent: readonly Buffer[], results: readonly Buffer[]): boolean {
+  const echoOf = (json: Buffer) => asKey(jsonAt(json, [pointer])?.[0]);
+  const own = sent.map(echoOf);
+  const all = new Set(own);
+  return results.map(echoOf).some((value, at) => !!value && value !== own[at] && all.has(value));
 }
 
 /** A key that two jobs have names neither. */
@@ -80,17 +108,17 @@ function positionsByKey(keys: readonly (string | null)[]): ReadonlyMap<string | 
   return positions;
 }
 
-/** The positions of the jobs. undefined: a value that names none. */
+/** The positions of the jobs. undefined: a value that names none. Returns undefined if there are too many. */
 function jobsNamedBy(
   element: Buffer,
   at: number,
   { key, index }: ResultList,
   positions: ReturnType<typeof positionsByKey>,
-): (number | undefined)[] {
+): (number | undefined)[] | undefined {
   const pointer = key ?? index;
   if (pointer === undefined) return [at];
-  return jsonMatches(element, pointer)
-    .map(asKey)
+  return jsonMatches(element, pointer, maxNames)
+    ?.map(asKey)
     .map((value) => (key !== undefined ? positions.get(value) : /^\d+$/.test(value ?? '') ? Number(value) : undefined));
 }
 
@@ -99,13 +127,14 @@ function onlyResultOf([first, ...others]: readonly Element[]): JobResult {
   if (first!.list.rules?.length && first!.bytes.length > maxParsedBytes)
     return { kind: 'doubt', why: 'the result of this job is too long for the rules of its list' };
   if (others.length === 0) return first!;
-  const meaning = meaningOf(first!);
+  const { meaning } = first!;
   const agrees = (other: Element) =>
-    meaningOf(other) === meaning && (meaning !== 'success' || other.bytes.equals(first!.bytes));
+    other.meaning === meaning && (meaning !== 'success' || other.bytes.equals(first!.bytes));
   return others.every(agrees) ? first! : { kind: 'doubt', why: 'the response has different results for this job' };
 }
 
-function meaningOf({ list, bytes }: Element): ResultList['then'] {
-  const json = parseJson(bytes.toString());
-  return (list.rules?.find(({ body }) => matchesBody(body, json)) ?? list).then;
+function ruleFor({ rules = [] }: ResultList, element: Buffer): Pick<ResultList, 'then'> | undefined {
+  if (rules.length === 0 || element.length > maxParsedBytes) return undefined;
+  const json = parseJson(element.toString());
+  return rules.find(({ body }) => matchesBody(body, json));
 }

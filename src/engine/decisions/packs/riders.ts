@@ -5,10 +5,27 @@
 import { heldUnknown, type Settlement } from '../outcome/settle.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 
-/** Changes the outcome of a call, and of each of its jobs. */
+/** Changes the outcome of a call, and of each of its jobs. A job in doubt stays so, whoever is to blame for a refusal. */
 export function amend(call: { row: SettleRow }, change: (row: SettleRow) => SettleRow): void {
-  const { jobRows } = call.row;
-  call.row = jobRows === undefined ? change(call.row) : { ...change(call.row), jobRows: jobRows.map(change) };
+  const { jobRows, effect } = call.row;
+  const ofJob = (row: SettleRow) => (row.inPack?.isInDoubt && effect === 'none' ? row : change(row));
+  call.row = jobRows === undefined ? change(call.row) : { ...change(call.row), jobRows: jobRows.map(ofJob) };
+}
+
+/** Whether the call was a pack of several jobs without results, which can go again in parts. */
+export function canHalve({ jobRows }: SettleRow): boolean {
+  return (
+    jobRows?.every(({ inPack }) => inPack && inPack.size > 1 && !inPack.isSealed && inPack.list === undefined) === true
+  );
+}
+
+export function halved(row: SettleRow): SettleRow {
+  const { inPack } = row;
+  return inPack === undefined ? row : { ...row, inPack: { ...inPack, isSealed: false, cap: halfOf(inPack.size) } };
+}
+
+export function halfOf(size: number): number {
+  return Math.floor(size / 2);
 }
 
 /** The rows to write for these calls: one for each job. */
@@ -17,16 +34,18 @@ export function jobRowsOf(calls: readonly SettleRow[]): readonly SettleRow[] {
   return calls.flatMap((call) => call.jobRows?.map(lastForm) ?? call);
 }
 
-/** These two rules come after the controller, which may spare a job or blame it. */
+/** These rules come after the controller, which may spare a job or blame it. */
 function lastForm(row: SettleRow): SettleRow {
   const { inPack, next, outcome, charge } = row;
+  // Packs that are too large look like an outage, in which no job reaches its last attempt.
+  if (inPack?.splitsIfExcused && charge === 'none') return halved(row);
   if (inPack === undefined || next.kind !== 'done' || next.state !== 'failed') return row;
-  // The job has run out of attempts or time, and the API may have applied it.
-  if (inPack.isSealed && !inPack.isRepeatable && outcome !== 'rejected') return { ...row, next: heldUnknown };
-  if (inPack.isSealed || inPack.size === 1 || outcome !== 'rejected' || charge !== 'none') return row;
   // The pack is to blame for a stop, but probably only one of its jobs is.
-  const { cap, ...split } = asSplit(row, inPack.size);
-  return { ...row, ...split, inPack: { ...inPack, cap } };
+  const isBlamed = inPack.size > 1 && outcome === 'rejected' && charge === 'none';
+  // The API may have applied the job, which has run out of attempts or time, or is refused now.
+  if (inPack.isSealed && !inPack.isRepeatable && (isBlamed || outcome !== 'rejected'))
+    return { ...row, next: heldUnknown };
+  return isBlamed ? halved({ ...row, ...asSplit(row, inPack.size) }) : row;
 }
 
 /** The job spends nothing, and goes into a pack of at most half the size. After a 5xx, it keeps its backoff. */
@@ -47,6 +66,6 @@ export function asSplit(
     outcomeUnknown: false,
     error: `the pack of ${size} jobs was refused as a whole, and is split`,
     ...(!mayBeApplied && { code: 'not_applied' }),
-    cap: Math.floor(size / 2),
+    cap: halfOf(size),
   };
 }

@@ -3,7 +3,7 @@
  * refusal doubles the calls that may be in flight, up to the full rate. After a throttle, time doubles them too
  * (`fn.calls_left` in sql/targets/target-gate.sql). Only a person can shorten a Retry-After.
  */
-import { amend } from '../packs/riders.ts';
+import { amend, canHalve, halved } from '../packs/riders.ts';
 import { isOwnThrottle, noteThrottle } from './blame.ts';
 import { type Call, recordOf, type Target } from './state.ts';
 
@@ -15,6 +15,8 @@ const rareShare = 0.2;
 const maxAloneMs = 3_600_000;
 /** A claim reads past so many jobs that are to blame. */
 const maxBlamed = 32;
+/** The next probe comes about four seconds after the throttle. */
+const earlyProbes = 3;
 
 /** 250 ms, doubled by each refusal in a row up to 60 s, plus jitter of up to half this time. */
 export function backoffMs(inRow: number, random01: number): number {
@@ -29,6 +31,8 @@ export function throttle(target: Target, sharing: readonly Target[], call: Call)
   const { row, admittedMs } = call;
   const { delayMs, header } = row.throttle!;
   const isOwn = isOwnThrottle(target, call);
+  const isOfPack = canHalve(row);
+  if (isOfPack && (isOwn || isPatientProbe(target, call))) amend(call, halved);
   if (isOwn && row.next.kind === 'ready') {
     const next = { kind: 'scheduled', reason: 'throttled', delayMs: aloneMs(call) } as const;
     amend(call, (each) => (each.next.kind === 'ready' ? { ...each, next } : each));
@@ -43,8 +47,14 @@ export function throttle(target: Target, sharing: readonly Target[], call: Call)
     // The API answers again. Live calls pass the pause of an outage, so the throttle takes its place.
     if (each === target && each.reason === 'outage') each.until = Math.min(each.until, call.nowMs);
     close(each, call, { reason: 'throttled', header, delayMs });
-    each.memory.wave = { throttled: throttled + 1, answered, tookMs: (row.endedAfterMs ?? 0) - (row.sentAfterMs ?? 0) };
+    const tookMs = (row.endedAfterMs ?? 0) - (row.sentAfterMs ?? 0);
+    each.memory.wave = { throttled: throttled + 1, answered, tookMs, ...(isOfPack && { isOfPack }) };
   }
+}
+
+/** If such a probe is throttled, the API may count elements. Without a stated time, the first probes just come too early. */
+function isPatientProbe({ ramp, until, in_row }: Target, { admittedMs, row }: Call): boolean {
+  return ramp === 1 && admittedMs >= until && (row.throttle!.delayMs !== null || in_row > earlyProbes);
 }
 
 function rememberBlame({ memory }: Target, call: Call): void {

@@ -66,6 +66,8 @@ export interface Wave {
   readonly answered: number;
   /** How long the last throttle took to come back. */
   readonly tookMs: number;
+  /** The last one was a pack that can be halved, so the probe keeps the order of the lane. */
+  readonly isOfPack?: true;
 }
 
 /** Tokens that are left, and the rate limit under which jobs name their cost. null: the largest cost of a job counts. */

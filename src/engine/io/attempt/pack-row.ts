@@ -31,7 +31,7 @@ export function openPack(leader: ClaimedJob, { entry, isSealed, costs }: Claimed
     costs: leader.costs && costs ? pick(costs, leader.costs) : leader.costs,
   };
   const pack = { jobs, call, entry, isSealed, isRepeatable: entry.repeatable || leader.supersede === true };
-  if (body !== null) return { ...pack, keys: body.keys };
+  if (body !== null) return { ...pack, elements: body.elements };
   const error = `the body has no array with one element at "${entry.items}"`;
   return { ...pack, notSent: { kind: 'not_sent', code: 'invalid_body', error } };
 }

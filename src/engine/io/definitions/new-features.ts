@@ -38,6 +38,9 @@ export const newFeatures: readonly NewFeature[] = [
   ),
   ...newCredentials('standard_webhooks', ['secret'], release1_1),
   { kind: 'upstreams', pointer: '/lookups', since: release1_2 },
+  { kind: 'upstreams', pointer: '/packs/*/results/*/echoes', since: release1_2 },
+  { kind: 'upstreams', pointer: '/packs/*/results/*/then', value: 'split', since: release1_2 },
+  { kind: 'upstreams', pointer: '/packs/*/results/*/rules/*/then', value: 'split', since: release1_2 },
 ];
 
 /** A new type of credentials, with the fields that no older type has. */

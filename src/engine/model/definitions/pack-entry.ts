@@ -15,9 +15,10 @@ const maxBytes = 16_777_216;
 const maxEntries = 50;
 const maxLists = 10;
 const maxRules = 20;
+const maxEchoes = 10;
 
 const statuses = z.array(z.int().min(200).max(599)).min(1).max(100);
-const then = z.enum(['success', 'fail', 'retry', 'throttle', 'hold']);
+const then = z.enum(['success', 'fail', 'retry', 'throttle', 'hold', 'split']);
 const { body, retry_after, retry_after_ms } = ruleSchema.shape;
 
 const elementRuleSchema = z.strictObject({
@@ -40,12 +41,26 @@ const resultListSchema = z
       .describe(
         "Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job",
       ),
-    then: then.describe('What an element means. `retry` and `throttle` say that the API has not applied it'),
+    echoes: z
+      .array(jsonPointerOrRootSchema)
+      .min(1)
+      .max(maxEchoes)
+      .optional()
+      .describe(
+        "For a list by position: pointers to values that a result repeats from its job's element. If a result has another job's value, all jobs are in doubt",
+      ),
+    then: then.describe(
+      'What an element means. `retry`, `throttle` and `split` say that the API has not applied it. `split` sends it in a smaller pack, and fails a job that was alone',
+    ),
     rules: z.array(elementRuleSchema).max(maxRules).optional().describe('The first rule that matches wins over `then`'),
   })
   .refine(({ key, index }) => key === undefined || index === undefined, {
     path: ['index'],
     message: 'is not allowed together with key',
+  })
+  .refine((list) => list.echoes === undefined || isByPosition(list), {
+    path: ['echoes'],
+    message: 'is only for a list by position, which has no key and no index',
   });
 
 export const packEntrySchema = z
@@ -105,4 +120,8 @@ export type ResultList = PackEntry['results'][number];
 /** Whether `results` decides a response with this status. */
 export function listsDecideAt({ statuses }: PackEntry, status: number): boolean {
   return statuses?.includes(status) ?? (status >= 200 && status <= 299);
+}
+
+export function isByPosition({ key, index }: { readonly key?: unknown; readonly index?: unknown }): boolean {
+  return key === undefined && index === undefined;
 }

@@ -215,15 +215,15 @@ t.test('a pack that never left returns whole, with its charge, and leaves no row
   t.strictSame(await store.names(), ['abcd']);
 });
 
-t.test('after a throttle, the probe carries one job', async (t) => {
-  const store = await usePackedJobs(t, { pace: 'off' });
-  await store.add(...elements('abcd'));
-  const [first] = await store.work(response(429));
+t.test('the probe of an outage carries one job, and the next packs are full', async (t) => {
+  const store = await usePackedJobs(t, { outage: { failures: 2 }, pace: 'off' });
+  await store.add(...elements('abcdefghi'));
+  await store.work(response(503));
   await store.later();
-  t.strictSame(await store.names(), ['b']);
-  const [again] = await store.work(accepting);
-  t.equal(again!.names, 'acd');
-  t.not(again!.key, first!.key);
+  t.strictSame(
+    (await store.drain(accepting)).map(({ length }) => length),
+    [1, 4, 4],
+  );
 });
 
 t.test('retention deletes a pack with its last job', async (t) => {

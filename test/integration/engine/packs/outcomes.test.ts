@@ -11,15 +11,6 @@ function refusing(bad: string, status = 400) {
   };
 }
 
-async function drain(store, respond): Promise<string[]> {
-  const calls = [];
-  for (let names = await store.names(respond); names.length > 0; names = await store.names(respond)) {
-    calls.push(...names);
-    await store.later();
-  }
-  return calls;
-}
-
 t.test('each element decides for its job, and only those that were not applied are sent again', async (t) => {
   const store = await usePackedJobs(t, { ...withoutKeys, pace: 'off' }, { max_items: 9 });
   await store.add(...elements('abcde'));
@@ -33,7 +24,7 @@ t.test('each element decides for its job, and only those that were not applied a
   t.strictSame(await store.job('b', '/answer'), errors[1]);
   t.strictSame(await store.names(), [], 'the throttle has closed the upstream');
   await store.later();
-  t.strictSame((await drain(store, accepting)).join(''), 'cd');
+  t.strictSame((await store.drain(accepting)).join(''), 'cd');
   t.strictSame(await store.states(), { succeeded: 'acd', failed: 'b', held: 'e' });
 });
 
@@ -53,7 +44,7 @@ t.test('a refused pack is halved until the bad job is alone, and later jobs keep
   await store.add(...elements('abcd'));
   await store.work(refusing('c'));
   await store.add(...elements('efgh'));
-  t.strictSame(await drain(store, refusing('c')), ['ab', 'cd', 'efgh', 'c', 'd']);
+  t.strictSame(await store.drain(refusing('c')), ['ab', 'cd', 'efgh', 'c', 'd']);
   t.strictSame(await store.states(), { succeeded: 'abdefgh', failed: 'c' });
   t.strictSame(await store.job('c', '/answer'), { message: 'c is bad' });
   await store.act('c', 'retry');
@@ -77,7 +68,7 @@ t.test('what a status means for a pack of several jobs', async (t) => {
     await t.test(JSON.stringify([status, upstream, entry]), async (t) => {
       const store = await usePackedJobs(t, { ...upstream, outage: null }, entry);
       await store.add(...elements('ab'));
-      await drain(store, refusing('b', status));
+      await store.drain(refusing('b', status));
       t.strictSame(await store.states(), states);
     });
   }

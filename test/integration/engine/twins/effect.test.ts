@@ -27,7 +27,8 @@ function* attempts() {
         [each, true],
       ])) {
         const job = claimedJob({ outcomeUnknown: flag });
-        const pack = { jobs: [job, job], isSealed: false, isRepeatable: flag, entry: api.packs[0], keys: ['a', 'b'] };
+        const elements = ['a', 'b'].map((id) => Buffer.from(JSON.stringify({ id })));
+        const pack = { jobs: [job, job], isSealed: false, isRepeatable: flag, entry: api.packs[0], elements };
         const decided = [decideSettlement(job, api, result, context), ...decidePack(pack, api, result, context).jobs];
         for (const { outcome, charge, code, effect } of decided)
           yield { outcome, charged: charge, code, effect, status: result.answer?.status };

@@ -1,6 +1,6 @@
 /** The warnings about valid entries of `packs`. */
 import t from 'tap';
-import { packWarnings } from '../../../../src/engine/decisions/packs/pack-warnings.ts';
+import { packWarnings, starvesPacks } from '../../../../src/engine/decisions/packs/pack-warnings.ts';
 
 const entry = { method: 'POST', path: '/bulk', items: '', max_items: 50, unlisted: 'success' };
 const warnings = (idempotency_header: string | null | undefined, ...entries: object[]) =>
@@ -31,3 +31,22 @@ for (const [first, second, isHidden] of [
     t.same(warnings('Key', { path: first }, { path: second, method: 'PUT' }), []);
   });
 }
+
+t.test('a success rule with conditions on the body warns, but only beside packs', async (t) => {
+  const body = { '/code': 'exists' };
+  const rules = [
+    { status: 409, then: 'success' },
+    { body, then: 'success' },
+    { body, then: 'fail' },
+  ];
+  t.same(
+    packWarnings({ rules, packs: [entry] }).map(({ pointer }) => pointer),
+    ['/rules/1'],
+  );
+  t.same(packWarnings({ rules }), []);
+});
+
+t.test('only a token bucket that counts jobs starves packs', async (t) => {
+  const limits = [{ per_item: true, algorithm: 'token_bucket' }, { per_item: true }, { algorithm: 'token_bucket' }];
+  t.same(limits.map(starvesPacks), [true, false, false]);
+});

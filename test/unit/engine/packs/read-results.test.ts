@@ -5,7 +5,8 @@ import { packEntrySchema } from '../../../../src/engine/model/definitions/pack-e
 
 function read(fields: object, keys: readonly string[], body: string) {
   const entry = packEntrySchema.parse({ method: 'POST', path: '/', items: '', max_items: 99, key: '/id', ...fields });
-  return readResults(entry, keys, Buffer.from(body)).jobs.map((each) =>
+  const sent = keys.map((id) => Buffer.from(JSON.stringify({ id })));
+  return readResults(entry, sent, Buffer.from(body)).jobs.map((each) =>
     each.kind === 'element' ? each.bytes.toString() : each.kind,
   );
 }

@@ -1,0 +1,66 @@
+/**
+ * What is true of a call need not be true of each job. This is the table of docs/reference/packs.md: what becomes of a job
+ * without a result of its own, in a pack of several. The settle, a new judgement and the advice all read it.
+ */
+import type { Meaning } from '../../model/definitions/rule.ts';
+import { effectOfError } from '../outcome/effect.ts';
+
+export interface WholeResponse {
+  /** `unlisted`: its lists leave the job in doubt. `lost`: no whole response came. */
+  readonly meaning: Meaning | 'unlisted' | 'lost';
+  /** 0: there is none. */
+  readonly status: number;
+  /** Of the upstream, which gave the meaning. */
+  readonly rule: number | null;
+  /** A list in the body reports a success for some job. */
+  readonly reportsSuccess?: boolean;
+}
+
+export interface Member {
+  readonly isRepeatable: boolean;
+  readonly isSealed: boolean;
+  readonly splitOn: readonly number[];
+}
+
+export type Fate =
+  /** The response means for the job what it means for an ordinary call. */
+  | 'as_the_call'
+  /** The API has applied nothing. */
+  | 'splits'
+  | 'splits_in_doubt'
+  /** One job may have caused the refusal, and the API may have applied the others. */
+  | 'refused_in_doubt'
+  /** A repeatable job goes again, and splits in place of its last attempt. Any other job is sealed, asked for or held. */
+  | 'in_doubt';
+
+/** With these statuses, some APIs refuse a whole call because of one element, and some store the other elements anyway. */
+const refusalsOfOne = [400, 409, 422];
+const tooLarge = 413;
+
+export function fateOf(response: WholeResponse, { isRepeatable, isSealed, splitOn }: Member): Fate {
+  const { meaning, status, rule, reportsSuccess = false } = response;
+  const is2xx = status >= 200 && status <= 299;
+  const refused = isRepeatable ? 'splits_in_doubt' : 'refused_in_doubt';
+  // An error inside a 2xx needs a rule. Otherwise, every garbled success would count as one.
+  const appliesNothing = (status === tooLarge || splitOn.includes(status)) && (!is2xx || meaning === 'fail');
+  const isRefusal = meaning === 'fail' || meaning === 'unlisted';
+
+  if (meaning === 'lost') return 'in_doubt';
+  if (isNotHandled(response)) return reportsSuccess && !isRepeatable && !isSealed ? refused : 'as_the_call';
+  if (meaning === 'hold') return 'as_the_call';
+  if (appliesNothing && !isSealed) return reportsSuccess ? refused : 'splits';
+  if (meaning === 'success') return is2xx ? 'as_the_call' : refused;
+  if (isRefusal && (appliesNothing || refusalsOfOne.includes(status))) return refused;
+  if (isRepeatable && status === 500 && (rule === null || isRefusal)) return refused;
+  if (meaning === 'fail') return reportsSuccess || (isSealed && !isRepeatable) ? refused : 'as_the_call';
+  return 'in_doubt';
+}
+
+function isNotHandled({ meaning, status }: WholeResponse): boolean {
+  if (meaning === 'retry') return status < 500 || effectOfError(status) !== 'in_doubt';
+  return meaning === 'throttle' || meaning === 'stop' || meaning === 'unavailable';
+}
+
+export function refusalText(size: number): string {
+  return `the API has refused a pack of ${size} jobs, and may have applied some of them`;
+}

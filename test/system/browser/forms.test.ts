@@ -357,7 +357,7 @@ t.test('a saved upstream keeps its lookups, and the page of a job shows its doub
   await sees(/searched for its record 10 times/);
   await press('Cancel');
   await page.getByRole('button', { name: 'It went through' }).waitFor({ state: 'detached' });
-  await press('Retry');
+  await press('Retry…');
   await sees(/1 cancelled call may have taken effect/);
   await page.keyboard.press('Escape');
 });

@@ -1543,6 +1543,8 @@ export interface DismissedJob {
   attempts_used: number;
   /** Throttled answers, which spend no attempt */
   throttles: number;
+  /** When the first call began that may have had an effect; null: no such call has ended */
+  first_sent_at: string | null;
   /** When its first failed call began; null: none has failed, or the job is held or has ended */
   failing_since: string | null;
   /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
@@ -2245,6 +2247,8 @@ export interface Job {
   attempts_used: number;
   /** Throttled answers, which spend no attempt */
   throttles: number;
+  /** When the first call began that may have had an effect; null: no such call has ended */
+  first_sent_at: string | null;
   /** When its first failed call began; null: none has failed, or the job is held or has ended */
   failing_since: string | null;
   /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
@@ -2420,6 +2424,8 @@ export interface JobSummary {
   attempts_used: number;
   /** Throttled answers, which spend no attempt */
   throttles: number;
+  /** When the first call began that may have had an effect; null: no such call has ended */
+  first_sent_at: string | null;
   /** When its first failed call began; null: none has failed, or the job is held or has ended */
   failing_since: string | null;
   /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */

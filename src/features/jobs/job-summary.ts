@@ -39,6 +39,8 @@ export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   readonly leaseExpiresAt: Date | null;
   /** null: the value of the upstream applies. */
   readonly maxAttempts: number | null;
+  /** When the first call began that may have had an effect; null: no such call has ended. */
+  readonly firstSentAt: Date | null;
   /** When its first failed call began; null: none has failed, or the job is held or has ended. */
   readonly failingSince: Date | null;
   /** When `retry.for_s` ends; null: it does not apply, or the job is not failing. */
@@ -93,6 +95,7 @@ export const summaryColumns = `
   coalesce(done.dismissed_at, parked.dismissed_at) as "dismissedAt", done.replaced_by as "replacedBy",
   coalesce(done.attempts_used, running.attempts_used, parked.attempts_used, ready.attempts_used) as "attemptsUsed",
   coalesce(done.throttles, running.throttles, parked.throttles, ready.throttles) as throttles,
+  coalesce(done.first_sent_at, running.first_sent_at, parked.first_sent_at, ready.first_sent_at) as "firstSentAt",
   (select json_build_object('status', a.status, 'endedAt', a.ended_at, 'headers', a.headers,
                             'durationMs', round(extract(epoch from a.ended_at - a.sent_at) * 1000))
      from ${lastAttempt}) as "lastCall",

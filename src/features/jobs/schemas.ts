@@ -118,6 +118,7 @@ const jobSummaryExample = {
   max_attempts: 5,
   attempts_used: 1,
   throttles: 0,
+  first_sent_at: sample.at,
   failing_since: null,
   gives_up_at: null,
   evidence: 'response',
@@ -197,6 +198,9 @@ export const jobSchema = z
       .int()
       .describe('Attempts spent; throttled answers spend none. With `retry.for_s`, it can exceed `max_attempts`'),
     throttles: z.number().int().describe('Throttled answers, which spend no attempt'),
+    first_sent_at: instant
+      .nullable()
+      .describe('When the first call began that may have had an effect; null: no such call has ended'),
     failing_since: instant
       .nullable()
       .describe('When its first failed call began; null: none has failed, or the job is held or has ended'),

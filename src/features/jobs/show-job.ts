@@ -73,6 +73,7 @@ function showCommon(job: JobSummary & Overtaking): Omit<z.output<typeof jobSumma
     max_attempts: job.maxAttempts,
     attempts_used: job.attemptsUsed,
     throttles: job.throttles,
+    first_sent_at: iso(job.firstSentAt),
     failing_since: iso(job.failingSince),
     gives_up_at: iso(job.givesUpAt),
     evidence: job.evidence,

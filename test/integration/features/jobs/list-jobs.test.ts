@@ -1,8 +1,11 @@
 /** Lists of jobs: order, filters alone and together, and pages without gap or repeat. */
 import t, { type Test } from 'tap';
 import type { JobState } from '../../../../src/engine/model/jobs/job.ts';
+import { reap } from '../../../../src/engine/worker/maintenance.ts';
 import { type JobFilter, listJobs, type WalkBounds } from '../../../../src/features/jobs/list-jobs.ts';
 import { readJob } from '../../../../src/features/jobs/read-jobs.ts';
+import { showSummary } from '../../../../src/features/jobs/show-job.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
 import { type Claims, type settleRow, useClaims } from '../../../support/claims.ts';
 
 const anyJob: JobFilter = {
@@ -225,4 +228,22 @@ t.test('a list tells of each job what its own page does', async (t) => {
     t.same(summary, job, summary.state);
     t.same(response === null, job.status === null, 'there is an answer where one ended it');
   }
+});
+
+t.test('a job that is held after a crash shows when its call began', async (t) => {
+  const store = await setup(t);
+  const { database } = store;
+  await store.putUpstream('api', { on_unknown: 'hold' });
+  await store.addJobs({ count: 2 });
+  await store.claim(1);
+  const [{ began }] = await database.query(
+    `update sluice.running_jobs set admitted_at = admitted_at - interval '39 s' returning admitted_at as began`,
+  );
+  await database.query(`update sluice.workers set lease_expires_at = 'epoch'`);
+  await reap({ database, clock: systemClock });
+  const { items } = await listJobs(database, { tenant: 'default', filter: anyJob, before: null, limit: 2 });
+  t.hasStrict(items.map(showSummary), [
+    { state: 'ready', first_sent_at: null },
+    { state: 'held', first_sent_at: began.toISOString() },
+  ]);
 });

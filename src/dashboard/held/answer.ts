@@ -7,8 +7,12 @@ const maxBytes = 65_536;
 export const undecided = '?';
 
 /** These say whether a call went through, and would reach the application as its id. */
-const verdicts = /^(y|yes|n|no|none|null|true|false|ok|done|x|-|0|n\/a|missing|retry|#.*)$/i;
-export const roundedBySpreadsheet = /^\d([.,]\d+)?e\+\d+$/i;
+const verdicts = /^(y|yes|n|no|none|null|true|false|ok|done|x|[-–—.]+|0|n[/.]?a\.?|nan|\\n|missing|retry|#.*)$/i;
+const formattedNumber = /^(\d{1,3}([,'’]\d{3})+(\.\d+)?|\d{1,3}(\.\d{3})+|\d+[.,]00?)$/;
+const roundedBySpreadsheet = /^\d([.,]\d+)?e\+\d+$/i;
+
+/** The text of each answer, by job id. */
+export type Answers = Readonly<Record<string, string>>;
 
 export type Answer =
   | { readonly is: 'empty' }
@@ -28,6 +32,9 @@ export function readAnswer(written = ''): Answer {
   if (isJson) return parses(text) ? { is: 'given', body } : { is: 'wrong', why: 'This is not valid JSON.' };
   if (roundedBySpreadsheet.test(text)) {
     return { is: 'wrong', why: 'A spreadsheet has rounded this id. Format its column as text.' };
+  }
+  if (formattedNumber.test(text)) {
+    return { is: 'wrong', why: 'A spreadsheet may have formatted this id. Write only its digits, or JSON.' };
   }
   if (/\s|^["'“‘]|["',;]$/.test(text) || verdicts.test(text)) {
     return { is: 'wrong', why: 'This does not look like an id. Write the id, or JSON such as {}.' };

@@ -21,8 +21,10 @@ import { link, type Route } from '../route.ts';
 import { type Column, Table } from '../table.tsx';
 import { At } from '../time.tsx';
 import { type Answer, readAnswer, undecided } from './answer.ts';
-import { type Answers, listAsCsv } from './records.ts';
-import { type AnsweringProps, RecordsForm } from './records-form.tsx';
+import { firstCallAt } from './calls.ts';
+import { listAsCsv } from './own-list.ts';
+import { RecordsForm } from './records-form.tsx';
+import { type Fill, useAnswers } from './use-answers.ts';
 
 const rowsAtOnce = 200;
 
@@ -34,12 +36,16 @@ interface Row {
 
 export function Held({ filter }: { readonly filter: Route['query'] }) {
   const polled = usePolled('/v1/jobs', { ...filter, state: 'held' }, () => readHeld(filter));
-  const [answers, setAnswers] = useState<Answers>({});
+  const answers = useAnswers();
   return (
     <>
       <div class="headline">
         <h1>Decide held calls</h1>
-        <p>Sluice cannot tell whether the API has applied these calls. The API’s own records can.</p>
+        <p>
+          Sluice cannot tell whether the API has applied these calls. The API’s own records can. With{' '}
+          <code>lookups</code> in the API’s definition, Sluice finds the record of a create by itself, and needs no
+          person.
+        </p>
       </div>
       <Filters
         of={[
@@ -52,7 +58,7 @@ export function Held({ filter }: { readonly filter: Route['query'] }) {
           jobs.length === 0 ? (
             <p class="empty">No held call is left to decide here.</p>
           ) : (
-            <Calls jobs={jobs} answers={answers} fill={(more) => setAnswers((old) => ({ ...old, ...more }))} />
+            <Calls jobs={jobs} answers={answers} />
           )
         }
       </Loaded>
@@ -72,20 +78,22 @@ async function readHeld({ batch_id: batchId, reason, ...filter }: Route['query']
   return jobs.filter((job) => labels.has(job.job_id)).map((job) => ({ ...job, label: labels.get(job.job_id)! }));
 }
 
-function Calls({ jobs, answers, fill }: AnsweringProps) {
+interface CallsProps {
+  readonly jobs: readonly JobSummary[];
+  readonly answers: ReturnType<typeof useAnswers>;
+}
+
+function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProps) {
   const [shown, setShown] = useState(rowsAtOnce);
-  // Records say nothing about a call that is held after they were read.
-  const [unknown, setUnknown] = useState('');
-  const fillFromRecords = (found: Answers) => {
-    fill(found);
-    setUnknown(undecided);
-  };
   const rows = jobs.map((job) => {
-    const text = answers[job.job_id] ?? unknown;
+    const text = textFor(job);
     return { job, text, answer: readAnswer(text) };
   });
   const examples = new Map(jobs.map(({ upstream, job_id }) => [upstream, job_id]));
-  const download = () => save(new Blob([listAsCsv(jobs, answers)], { type: 'text/csv' }), 'held-calls.csv');
+  const download = () => {
+    const answers = Object.fromEntries(rows.map(({ job, text }) => [job.job_id, text]));
+    save(new Blob([listAsCsv(jobs, answers)], { type: 'text/csv' }), 'held-calls.csv');
+  };
   return (
     <>
       {[...examples].map(([upstream, id]) => (
@@ -99,11 +107,11 @@ function Calls({ jobs, answers, fill }: AnsweringProps) {
           </button>
         </div>
         <p class="soft">
-          Paste an export of the API’s records, and each call gets its record as the answer. A call that it lacks counts
-          as not applied, so give all pages and accounts before you retry. Or write the new ids into the column “answer”
-          of the list, here or in a spreadsheet.
+          Export the API’s records from before <At time={jobs.map(firstCallAt).sort()[0]!} /> until now, and give each
+          page here. Each create gets its record as the answer. Or write the new ids into the column “answer” of the
+          list, here or in a spreadsheet.
         </p>
-        <RecordsForm jobs={jobs} answers={answers} fill={fillFromRecords} />
+        <RecordsForm jobs={jobs} evidence={evidence} change={change} />
       </section>
       <section class="held">
         <h2>2. Check the list, and decide</h2>
@@ -135,14 +143,14 @@ function PackNote({ id }: { readonly id: string }) {
   if (!packId || !data?.pack?.includes(packId)) return null;
   return (
     <p class="lead">
-      <strong>Calls to {job!.upstream} were sent in a pack with an idempotency key.</strong> If you retry all its jobs
-      at once, the pack keeps that key, so the API applies it only once. If you record one of them first, the pack loses
-      its key. <a href={link('jobs', null, { pack_id: packId })}>Jobs of the pack</a>
+      <strong>A pack of calls to {job!.upstream} was sent with an idempotency key.</strong> If you retry all its jobs at
+      once and record none first, the pack keeps that key. That prevents a second effect only if the API honours the key
+      and still knows it, and only for this pack. <a href={link('jobs', null, { pack_id: packId })}>Jobs of the pack</a>
     </p>
   );
 }
 
-function Decisions({ rows, fill }: Pick<AnsweringProps, 'fill'> & { readonly rows: readonly Row[] }) {
+function Decisions({ rows, fill }: { readonly rows: readonly Row[]; readonly fill: Fill }) {
   const given = rows.filter(({ answer }) => answer.is === 'given');
   const empty = rows.filter(({ answer }) => answer.is === 'empty').map(({ job }) => job);
   const [toRetry, overtaken] = [empty.filter(canRetry), empty.filter((job) => !canRetry(job))];
@@ -154,7 +162,8 @@ function Decisions({ rows, fill }: Pick<AnsweringProps, 'fill'> & { readonly row
       <p class="soft" aria-live="polite">
         {counted(rows.length, 'call')}: {count(given.length)} with an answer, {count(empty.length)} without
         {open > 0 && `, ${count(open)} undecided`}. The application gets an id as {'{"id":"…"}'}, and JSON as it is.
-        Write {'{}'} if it needs no answer, or {undecided} to leave a call held.
+        Write {'{}'} if it needs no answer, or {undecided} to leave a call held. Leave an answer empty only if the call
+        did not go through.
       </p>
       <div class="buttons">
         {given.length > 0 && may('receipts') && <RecordAll rows={given} />}
@@ -203,7 +212,7 @@ function RecordAll({ rows }: { readonly rows: readonly Row[] }) {
   );
 }
 
-function columnsFor(fill: AnsweringProps['fill']): Column<Row>[] {
+function columnsFor(fill: Fill): Column<Row>[] {
   return [
     [
       'Call',
@@ -211,15 +220,14 @@ function columnsFor(fill: AnsweringProps['fill']): Column<Row>[] {
         <>
           <a href={link('jobs', job.job_id)}>{job.label?.trim() || callOf(job)}</a>
           {job.label?.trim() && <span class="under clipped">{callOf(job)}</span>}
-          <span class="under clipped">
-            {job.metadata === null ? job.idempotency_key : JSON.stringify(job.metadata)}
-          </span>
+          <span class="under">{job.idempotency_key}</span>
+          {job.metadata !== null && <span class="under clipped">{JSON.stringify(job.metadata)}</span>}
         </>
       ),
     ],
     ['Account', ({ job }) => job.partition_key ?? '–'],
     ['Record', ({ job }) => job.ordering_key ?? '–'],
-    ['Time', ({ job }) => <At time={job.last_call?.ended_at ?? job.created_at} />, 'number'],
+    ['First call', ({ job }) => <At time={firstCallAt(job)} />, 'number'],
     [
       'Answer of the API',
       ({ job, text, answer }) => (
@@ -232,7 +240,7 @@ function columnsFor(fill: AnsweringProps['fill']): Column<Row>[] {
             onInput={({ currentTarget }) => fill({ [job.job_id]: currentTarget.value })}
           />
           {answer.is === 'wrong' && <span class="under">{answer.why}</span>}
-          {answer.is === 'undecided' && <span class="under">Stays held. Look this call up by itself.</span>}
+          {answer.is === 'undecided' && <span class="under">Undecided, so it stays held.</span>}
           {job.overtaken && <span class="under">Overtaken by a later job, so it cannot be retried.</span>}
         </>
       ),

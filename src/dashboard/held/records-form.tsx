@@ -1,35 +1,56 @@
-/** Takes a file or pasted text, and fills in the answers of the held calls. It stores nothing. */
+/** Takes files or pasted text, and asks what only a person knows: which column counts, and whether records are missing. */
 import { useState } from 'preact/hooks';
 import type { JobSummary } from '../../client/api-types.ts';
+import { FileError } from '../../system/text-file/file-error.ts';
 import { counted } from '../format.ts';
 import { Failure } from '../notice.tsx';
-import { type Answers, type Matching, matchingsOf, readRecords } from './records.ts';
+import { inWorker } from '../run/in-worker.ts';
+import { inPageWords, labels } from '../run/option-words.ts';
+import type { TableSettings } from '../run/tasks.ts';
+import { At } from '../time.tsx';
+import { firstCallAt } from './calls.ts';
+import { addFile, answerFor, choose, type Evidence, noEvidence } from './evidence.ts';
 
-export interface AnsweringProps {
+interface Props {
   readonly jobs: readonly JobSummary[];
-  readonly answers: Answers;
-  readonly fill: (answers: Answers) => void;
+  readonly evidence: Evidence;
+  readonly change: (evidence: Evidence) => void;
 }
 
-const noMatch =
-  'No record has the label, record, key or metadata of one of these calls. Compare a few by eye before you retry them.';
+interface Refusal {
+  readonly file: File;
+  readonly message: string;
+  readonly settings: TableSettings;
+  /** The settings that the message names, or that have a value. */
+  readonly shown: ReadonlyArray<keyof TableSettings>;
+}
 
-export function RecordsForm({ jobs, answers, fill }: AnsweringProps) {
+const detected: TableSettings = { sheet: '', delimiter: '', encoding: '', headerRow: '' };
+const settingNames = Object.keys(detected) as Array<keyof TableSettings>;
+
+export function RecordsForm({ jobs, evidence, change }: Props) {
   const [text, setText] = useState('');
-  const [matchings, setMatchings] = useState<readonly Matching[]>([]);
-  const [chosen, setChosen] = useState(0);
-  const [error, setError] = useState('');
-  const match = async (reading: string | Promise<string>) => {
+  const [isReading, setReading] = useState(false);
+  const [refusal, setRefusal] = useState<Refusal>();
+  const read = async (file: File, settings = detected) => {
+    setReading(true);
+    // A file that is refused may have the record of any call.
+    change({ ...evidence, isComplete: false });
     try {
-      const found = matchingsOf(jobs, readRecords(await reading), answers);
-      if (found[0] === undefined) throw new Error(noMatch);
-      setMatchings(found);
-      setChosen(0);
-      setError('');
-      fill(found[0].answers);
-    } catch (thrown) {
-      setError((thrown as Error).message);
+      change(addFile(evidence, jobs, await inWorker('records', { file, settings }, () => {})));
+      setRefusal(undefined);
+    } catch (error) {
+      const { lines, controls } = inPageWords(
+        error instanceof FileError ? error.sentences : [(error as Error).message],
+      );
+      const shown = settingNames.filter((name) => controls.includes(name) || settings[name] !== '');
+      setRefusal({ file, message: lines.join(' '), settings, shown });
     }
+    setReading(false);
+  };
+  const startAgain = () => {
+    setRefusal(undefined);
+    change(noEvidence);
   };
   return (
     <>
@@ -38,41 +59,106 @@ export function RecordsForm({ jobs, answers, fill }: AnsweringProps) {
         <textarea rows={3} spellcheck={false} value={text} onInput={(event) => setText(event.currentTarget.value)} />
       </label>
       <div class="fields">
-        <button type="button" onClick={() => match(text)}>
+        <button type="button" disabled={isReading} onClick={() => read(new File([text], ''))}>
           Fill in the answers
         </button>
         <label>
           Or choose a file
           <input
             type="file"
+            disabled={isReading}
             onChange={({ currentTarget }) => {
               const file = currentTarget.files?.[0];
-              if (file !== undefined) void match(file.text());
+              if (file !== undefined) void read(file);
               // The same file can then be chosen again after an edit.
               currentTarget.value = '';
             }}
           />
         </label>
-        {matchings.length > 0 && (
-          <label class="matching">
-            Matched by
-            <select
-              value={chosen}
-              onChange={({ currentTarget: { selectedIndex } }) => {
-                setChosen(selectedIndex);
-                fill(matchings[selectedIndex]!.answers);
-              }}
-            >
-              {matchings.map(({ name, found }, at) => (
-                <option key={name} value={at}>
-                  {counted(found, 'answer')}: {name}
-                </option>
-              ))}
-            </select>
-          </label>
+        {evidence.jobs.size > 0 && (
+          <button type="button" disabled={isReading} onClick={startAgain}>
+            Start again
+          </button>
         )}
       </div>
-      <div role="alert">{error !== '' && <Failure>{error}</Failure>}</div>
+      <div role="alert">{refusal && <Failure>{refusal.message}</Failure>}</div>
+      {refusal && refusal.shown.length > 0 && (
+        <div class="fields">
+          {refusal.shown.map((name) => (
+            <label key={name}>
+              {labels[name]}
+              <input
+                value={refusal.settings[name]}
+                onInput={({ currentTarget }) =>
+                  setRefusal({ ...refusal, settings: { ...refusal.settings, [name]: currentTarget.value } })
+                }
+              />
+            </label>
+          ))}
+          <button type="button" disabled={isReading} onClick={() => read(refusal.file, refusal.settings)}>
+            Read again
+          </button>
+        </div>
+      )}
+      {evidence.records.length > 0 && <MatchedBy evidence={evidence} change={change} />}
+      {!refusal && !isReading && <Completeness jobs={jobs} evidence={evidence} change={change} />}
     </>
+  );
+}
+
+function MatchedBy({ evidence, change }: Omit<Props, 'jobs'>) {
+  const { records, matchings, chosen } = evidence;
+  const read = `Read ${counted(records.length, 'record')}.`;
+  const blanks = chosen === undefined ? 0 : records.filter(({ cells }) => !cells.get(chosen.column)).length;
+  if (matchings.length === 0) {
+    return (
+      <p aria-live="polite">
+        {read} No column has the key, request id, label or metadata of a held create. A record does not show whether an
+        update has arrived, and an ordering key fits older records too. Look each call up by itself.
+      </p>
+    );
+  }
+  return (
+    <>
+      <label>
+        Matched by
+        <select
+          value={chosen?.name ?? ''}
+          onChange={({ currentTarget }) => change(choose(evidence, matchings[currentTarget.selectedIndex - 1]))}
+        >
+          <option value="">Choose a column</option>
+          {matchings.map(({ name, pairs }) => (
+            <option key={name} value={name}>
+              {counted(pairs.size, 'answer')}: {name}
+            </option>
+          ))}
+        </select>
+      </label>
+      <p class="soft" aria-live="polite">
+        {read} A column is right only if each call has written its own, unique value into it.{' '}
+        <strong>{chosen === undefined ? 'The page cannot tell which column that is.' : chosen.doubt}</strong>
+        {blanks > 0 &&
+          ` The column is empty in ${counted(blanks, 'record')}, so calls that have no record can stay undecided. If no held call has made such a record, start again with an export that leaves them out.`}
+      </p>
+    </>
+  );
+}
+
+function Completeness({ jobs, evidence, change }: Props) {
+  const lacking = jobs.filter((job) => answerFor({ ...evidence, isComplete: true }, job) === '');
+  if (lacking.length === 0) return null;
+  return (
+    <label class="tick">
+      <input
+        type="checkbox"
+        checked={evidence.isComplete}
+        onChange={({ currentTarget }) => change({ ...evidence, isComplete: currentTarget.checked })}
+      />
+      <span>
+        The {evidence.records.length > 0 ? 'export' : 'list'} is complete: it covers all pages, accounts and archived
+        records from <At time={lacking.map(firstCallAt).sort()[0]!} /> until now. So {counted(lacking.length, 'call')}{' '}
+        did not go through.
+      </span>
+    </label>
   );
 }

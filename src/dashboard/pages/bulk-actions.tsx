@@ -119,7 +119,7 @@ function Plan({ verb, jobs, byState }: PlanProps) {
       {verb === 'retry' && inDoubt > 0 && (
         <p>
           {needsRedrive(jobs)
-            ? 'A pack that has an idempotency key is an exception. It keeps its key only if all its jobs are among these.'
+            ? 'A pack that has an idempotency key keeps its key only if all its jobs are among these.'
             : 'The jobs are retried one by one, so a pack does not keep its key.'}
         </p>
       )}

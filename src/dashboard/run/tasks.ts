@@ -6,6 +6,7 @@ import type { Sentence } from '../../system/text-file/sentence.ts';
 import type { EmptyMode } from '../../tables/calls/calls.ts';
 import type { Doubt } from '../../tables/doubts/doubt.ts';
 import type { Dialect, Row } from '../../tables/table/table.ts';
+import type { ApiRecord } from '../held/read-export.ts';
 
 /** The form, as it was typed. An empty text leaves the choice to the reader. */
 export interface Settings {
@@ -74,7 +75,11 @@ export interface Sent {
   readonly firstRefusals: readonly string[];
 }
 
+export type TableSettings = Pick<Settings, 'sheet' | 'delimiter' | 'encoding' | 'headerRow'>;
+
 export interface Tasks {
+  /** For the page of held calls. */
+  records(from: { readonly file: File; readonly settings: TableSettings }): ApiRecord[];
   glance(upload: Upload): Glance;
   preview(upload: Upload): Preview;
   /** @param upload with the number of calls that the visitor has seen */

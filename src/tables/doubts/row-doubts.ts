@@ -30,6 +30,14 @@ export function isRounded(cell: string): boolean {
   return digits >= leastIdDigits && digits <= maxIdDigits && fraction.length + 1 < digits;
 }
 
+export function hasErrorAt({ cells, errors }: Row, at: number): boolean {
+  return errors?.[at] === true || errorValue.test(cells[at]!);
+}
+
+export function hasRoundedIdAt({ cells, numeric }: Row, at: number): boolean {
+  return numeric?.[at] ? cutNumber.test(cells[at]!) : isRounded(cells[at]!);
+}
+
 export class RowDoubts {
   readonly #columns: readonly string[];
   readonly #used: readonly number[];
@@ -43,7 +51,8 @@ export class RowDoubts {
     this.#used = used;
   }
 
-  look({ number, cells, hidden, errors, numeric }: Row): void {
+  look(row: Row): void {
+    const { number, cells, hidden } = row;
     if (hidden) this.#hidden.add(number);
     const note = (found: { rows: DoubtfulRows; example: string }, test: (at: number) => boolean) => {
       const at = this.#used.find(test);
@@ -51,8 +60,8 @@ export class RowDoubts {
       found.rows.add(number);
       found.example ||= `${excerpt(cells[at]!)} in column ${excerpt(this.#columns[at]!)}`;
     };
-    note(this.#errors, (at) => errors?.[at] === true || errorValue.test(cells[at]!));
-    note(this.#rounded, (at) => (numeric?.[at] ? cutNumber.test(cells[at]!) : isRounded(cells[at]!)));
+    note(this.#errors, (at) => hasErrorAt(row, at));
+    note(this.#rounded, (at) => hasRoundedIdAt(row, at));
   }
 
   /** @param isHiddenSettled an option has said which rows count */

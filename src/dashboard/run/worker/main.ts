@@ -2,15 +2,19 @@
 
 import { SluiceClient, SluiceError } from '../../../client/index.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
+import { readExport } from '../../held/read-export.ts';
 import { problemText } from '../../problem-text.ts';
 import type { Order, Report } from '../tasks.ts';
 import { download } from './download.ts';
+import { tableOptions } from './options.ts';
 import { glance, preview } from './preview.ts';
 import { send } from './send.ts';
 import { type Context, stepsTo } from './steps.ts';
 import { fetchWithUploads } from './upload-fetch.ts';
 
-const tasks = { glance, preview, send, download };
+const records = ({ file, settings }: Order<'records'>['input']) =>
+  readExport(file, { ...tableOptions(settings), fileName: file.name });
+const tasks = { records, glance, preview, send, download };
 const report = (message: Report) => postMessage(message);
 
 addEventListener('message', async ({ data: { name, input, ...service } }: MessageEvent<Order>) => {

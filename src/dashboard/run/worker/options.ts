@@ -7,9 +7,9 @@ import { type FormOption, option, sentence } from '../../../system/text-file/sen
 import type { PlanOptions } from '../../../tables/calls/plan-calls.ts';
 import { type AddedColumn, addedColumn } from '../../../tables/result/added-cells.ts';
 import type { TableOptions } from '../../../tables/table/table.ts';
-import type { Settings } from '../tasks.ts';
+import type { Settings, TableSettings } from '../tasks.ts';
 
-export function tableOptions({ sheet, delimiter, encoding, headerRow }: Settings): TableOptions {
+export function tableOptions({ sheet, delimiter, encoding, headerRow }: TableSettings): TableOptions {
   return {
     sheet: sheet || undefined,
     delimiter: delimiter || undefined,

@@ -321,6 +321,7 @@ t.test(
       max_attempts: 7,
       attempts_used: 0,
       throttles: 0,
+      first_sent_at: null,
       failing_since: null,
       gives_up_at: null,
       evidence: null,

@@ -3,9 +3,9 @@ import type { Database } from '../../../../src/db/database.ts';
 import type { Claims } from '../../../support/claims.ts';
 import { emptyTables } from '../../../support/empty-tables.ts';
 import { Dice } from '../dice.ts';
+import { QuietWorld } from '../service/world.ts';
 import type { LoggedCall } from './api.ts';
 import type { Event, QuietScenario } from './scenario.ts';
-import { QuietWorld } from './world.ts';
 
 export interface JobResult extends Event {
   /** The index of its event. */

@@ -16,10 +16,10 @@ import { SeenResponses, targetOf } from '../../../../src/engine/worker/seen-resp
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { type Claims, newWorker } from '../../../support/claims.ts';
 import { testLogger } from '../../../support/log.ts';
+import { Api } from '../quiet/api.ts';
+import { declare, submit, vault } from '../quiet/application.ts';
+import { dayS, type QuietScenario } from '../quiet/scenario.ts';
 import { Worker } from '../worker.ts';
-import { Api } from './api.ts';
-import { declare, submit, vault } from './application.ts';
-import { dayS, type QuietScenario } from './scenario.ts';
 
 const never = Number.POSITIVE_INFINITY;
 const slots = 32;

@@ -1,16 +1,15 @@
 /** What the application does: it declares its API and submits events, through the real use cases. */
 import type { Database } from '../../../../src/db/database.ts';
-import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { putAccount } from '../../../../src/features/accounts/manage-accounts.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
 import { readSubmission } from '../../../../src/features/submit/read-submission.ts';
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
+import { vault } from '../service/world.ts';
 import { originOf, tokenUrl } from './api.ts';
 import type { QuietScenario } from './scenario.ts';
 
-export const vault = new Vault([Buffer.alloc(32)]);
 const oauth = { type: 'oauth2_client_credentials', token_url: tokenUrl, client_id: 'shop', client_secret: 'simulated' };
 
 export async function declare(database: Database, scenario: QuietScenario): Promise<void> {

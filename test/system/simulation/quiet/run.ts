@@ -1,11 +1,10 @@
 /** Runs a quiet scenario in an emptied database, and returns what a user could see afterwards. */
 import type { Database } from '../../../../src/db/database.ts';
 import type { Claims } from '../../../support/claims.ts';
-import { emptyTables } from '../../../support/empty-tables.ts';
-import { Dice } from '../dice.ts';
-import { QuietWorld } from '../service/world.ts';
-import type { LoggedCall } from './api.ts';
-import type { Event, QuietScenario } from './scenario.ts';
+import { ServiceWorld } from '../service/world.ts';
+import { Api, type LoggedCall } from './api.ts';
+import { declare, submit } from './application.ts';
+import { dayS, type Event, type QuietScenario } from './scenario.ts';
 
 export interface JobResult extends Event {
   /** The index of its event. */
@@ -24,31 +23,19 @@ export interface QuietRun {
   readonly trace: readonly string[];
 }
 
-/** The intake and the sweeps read `clock_timestamp()`. A function of that name earlier in the search path steps it too. */
-const stepWholeClock = `
-  create schema if not exists stepped;
-  create or replace function stepped.clock_timestamp() returns timestamptz language sql volatile
-    as $$ select to_timestamp(current_setting('sluice.now_us')::bigint / 1000000.0) $$;
-  set search_path = stepped, pg_catalog`;
-const stepped = new WeakSet<Database>();
-
 /** @param store with one connection, and for no other kind of scenario */
 export async function runQuiet(store: Claims, scenario: QuietScenario): Promise<QuietRun> {
   const { database } = store;
-  if (!stepped.has(database)) await database.query(stepWholeClock);
-  stepped.add(database);
-  const tables = await emptyTables(database);
-  if (scenario.seed % 5 === 0) await database.query(`vacuum (truncate false) ${tables.join(', ')}`);
-  await database.query('select setseed($1)', [(scenario.seed % 1e6) / 1e6]);
-  const world = new QuietWorld(store, scenario);
-  // The jitter of an attempt has no other seam.
-  const { random } = Math;
-  const dice = new Dice(scenario.seed + 2 ** 30);
-  Math.random = () => dice.next();
-  await world.run().finally(() => {
-    Math.random = random;
-  });
-  const { log } = world.api;
+  const { seed, events, untilS = 3 * dayS } = scenario;
+  const api = new Api(scenario);
+  const world = await ServiceWorld.open(store, api, seed);
+  await declare(database, scenario);
+  for (const atS of new Set(events.map((event) => event.atS))) {
+    const indexes = events.flatMap((event, index) => (event.atS === atS ? [index] : []));
+    world.actAt(atS, `submitted: ${indexes}`, () => submit(database, scenario, indexes));
+  }
+  await world.run(untilS);
+  const { log } = api;
   const jobs = (await readEnds(database, world.beginMs)).map((end) => ({
     ...scenario.events[end.event]!,
     ...end,

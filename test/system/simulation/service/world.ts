@@ -1,8 +1,10 @@
 /**
- * Runs one quiet application on the real intake, claims, attempts, settles and sweeps. Only the sender and the clock are replaced.
- * It has one worker, and checks nothing: `judge.ts` reads the result. A run may span a day, so it makes as few claims as it can.
+ * The real claims, attempts, settles and sweeps of one worker, for the upstream `api`. Only the sender and the clock are replaced.
+ * Each simulation brings its own API, users and judge. A run may span a day, so it makes as few claims as it can.
  */
 import type { Database } from '../../../../src/db/database.ts';
+import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
+import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
 import { runAttempt } from '../../../../src/engine/io/attempt/run-attempt.ts';
 import { newSweepCursor, sweepLanes, sweepOrders, sweepTargets } from '../../../../src/engine/io/claim/sweep.ts';
 import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
@@ -11,35 +13,57 @@ import { fetchToken } from '../../../../src/engine/io/tokens/fetch-token.ts';
 import { endFetch, leaseTokens } from '../../../../src/engine/io/tokens/token-store.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import { KnownUpstreams } from '../../../../src/engine/worker/known-upstreams.ts';
+import { reap } from '../../../../src/engine/worker/maintenance.ts';
 import { SeenResponses, targetOf } from '../../../../src/engine/worker/seen-responses.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { type Claims, newWorker } from '../../../support/claims.ts';
+import { emptyTables } from '../../../support/empty-tables.ts';
 import { testLogger } from '../../../support/log.ts';
-import { Api } from '../quiet/api.ts';
-import { declare, submit, vault } from '../quiet/application.ts';
-import { dayS, type QuietScenario } from '../quiet/scenario.ts';
+import { Dice } from '../dice.ts';
 import { Worker } from '../worker.ts';
 
+export interface SimulatedApi {
+  receive(request: OutboundRequest, atS: number, sentAfterMs: number): { result: CallResult; tookMs: number };
+}
+
+export const vault = new Vault([Buffer.alloc(32)]);
+
 const never = Number.POSITIVE_INFINITY;
+const dayMs = 86_400_000;
 const slots = 32;
+const leaseMs = 15_000;
 /** Outcomes within this time are written together. */
 const writeMs = 10;
 /** Sluice sweeps more often, but keeps the row of a target for twice this time. */
 const sweepMs = 300_000;
 const idleLaneSeconds = 60;
 const maxIdleClaims = 1000;
+/** After a vacuum, PostgreSQL plans each statement again. */
+const claimsPerVacuum = 1500;
+let claimsSinceVacuum = 0;
 const logger = testLogger();
 
-export class QuietWorld {
-  readonly api: Api;
+/** The intake and the sweeps read `clock_timestamp()`. A function of that name earlier in the search path steps it too. */
+const stepWholeClock = `
+  create schema if not exists stepped;
+  create or replace function stepped.clock_timestamp() returns timestamptz language sql volatile
+    as $$ select to_timestamp(current_setting('sluice.now_us')::bigint / 1000000.0) $$;
+  set search_path = stepped, pg_catalog`;
+const stepped = new WeakSet<Database>();
+
+export class ServiceWorld {
   /** What happened, for a person who reads a failure. */
   readonly trace: string[] = [];
   /** Ahead of the real clock, which the defaults of columns use. */
-  readonly beginMs = (Math.ceil(systemClock.wallMs() / 1000 / dayS) + 1) * dayS * 1000;
+  readonly beginMs = (Math.ceil(systemClock.wallMs() / dayMs) + 1) * dayMs;
   readonly #store: Claims;
   readonly #database: Database;
-  readonly #scenario: QuietScenario;
+  readonly #api: SimulatedApi;
+  readonly #jitter: Dice;
+  /** When each worker that has lost its lease continues. */
+  readonly #wakesAtMs = new Map<Worker, number>();
   readonly #upstreams = new KnownUpstreams();
   readonly #responses = new SeenResponses({ ...systemClock, monotonicMs: () => this.#nowMs });
   readonly #agenda: { atMs: number; run(): Promise<void> }[] = [];
@@ -48,30 +72,92 @@ export class QuietWorld {
   #nowMs = 0;
   #toldMs = -1;
   #sweptMs = 0;
-  #submittedMs = 0;
+  #actedMs = 0;
+  #leaseEndsMs = 0;
 
-  /** @param store empty, with one connection */
-  constructor(store: Claims, scenario: QuietScenario) {
+  private constructor(store: Claims, api: SimulatedApi, seed: number) {
     this.#store = store;
     this.#database = store.database;
-    this.#scenario = scenario;
-    this.api = new Api(scenario);
+    this.#api = api;
+    this.#jitter = new Dice(seed + 2 ** 30);
   }
 
-  async run(): Promise<void> {
-    const { events, untilS = 3 * dayS } = this.#scenario;
-    await this.#tellTime();
-    await declare(this.#database, this.#scenario);
-    this.#worker = new Worker(await newWorker(this.#database), slots);
-    for (const atS of new Set(events.map((event) => event.atS))) this.#at(atS * 1000, () => this.#submit(atS));
+  /** Empties the database. @param store with one connection, and for no other kind of world */
+  static async open(store: Claims, api: SimulatedApi, seed: number): Promise<ServiceWorld> {
+    const { database } = store;
+    if (!stepped.has(database)) await database.query(stepWholeClock);
+    stepped.add(database);
+    const tables = await emptyTables(database);
+    if (claimsSinceVacuum > claimsPerVacuum) {
+      await database.query(`vacuum (truncate false) ${tables.join(', ')}`);
+      claimsSinceVacuum = 0;
+    }
+    await database.query('select setseed($1)', [(seed % 1e6) / 1e6]);
+    const world = new ServiceWorld(store, api, seed);
+    await world.#tellTime();
+    world.#worker = new Worker(await newWorker(database), slots);
+    return world;
+  }
+
+  get nowS(): number {
+    return this.#nowMs / 1000;
+  }
+
+  /** Plans a step of a user, such as a submission. */
+  actAt(atS: number, what: string, act: () => Promise<unknown>): void {
+    this.#at(atS * 1000, async () => {
+      await this.#tellTime();
+      if (this.#nowMs >= this.#actedMs + idleLaneSeconds * 1000) {
+        await sweepLanes(this.#database, newSweepCursor(), { idleSeconds: idleLaneSeconds, maxRows: 1000 });
+        await sweepOrders(this.#database, newSweepCursor(), 1000);
+      }
+      this.#actedMs = this.#nowMs;
+      this.note(what);
+      await act();
+      this.#worker.wake();
+    });
+  }
+
+  /** Another worker takes over. @param frozenS after this time, the old worker writes its outcomes. Default: it is dead */
+  loseLease(frozenS = never): void {
+    this.actAt(this.nowS, 'the worker stands still', async () => {
+      await this.#write();
+      const { id } = this.#worker;
+      this.#wakesAtMs.set(this.#worker, this.#nowMs + frozenS * 1000);
+      this.#worker = new Worker(await newWorker(this.#database), slots);
+      this.#leaseEndsMs = this.#nowMs + leaseMs;
+      this.actAt(this.#leaseEndsMs / 1000, 'its lease ends', async () => {
+        await this.#database.query(`update sluice.workers set lease_expires_at = 'epoch' where id = $1`, [id]);
+        await reap({ database: this.#database, clock: this.#depsOfCall().clock });
+      });
+    });
+  }
+
+  /** Returns when nothing more happens until this time. The clock stays at the last step, so a run can continue. */
+  async run(untilS: number): Promise<void> {
+    // The jitter of an attempt has no other seam.
+    const { random } = Math;
+    Math.random = () => this.#jitter.next();
+    await this.#takeSteps(untilS).finally(() => {
+      Math.random = random;
+    });
+  }
+
+  note(text: string): void {
+    this.trace.push(`${this.nowS.toFixed(3)} s: ${text}`);
+  }
+
+  async #takeSteps(untilS: number): Promise<void> {
     for (let idleClaims = 0; ; ) {
       if (idleClaims > maxIdleClaims) throw new Error(`${idleClaims} claims in a row have found no job`);
       const eventMs = this.#agenda[0]?.atMs ?? never;
       // While a probe runs, a worker keeps looking again. Here it does so ever later, and the end of the call wakes it.
-      const lateMs = this.#worker.held.size > 0 && idleClaims > 0 ? 100 * 10 ** idleClaims : 0;
+      const isCalling = this.#worker.held.size > 0 || this.#nowMs < this.#leaseEndsMs;
+      const lateMs = isCalling && idleClaims > 0 ? 100 * 10 ** idleClaims : 0;
       const claimMs = Math.max(this.#nowMs + lateMs, this.#worker.claimsAtUs / 1000 - this.beginMs);
-      this.#nowMs = Math.min(eventMs, claimMs);
-      if (this.#nowMs > untilS * 1000) return;
+      const nextMs = Math.min(eventMs, claimMs);
+      if (nextMs > untilS * 1000) return;
+      this.#nowMs = nextMs;
       if (eventMs <= claimMs) {
         await this.#agenda.shift()!.run();
         if (this.#worker.claimsAtUs === 0) idleClaims = 0;
@@ -79,22 +165,10 @@ export class QuietWorld {
     }
   }
 
-  async #submit(atS: number): Promise<void> {
-    const indexes = this.#scenario.events.flatMap((event, index) => (event.atS === atS ? [index] : []));
-    await this.#tellTime();
-    if (this.#nowMs >= this.#submittedMs + idleLaneSeconds * 1000) {
-      await sweepLanes(this.#database, newSweepCursor(), { idleSeconds: idleLaneSeconds, maxRows: 1000 });
-      await sweepOrders(this.#database, newSweepCursor(), 1000);
-    }
-    this.#submittedMs = this.#nowMs;
-    await submit(this.#database, this.#scenario, indexes);
-    this.#note(`submitted: ${indexes}`);
-    this.#worker.wake();
-  }
-
   /** Returns whether it has found a job. */
   async #claim(): Promise<boolean> {
     await this.#tellTime();
+    claimsSinceVacuum += 1;
     const claimedMs = this.#nowMs;
     const claim = await this.#worker.claim(this.#database, this.#nowUs);
     const upstream = this.#upstreams.read(claim.upstreams).get('api')!;
@@ -107,18 +181,27 @@ export class QuietWorld {
   }
 
   async #call(job: ClaimedJob, upstream: Upstream, target: string, claimedMs: number): Promise<void> {
+    const worker = this.#worker;
+    if (!worker.held.has(job)) return;
     const deps = this.#depsOfCall();
     const booking = { waitMs: this.#nowMs - claimedMs, untilStart: async () => true };
     const terms = { startedAtMs: claimedMs, mayStillSend: () => true, signal: { aborted: false }, booking };
     const row = await runAttempt(job, upstream, terms, deps);
     this.#at(deps.clock.monotonicMs(), async () => {
+      if (worker !== this.#worker) return this.#writeLate(worker, row);
       if (this.#unwritten.size === 0) this.#at(this.#nowMs + writeMs, () => this.#write());
       const noted = this.#responses.note(target, row);
       this.#unwritten.set(job, job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version });
     });
   }
 
+  #writeLate(worker: Worker, row: SettleRow): void {
+    const atMs = Math.max(this.#nowMs, this.#wakesAtMs.get(worker)!);
+    this.actAt(atMs / 1000, 'the old worker writes an outcome', () => settleJobs(this.#database, worker.id, [row]));
+  }
+
   async #write(): Promise<void> {
+    if (this.#unwritten.size === 0) return;
     const jobs = [...this.#unwritten.keys()];
     let rows: readonly SettleRow[] = [...this.#unwritten.values()];
     this.#unwritten.clear();
@@ -130,7 +213,7 @@ export class QuietWorld {
     });
     for (const job of jobs) {
       const { status, outcome, charge, next } = rows.find(({ jobId }) => jobId === job.jobId)!;
-      this.#note(
+      this.note(
         `job ${job.idempotencyKey}: ${outcome ?? 'no call'} ${status}, spends ${charge}, ${JSON.stringify(next)}`,
       );
       this.#worker.release(job);
@@ -147,7 +230,7 @@ export class QuietWorld {
       this.#at(deps.clock.monotonicMs(), async () => {
         await this.#tellTime();
         await endFetch(this.#database, lease, end);
-        this.#note(`token: ${end.kind}`);
+        this.note(`token: ${end.kind}`);
         this.#worker.wake();
       });
     }
@@ -159,7 +242,7 @@ export class QuietWorld {
     const clock: Clock = { ...systemClock, monotonicMs: () => nowMs, wallMs: () => this.beginMs + nowMs };
     const sender: Sender = {
       send: async (request, { startedAtMs }) => {
-        const { result, tookMs } = this.api.receive(request, nowMs / 1000, nowMs - startedAtMs);
+        const { result, tookMs } = this.#api.receive(request, nowMs / 1000, nowMs - startedAtMs);
         nowMs += tookMs;
         return result;
       },
@@ -184,9 +267,5 @@ export class QuietWorld {
   #at(atMs: number, run: () => Promise<void>): void {
     const index = this.#agenda.findLastIndex((each) => each.atMs <= atMs) + 1;
     this.#agenda.splice(index, 0, { atMs, run });
-  }
-
-  #note(text: string): void {
-    this.trace.push(`${(this.#nowMs / 1000).toFixed(3)} s: ${text}`);
   }
 }

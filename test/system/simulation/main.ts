@@ -3,15 +3,19 @@
  * steps. `--scenario JSON` runs a scenario that was printed. `--accounts` draws scenarios in which accounts size the limits.
  * `--step 20` takes every twentieth seed, and so one kind of scenario. `--targets` draws scenarios in which an API throttles,
  * fails and refuses calls. `--quiet` draws a quiet application and an outage, and `--no-keys` takes its idempotency keys away.
+ * `--evidence` draws an API that keeps records, has no keys and loses responses.
  *
  * `--record FILE` writes a digest of the claims of each seed, and the claims themselves to the folder FILE.claims.
  * `--compare FILE` runs the seeds again, and prints the first claim of each that differs. Both draw all kinds of scenario.
  */
 import { parseArgs } from 'node:util';
 import { drawScenario, drawWithAccounts } from './draw.ts';
+import { drawEvidence } from './evidence/draw.ts';
+import { judgeEvidence } from './evidence/judge.ts';
 import { drawQuiet } from './quiet/draw.ts';
 import { judgeAll } from './quiet/judge-all.ts';
 import { compareSeeds, recordSeeds } from './recording/files.ts';
+import { judgeStories } from './service/judge-stories.ts';
 import { shrink } from './shrink.ts';
 import { describe, type Simulation, withSimulation } from './simulation.ts';
 import { drawTargets } from './targets/draw.ts';
@@ -25,6 +29,7 @@ const { values } = parseArgs({
     accounts: { type: 'boolean', default: false },
     targets: { type: 'boolean', default: false },
     quiet: { type: 'boolean', default: false },
+    evidence: { type: 'boolean', default: false },
     'no-keys': { type: 'boolean', default: false },
     scenario: { type: 'string' },
     record: { type: 'string' },
@@ -43,10 +48,17 @@ await withSimulation(async (simulation) => {
 
 function countPassed(simulation: Simulation): Promise<number> {
   if (values.compare !== undefined) return compareSeeds(simulation, range, values.compare);
+  if (values.evidence) return judgeStories(simulation.store, scenariosOf(drawEvidence), judgeEvidence);
   if (!values.quiet) return checkSeeds(simulation);
   const hasKeys = !values['no-keys'];
-  const scenarios = range.map((seed) => (values.scenario ? JSON.parse(values.scenario) : drawQuiet(seed, { hasKeys })));
-  return judgeAll(simulation.store, scenarios);
+  return judgeAll(
+    simulation.store,
+    scenariosOf((seed) => drawQuiet(seed, { hasKeys })),
+  );
+}
+
+function scenariosOf<S>(drawOne: (seed: number) => S): S[] {
+  return values.scenario ? [JSON.parse(values.scenario)] : range.map((seed) => drawOne(seed));
 }
 
 /** Returns how many have passed. */

@@ -1,0 +1,37 @@
+/** A person who does what the overview advises, to the letter: the person looks in the API's records only if the advice says so. */
+import { refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
+import type { Service } from './story.ts';
+
+/** The record that the job with this label has written. */
+export type FindRecord = (label: string) => object | undefined;
+
+export async function followAdvice(
+  service: Service,
+  findRecord: FindRecord,
+  note: (text: string) => void,
+): Promise<void> {
+  const { send, store } = service;
+  await refreshSnapshot(store.database, null);
+  const { problems } = await send(null, 'GET', '/admin/overview');
+  for (const { needs_action, title, advice, fix, kind, tenant } of problems) {
+    if (!needs_action) continue;
+    note(`${title} ${advice}`);
+    if (fix !== null) await send(fix.headers?.['Sluice-Tenant'] ?? null, fix.method, fix.path, fix.body ?? undefined);
+    else if (kind === 'held' || kind === 'order_blocked') await decideHeld(service, tenant, advice, findRecord);
+  }
+}
+
+async function decideHeld({ send }: Service, tenant: string, advice: string, findRecord: FindRecord): Promise<void> {
+  for (const { job_id, idempotency_key, label } of (await send(tenant, 'GET', '/v1/jobs?state=held')).items) {
+    const body = /API's records/.test(advice) ? findRecord(label) : undefined;
+    if (body) await send(tenant, 'PUT', `/v1/receipts/${encodeURIComponent(idempotency_key)}`, { status: 200, body });
+    else await send(tenant, 'POST', `/v1/jobs/${job_id}/${/dismiss/i.test(advice) ? 'dismiss' : 'retry'}`, {});
+  }
+}
+
+/** The person has not looked at the API, so this retry is no evidence. */
+export async function cancelAndRetry({ send }: Service, tenant: string): Promise<void> {
+  for (const { job_id } of (await send(tenant, 'GET', '/v1/jobs?state=scheduled')).items) {
+    for (const action of ['cancel', 'retry']) await send(tenant, 'POST', `/v1/jobs/${job_id}/${action}`, {});
+  }
+}

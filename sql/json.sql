@@ -32,3 +32,11 @@ begin
   end if;
   return replace(regexp_replace(p_json, refused, '%\1', 'gi'), k_kept, '\');
 end $$;
+
+-- Whether one JSON text has all members of another. false also if PostgreSQL cannot read a number in them.
+create function fn.json_contains(p_json text, p_part text) returns boolean language plpgsql immutable strict as $$
+begin
+  return fn.mask_refused_escapes(p_json)::jsonb @> fn.mask_refused_escapes(p_part)::jsonb;
+exception when data_exception then
+  return false;
+end $$;

@@ -348,6 +348,7 @@ create type fn.ended as (
   unused boolean,         -- the call surely never left
   sent_at timestamptz, ended_at timestamptz,  -- not before the real times, unless `sent_at` is `admitted_at`
   status int,
+  is_cancelled boolean,   -- during its call
   pack_id uuid, seals boolean, pack_cap int
 );
 

@@ -5,6 +5,7 @@
 import type { FastifyInstance } from 'fastify';
 import { accessPlugin, createIdentify } from './features/access/plugin.ts';
 import { accountsPlugin } from './features/accounts/plugin.ts';
+import { actionsPlugin } from './features/actions/plugin.ts';
 import { answersPlugin } from './features/answers/plugin.ts';
 import { batchFilesPlugin } from './features/batch-files/plugin.ts';
 import { batchesPlugin } from './features/batches/plugin.ts';
@@ -50,6 +51,7 @@ const apiPlugins = [
   failuresPlugin,
   batchFilesPlugin,
   jobsPlugin,
+  actionsPlugin,
   answersPlugin,
   resultsPlugin,
   receiptsPlugin,

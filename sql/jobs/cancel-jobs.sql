@@ -7,6 +7,17 @@ begin
   return fn.end_jobs(waiting, 'cancelled', 'cancelled', p_now);
 end $$;
 
+-- Marks the running ones of these jobs, so that their settle cancels them instead of returning them. It waits for no
+-- lock, and returns the jobs that are neither marked nor ended.
+create function fn.cancel_after_calls(p_jobs uuid[]) returns uuid[] language plpgsql set sluice.plan = 'lookups' as $$
+declare
+  marked uuid[] := array(select r.job_id from sluice.running_jobs r where r.job_id = any (p_jobs)
+                            for update skip locked);
+begin
+  update sluice.running_jobs r set is_cancelled = true where r.job_id = any (marked) and r.is_cancelled is null;
+  return array(select u.id from unnest(p_jobs) u (id) where u.id <> all (marked) and not fn.blocks_nothing(u.id));
+end $$;
+
 -- Cancels returned jobs whose batch was cancelled while they ran, unless a person retried them later.
 -- p_oldest: the earliest admission of these jobs.
 create function fn.cancel_returned(p_jobs uuid[], p_oldest timestamptz, p_now timestamptz) returns void language plpgsql

@@ -43,57 +43,6 @@ begin
     select * from fn.duplicate_failures(p_batch);
 end $$;
 
--- A page of the failures that a bulk action selects, oldest first. It looks at p_max jobs after p_after. `last`: where
--- to continue; null: there is no more. p_filter: FailureFilter (src/features/failures/select-failures.ts).
-create function fn.next_failures(p_filter jsonb, p_after uuid, p_max int, out last uuid, out jobs json)
-language plpgsql stable set sluice.plan = 'lookups no_bitmaps' as $$
-declare
-  v_states text[] := array(select jsonb_array_elements_text(p_filter -> 'states'));
-  v_batch uuid := p_filter ->> 'batchId';
-  v_pack uuid := p_filter ->> 'packId';
-  members uuid[] := (select p.job_ids from sluice.packs p where p.id = v_pack);
-  v_first uuid := p_after;
-  v_last uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
-  duplicates uuid[] := '{}';
-  candidates uuid[];
-begin
-  if v_batch is not null then
-    select e.first_id, e.last_id into v_first, v_last from fn.ends_of_batch(v_batch) e;
-  end if;
-  if (p_filter ->> 'withDuplicates')::boolean then
-    duplicates := array(
-      select f.job_id from fn.duplicate_failures(v_batch) f
-       where f.job_id > p_after and (v_pack is null or f.job_id = any (members)) order by f.job_id limit p_max);
-  end if;
-  -- Reads the tables and not fn.failures, so that the rows come in the order of an index, and PostgreSQL stops at the
-  -- limit.
-  candidates := case when v_pack is not null then array(
-    select m.id from unnest(members) m (id) where m.id > p_after order by m.id limit p_max)
-  else array(
-    select d.job_id from unnest(v_states) s (state)
-     cross join lateral (
-       select x.job_id from sluice.done_jobs x
-        where x.state = s.state and x.state <> 'succeeded'
-          and x.job_id > p_after and x.job_id between v_first and v_last
-        order by x.job_id limit p_max) d
-     union
-    (select p.job_id from sluice.parked_jobs p
-      where 'held' = any (v_states) and p.state = 'held' and p.job_id > p_after and p.job_id between v_first and v_last
-      order by p.job_id limit p_max)
-     union
-    select unnest(duplicates)
-     order by 1 limit p_max) end;
-  last := candidates[p_max];
-  select coalesce(json_agg(j.id order by j.id), '[]') into jobs
-    from unnest(candidates) c (id)
-   cross join lateral (select * from fn.failures() x where x.job_id = c.id offset 0) f
-   cross join lateral (select * from sluice.jobs x where x.id = f.job_id offset 0) j
-   where j.tenant = p_filter ->> 'tenant' and f.state = any (v_states)
-     and (f.at > fn.at_us((p_filter ->> 'untilUs')::bigint)) is not true
-     and (v_batch is null or j.batch_id = v_batch or j.id in (select unnest(duplicates)))
-     and jsonb_build_object('reason', f.reason, 'upstream', j.upstream, 'queue', j.queue) @> (p_filter -> 'equal');
-end $$;
-
 create function fn.has_success_near(p_job uuid, p_upstream text) returns boolean language plpgsql stable
 set sluice.plan = 'indexes no_sorts' as $$
 declare
@@ -175,13 +124,11 @@ begin
      order by g.jobs desc, g.last_at desc limit p_max;
 end $$;
 
--- The cause and the status of these failures, as fn.failure_groups sees them. A held job has its status only in its last call.
+-- The causes of these failures, as fn.failure_groups sees them.
 create function fn.failure_causes(p_tenant text, p_jobs uuid[])
-returns table ("jobId" uuid, cause text, status int) language sql stable as $$
+returns table ("jobId" uuid, cause text) language sql stable as $$
   select f.job_id, f.state || coalesce(f.cause, fn.cause(f.job_id, f.reason, f.status, null))::text
-                   || case when f.job_id in (select o.job_id from fn.overtaken(p_jobs) o) then ' overtaken' else '' end,
-         coalesce(f.status, (select a.status from sluice.attempts a where a.job_id = f.job_id and f.state in ('failed', 'held')
-                              order by a.number desc limit 1))::int
+                   || case when f.job_id in (select o.job_id from fn.overtaken(p_jobs) o) then ' overtaken' else '' end
     from unnest(p_jobs) asked (id)
    cross join lateral (select * from fn.failures() x where x.job_id = asked.id offset 0) f
    where (select j.tenant from sluice.jobs j where j.id = asked.id) = p_tenant

@@ -10,7 +10,7 @@ begin
     delete from sluice.running_jobs r using unnest(p_outcomes) o
      where r.job_id = any (array[o.job_id]) and r.epoch = o.epoch and r.worker_id = p_worker
     returning r.job_id, r.lane_id, r.group_id, r.rank, r.seq, r.cost, r.epoch, r.counted, r.admitted_at, r.eligible_at,
-              r.expires_at, r.booked_for, r.charged as charges, r.pack_id, r.pack_size, r.rides,
+              r.expires_at, r.booked_for, r.charged as charges, r.pack_id, r.pack_size, r.rides, r.is_cancelled,
               o.outcome, o.verdict, o.next, o.state, o.reason, o.evidence, o.status, o.delay_ms, o.charged, o.costs,
               o.unused, o.retry_after_ms, o.capped, o.truncated, o.sha256, o.error, o.code, o.excerpt, o.message,
               o.rule, o.content_type, o.headers, o.missing, o.suspect, o.seals, o.pack_cap, o.pack_list,
@@ -46,7 +46,8 @@ begin
       job_id => j.job_id, lane_id => j.lane_id, group_id => j.group_id, next => j.next, admitted_at => j.admitted_at,
       tracked => j.counted, cost => j.cost, charges => j.charges, costs => j.costs, unused => j.unused,
       sent_at => j.sent_at, ended_at => j.ended_at, status => j.status, pack_id => j.pack_id, seals => j.seals,
-      pack_cap => j.pack_cap, epoch => j.epoch)), '{}') as ended,
+      pack_cap => j.pack_cap, epoch => j.epoch, is_cancelled => j.is_cancelled and j.goes_to <> 'held')),
+      '{}') as ended,
     bool_or(j.verdict is not null or j.asks_first is not null) as has_questions,
     fn.end_jobs(array_agg(fn.new_done_job(
       job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,

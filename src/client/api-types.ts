@@ -2476,6 +2476,189 @@ export interface JobSummary {
   } | null;
 }
 
+/** Which jobs to change */
+export interface JobsActionInput {
+  /** The filters of `GET /v1/jobs`. A job must pass them all. At least one is required */
+  filter: {
+    /**
+     * Only jobs whose id ends with these 8 digits, with or without `#`
+     * @pattern ^#?[0-9a-fA-F]{8}$
+     */
+    short_id?: string;
+    /** Only jobs in this state */
+    state?:
+      | "scheduled"
+      | "ready"
+      | "running"
+      | "succeeded"
+      | "failed"
+      | "held"
+      | "cancelled"
+      | "expired";
+    /** Only jobs with this `reason`, such as `attempts_exhausted` */
+    reason?: string;
+    /** Only jobs of this queue */
+    queue?: string;
+    /** Only jobs of this upstream */
+    upstream?: string;
+    /**
+     * Only jobs that this batch created
+     * @format uuid
+     */
+    batch_id?: string;
+    /** Only jobs with this key. Several jobs match if the key expired and was used again */
+    idempotency_key?: string;
+    /** Only jobs of batches with this correlation id */
+    correlation_id?: string;
+    /**
+     * Only jobs whose last call got this HTTP status
+     * @min 100
+     * @max 599
+     */
+    status?: number;
+    /** Only jobs with this partition key */
+    partition_key?: string;
+    /**
+     * Only jobs whose `path` contains this text. Case matters, and no character is a wildcard
+     * @minLength 1
+     */
+    path_contains?: string;
+    /** Only jobs with this ordering key */
+    ordering_key?: string;
+    /** Only jobs whose `metadata` has all members of this object. For a number above 2^53, give it as JSON text */
+    metadata?: Partial<Record<string, unknown>> | string;
+    /**
+     * Only the jobs of this pack, as `pack_id` of an attempt names it
+     * @format uuid
+     */
+    pack_id?: string;
+    /**
+     * Only jobs created at or after this time, such as `2026-12-01T00:00:00Z`
+     * @format date-time
+     */
+    since?: string;
+    /**
+     * Only jobs created before this time
+     * @format date-time
+     */
+    until?: string;
+  };
+  /**
+   * Only count
+   * @default false
+   */
+  dry_run?: boolean;
+  /** `next_cursor` of the response before, for the same `filter` and `dry_run` */
+  cursor?: string | null;
+}
+
+/** What one request of an action has done */
+export interface JobsChanged {
+  /** Jobs that this request has changed; a dry run only counts them */
+  changed: number;
+  /** Selected, but left as they are, such as a job whose call is running */
+  skipped: number;
+  /** The changed jobs, by their state before. States without a job are left out */
+  by_state: {
+    /** Jobs that were scheduled */
+    scheduled?: number;
+    /** Jobs that were ready */
+    ready?: number;
+    /** Jobs that were running */
+    running?: number;
+    /** Jobs that were succeeded */
+    succeeded?: number;
+    /** Jobs that were failed */
+    failed?: number;
+    /** Jobs that were held */
+    held?: number;
+    /** Jobs that were cancelled */
+    cancelled?: number;
+    /** Jobs that were expired */
+    expired?: number;
+  };
+  /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
+  overtaken?: number;
+  /** Sealed packs that a retry has skipped, because the filter selects only some of their held jobs. Left out if there is none */
+  partial_packs?: {
+    /**
+     * Use it as a filter to retry the whole pack
+     * @format uuid
+     */
+    pack_id: string;
+  }[];
+  /** Repeat the request with this `cursor`; null: the action is complete */
+  next_cursor: string | null;
+}
+
+/** Which jobs to retry */
+export interface JobsRetryInput {
+  /** The filters of `GET /v1/jobs`. A job must pass them all. At least one is required */
+  filter: {
+    /**
+     * Only jobs whose id ends with these 8 digits, with or without `#`
+     * @pattern ^#?[0-9a-fA-F]{8}$
+     */
+    short_id?: string;
+    /** Only jobs in this state. The retry of a `held` job may apply its call twice */
+    state: "failed" | "cancelled" | "expired" | "held";
+    /** Only jobs with this `reason`, such as `attempts_exhausted` */
+    reason?: string;
+    /** Only jobs of this queue */
+    queue?: string;
+    /** Only jobs of this upstream */
+    upstream?: string;
+    /**
+     * Only jobs that this batch created
+     * @format uuid
+     */
+    batch_id?: string;
+    /** Only jobs with this key. Several jobs match if the key expired and was used again */
+    idempotency_key?: string;
+    /** Only jobs of batches with this correlation id */
+    correlation_id?: string;
+    /**
+     * Only jobs whose last call got this HTTP status
+     * @min 100
+     * @max 599
+     */
+    status?: number;
+    /** Only jobs with this partition key */
+    partition_key?: string;
+    /**
+     * Only jobs whose `path` contains this text. Case matters, and no character is a wildcard
+     * @minLength 1
+     */
+    path_contains?: string;
+    /** Only jobs with this ordering key */
+    ordering_key?: string;
+    /** Only jobs whose `metadata` has all members of this object. For a number above 2^53, give it as JSON text */
+    metadata?: Partial<Record<string, unknown>> | string;
+    /**
+     * Only the jobs of this pack, as `pack_id` of an attempt names it
+     * @format uuid
+     */
+    pack_id?: string;
+    /**
+     * Only jobs created at or after this time, such as `2026-12-01T00:00:00Z`
+     * @format date-time
+     */
+    since?: string;
+    /**
+     * Only jobs created before this time
+     * @format date-time
+     */
+    until?: string;
+  };
+  /**
+   * Only count
+   * @default false
+   */
+  dry_run?: boolean;
+  /** `next_cursor` of the response before, for the same `filter` and `dry_run` */
+  cursor?: string | null;
+}
+
 /** An account in a list */
 export interface ListedAccount {
   /** Name of its upstream */
@@ -7088,6 +7271,8 @@ export interface ListJobsParams {
     | "held"
     | "cancelled"
     | "expired";
+  /** Only jobs with this `reason`, such as `attempts_exhausted` */
+  reason?: string;
   /** Only jobs of this queue */
   queue?: string;
   /** Only jobs of this upstream */
@@ -7116,6 +7301,11 @@ export interface ListJobsParams {
   path_contains?: string;
   /** Only jobs with this ordering key */
   ordering_key?: string;
+  /**
+   * Only jobs whose `metadata` has all members of this JSON object, such as `{"customer":17}`
+   * @maxLength 4096
+   */
+  metadata?: string;
   /**
    * Only the jobs of this pack, as `pack_id` of an attempt names it
    * @format uuid
@@ -7184,6 +7374,12 @@ export interface DismissJobParams {
 }
 
 export type DismissJobData = DismissedJob;
+
+export type CancelJobsData = JobsChanged;
+
+export type RetryJobsData = JobsChanged;
+
+export type DismissJobsData = JobsChanged;
 
 export interface GetAnswerParams {
   /** Id of the job, from the verdict on its item */

@@ -25,6 +25,7 @@ import type {
   Job,
   JobEvent,
   JobSummary,
+  JobsRetryInput,
   ListBatchesParams,
   ListBatchItemsParams,
   ListCallsParams,
@@ -43,6 +44,7 @@ import type {
 } from './api-types.ts';
 import { SluiceError } from './errors.ts';
 import { type FollowOptions, followEvents } from './events.ts';
+import { actOnJobs, type JobActionOptions, type JobsFilter, type JobsTotal } from './job-actions.ts';
 import { checkNames } from './known-options.ts';
 import { type LiveFetchOptions, liveFetch } from './live-fetch.ts';
 import { decodeLines } from './ndjson.ts';
@@ -415,6 +417,20 @@ export class SluiceClient {
   /** Explains why a job has not run. */
   explainJob(jobId: string, options: CallOptions = {}): Promise<Explanation> {
     return this.call('GET', `${jobPath(jobId)}/explain`, options);
+  }
+
+  /** Cancels the waiting jobs that match, in all batches. A running call finishes, but is not repeated. */
+  cancelJobs(filter: JobsFilter, options: JobActionOptions = {}): Promise<JobsTotal> {
+    return actOnJobs(this.#transport, 'cancel', filter, options);
+  }
+
+  /** Retries the jobs that match, in their old order. */
+  retryJobs(filter: JobsRetryInput['filter'], options: JobActionOptions = {}): Promise<JobsTotal> {
+    return actOnJobs(this.#transport, 'retry', filter, options);
+  }
+
+  dismissJobs(filter: JobsFilter, options: JobActionOptions = {}): Promise<JobsTotal> {
+    return actOnJobs(this.#transport, 'dismiss', filter, options);
   }
 
   cancelJob(jobId: string, options: CallOptions = {}): Promise<Job> {

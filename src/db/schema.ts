@@ -834,6 +834,8 @@ export const jobs = sluice.table(
     packCap: smallint('pack_cap'),
     /** Its next call is a question (sql/jobs/questions.sql). */
     asksFirst: boolean('asks_first').notNull().default(false),
+    /** When its request and its answers were erased; null: they are there. */
+    erasedAt: instant('erased_at'),
   },
   (t) => [
     index('jobs_batch').on(t.batchId, t.itemIndex, t.id),
@@ -1000,6 +1002,8 @@ export const runningJobs = sluice.table(
     claimAhead: uuid('claim_ahead'),
     /** true: the worker sends a GET of `outage.probe_path` in place of the job's call. */
     probesPath: boolean('probes_path'),
+    /** true: a person has cancelled the job during this call, so it is not repeated. */
+    isCancelled: boolean('is_cancelled'),
     ...inPack(),
     ...ledger(),
     reconcileFailures: reconcileFailures(),

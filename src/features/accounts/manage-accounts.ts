@@ -150,7 +150,8 @@ export async function deleteAccount(
       requireNoLimits(stored);
     }
     if (await hasUnfinishedJobs(client, accountRef)) {
-      const detail = `unfinished jobs depend on the account ${quoted(accountRef.partitionKey)}; wait for them, or cancel them`;
+      const filter = { upstream: accountRef.upstream, partition_key: accountRef.partitionKey };
+      const detail = `unfinished jobs depend on the account ${quoted(accountRef.partitionKey)}; wait for them, or cancel them: POST /v1/jobs/cancel with ${JSON.stringify({ filter })}`;
       throw new ProblemError('in_use', detail);
     }
     await removeAccount(client, accountRef);

@@ -3,16 +3,13 @@
  * if it were interrupted. After that, no job of the batch starts again.
  */
 
-import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../engine/io/jobs/cancel-jobs.ts';
+import { cancelJobs, markBatchCancelled, maxLooks } from '../../engine/io/jobs/cancel-jobs.ts';
 import { isLegalTransition } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
+import { actOnJobs } from '../actions/act-on-jobs.ts';
+import { cancelAction } from '../actions/cancel-action.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { type BatchDependencies, type BatchProgress, getBatch } from './get-batch.ts';
-
-/** A job changes its state a few times a second at most, so five attempts to catch it are enough unless it always runs. */
-const maxLooks = 5;
-/** The number of jobs in one transaction. */
-const stepSize = 500;
 
 /** Throws ProblemError `not_found`, and `conflict` with the state of a job that runs or has ended. */
 export async function cancelJob(deps: JobDependencies, tenant: string, jobId: string): Promise<JobView> {
@@ -51,10 +48,8 @@ export async function cancelBatch(
     throw new ProblemError('conflict', 'the batch is completed: everything in it has ended', { state: batch.status });
   }
   if (batch.status === 'cancelled' || !(await markBatchCancelled(database, tenant, batchId))) return batch;
-  let after: string | null = null;
-  do {
-    after = await cancelBatchJobs(database, batchId, after, stepSize);
-  } while (after !== null);
+  // Claims take the oldest jobs, so this order stops the calls of a long batch at once.
+  await actOnJobs({ database }, { ...cancelAction, order: 'asc' }, { tenant, filter: { batchId }, dryRun: false });
   notifyWorkers?.();
   return getBatch({ database }, tenant, batchId);
 }

@@ -3,6 +3,7 @@
 import { resumeRestored } from '../../engine/io/definitions/restored.ts';
 import { resumeLanesOfBatch, resumeUpstreamNow, wasHeldByFuse } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type BatchDependencies, type BatchProgress, getBatch, requireBatch } from '../batches/get-batch.ts';
+import { retryAction } from '../failures/failure-actions.ts';
 import { actOnFailures } from '../failures/failures.ts';
 import { type DefinitionDependencies, getDefinition, setPaused } from './manage-definitions.ts';
 
@@ -16,8 +17,8 @@ export async function resumeBatch(deps: BatchDependencies, tenant: string, batch
   await resumeLanesOfBatch(database, batchId);
   deps.notifyWorkers?.();
   if (await wasHeldByFuse(database, batchId)) {
-    const filter = { state: 'held', reason: 'fuse', upstream: null, queue: null, batchId } as const;
-    await actOnFailures(deps, tenant, { filter }, { kind: 'retry', freshKey: false }, false);
+    const filter = { states: ['held'], reason: 'fuse', batchId } as const;
+    await actOnFailures(deps, tenant, filter, retryAction({}), false);
   }
   return getBatch(deps, tenant, batchId);
 }

@@ -5,7 +5,9 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import { ProblemError } from '../../system/errors.ts';
+import type { ActionResult, JobAction } from '../actions/act-on-jobs.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
+import { listJobs } from '../jobs/lists.ts';
 import { jobSummarySchema } from '../jobs/schemas.ts';
 import { showSummary } from '../jobs/show-job.ts';
 import {
@@ -17,10 +19,9 @@ import {
   redriveRequestSchema,
   statusParameter,
 } from './dead-letter-schemas.ts';
-import { type DeadLetterFilter, listDeadLetters } from './dead-letters.ts';
-import { actOnFailures, groupFailures } from './failures.ts';
+import { dismissAction, retryAction } from './failure-actions.ts';
+import { actOnFailures, type FailureFilter, groupFailures } from './failures.ts';
 import { dismissedSchema, failureGroupsSchema, showGroups } from './schemas.ts';
-import type { FailureSelection } from './select-failures.ts';
 
 const path = '/admin/dead-letter';
 const tags = ['dead letters'];
@@ -43,14 +44,14 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
       },
     },
     async (request) => {
-      const { cursor, limit, status, ...filters } = request.query;
+      const { query, principal } = request;
       const before = (await request.openCursor(z.uuid())) ?? null;
-      const page = await listDeadLetters(
-        deps,
-        request.principal.tenant,
-        { ...filterOf(filters), status },
-        { before, limit },
-      );
+      const page = await listJobs(deps, {
+        tenant: principal.tenant,
+        filter: filterOf(query),
+        before,
+        limit: query.limit,
+      });
       return {
         items: page.items.map(showSummary),
         next_cursor: await request.sealCursor(page.next),
@@ -90,15 +91,9 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
       },
     },
     async ({ body, principal }) => {
-      const action = { kind: 'retry', freshKey: body.fresh_key } as const;
-      const { done, skipped, overtaken, byState } = await actOnFailures(
-        deps,
-        principal.tenant,
-        selectionOf(body),
-        action,
-        body.dry_run,
-      );
-      return { redriven: done, skipped, overtaken, by_state: byState };
+      const action = retryAction({ freshKey: body.fresh_key });
+      const { changed, skipped, overtaken, byState } = await act(deps, principal.tenant, action, body);
+      return { redriven: changed, skipped, overtaken: overtaken || undefined, by_state: byState };
     },
   );
 
@@ -117,38 +112,33 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
       },
     },
     async ({ body, principal }) => {
-      const selection = selectionOf(body);
-      const { done, skipped } = await actOnFailures(
-        deps,
-        principal.tenant,
-        selection,
-        { kind: 'dismiss' },
-        body.dry_run,
-      );
-      return { dismissed: done, skipped };
+      const { changed, skipped } = await act(deps, principal.tenant, dismissAction, body);
+      return { dismissed: changed, skipped };
     },
   );
 }
 
 /** Throws a ProblemError where an empty filter was not confirmed. */
-function selectionOf({ filter = {}, job_ids: jobIds, all }: DeadLetterSelection): FailureSelection {
-  if (jobIds !== undefined) return { jobIds };
-  if (!all && Object.values(filter).every((value) => value === undefined)) {
+async function act(
+  deps: JobDependencies,
+  tenant: string,
+  action: JobAction,
+  { filter = {}, job_ids: jobIds, all, dry_run }: DeadLetterSelection,
+): Promise<ActionResult> {
+  if (jobIds === undefined && !all && Object.values(filter).every((value) => value === undefined)) {
     throw new ProblemError(
       'empty_filter',
       'an empty filter selects all dead letters; add "all": true if you mean that',
     );
   }
-  return { filter: { ...filterOf(filter), status: filter.status, likeJob: filter.like_job } };
+  const result = await actOnFailures(deps, tenant, { ...filterOf(filter), jobIds }, action, dry_run);
+  if (jobIds === undefined) return result;
+  // Also an id that is no dead letter counts as skipped.
+  return { ...result, skipped: new Set(jobIds.map((id) => id.toLowerCase())).size - result.changed };
 }
 
-function filterOf({ state, reason, upstream, queue, batch_id, pack_id }: DeadLetterFilters): DeadLetterFilter {
-  return {
-    state: state ?? null,
-    reason: reason ?? null,
-    upstream: upstream ?? null,
-    queue: queue ?? null,
-    batchId: batch_id ?? null,
-    packId: pack_id,
-  };
+function filterOf({ state, reason, upstream, queue, status, ...ids }: DeadLetterFilters): FailureFilter {
+  const { batch_id: batchId, pack_id: packId, like_job: likeJob } = ids;
+  const states = state === undefined ? (['failed', 'held'] as const) : [state];
+  return { states, reason, upstream, queue, status, batchId, packId, likeJob, notDismissed: true };
 }

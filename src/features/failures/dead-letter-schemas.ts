@@ -1,7 +1,7 @@
 /** Schemas for filtering, redriving and dismissing dead letters. */
 import { z } from 'zod';
 import { integerParameter } from '../../http/list-schemas.ts';
-import { packIdFilter } from '../jobs/schemas.ts';
+import { packIdFilter } from '../jobs/filter-schemas.ts';
 import { byStateSchema, likeJob, overtakenCountSchema } from './schemas.ts';
 
 export const deadLetterFilters = {

@@ -8,13 +8,13 @@ import { inTransaction } from '../../db/transaction.ts';
 import { lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
 import type { RetryableState } from './retry-jobs.ts';
 
-/** Dismisses these jobs if they are in one of these states. Returns the number of newly dismissed jobs. */
+/** Dismisses these jobs if they are in one of these states. Returns the newly dismissed ones. */
 export async function dismissJobs(
   database: Database,
   tenant: string,
   jobIds: readonly string[],
   from: readonly RetryableState[],
-): Promise<number> {
+): Promise<string[]> {
   const dismiss = (table: string) => `
     update sluice.${table} s set dismissed_at = clock_timestamp()
      where s.job_id in (select o.job_id from sluice.${table} o
@@ -24,13 +24,13 @@ export async function dismissJobs(
     returning s.job_id`;
   return inTransaction(database, async (client) => {
     await lockOrdersOf(client, jobIds);
-    const [row] = await client.query<{ count: number }>(
+    const [row] = await client.query<{ ids: string[] }>(
       `with ended as (${dismiss('done_jobs')}), held as (${dismiss('parked_jobs')})
-     select ((select count(*) from ended) + (select count(*) from held))::int as count,
+     select array(select job_id from ended union all select job_id from held) as ids,
             ${fn}.leave_order((select array_agg(job_id) from held))`,
       [jobIds, tenant, from],
       'dismiss-jobs',
     );
-    return row!.count;
+    return row!.ids;
   });
 }

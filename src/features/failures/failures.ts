@@ -1,25 +1,22 @@
-/**
- * Groups failures by cause, and retries or dismisses them in bulk. Each transaction has some hundred jobs. After an interrupted
- * request, the same request does the rest.
- */
+/** Groups failures by cause, and selects those of a batch or a group for a retry or a dismissal. */
 
+import { ProblemError } from '../../system/errors.ts';
+import { type ActionResult, actOnJobs, idsOf, type JobAction, withIds } from '../actions/act-on-jobs.ts';
 import { requireBatch } from '../batches/get-batch.ts';
+import type { JobFilter } from '../jobs/job-filter.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
+import type { SelectedJob } from '../jobs/lists.ts';
 import { markCancelledDoubts } from './cancelled-doubts.ts';
 import { dismissJobs } from './dismiss-jobs.ts';
-import { keepingOrder } from './keep-order.ts';
 import {
   type FailureGroup,
+  findFailures,
+  readCauses,
   readFailureGroups,
-  readFailureStates,
   readSuspectGroups,
   type SuspectGroup,
 } from './queries.ts';
 import { notAllowed, retryable } from './retry.ts';
-import { type RetryableState, retryJobs } from './retry-jobs.ts';
-import { type FailurePages, type FailureSelection, selectFailures, statesOf } from './select-failures.ts';
-
-export type FailureAction = { readonly kind: 'retry'; readonly freshKey: boolean } | { readonly kind: 'dismiss' };
 
 export interface FailuresDone {
   readonly done: number;
@@ -27,16 +24,15 @@ export interface FailuresDone {
   readonly skipped: number;
 }
 
-/** The jobs of a retry or a dry run, by the state that they had. */
-type ByState = Partial<Record<RetryableState, number>>;
+export type FailureFilter = JobFilter & {
+  /** Only failures in the same group as this job. */
+  readonly likeJob?: string | undefined;
+};
 
 export interface Groups {
   readonly failures: readonly FailureGroup[];
   readonly suspects: readonly SuspectGroup[];
 }
-
-/** The number of jobs in one transaction. */
-const stepSize = 200;
 
 /** The largest groups of a batch, or of all dead letters if it is null. Throws a ProblemError `not_found`. */
 export async function groupFailures(
@@ -53,35 +49,28 @@ export async function groupFailures(
 
 /** @param dryRun only counts. Throws a ProblemError `not_found` for an unknown batch or `likeJob` */
 export async function actOnFailures(
-  { database, notifyWorkers }: JobDependencies,
+  deps: JobDependencies,
   tenant: string,
-  selection: FailureSelection,
-  action: FailureAction,
+  { likeJob, ...filter }: FailureFilter,
+  action: JobAction,
   dryRun: boolean,
-): Promise<FailuresDone & { readonly byState: ByState; readonly overtaken?: number }> {
-  if ('batchId' in selection) await requireBatch(database, tenant, selection.batchId);
-  const from = statesOf(selection);
-  const pages = await selectFailures(database, tenant, selection);
-  const sends = action.kind === 'retry' && !dryRun;
-  let done = 0;
-  let seen = 0;
-  let overtaken = 0;
-  const byState: ByState = {};
-  for await (const jobIds of sends ? keepingOrder(database, tenant, pages, stepsOf) : stepsOf(pages)) {
-    seen += jobIds.length;
-    if (action.kind === 'retry') {
-      const request = { tenant, jobIds, from, freshKey: action.freshKey, dismissed: false, dryRun };
-      for (const outcome of await retryJobs(database, request)) {
-        if (outcome.kind === 'overtaken') overtaken += 1;
-        if (outcome.kind !== 'retried') continue;
-        done += 1;
-        byState[outcome.from] = (byState[outcome.from] ?? 0) + 1;
-      }
-    } else if (dryRun) done += (await readFailureStates(database, tenant, jobIds, from)).length;
-    else done += await dismissJobs(database, tenant, jobIds, from);
-    if (!dryRun) notifyWorkers?.();
+): Promise<ActionResult> {
+  const { database } = deps;
+  if (filter.withDuplicates) await requireBatch(database, tenant, filter.batchId!);
+  const request = { tenant, filter: { ...filter, notDismissed: true }, dryRun };
+  if (likeJob === undefined) return actOnJobs(deps, action, request);
+  // Read the cause only once, because the action changes the example itself.
+  const [example] = await readCauses(database, tenant, [likeJob]);
+  if (example === undefined) {
+    const detail = `job ${likeJob} is not among the failures; list them again, and use the job of a group`;
+    throw new ProblemError('not_found', detail);
   }
-  return { done, skipped: seen - done, byState, ...(overtaken > 0 && { overtaken }) };
+  const narrow = async (jobs: readonly SelectedJob[]) => {
+    const causes = await readCauses(database, tenant, idsOf(jobs));
+    const alike = causes.flatMap(({ jobId, cause }) => (cause === example.cause ? jobId : []));
+    return withIds(jobs, alike);
+  };
+  return actOnJobs(deps, action, { ...request, narrow });
 }
 
 /** Dismisses one job. Repeating it is safe. Throws ProblemError `not_found`, and `conflict` with the job's state. */
@@ -92,18 +81,10 @@ export async function dismissJob(
   dryRun: boolean,
 ): Promise<FailuresDone & { readonly job: JobView }> {
   await getJob(deps, tenant, jobId);
-  const done = dryRun
-    ? (await readFailureStates(deps.database, tenant, [jobId], retryable)).length
-    : await dismissJobs(deps.database, tenant, [jobId], retryable);
+  const done = (await (dryRun ? findFailures : dismissJobs)(deps.database, tenant, [jobId], retryable)).length;
   const job = await getJob(deps, tenant, jobId);
   if (job.orderingKey !== null) deps.notifyWorkers?.();
   if (done === 0 && job.dismissedAt === null)
     throw notAllowed(job.state, `only jobs that are ${retryable.join(', ')} can be dismissed`);
   return { job, done, skipped: 1 - done };
-}
-
-async function* stepsOf(pages: FailurePages): AsyncGenerator<readonly string[]> {
-  for await (const jobIds of pages()) {
-    for (let from = 0; from < jobIds.length; from += stepSize) yield jobIds.slice(from, from + stepSize);
-  }
 }

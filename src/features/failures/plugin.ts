@@ -6,7 +6,8 @@ import { forTenant } from '../../db/database.ts';
 import { batchParameter } from '../../http/schemas.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { adminDeadLetterRoutes } from './dead-letter-routes.ts';
-import { actOnFailures, groupFailures } from './failures.ts';
+import { dismissAction, retryAction } from './failure-actions.ts';
+import { actOnFailures, type FailureFilter, groupFailures } from './failures.ts';
 import { judgeRoute } from './judge-route.ts';
 import {
   batchFailureRequestSchema,
@@ -15,7 +16,6 @@ import {
   failureGroupsSchema,
   showGroups,
 } from './schemas.ts';
-import type { FailureSelection } from './select-failures.ts';
 
 const path = '/v1/batches/:batch_id';
 const tags = ['batches'];
@@ -59,16 +59,16 @@ export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies
     },
     async (request) => {
       const { tenant } = request.principal;
-      const action = { kind: 'retry', freshKey: false } as const;
+      const action = retryAction({});
       const selection = selectionOf(request.params.batch_id, request.body);
-      const { done, skipped, overtaken, byState } = await actOnFailures(
+      const { changed, skipped, overtaken, byState } = await actOnFailures(
         forTenant(deps, tenant),
         tenant,
         selection,
         action,
         request.body?.dry_run ?? false,
       );
-      return { retried: done, skipped, overtaken, by_state: byState };
+      return { retried: changed, skipped, overtaken: overtaken || undefined, by_state: byState };
     },
   );
 
@@ -91,27 +91,20 @@ export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies
       const { tenant } = request.principal;
       const selection = selectionOf(request.params.batch_id, request.body);
       const dryRun = request.body?.dry_run ?? false;
-      const { done, skipped } = await actOnFailures(
+      const { changed, skipped } = await actOnFailures(
         forTenant(deps, tenant),
         tenant,
         selection,
-        { kind: 'dismiss' },
+        dismissAction,
         dryRun,
       );
-      return { dismissed: done, skipped };
+      return { dismissed: changed, skipped };
     },
   );
   judgeRoute(app, deps);
 }
 
-function selectionOf(batchId: string, body: z.output<typeof batchFailureRequestSchema>): FailureSelection {
-  const {
-    state = null,
-    reason = null,
-    upstream = null,
-    status,
-    like_job: likeJob,
-    pack_id: packId,
-  } = body?.filter ?? {};
-  return { batchId, filter: { state, reason, upstream, status, likeJob, packId } };
+function selectionOf(batchId: string, body: z.output<typeof batchFailureRequestSchema>): FailureFilter {
+  const { state, reason, upstream, status, like_job: likeJob, pack_id: packId } = body?.filter ?? {};
+  return { batchId, withDuplicates: true, states: state && [state], reason, upstream, status, likeJob, packId };
 }

@@ -71,7 +71,6 @@ interface FailureCause {
   readonly jobId: string;
   /** Equal for all jobs of a group. */
   readonly cause: string;
-  readonly status: number | null;
 }
 
 /** Leaves out jobs that are not failures of the tenant. */
@@ -79,19 +78,34 @@ export function readCauses(database: Database, tenant: string, jobIds: readonly 
   return database.query<FailureCause>(`select * from ${fn}.failure_causes($1, $2::uuid[])`, [tenant, jobIds]);
 }
 
-/** The state of each of these jobs that is in one of these states, and not dismissed. */
-export async function readFailureStates(
+/** Those of these jobs that are in one of these states, and not dismissed. */
+export async function findFailures(
   database: Database,
   tenant: string,
   jobIds: readonly string[],
   states: readonly RetryableState[],
-): Promise<RetryableState[]> {
-  const rows = await database.query<{ state: RetryableState }>(
-    `select f.state from ${fn}.failures() f
+): Promise<string[]> {
+  const rows = await database.query<{ id: string }>(
+    `select f.job_id as id from ${fn}.failures() f
       where f.job_id = any ($2::uuid[]) and f.state = any ($3::text[])
         and (select j.tenant from sluice.jobs j where j.id = f.job_id) = $1`,
     [tenant, jobIds, states],
-    'read-failure-states',
+    'find-failures',
   );
-  return rows.map(({ state }) => state);
+  return rows.map(({ id }) => id);
+}
+
+/** The held jobs that are sealed in these packs. It leaves out packs of one job, and those that are safe to repeat. */
+export function readHeldInPacks(
+  database: Database,
+  packIds: readonly string[],
+): Promise<{ packId: string; jobIds: string[] }[]> {
+  return database.query(
+    `select p.id as "packId", array_agg(m.id) as "jobIds" from sluice.packs p, unnest(p.job_ids) m (id)
+      where p.id = any ($1::uuid[]) and cardinality(p.job_ids) > 1 and not p.is_repeatable
+        and (select j.sealed_pack from sluice.jobs j where j.id = m.id) = p.id
+        and (select x.state from sluice.parked_jobs x where x.job_id = m.id) = 'held'
+      group by p.id`,
+    [packIds],
+  );
 }

@@ -3,7 +3,8 @@
 import { z } from 'zod';
 import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
-import { jobExample, jobSchema, packIdFilter } from '../jobs/schemas.ts';
+import { packIdFilter } from '../jobs/filter-schemas.ts';
+import { jobExample, jobSchema } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
 import { asElementRule } from './element-rule.ts';
 import type { Groups } from './failures.ts';

@@ -1,18 +1,12 @@
-/** The jobs of a tenant, newest first, in pages of limited cost. */
+/** The jobs of a tenant, in pages of limited cost: as a list shows them, or as an action needs them. */
 import type { Database } from '../../db/database.ts';
 import { readAllStored } from '../../engine/io/definitions/stored-definitions.ts';
+import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { JobDependencies } from './jobs.ts';
-import {
-  type JobFilter,
-  type JobPage,
-  type JobWalk,
-  readListedJobs,
-  listJobs as readPageOfJobs,
-  type ListedJob as StoredListedJob,
-} from './list-jobs.ts';
+import { readListedJobs, listJobs as readPageOfJobs, type ListedJob as StoredListedJob } from './list-jobs.ts';
 import { type Overtaking, withOvertaking } from './overtaken.ts';
-
-export type { JobFilter };
+import { type JobPage, type JobWalk, walkJobs } from './walk-jobs.ts';
 
 export type ListedJob = StoredListedJob & Overtaking;
 
@@ -20,6 +14,17 @@ export type ListedJob = StoredListedJob & Overtaking;
 export async function listJobs({ database }: JobDependencies, walk: JobWalk): Promise<JobPage<ListedJob>> {
   const { items, next } = await readPageOfJobs(database, walk);
   return { items: await completeJobs(database, items), next };
+}
+
+export interface SelectedJob {
+  readonly id: string;
+  readonly state: JobState;
+  readonly sealedPack: string | null;
+}
+
+export function selectJobs(database: Database, walk: JobWalk): Promise<JobPage<SelectedJob>> {
+  const columns = `job.id, ${stateOfRows} as state, job.sealed_pack as "sealedPack"`;
+  return walkJobs(database, walk, { columns, joins: jobRows('candidate.id') });
 }
 
 /** These jobs as a list shows them, by id. Deleted jobs are left out. */

@@ -5,10 +5,11 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { integerParameter, listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import { jobParameter } from '../../http/schemas.ts';
+import { jobFilters, toJobFilter } from './filter-schemas.ts';
 import { getJob, type JobDependencies } from './jobs.ts';
 import { listJobs } from './lists.ts';
 import { jobOperationRoutes } from './operation-routes.ts';
-import { jobFilters, jobSchema, jobSummarySchema } from './schemas.ts';
+import { jobSchema, jobSummarySchema } from './schemas.ts';
 import { showJob, showSummary } from './show-job.ts';
 
 export async function jobsPlugin(app: FastifyInstance, deps: JobDependencies): Promise<void> {
@@ -48,25 +49,8 @@ export async function jobsPlugin(app: FastifyInstance, deps: JobDependencies): P
       },
     },
     async (request) => {
-      const { state, queue, upstream, batch_id, idempotency_key, correlation_id, short_id, limit } = request.query;
-      const { status, partition_key, path_contains, ordering_key, pack_id, since, until } = request.query;
-      const filter = {
-        states: state === undefined ? null : [state],
-        reason: null,
-        queue: queue ?? null,
-        upstream: upstream ?? null,
-        batchId: batch_id ?? null,
-        key: idempotency_key ?? null,
-        correlationId: correlation_id ?? null,
-        shortId: short_id?.slice(-8).toLowerCase(),
-        lastCallStatus: status,
-        partitionKey: partition_key,
-        pathContains: path_contains,
-        orderingKey: ordering_key,
-        packId: pack_id,
-        since: since === undefined ? undefined : new Date(since),
-        until: until === undefined ? undefined : new Date(until),
-      };
+      const { limit } = request.query;
+      const filter = toJobFilter(request.query);
       const before = (await request.openCursor(z.uuid())) ?? null;
       const { items, next } = await listJobs(deps, { tenant: request.principal.tenant, filter, before, limit });
       return { items: items.map(showSummary), next_cursor: await request.sealCursor(next) };

@@ -1,7 +1,6 @@
 /** Shapes of jobs and their attempts, as they come back. */
 
 import { z } from 'zod';
-import { integerParameter } from '../../http/list-schemas.ts';
 import { instant, jobState, metadataSchema, sample, suspectSchema } from '../../http/schemas.ts';
 
 const outcome = z
@@ -319,42 +318,6 @@ export const jobSummarySchema = jobSchema
       .describe('The answer that ended it; its excerpt is with the job'),
   })
   .meta({ id: 'JobSummary', description: 'A job, without headers, body and attempts', examples: [jobSummaryExample] });
-
-const timeParameter = z.iso.datetime({ offset: true }).optional();
-
-export const packIdFilter = z
-  .uuid()
-  .optional()
-  .describe('Only the jobs of this pack, as `pack_id` of an attempt names it');
-
-/** What a list of jobs can be narrowed to. */
-export const jobFilters = {
-  short_id: z
-    .string()
-    .regex(/^#?[0-9a-fA-F]{8}$/, 'must be the last 8 digits of an id')
-    .optional()
-    .describe('Only jobs whose id ends with these 8 digits, with or without `#`'),
-  state: jobState.optional().describe('Only jobs in this state'),
-  queue: z.string().optional().describe('Only jobs of this queue'),
-  upstream: z.string().optional().describe('Only jobs of this upstream'),
-  batch_id: z.uuid().optional().describe('Only jobs that this batch created'),
-  idempotency_key: z
-    .string()
-    .optional()
-    .describe('Only jobs with this key. Several jobs match if the key expired and was used again'),
-  correlation_id: z.string().optional().describe('Only jobs of batches with this correlation id'),
-  status: integerParameter(100, 599).optional().describe('Only jobs whose last call got this HTTP status'),
-  partition_key: z.string().optional().describe('Only jobs with this partition key'),
-  path_contains: z
-    .string()
-    .min(1)
-    .optional()
-    .describe('Only jobs whose `path` contains this text. Case matters, and no character is a wildcard'),
-  ordering_key: z.string().optional().describe('Only jobs with this ordering key'),
-  pack_id: packIdFilter,
-  since: timeParameter.describe('Only jobs created at or after this time, such as `2026-12-01T00:00:00Z`'),
-  until: timeParameter.describe('Only jobs created before this time'),
-};
 
 /** The optional body of `/retry`. */
 export const retryRequestSchema = z

@@ -3,8 +3,9 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';
-import { cancelBatchJobs, cancelJobs, markBatchCancelled } from '../../../src/engine/io/jobs/cancel-jobs.ts';
+import { cancelJobs, markBatchCancelled } from '../../../src/engine/io/jobs/cancel-jobs.ts';
 import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
+import { cancelBatch } from '../../../src/features/batches/cancel.ts';
 import { type Claims, jobIds, settleRow, throttledFor, useClaims, waitsForALock } from '../../support/claims.ts';
 
 async function setup(t: Test, options: { max?: number } = {}): Promise<Claims> {
@@ -143,7 +144,7 @@ t.test('a dear head that its lane saved up for, once cancelled, is not saved up 
   );
 });
 
-t.test('a batch is cancelled in steps, and touches no other', async (t) => {
+t.test('a batch is cancelled, and touches no other', async (t) => {
   const store = await setup(t);
   await store.addJobs({ count: 7 });
   await store.addJobs({ count: 2 });
@@ -151,11 +152,7 @@ t.test('a batch is cancelled in steps, and touches no other', async (t) => {
   const batch = await batchOf(store, ids[0]!);
   t.equal(await markBatchCancelled(store.database, 'other', batch), false, 'only by its tenant');
   t.equal(await markBatchCancelled(store.database, 'default', batch), true);
-  let steps = 0;
-  for (let after: string | null = null; steps === 0 || after !== null; steps += 1) {
-    after = await cancelBatchJobs(store.database, batch, after, 3);
-  }
-  t.equal(steps, 3);
+  await cancelBatch(store, 'default', batch);
   const now = await states(store);
   t.same(
     ids.map((id) => now[id]),
@@ -224,6 +221,6 @@ t.test('a settle in progress is waited for by who marks its batch', async (t) =>
   });
   t.equal(await marking, true);
   t.same(await states(store), { [id]: 'ready' });
-  await cancelBatchJobs(store.database, batch, null, 10);
+  await cancelBatch(store, 'default', batch);
   t.same(await states(store), { [id]: 'cancelled' }, 'and its job found by the steps after it');
 });

@@ -12,7 +12,6 @@
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import { jobsOfBatch } from './batch-jobs.ts';
 import { lockOrdersOf } from './ordering-keys.ts';
 import { inDecision } from './person-decision.ts';
 
@@ -39,27 +38,24 @@ export async function markBatchCancelled(database: Database, tenant: string, bat
   return true;
 }
 
-/**
- * Cancels the waiting ones of the next `max` jobs that the batch created. Returns the id to pass as `after` for the next
- * step, or null at the end.
- * @param after null: start with the first job
- */
-export function cancelBatchJobs(
-  database: Database,
-  batchId: string,
-  after: string | null,
-  max: number,
-): Promise<string | null> {
-  return inDecision(database, async (client) => {
-    const rows = await client.query<{ id: string }>(
-      jobsOfBatch('$1', { and: 'and ($2::uuid is null or j.id > $2)', order: 'asc', limit: '$3' }),
-      [batchId, after, max],
-      'next-jobs-to-cancel',
-    );
-    const ids = rows.map(({ id }) => id);
-    if (ids.length > 0) await cancelWaiting(client, ids);
-    return ids.length < max ? null : ids.at(-1)!;
-  });
+/** A job changes its state a few times a second at most, so five attempts to catch it are enough. */
+export const maxLooks = 5;
+
+/** As `cancelJobs`, but a running job is cancelled too if its call does not end or hold it. */
+export async function cancelUnfinished(database: Database, jobIds: readonly string[]): Promise<string[]> {
+  const cancelled: string[] = [];
+  for (let looks = 0, left = jobIds; left.length > 0 && looks < maxLooks; looks++) {
+    // The settle that has locked a job is then over.
+    if (looks > 0) await database.query(`select ${fn}.lock_settles()`);
+    const now = await cancelJobs(database, left);
+    cancelled.push(...now);
+    if (now.length === left.length) break;
+    const [row] = await database.query<{ missed: string[] }>(`select ${fn}.cancel_after_calls($1::uuid[]) as missed`, [
+      left,
+    ]);
+    left = row!.missed;
+  }
+  return cancelled;
 }
 
 async function cancelWaiting(client: TransactionClient, jobIds: readonly string[]): Promise<string[]> {

@@ -1,6 +1,7 @@
 /** How many buffers a page of jobs touches, by the plans of PostgreSQL. */
 import t from 'tap';
-import { type JobFilter, listJobs } from '../../../../src/features/jobs/list-jobs.ts';
+import type { JobFilter } from '../../../../src/features/jobs/job-filter.ts';
+import { listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import { type Claims, useClaims } from '../../../support/claims.ts';
 
 const anyJob: JobFilter = {

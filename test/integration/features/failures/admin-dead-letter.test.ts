@@ -3,6 +3,7 @@
 import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import { retryAction } from '../../../../src/features/failures/failure-actions.ts';
 import { actOnFailures } from '../../../../src/features/failures/failures.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
@@ -145,9 +146,7 @@ t.test('more than one step takes; of another tenant nothing', async (t) => {
     `with gone as (delete from sluice.ready_jobs returning job_id)
      insert into sluice.done_jobs (job_id, state, ended_at) select job_id, 'failed', clock_timestamp() from gone`,
   );
-  const filter = { state: null, reason: null, upstream: null, queue: null, batchId: null };
-  const retry = { kind: 'retry', freshKey: false } as const;
-  t.same(await actOnFailures({ database }, 'other', { filter }, retry, false), { done: 0, skipped: 0, byState: {} });
+  t.has(await actOnFailures({ database }, 'other', {}, retryAction({}), false), { changed: 0, skipped: 0 });
   t.same((await send({ filter: { state: 'failed' } })).body, { redriven: 450, skipped: 0, by_state: { failed: 450 } });
   t.same(await keys(), []);
 });

@@ -2,7 +2,9 @@
 import t, { type Test } from 'tap';
 import type { JobState } from '../../../../src/engine/model/jobs/job.ts';
 import { reap } from '../../../../src/engine/worker/maintenance.ts';
-import { type JobFilter, listJobs, type WalkBounds } from '../../../../src/features/jobs/list-jobs.ts';
+import type { JobFilter } from '../../../../src/features/jobs/job-filter.ts';
+import { listJobs } from '../../../../src/features/jobs/list-jobs.ts';
+import type { WalkBounds } from '../../../../src/features/jobs/walk-jobs.ts';
 import { readJob } from '../../../../src/features/jobs/read-jobs.ts';
 import { showSummary } from '../../../../src/features/jobs/show-job.ts';
 import { systemClock } from '../../../../src/system/clock.ts';

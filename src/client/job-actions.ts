@@ -1,0 +1,63 @@
+/** Repeats an action on many jobs with its cursor, until the service has gone through them all. */
+import type { JobsActionInput, JobsChanged } from './api-types.ts';
+import { checkNames } from './known-options.ts';
+import type { CallOptions, Transport } from './transport.ts';
+
+export type JobsFilter = JobsActionInput['filter'];
+
+/** The sum of all requests so far. */
+export type JobsTotal = Required<Omit<JobsChanged, 'next_cursor'>>;
+
+export interface JobActionOptions extends CallOptions {
+  /** Only counts. */
+  readonly dryRun?: boolean | undefined;
+  /** After each request. */
+  readonly onProgress?: ((total: JobsTotal) => void) | undefined;
+}
+
+export async function actOnJobs(
+  transport: Transport,
+  action: string,
+  filter: JobsFilter,
+  options: JobActionOptions,
+): Promise<JobsTotal> {
+  checkNames(`${action}Jobs`, options, { dryRun: true, onProgress: true, signal: true });
+  refuseUndefined(filter);
+  const { dryRun = false, onProgress, signal } = options;
+  let total: JobsTotal = { changed: 0, skipped: 0, overtaken: 0, by_state: {}, partial_packs: [] };
+  let cursor: string | null = null;
+  do {
+    // Without a cursor, the repeat of a retry would also take the jobs that have failed again.
+    const repeatable = action !== 'retry' || dryRun || cursor !== null;
+    const request = { body: { filter, dry_run: dryRun, cursor }, repeatable, signal };
+    const body: JobsChanged = await transport.call('POST', `/v1/jobs/${action}`, request);
+    total = sumOf(total, body);
+    onProgress?.(total);
+    cursor = body.next_cursor;
+  } while (cursor !== null);
+  return total;
+}
+
+/** JSON leaves such a member out, so the filter would select more jobs than it seems to. */
+function refuseUndefined(filter: JobsFilter): void {
+  JSON.stringify(filter, (name, value: unknown) => {
+    if (value === undefined) throw new TypeError(`the filter has no value for "${name}"`);
+    return value;
+  });
+}
+
+function sumOf(
+  total: JobsTotal,
+  { changed, skipped, overtaken = 0, by_state, partial_packs = [] }: JobsChanged,
+): JobsTotal {
+  const states: Record<string, number> = { ...total.by_state };
+  for (const [state, jobs] of Object.entries(by_state)) states[state] = (states[state] ?? 0) + jobs;
+  const packs = new Map([...total.partial_packs, ...partial_packs].map((pack) => [pack.pack_id, pack]));
+  return {
+    changed: total.changed + changed,
+    skipped: total.skipped + skipped,
+    overtaken: total.overtaken + overtaken,
+    by_state: states,
+    partial_packs: [...packs.values()],
+  };
+}

@@ -1,0 +1,75 @@
+/** The route `POST /v1/jobs/NAME` of an action. A request does a part of the work, and returns a cursor for the rest. */
+import type { FastifyContextConfig, FastifyInstance } from 'fastify';
+import type { ZodTypeProvider } from 'fastify-type-provider-zod';
+import { z } from 'zod';
+import { forTenant } from '../../db/database.ts';
+import { ProblemError } from '../../system/errors.ts';
+import { sha256 } from '../../system/sha256.ts';
+import { toJobFilter } from '../jobs/filter-schemas.ts';
+import type { JobDependencies } from '../jobs/jobs.ts';
+import { actOnJobs, type JobAction } from './act-on-jobs.ts';
+import { actionRequestSchema, actionResultSchema, type retryActionSchema } from './schemas.ts';
+
+interface ActionRoute {
+  readonly name: string;
+  readonly scope: NonNullable<FastifyContextConfig['scope']>;
+  readonly summary: string;
+  readonly description: string;
+  readonly body?: typeof actionRequestSchema | typeof retryActionSchema;
+}
+
+/** A small retry needs two, because it reads its jobs twice. */
+const maxPages = 2;
+
+const repeatText =
+  'Repeat the request with its `next_cursor` until that is null. Jobs that were accepted after the first request are left alone. If a request breaks off, repeat it.';
+
+const positionSchema = z.object({
+  id: z.uuid(),
+  beganUs: z.number(),
+  isPreparing: z.boolean(),
+  before: z.string().nullable(),
+});
+
+export function actionRoute(
+  app: FastifyInstance,
+  deps: JobDependencies,
+  action: JobAction,
+  { name, scope, summary, description, body = actionRequestSchema }: ActionRoute,
+): void {
+  app.withTypeProvider<ZodTypeProvider>().post(
+    `/v1/jobs/${name}`,
+    {
+      config: { scope },
+      schema: {
+        operationId: `${name}Jobs`,
+        summary,
+        description: `${description} ${repeatText}`,
+        tags: ['jobs'],
+        body,
+        errors: ['empty_filter'],
+        response: { 200: actionResultSchema.describe('The counts of this request') },
+      },
+    },
+    async (request) => {
+      const { tenant } = request.principal;
+      const { filter: given, dry_run: dryRun, cursor } = request.body;
+      if (Object.keys(given).length === 0)
+        throw new ProblemError('empty_filter', 'an empty filter would select all jobs; name at least an upstream');
+      const metadata = typeof given.metadata === 'object' ? JSON.stringify(given.metadata) : given.metadata;
+      const filter = toJobFilter({ ...given, metadata });
+      // With another filter, or after a dry run, the cursor would pass over jobs.
+      const digest = sha256(JSON.stringify([filter, dryRun]));
+      const from = await request.openCursor(positionSchema.extend({ digest: z.literal(digest) }), cursor ?? undefined);
+      const done = await actOnJobs(forTenant(deps, tenant), action, { tenant, filter, dryRun }, { from, maxPages });
+      return {
+        changed: done.changed,
+        skipped: done.skipped,
+        by_state: done.byState,
+        ...(done.overtaken > 0 && { overtaken: done.overtaken }),
+        ...(done.partialPacks.size > 0 && { partial_packs: [...done.partialPacks].map((pack_id) => ({ pack_id })) }),
+        next_cursor: await request.sealCursor(done.next && { ...done.next, digest }),
+      };
+    },
+  );
+}

@@ -1,0 +1,75 @@
+/** The filters of jobs, as a list and an action take them. */
+import { z } from 'zod';
+import { integerParameter } from '../../http/list-schemas.ts';
+import { jobState } from '../../http/schemas.ts';
+import { parseJson } from '../../system/json/json-pointer.ts';
+import { storableTextSchema } from '../../system/storable-text.ts';
+import type { JobFilter } from './job-filter.ts';
+
+export const metadataText = z
+  .string()
+  .max(4096)
+  .refine(
+    (text) => text.trimStart().startsWith('{') && !!parseJson(text),
+    'must be a JSON object, such as {"customer":17}',
+  );
+
+const timeParameter = z.iso.datetime({ offset: true }).optional();
+
+export const packIdFilter = z
+  .uuid()
+  .optional()
+  .describe('Only the jobs of this pack, as `pack_id` of an attempt names it');
+
+/** What a list of jobs can be narrowed to. */
+export const jobFilters = {
+  short_id: z
+    .string()
+    .regex(/^#?[0-9a-fA-F]{8}$/, 'must be the last 8 digits of an id')
+    .optional()
+    .describe('Only jobs whose id ends with these 8 digits, with or without `#`'),
+  state: jobState.optional().describe('Only jobs in this state'),
+  reason: storableTextSchema.optional().describe('Only jobs with this `reason`, such as `attempts_exhausted`'),
+  queue: storableTextSchema.optional().describe('Only jobs of this queue'),
+  upstream: storableTextSchema.optional().describe('Only jobs of this upstream'),
+  batch_id: z.uuid().optional().describe('Only jobs that this batch created'),
+  idempotency_key: storableTextSchema
+    .optional()
+    .describe('Only jobs with this key. Several jobs match if the key expired and was used again'),
+  correlation_id: storableTextSchema.optional().describe('Only jobs of batches with this correlation id'),
+  status: integerParameter(100, 599).optional().describe('Only jobs whose last call got this HTTP status'),
+  partition_key: storableTextSchema.optional().describe('Only jobs with this partition key'),
+  path_contains: storableTextSchema
+    .min(1)
+    .optional()
+    .describe('Only jobs whose `path` contains this text. Case matters, and no character is a wildcard'),
+  ordering_key: storableTextSchema.optional().describe('Only jobs with this ordering key'),
+  metadata: metadataText
+    .optional()
+    .describe('Only jobs whose `metadata` has all members of this JSON object, such as `{"customer":17}`'),
+  pack_id: packIdFilter,
+  since: timeParameter.describe('Only jobs created at or after this time, such as `2026-12-01T00:00:00Z`'),
+  until: timeParameter.describe('Only jobs created before this time'),
+};
+
+export function toJobFilter(given: z.output<z.ZodObject<typeof jobFilters>>): JobFilter {
+  const { state, reason, queue, upstream, metadata, since, until } = given;
+  return {
+    states: state && [state],
+    reason,
+    queue,
+    upstream,
+    metadata,
+    batchId: given.batch_id,
+    key: given.idempotency_key,
+    correlationId: given.correlation_id,
+    shortId: given.short_id?.slice(-8).toLowerCase(),
+    lastCallStatus: given.status,
+    partitionKey: given.partition_key,
+    pathContains: given.path_contains,
+    orderingKey: given.ordering_key,
+    packId: given.pack_id,
+    since: since === undefined ? undefined : new Date(since),
+    until: until === undefined ? undefined : new Date(until),
+  };
+}

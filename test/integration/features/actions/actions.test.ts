@@ -1,0 +1,118 @@
+/** Cancel, retry and dismiss by filter. */
+import t from 'tap';
+import { passTime } from '../../../support/counted-clock.ts';
+import { backsOff, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
+import { element, lost, usePackedJobs } from '../../../support/packed-jobs.ts';
+
+const shop = { partition_key: 'shop' };
+const post = (store, action: string, payload: object | string, headers = {}) =>
+  store.app.app.inject({
+    method: 'POST',
+    url: `/v1/jobs/${action}`,
+    payload,
+    headers: { 'content-type': 'application/json', ...headers },
+  });
+const act = async (store, action: string, filter: object, more = {}) =>
+  (await post(store, action, { filter, ...more })).json();
+const statesOf = (store, ...names: string[]) => Promise.all(names.map(async (name) => (await store.job(name)).state));
+
+t.test('a cancel ends the jobs of one customer, and a running call is not repeated', async (t) => {
+  const store = await useOrderedJobs(t);
+  await store.add(update('a1', shop), update('b1', shop), update('c1'));
+  await store.add(update('a2', shop), update('c2'));
+  await store.claim();
+  for (const dry_run of [true, false]) {
+    const counts = { changed: 1, skipped: 2, by_state: { ready: 1 }, next_cursor: null };
+    t.strictSame(await act(store, 'cancel', shop, { dry_run }), counts);
+  }
+  await store.settle(['a1', 'c1'], backsOff);
+  await store.settle('b1');
+  t.strictSame(await statesOf(store, 'a1', 'a2', 'b1', 'c1', 'c2'), [
+    'cancelled',
+    'cancelled',
+    'succeeded',
+    'scheduled',
+    'ready',
+  ]);
+  t.has(await act(store, 'dismiss', { ...shop, idempotency_key: 'a2' }), { changed: 1, by_state: { cancelled: 1 } });
+  t.has(await act(store, 'retry', { ...shop, state: 'cancelled' }), { changed: 1, skipped: 1 });
+  await passTime(store, 1_000);
+  t.strictSame(await store.work(backsOff), ['a1']);
+  t.strictSame(await statesOf(store, 'a1'), ['scheduled'], 'the retry has ended the cancel');
+});
+
+t.test('a mistyped or empty filter changes nothing, and neither does another tenant', async (t) => {
+  const store = await useOrderedJobs(t);
+  await store.add(update('a1', { metadata: { customer: { id: 1 } } }));
+  const filters = [{ partition: 'x' }, { partition_key: '' }, { partition_key: null }, { queue: '\0' }, undefined];
+  for (const metadata of [{}, '{}', '[1]', { customer: {} }, { customer: '' }, { id: 2 ** 60 }])
+    filters.push({ metadata });
+  for (const filter of filters)
+    t.equal((await post(store, 'cancel', { filter })).statusCode, 400, JSON.stringify(filter));
+  t.equal((await act(store, 'cancel', {})).code, 'empty_filter');
+  t.has((await act(store, 'retry', shop)).errors, [{ pointer: '/filter/state' }]);
+  const ofOther = await post(store, 'cancel', { filter: { upstream: 'api' } }, { 'sluice-tenant': 'other' });
+  t.has(ofOther.json(), { changed: 0, skipped: 0 });
+  t.strictSame(await statesOf(store, 'a1'), ['ready']);
+});
+
+t.test('the list and the actions select by metadata and reason', async (t) => {
+  const store = await useOrderedJobs(t);
+  const given = [{ user: 7, note: '\0' }, { user: '7' }, { user: 7, tags: ['x', 'y'] }, undefined];
+  await store.add(...given.map((metadata, nth) => update(`${nth}`, { metadata })));
+  const listed = async (query: Record<string, string>) =>
+    (await store.get(`/v1/jobs?${new URLSearchParams(query)}`)).body.items.map((job) => job.idempotency_key);
+  t.strictSame(await listed({ metadata: '{"user":7}' }), ['2', '0']);
+  t.strictSame(await listed({ metadata: '{"user":1e999999}' }), []);
+  t.has(await act(store, 'cancel', { metadata: { user: 7, tags: ['y'] } }), { changed: 1 });
+  t.strictSame(await listed({ reason: 'cancelled' }), ['2']);
+});
+
+t.test('a long action goes on with its cursor, keeps the order, and leaves later jobs alone', async (t) => {
+  const store = await useOrderedJobs(t);
+  for (let batch = 0; batch < 5; batch++)
+    await store.submit(
+      Array.from({ length: 801 }, (_, n) => ({ idempotency_key: `${batch}-${n}`, run_at: '2099-01-01T00:00:00Z' })),
+    );
+  await store.add(update('a1'));
+  const filter = { upstream: 'api' };
+  const first = await act(store, 'cancel', filter);
+  t.strictSame([first.changed, ...(await statesOf(store, 'a1'))], [4000, 'cancelled']);
+  const cursor = first.next_cursor;
+  for (const [action, payload, headers] of [
+    ['cancel', { filter: shop }],
+    ['cancel', { filter, dry_run: true }],
+    ['dismiss', { filter }],
+    ['cancel', { filter }, { 'sluice-tenant': 'other' }],
+  ] as const)
+    t.has((await post(store, action, { ...payload, cursor }, headers)).json().errors, [{ pointer: '/cursor' }]);
+  await store.add(update('a2'));
+  t.has(await act(store, 'cancel', filter, { cursor }), { changed: 6, next_cursor: null });
+
+  const retry = (cursor: string | null) => act(store, 'retry', { state: 'cancelled' }, { cursor });
+  const second = await retry((await retry(null)).next_cursor);
+  await passTime(store, 20_000);
+  t.strictSame(await store.work(), []);
+  t.has(await retry(second.next_cursor), { changed: 4006 - second.changed, next_cursor: null });
+  await passTime(store, 1_000);
+  t.strictSame([...(await store.work()), ...(await store.work())], ['a1', 'a2']);
+});
+
+t.test('a retry counts the jobs that are overtaken', async (t) => {
+  const store = await useOrderedJobs(t);
+  await store.add(update('a1'), update('a2'), update('b1'));
+  await store.work(refused);
+  await store.work();
+  t.has(await act(store, 'retry', { state: 'failed', status: 422 }), { changed: 1, skipped: 1, overtaken: 1 });
+});
+
+t.test('a retry takes a sealed pack only as a whole', async (t) => {
+  const store = await usePackedJobs(t, { retry: { max_attempts: 1 } });
+  await store.add(element('a', { metadata: { user: 1 } }), element('b'));
+  const calls = await store.work(lost);
+  const { pack_id } = (await store.job('a')).attempts[0];
+  const partly = await act(store, 'retry', { state: 'held', metadata: { user: 1 } });
+  t.has(partly, { changed: 0, skipped: 1, partial_packs: [{ pack_id }] });
+  t.has(await act(store, 'retry', { state: 'held', pack_id }), { changed: 2 });
+  t.strictSame(await store.work(), calls);
+});

@@ -61,7 +61,7 @@ t.test('if a redrive breaks off, the records that it held back go on by themselv
   t.strictSame(await store.work(), ['a2']);
 });
 
-t.test('a redrive holds later jobs back also while it reads failures that it does not select', async (t) => {
+t.test('a redrive holds later jobs back also if it takes longer than its lease', async (t) => {
   const store = await useOrderedJobs(t, { max: 1 });
   const { database } = store;
   const clock = await stopClock(database);
@@ -74,9 +74,8 @@ t.test('a redrive holds later jobs back also while it reads failures that it doe
   t.capture(database, 'query', async (text: string, ...rest: []) => {
     // One page is read to block the heads, and one to retry the jobs.
     if (text.includes('with candidate')) {
-      pages += 1;
       await clock.pass(20_000);
-      sent.push(...(await store.work()));
+      if (++pages > 1) sent.push(...(await store.work()));
     }
     return query(text, ...rest);
   });

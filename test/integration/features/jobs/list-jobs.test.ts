@@ -4,9 +4,9 @@ import type { JobState } from '../../../../src/engine/model/jobs/job.ts';
 import { reap } from '../../../../src/engine/worker/maintenance.ts';
 import type { JobFilter } from '../../../../src/features/jobs/job-filter.ts';
 import { listJobs } from '../../../../src/features/jobs/list-jobs.ts';
-import type { WalkBounds } from '../../../../src/features/jobs/walk-jobs.ts';
 import { readJob } from '../../../../src/features/jobs/read-jobs.ts';
 import { showSummary } from '../../../../src/features/jobs/show-job.ts';
+import type { WalkBounds } from '../../../../src/features/jobs/walk-jobs.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { type Claims, type settleRow, useClaims } from '../../../support/claims.ts';
 

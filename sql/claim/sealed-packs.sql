@@ -117,7 +117,7 @@ begin
 end $$;
 
 -- These locked jobs cannot be repeated as they were sent. A job goes on by itself if it is repeatable, or if a person
--- has retried it while it was held. The others are held.
+-- has retried it while it was held, in which case its lookup comes first. The others are held.
 create function fn.break_seal(p_jobs uuid[], p_is_repeatable boolean) returns void language plpgsql as $$
 declare
   freed uuid[];
@@ -131,6 +131,9 @@ begin
                                   where a.job_id = j.id and fn.may_be_handled(a)))
     returning j.id)
   select coalesce(array_agg(job.id), '{}') into freed from job;
+  update sluice.jobs j set asks_first = true
+   where j.id = any (freed) and (p_is_repeatable or j.supersede) is not true
+     and fn.may_look_up(j, j.lane_id, fn.last_doubt_at(j.id));
   held := fn.take_waiting(array(select unnest(p_jobs) except select unnest(freed)));
   perform fn.park(held, 'held', 'outcome_unknown', null);
 end $$;

@@ -1,5 +1,6 @@
 -- What the database knows of the questions about a job (src/engine/decisions/requests/question.ts). A job with
--- `asks_first` never makes its own call, so it costs 1 and joins no pack. A settle and a retry write that column.
+-- `asks_first` never makes its own call, so it costs 1 and joins no pack. A settle, a retry and a broken seal
+-- write that column.
 
 -- `LastCall` (src/engine/model/jobs/job.ts). null: the job has made no call.
 create function fn.last_call(p_job uuid, p_decided timestamptz, p_now timestamptz) returns json

@@ -10,9 +10,11 @@ import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 export interface SentJob extends JobRequest, AskingJob {
   /** What the last search since its last call has seen, if that left the doubt. */
   readonly seen: string | null;
+  /** For a held job: neither a seal nor a new address keeps its retry from making a lookup. */
+  readonly mayLookUp: boolean;
 }
 
-export interface Doubt extends Pick<SentJob, 'method' | 'seen'> {
+export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp'> {
   /** What Sluice sends in place of the job's next call. */
   readonly search: 'lookup' | 'reconcile call' | null;
   readonly hasLookup: boolean;
@@ -32,6 +34,7 @@ export function findDoubt(job: SentJob, reason: string | null, upstream: Upstrea
     seen: job.seen,
     search: asks ? search : null,
     hasLookup,
+    mayLookUp: job.mayLookUp,
     risk: repeatRisk(job, upstream),
     isRetryUnsafe: job.outcomeUnknown && isNeverRepeated(job, upstream),
   };
@@ -60,8 +63,9 @@ export function heldAdvice(reason: string | null, doubt: Doubt | null = null): s
   ].join('. ');
 }
 
-function aboutLookups({ method, seen, hasLookup }: Doubt): string[] {
+function aboutLookups({ method, seen, hasLookup, mayLookUp }: Doubt): string[] {
   const saw = seen === null ? [] : [`Its last search: ${seen}`];
+  if (hasLookup && !mayLookUp) return saw;
   if (hasLookup) return [...saw, 'A retry makes its lookup first, but sends the call if that proves nothing'];
   if (method !== 'POST' && method !== 'PUT') return saw;
   return [...saw, 'No entry of "lookups" applies to it. For a create, such an entry lets Sluice find the record'];

@@ -18,6 +18,8 @@ export interface PackFacts {
   /** Of the last response. */
   readonly status: number | null;
   readonly splitOn: readonly number[];
+  /** A call before the last one may have applied the job. */
+  readonly hasEarlierDoubt: boolean;
   /** Since the first call of the pack that the API may have handled. */
   readonly keyAgeMs: number | null;
   readonly keyTtlSeconds: number;
@@ -53,12 +55,12 @@ function adviceFor({ id, isHeldWhole, keyAgeMs, keyTtlSeconds }: PackFacts): str
   return `To send the pack again with the same key and bytes, retry all its jobs at once: POST /admin/dead-letter/redrive with {"filter":{"pack_id":"${id}"}}. Any other retry can apply the job twice.`;
 }
 
-/** A job that is in doubt after a refusal has the cap 1. */
-function cureFor({ size, cap, status, splitOn, hasElement }: PackFacts): string {
-  if (size === 1 || cap !== 1 || hasElement || status === null || status < 300) return '';
+/** A job that is in doubt after a refusal has the cap 1. Each cure changes the entry, so the pack loses its key. */
+function cureFor({ size, cap, status, splitOn, hasElement, hasEarlierDoubt }: PackFacts): string {
+  if (size === 1 || cap !== 1 || hasElement || hasEarlierDoubt || status === null || status < 300) return '';
   const fate = fateOf({ meaning: 'fail', status, rule: null }, { isRepeatable: false, isSealed: false, splitOn });
   const split = ` If the API applies nothing when it answers ${status}, add ${status} to split_on in the entry of packs, and then retry the jobs.`;
-  return `${fate === 'refused_in_doubt' ? split : ''} If a ${status} has a result for each job, name it in statuses, beside the 2xx that the API uses.`;
+  return `${fate === 'refused_in_doubt' ? split : ''} If a ${status} has a result for each job, decide these jobs first. For later packs, then name it in statuses, beside the 2xx that the API uses.`;
 }
 
 function jobs(count: number): string {

@@ -128,6 +128,55 @@ t.test('a lookup as the probe of a stop fails no job, and the next call is a try
   t.equal((await states()).failed, undefined);
 });
 
+t.test('a lookup that keeps failing leaves the probe of a stop to a call', async (t) => {
+  const { lose, add, after, repeat, states } = await setup(t);
+  await lose(order('a'));
+  await add(order('b'), order('c'));
+  for (const _ of 'abc') await after(0, response(401), 1);
+  await repeat(2, response(401));
+  for (const seconds of [1000, 1, 1])
+    await after(seconds, ({ method }) => (method === 'GET' ? response(401) : created));
+  t.same(await states(), { scheduled: 'a', succeeded: 'bc' });
+});
+
+t.test('a retry that breaks a seal looks first', async (t) => {
+  const lookups = [{ ...lookup, path: '/bulk/*', key: '/inputs/0/id', record_key: '/ref' }];
+  const { lose, repeat, act, job } = await setup(t, {
+    idempotency_header: 'Idempotency-Key',
+    lookups,
+    retry: { max_attempts: 1 },
+  });
+  await lose(...elements('ab'));
+  t.notMatch((await job('a', '/explain')).waiting_on[0].detail, /lookup/, 'a retry of the whole pack makes none');
+  await act('a', 'retry');
+  t.same(await repeat(2, findsAll), ['GET /orders?ref=a']);
+});
+
+t.test('the advice promises a lookup only while the address is that of the call', async (t) => {
+  const { lose, define, job } = await setup(t, { lookups: [] });
+  const advice = async () => (await job('a', '/explain')).waiting_on[0].detail;
+  await lose(order('a'));
+  await define({ lookups: [lookup] });
+  t.match(await advice(), /makes its lookup first/);
+  await define({ lookups: [lookup], base_url: 'https://other.example.test' });
+  t.notMatch(await advice(), /lookup/);
+});
+
+t.test('a worker of 1.1.0 that dies in its call after "absent" leaves the job in doubt', async (t) => {
+  const { lose, after, claim, database } = await setup(t, { lookups: [], reconcile: { path: '/orders/{key}' } });
+  await lose(order('a'));
+  await after(1, response(404));
+  await claim();
+  // That release does not know the column, and so does not clear it.
+  await database.query('update sluice.jobs set asks_first = true');
+  await database.query(`update sluice.workers set lease_expires_at = 'epoch'`);
+  await reap({ database, clock: systemClock });
+  const waiting = await database.query(
+    'select calls, outcome_unknown from sluice.ready_jobs union all select calls, outcome_unknown from sluice.parked_jobs',
+  );
+  t.same(waiting, [{ calls: 2, outcome_unknown: true }]);
+});
+
 t.test('a lookup costs 1, in the window and in its audit', async (t) => {
   const { putLimit, lose, after, get } = await setup(t);
   await putLimit('daily', { limit: 8, per: 86_400, upstreams: ['api'] });
@@ -173,12 +222,12 @@ t.test('a crash during the call or the lookup leads to a lookup', async (t) => {
   t.equal((await job('a')).attempts.length, 1);
 });
 
-for (const [idempotency_header, doubt] of [
-  [null, lost],
-  ['Idempotency-Key', response(422)],
+for (const [idempotency_header, doubt, packs] of [
+  [null, lost, ['ac']],
+  ['Idempotency-Key', response(422), ['a', 'c']],
 ]) {
   t.test(
-    `each job of a PUT pack is looked up alone, and the missing ones share a pack (${idempotency_header})`,
+    `each job of a PUT pack is looked up alone, and the missing ones share a pack unless it was refused (${idempotency_header})`,
     async (t) => {
       const ofPack = {
         ...lookup,
@@ -197,7 +246,7 @@ for (const [idempotency_header, doubt] of [
       await after(0, doubt);
       const asked = await after(100, ({ names }) => (names === 'b' ? listing('b') : listing()));
       t.same(asked.sort(), ['GET /contacts?ref=a', 'GET /contacts?ref=b', 'GET /contacts?ref=c']);
-      t.same(await names(), ['ac']);
+      t.same(await names(), packs);
       t.same(await states(), { succeeded: 'abc' });
     },
   );

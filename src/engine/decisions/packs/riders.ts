@@ -5,7 +5,7 @@
 import { heldUnknown, type Settlement } from '../outcome/settle.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 
-/** Changes the outcome of a call, and of each of its jobs. A job in doubt stays so, whoever is to blame for a refusal. */
+/** Changes the outcome of a call, and of each of its jobs. A job in doubt stays so, also if a refusal is blamed on it. */
 export function amend(call: { row: SettleRow }, change: (row: SettleRow) => SettleRow): void {
   const { jobRows, effect } = call.row;
   const ofJob = (row: SettleRow) => (row.inPack?.isInDoubt && effect === 'none' ? row : change(row));

@@ -93,12 +93,12 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
 
 /**
  * Credentials can have the right to write but not to read, or the reverse. So a lookup begins no stop, and blames no job.
- * If it succeeds as the probe, the other lookups may follow, and the next call is a try.
+ * If it succeeds as the probe, the other lookups may follow, and the next call is a try. If it fails, it waits by itself,
+ * and the probe stays due for the next job.
  */
 export function afterLookup(stop: Stop | null, token: Token | null, call: Call): Stop | null {
   if (refusalKindOf(call.row) === 'stop') dropToken(token, call);
-  if (stop === null || !isProbe(stop, call)) return stop;
-  return isSuccess(call.row) ? resumed(stop, call, call.nowMs) : postponeProbe(stop, call);
+  return stop !== null && isProbe(stop, call) && isSuccess(call.row) ? resumed(stop, call, call.nowMs) : stop;
 }
 
 function dropToken(token: Token | null, call: Call): void {

@@ -100,7 +100,9 @@ export async function findOrphanedJobs(database: Database, limit: number): Promi
             ${fn}.age_ms(${fn}.key_age_start(r.job_id, r.first_sent_at, j.key_age_from), clock_timestamp()) as "firstSentAgeMs",
             ${fn}.age_ms(r.failing_since, clock_timestamp()) as "failingAgeMs",
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
-            j.asks_first as "asksFirst", j.path, j.body_is_text as "bodyIsText",
+            -- A worker of 1.1.0 leaves asks_first set when its reconcile call ends the doubt.
+            j.asks_first and (r.outcome_unknown or u.definition ? 'lookups') as "asksFirst",
+            j.path, j.body_is_text as "bodyIsText",
             case when u.definition ? 'lookups' then j.body end as body,
             exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) or r.probes_path is true as "neverCalled",
             r.rank = ${fn}.ticket_rank() as "isLive",

@@ -111,6 +111,18 @@ t.test('a refused record that keeps changing goes alone, until it succeeds', asy
   t.strictSame(await store.names(), ['bad17,s17,']);
 });
 
+t.test('the advice after a refusal leads to no retry of applied jobs under a new key', async (t) => {
+  const store = await usePackedJobs(t);
+  await store.add(...elements('ab'));
+  await store.work(lost);
+  await store.later();
+  await store.add(...elements('cd'));
+  await store.drain(response(400));
+  t.strictSame(await store.states(), { held: 'abcd' });
+  t.notMatch(await advice(store), /split_on|statuses/, 'the lost call may have applied the pack');
+  t.match((await store.job('c', '/explain')).pack, /split_on.*decide these jobs first.*statuses/);
+});
+
 t.test('jobs that are held after a refusal go alone when a person retries them', async (t) => {
   const store = await usePackedJobs(t, withoutKeys);
   await store.add(...elements('abc'));

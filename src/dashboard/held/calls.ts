@@ -36,6 +36,13 @@ export function kindOfCreate(job: JobSummary): string | null {
   return parts.at(-1) === '*' ? null : `POST /${parts.join('/')}${query} at ${job.upstream}`;
 }
 
+const verbOfChange = /^(update|upsert|edit|modify|patch|set|save|merge|cancel|close|void|archive|delete|remove)$/i;
+
+/** Many APIs change a record with a POST that has its id in the body, such as `/contacts/batch/update`. */
+export function namesChange(path: string): boolean {
+  return path.split(/[^A-Za-z]+|(?<=[a-z])(?=[A-Z])/).some((word) => verbOfChange.test(word));
+}
+
 /** The decoded segments, without the query and without `.json`. */
 export function splitPath({ path }: JobSummary): string[] {
   const parts = path.replace(/(\.json)?(\?.*)?$/, '').split('/');

@@ -3,7 +3,7 @@
  * Equal values alone prove nothing: ids fit row numbers, and a customer fits each of that customer's invoices.
  */
 import type { JobSummary } from '../../client/api-types.ts';
-import { firstCallAt, kindOfCreate, listReferences } from './calls.ts';
+import { firstCallAt, kindOfCreate, listReferences, namesChange } from './calls.ts';
 import { simplify } from './near-match.ts';
 import { type Comparison, groupBy, groupRecords, type Pairs, pairCalls } from './pair.ts';
 import type { ApiRecord } from './read-export.ts';
@@ -32,7 +32,8 @@ export function findMatchings(jobs: readonly JobSummary[], records: readonly Api
     const references = creates
       .flatMap((job) => [...listReferences(job)].map(([field, value]) => ({ job, field, value })))
       .filter(({ value }) => value !== '');
-    const kindDoubt = kinds.size > 1 || kind.includes('*') ? `Check that ${kind} creates these records.` : null;
+    const mayBeOther = kinds.size > 1 || kind.includes('*') || namesChange(creates[0]!.path);
+    const kindDoubt = mayBeOther ? `Check that ${kind} creates these records.` : null;
     for (const [field, calls] of groupBy(references, (each) => each.field)) {
       for (const [column, cells] of columns) {
         const fits = hasSameName(field, column) || calls.some(({ value }) => cells.has(value.normalize()));

@@ -63,6 +63,13 @@ t.test('a record says nothing about an update', async (t) => {
   t.strictSame(await decide([two[0], job('b', 'R8', { method: 'PATCH' })], 'id,ref\nx,R7'), [record, '?']);
 });
 
+t.test('a POST whose path names a change gets no record unasked', async (t) => {
+  for (const path of ['/orders/batch/upsert', '/orders?operation=update', '/orders.cancel', '/updateOrder']) {
+    t.strictSame(await decide([job('a', 'R7', { path })], 'id,ref\nx,R7'), ['?'], path);
+  }
+  t.strictSame(await decide([job('a', 'R7', { path: '/credit_notes' })], 'id,ref\nx,R7'), [record]);
+});
+
 t.test('an export decides only the kind of call that the person chooses', async (t) => {
   for (const more of [{ path: '/refunds' }, { path: '/orders?operation=update' }, { upstream: 'other' }]) {
     const jobs = [...two, job('c', 'R1', more), job('d', 'R2', more)];

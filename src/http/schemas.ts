@@ -1,5 +1,6 @@
 /** Schemas that several features share: ids in paths, times, and the states of jobs. */
 import { z } from 'zod';
+import { jobStates } from '../system/job-values.ts';
 
 /**
  * Converts an id to lower case, the stored form of UUIDs (RFC 9562, section 4). The use case reports an invalid id as
@@ -12,16 +13,7 @@ export const batchParameter = z.object({
 export const jobParameter = z.object({ job_id: idInPath.describe('Id of the job, from the verdict on its item') });
 
 export const keySource = z.enum(['given', 'derived']).describe('`derived`: the service made the key from the request');
-export const jobState = z.enum([
-  'scheduled',
-  'ready',
-  'running',
-  'succeeded',
-  'failed',
-  'held',
-  'cancelled',
-  'expired',
-]);
+export const jobState = z.enum(jobStates);
 
 /** The message of a job, in items and events. */
 export const jobMessage = z

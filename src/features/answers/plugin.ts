@@ -5,6 +5,7 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { prefersCsv } from '../../http/accept.ts';
 import { harmlessDownload } from '../../http/harmless-download.ts';
+import { invalidParameter } from '../../http/invalid-parameter.ts';
 import { problemLine } from '../../http/problem-line.ts';
 import { batchParameter, jobParameter } from '../../http/schemas.ts';
 import { sendStream, untilGone } from '../../http/send-stream.ts';
@@ -103,7 +104,8 @@ export function addBatchAnswers(
       const write = (answer: StoredAnswer, form: AnswerForm) => textOfAnswer(deps.threads, tenant, answer, form);
       reply.header('vary', 'accept');
       if (prefersCsv(request.headers.accept)) {
-        if (follow === 'true') throw invalid('follow', 'is for lines; a table contains only the answers stored so far');
+        if (follow === 'true')
+          throw invalidParameter('follow', 'is for lines; a table contains only the answers stored so far');
         const form = { fields: columnsOf(fields), excel: excel === 'true' };
         const groups = await exportAnswers(deps, tenant, batchId, filter);
         reply.headers({
@@ -117,9 +119,9 @@ export function addBatchAnswers(
         // CSV has no error line, so an error aborts the connection.
         return sendStream(request, reply as unknown as FastifyReply, rows());
       }
-      if (fields !== undefined) throw invalid('fields', `are for tables: send "Accept: ${csv}"`);
-      if (excel === 'true') throw invalid('excel', `is for tables: send "Accept: ${csv}"`);
-      if (follow !== 'true' && cursor !== undefined) throw invalid('cursor', 'is for follow=true');
+      if (fields !== undefined) throw invalidParameter('fields', `are for tables: send "Accept: ${csv}"`);
+      if (excel === 'true') throw invalidParameter('excel', `is for tables: send "Accept: ${csv}"`);
+      if (follow !== 'true' && cursor !== undefined) throw invalidParameter('cursor', 'is for follow=true');
       reply.type(ndjson);
       const untyped = reply as unknown as FastifyReply;
       if (follow !== 'true') {
@@ -199,19 +201,13 @@ function columnsOf(fields: string | undefined): readonly string[] {
   if (fields === undefined) return usualFields;
   const columns = fields.split(',').map((field) => field.trim());
   const issue = fieldsIssue(columns);
-  if (issue !== null) throw invalid('fields', issue);
+  if (issue !== null) throw invalidParameter('fields', issue);
   return columns;
 }
 
 function positionOf(id: string | undefined): EventPosition {
   if (id === undefined) return startPosition;
   const position = parseEventId(id);
-  if (position === null) throw invalid('cursor', 'is not a cursor from a line of this export');
+  if (position === null) throw invalidParameter('cursor', 'is not a cursor from a line of this export');
   return position;
-}
-
-function invalid(parameter: string, message: string): ProblemError {
-  return new ProblemError('invalid_request', `the query parameters: ${parameter} ${message}`, {
-    errors: [{ pointer: `/query/${parameter}`, code: 'invalid', message }],
-  });
 }

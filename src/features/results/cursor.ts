@@ -3,7 +3,7 @@
  * be understood after a restore has lost the key.
  */
 import { createHash } from 'node:crypto';
-import { ProblemError } from '../../system/errors.ts';
+import { invalidParameter } from '../../http/invalid-parameter.ts';
 
 export interface FeedPoint {
   readonly position: number;
@@ -22,8 +22,5 @@ export function readCursor(tenant: string, cursor: string): FeedPoint {
   const [, position = 0, mark = 0] = /^(\d{1,15})-(\d{1,15})-/.exec(cursor) ?? [];
   const point = { position: Number(position), mark: Number(mark) };
   if (writeCursor(tenant, point) === cursor) return point;
-  const message = 'is neither "now" nor a cursor from this feed';
-  throw new ProblemError('invalid_request', `the query parameters: cursor ${message}`, {
-    errors: [{ pointer: '/query/cursor', code: 'invalid', message }],
-  });
+  throw invalidParameter('cursor', 'is neither "now" nor a cursor from this feed');
 }

@@ -17,6 +17,7 @@ import { failingCalls } from './failing-calls.ts';
 import { idle } from './idle.ts';
 import { intake } from './intake.ts';
 import { interruptions } from './interruptions.ts';
+import { jobActions } from './job-actions.ts';
 import { jobSearch } from './job-search.ts';
 import { laneSpeed } from './lane-speed.ts';
 import { largeRedrive } from './large-redrive.ts';
@@ -45,6 +46,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   interruptions: [interruptions, 'table: calls after a 429 or a pause, and jobs in doubt after a kill'],
   'long-outage': [longOutage, 'a quiet application through an outage; needs nginx'],
   'failing-calls': [failingCalls, 'calls a second beside random 502s, and beside an API that is down'],
+  'job-actions': [jobActions, 'cancel, retry, dismiss and erase by filter, beside the time to store the jobs'],
   'large-redrive': [largeRedrive, 'a redrive of 100,000 ordered jobs while new items arrive'],
   packs: [packs, '100,000 one-item batches in packs of 100, under 10 calls a second; needs couchdb'],
   'lane-speed': [laneSpeed, 'table: drain, FIFO, max_in_flight and time to call; needs pgbouncer'],

@@ -4,8 +4,8 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { inTransaction } from '../../db/transaction.ts';
 import { lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
+import { inDecision } from '../../engine/io/jobs/person-decision.ts';
 import type { RetryableState } from './retry-jobs.ts';
 
 /** Dismisses these jobs if they are in one of these states. Returns the newly dismissed ones. */
@@ -22,7 +22,7 @@ export async function dismissJobs(
                            and (select j.tenant from sluice.jobs j where j.id = o.job_id) = $2
                          order by o.job_id for update of o)
     returning s.job_id`;
-  return inTransaction(database, async (client) => {
+  return inDecision(database, async (client) => {
     await lockOrdersOf(client, jobIds);
     const [row] = await client.query<{ ids: string[] }>(
       `with ended as (${dismiss('done_jobs')}), held as (${dismiss('parked_jobs')})

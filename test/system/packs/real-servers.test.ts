@@ -1,4 +1,10 @@
-/** Servers that others wrote judge packs: CouchDB names results by position, and jayson by the id of the request. */
+/**
+ * Servers that others wrote judge packs. CouchDB names results by position, and jayson by the id of the request. Apollo Server gives
+ * a whole call the status of one element.
+ */
+import { ApolloServer } from '@apollo/server';
+import { startStandaloneServer } from '@apollo/server/standalone';
+import { GraphQLError } from 'graphql';
 import jayson from 'jayson';
 import t from 'tap';
 import { bulkDocs, startCouchDb } from '../../support/couchdb.ts';
@@ -17,9 +23,9 @@ const [couch, { client }] = await Promise.all([
 const withoutKeys = { idempotency_header: null, timeout_ms: 60_000 };
 
 /** One upstream and one database for each test. CouchDB gives a document without `_id` a new one, so it stores a repeat twice. */
-async function setup(name, entry = {}) {
+async function setup(name, entry = {}, upstream = {}) {
   const path = await couch.createDatabase(name);
-  await client.putUpstream(name, couch.url, { ...withoutKeys, packs: [{ ...bulkDocs, ...entry }] });
+  await client.putUpstream(name, couch.url, { ...withoutKeys, ...upstream, packs: [{ ...bulkDocs, ...entry }] });
   return {
     run: (docs) =>
       runPacked(
@@ -102,6 +108,16 @@ t.test('CouchDB: without split_on, a refused pack is held and not sent again', a
   t.strictSame(await statuses(), [400]);
 });
 
+t.test('CouchDB: a rule that calls a refusal a success holds only for the refused document', async (t) => {
+  const { run, stored } = await setup('excused', {}, { rules: [{ status: 400, then: 'success' }] });
+  const bad = 13;
+  const docs = numbered(100, (number) => ({ number, ...(number === bad && { _bad: true }) }));
+
+  const answers = await run(docs);
+  assertStoredOnce(t, docs, await stored(), answers, (number) => number !== bad);
+  t.strictSame([answers[bad].state, answers[bad].status], ['succeeded', 400]);
+});
+
 t.test('CouchDB: a 413 splits the pack, and only a document that is too large by itself fails', async (t) => {
   const { run, stored, statuses } = await setup('large', { split_on: [] });
   const huge = 41;
@@ -153,3 +169,53 @@ t.test('jayson: each job gets the element with its id, and a job whose id comes 
   );
   t.equal(calls, 2);
 });
+
+const forbidden = 17;
+const isAllowed = (number) => number !== forbidden;
+
+/** Runs 50 mutations that each create a record. The resolver refuses one of them with this status. */
+async function runMutations(t, name, status, entry = {}) {
+  const stored = [];
+  function create(_, { number }) {
+    if (!isAllowed(number)) throw new GraphQLError('not yours', { extensions: { http: { status } } });
+    stored.push(number);
+    return number;
+  }
+  const server = new ApolloServer({
+    typeDefs: 'type Query { unused: Int } type Mutation { create(number: Int!): Int }',
+    resolvers: { Mutation: { create } },
+    allowBatchedHttpRequests: true,
+    stopOnTerminationSignals: false,
+  });
+  const { url } = await startStandaloneServer(server, { listen: { host: '127.0.0.1', port: 0 } });
+  t.teardown(() => server.stop());
+  const results = [{ list: '', then: 'success', rules: [{ body: { '/errors': { empty: false } }, then: 'fail' }] }];
+  const packs = [{ method: 'POST', path: '/', items: '', max_items: 50, results, ...entry }];
+  await client.putUpstream(name, new URL(url).origin, { ...withoutKeys, packs });
+  const items = numbered(50, (number) => ({
+    idempotency_key: `${name}-${number}`,
+    path: '/',
+    body: [{ query: `mutation { create(number: ${number}) }` }],
+  }));
+  const answers = await runPacked(name, items);
+  t.strictSame(ascending(stored), [...items.keys()].filter(isAllowed), 'each allowed record is stored once');
+  return answers;
+}
+
+for (const status of [401, 403]) {
+  t.test(`Apollo Server: the ${status} of one mutation holds its pack, and no job fails or goes again`, async (t) => {
+    const answers = await runMutations(t, `apollo-${status}`, status);
+    t.strictSame(
+      answers.map(({ state }) => state),
+      numbered(50, () => 'held'),
+    );
+  });
+
+  t.test(`Apollo Server: with ${status} in statuses, only the refused mutation fails`, async (t) => {
+    const answers = await runMutations(t, `apollo-listed-${status}`, status, { statuses: [200, status] });
+    t.strictSame(
+      answers.map(({ state, body }) => [state, body.data.create]),
+      numbered(50, (number) => (isAllowed(number) ? ['succeeded', number] : ['failed', null])),
+    );
+  });
+}

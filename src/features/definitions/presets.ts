@@ -77,6 +77,8 @@ const fileSchema = z.strictObject({
       spread: z.array(z.string()).default([]),
       /** The limits of the bulk endpoints. */
       rate_limits: limitsSchema.default({}),
+      /** The time that a full pack may take, if the first upstream allows less. */
+      timeout_ms: z.int().optional(),
       /** Of the first upstream. */
       entries: z.array(z.custom<z.input<typeof packEntrySchema>>()).min(1),
     })
@@ -147,6 +149,8 @@ export function forPacks(preset: Preset, { spreads = true } = {}): Preset {
   const { packs, definitions } = preset;
   if (packs === undefined) return preset;
   const [name, first] = Object.entries(definitions.upstreams)[0]!;
+  const { entries, timeout_ms } = packs;
+  const upstream = { ...first, ...(timeout_ms !== undefined && { timeout_ms }), packs: entries };
   const daily = spreads ? packs.spread : [];
   const buckets = daily.map((each) => [`${each}-spread`, bucketFor(definitions.rate_limits[each]!)]);
   return {
@@ -169,7 +173,7 @@ export function forPacks(preset: Preset, { spreads = true } = {}): Preset {
     ],
     sources: [...preset.sources, ...packs.sources],
     definitions: {
-      upstreams: { ...definitions.upstreams, [name]: { ...first, packs: packs.entries } },
+      upstreams: { ...definitions.upstreams, [name]: upstream },
       rate_limits: { ...definitions.rate_limits, ...packs.rate_limits, ...Object.fromEntries(buckets) },
     },
   };

@@ -25,7 +25,7 @@ function entryOf(name: string, call: string) {
 }
 
 /** What becomes of a pack of three jobs with the keys a, b and c. No status: the response is lost. */
-function judge(name: string, call: string, status?: number, json?: unknown) {
+function judge(name: string, call: string, status?: number, json?: unknown, sent?: object[]) {
   const entry = entryOf(name, call)!;
   const keys = ['a', 'b', 'c'];
   const jobs = keys.map(() => claimedJob({ method: entry.method }));
@@ -33,7 +33,9 @@ function judge(name: string, call: string, status?: number, json?: unknown) {
   const headers = { 'content-type': 'application/json' };
   const answer = { status, headers, body: Buffer.from(excerpt), excerpt, complete: true, truncated: false };
   const result = status === undefined ? { kind: 'lease_expired' } : { kind: 'answered', answer };
-  const elements = keys.map((key) => Buffer.from(JSON.stringify({ [entry.key?.slice(1) ?? 'name']: key })));
+  const elements = (sent ?? keys.map((key) => ({ [entry.key?.slice(1) ?? 'name']: key }))).map((each) =>
+    Buffer.from(JSON.stringify(each)),
+  );
   const pack = { jobs, elements, entry, isSealed: false, isRepeatable: entry.repeatable };
   const decided = decidePack(pack, upstreamOf(name), result as never, { random01: 0.5, nowWallMs: 0 }).jobs;
   const fates = decided.map(({ next, outcome, inPack }) => {
@@ -76,11 +78,23 @@ t.test('a daily quota gets a bucket that allows as many calls in a day', async (
   t.same(bucket, { ...day, algorithm: 'token_bucket', limit: 4500, burst: 500 });
 });
 
+t.test('only --packs raises the time limit, to what a full call may take', async (t) => {
+  for (const name of ['airtable', 'hubspot', 'quickbooks', 'xero']) {
+    t.equal(findPreset(name)!.definitions.upstreams[name]!.timeout_ms, undefined, name);
+    t.ok(upstreamOf(name).timeout_ms >= 60_000, name);
+  }
+  for (const name of ['openai', 'salesforce']) t.equal(upstreamOf(name).timeout_ms, 600_000, name);
+  t.ok(upstreamOf('quickbooks').timeout_ms > 120_000, 'QuickBooks gives up first');
+  const { timeout_ms, key_ttl_s } = upstreamOf('xero');
+  t.ok(2 * timeout_ms < key_ttl_s * 1000, 'Xero still knows the key after two lost responses');
+});
+
 t.test('no entry matches an endpoint with another shape', async (t) => {
   for (const [name, call] of [
     ['hubspot', 'POST /crm/v3/objects/contacts'],
     ['hubspot', 'POST /crm/v3/objects/contacts/batch/read'],
     ['hubspot', 'POST /crm/v3/objects/contacts/batch/archive'],
+    ['hubspot', 'POST /crm/objects/2026-03/contacts/batch/read'],
     ['salesforce', 'POST /services/data/v60.0/composite/sobjects/Account'],
     ['salesforce', 'POST /services/data/v60.0/composite/tree/Account'],
     ['salesforce', 'PATCH /services/data/v60.0/composite/sobjects/Account/Id'],
@@ -94,19 +108,32 @@ t.test('no entry matches an endpoint with another shape', async (t) => {
     t.equal(entryOf(name, call), undefined, call);
 });
 
-for (const action of ['create', 'update', 'upsert']) {
-  t.test(`HubSpot, ${action}: a 207 in any order gives each job its own result`, async (t) => {
-    const call = `POST /crm/v3/objects/contacts/batch/${action}`;
+const hubspotCalls = (action: string) =>
+  ['v3/objects', 'objects/2026-03'].map((version) => `POST /crm/${version}/contacts/batch/${action}`);
+
+for (const call of ['create', 'update', 'upsert'].flatMap(hubspotCalls)) {
+  t.test(`HubSpot, ${call}: a 207 in any order gives each job its own result`, async (t) => {
     const [a, c] = ['a', 'c'].map((id, at) => ({ id: `${at}`, properties: {}, objectWriteTraceId: id }));
     const b = { status: 'error', category: 'VALIDATION_ERROR', message: 'bad', context: { objectWriteTraceId: ['b'] } };
     const body = { status: 'COMPLETE', results: [c, a], numErrors: 1, errors: [b] };
     t.same(judge('hubspot', call, 207, body), { fates: partly, answers: [a, b, c] });
-    const isUpsert = action === 'upsert';
+    const isUpsert = call.endsWith('upsert');
     t.same(judge('hubspot', call).fates, all(isUpsert ? 'again' : 'held'));
     t.same(judge('hubspot', call, 400, { status: 'error', message: 'bad' }).fates, all(isUpsert ? 'split' : 'held'));
     const unnamed = judge('hubspot', call, 207, { ...body, results: [{ id: '0' }, { id: '1' }] });
     t.same(unnamed.fates, isUpsert ? ['again', 'failed', 'again'] : ['held', 'failed', 'held']);
     t.same(judge('hubspot', call, 429, { policyName: 'DAILY' }).fates, all('throttled'));
+  });
+}
+
+for (const call of hubspotCalls('update')) {
+  t.test(`HubSpot, ${call}: the id of a record names its job, with or without the trace id`, async (t) => {
+    const [a, b, c] = [
+      { id: 'a' },
+      { category: 'OBJECT_NOT_FOUND', context: { ids: ['b'] } },
+      { id: 'c', objectWriteTraceId: 'c' },
+    ];
+    t.same(judge('hubspot', call, 207, { results: [c, a], errors: [b] }), { fates: partly, answers: [a, b, c] });
   });
 }
 
@@ -122,7 +149,10 @@ for (const [method, end, lost] of [
     const answers = [saved('1'), refused('DUPLICATES_DETECTED'), saved('3')];
     t.same(judge('salesforce', call, 200, answers), { fates: partly, answers });
     const undone = ['UNABLE_TO_LOCK_ROW', 'DUPLICATES_DETECTED', 'ALL_OR_NONE_OPERATION_ROLLED_BACK'].map(refused);
-    t.same(judge('salesforce', call, 200, undone).fates, ['again', 'failed', 'again']);
+    t.same(judge('salesforce', call, 200, undone).fates, ['again', 'failed', 'split']);
+    const twice = [refused('DUPLICATE_VALUE'), saved('2'), refused('DUPLICATE_VALUE')];
+    const duplicate = method === 'POST' ? 'failed' : 'split';
+    t.same(judge('salesforce', call, 200, twice).fates, [duplicate, 'succeeded', duplicate]);
     t.same(judge('salesforce', call, 400, [{ errorCode: 'JSON_PARSER_ERROR' }]).fates, all('split'));
     t.same(judge('salesforce', call).fates, all(lost));
   });
@@ -137,6 +167,33 @@ for (const { method, path, items } of upstreamOf('xero').packs!) {
     t.same(judge('xero', call, 400, { Type: 'ValidationException', Elements: [refused] }).fates, all('held'));
   });
 }
+
+for (const [name, call, element] of [
+  ['xero', 'PUT /api.xro/2.0/Invoices', (id) => ({ InvoiceNumber: id })],
+  ['xero', 'PUT /api.xro/2.0/Invoices', (id) => ({ Reference: id })],
+  ['xero', 'POST /api.xro/2.0/Invoices', (id) => ({ InvoiceID: id })],
+  ['xero', 'PUT /api.xro/2.0/Contacts', (id) => ({ Name: id })],
+  ['xero', 'POST /api.xro/2.0/Contacts', (id) => ({ ContactNumber: id })],
+  ['xero', 'PUT /api.xro/2.0/Payments', (id) => ({ Invoice: { InvoiceNumber: id } })],
+  ['airtable', 'PATCH /v0/app1/Customers', (id) => ({ id })],
+  ['airtable', 'PUT /v0/app1/Customers', (id) => ({ id })],
+] as const) {
+  t.test(`${call} with ${JSON.stringify(element('a'))}: results in another order hold the jobs`, async (t) => {
+    const { items, key } = entryOf(name, call)!;
+    const sent = ['a', 'b', 'c'].map(element);
+    const fatesAfter = (results) => judge(name, call, 200, { [items.slice(1)]: results }, sent).fates;
+    t.same(fatesAfter(sent), all('succeeded'));
+    t.same(fatesAfter(sent.toReversed()), all('held'));
+    t.equal(key, undefined, 'an item without that value is accepted');
+  });
+}
+
+t.test('Xero: invoices that share a contact and a reference succeed, also if only one job names these', async (t) => {
+  const shared = { Reference: 'Rent', Contact: { ContactID: '1', Name: 'Acme' } };
+  const Invoices = ['a', 'b', 'c'].map((InvoiceID) => ({ InvoiceID, ...shared }));
+  const sent = [shared, { InvoiceID: 'b' }, { InvoiceID: 'c' }];
+  t.same(judge('xero', 'POST /api.xro/2.0/Invoices', 200, { Invoices }, sent).fates, all('succeeded'));
+});
 
 for (const method of ['POST', 'PATCH', 'PUT']) {
   t.test(`Airtable, ${method}: records by position, and no split of new records`, async (t) => {

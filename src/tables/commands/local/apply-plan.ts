@@ -8,16 +8,16 @@ import {
   listCooldowns,
   putDefinition,
 } from '../../../features/definitions/manage-definitions.ts';
+import { keepStoredEntries } from './keep-stored-entries.ts';
 import type { LocalPlan } from './plan.ts';
 
 const maxLimits = 1_000_000;
 
-export async function applyPlan(
-  deps: DefinitionDependencies,
-  { upstream, definition, rateLimits, secretVersions }: LocalPlan,
-): Promise<void> {
+export async function applyPlan(deps: DefinitionDependencies, plan: LocalPlan): Promise<void> {
   const { database } = deps;
+  const { upstream, rateLimits, secretVersions } = plan;
   const before = await readStored(database, 'upstreams', upstream);
+  const definition = await keepStoredEntries(database, plan, before?.definition.packs ?? []);
   // This also ends stops, so each run tries its credentials.
   await putDefinition(deps, 'upstreams', upstream, definition);
   const stored = await listStored(database, 'rate_limits', '', maxLimits);

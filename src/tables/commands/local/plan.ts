@@ -45,6 +45,8 @@ export interface LocalPlan {
   readonly path: string | undefined;
   readonly maskedHeaders: Readonly<Record<string, string>>;
   readonly definition: Upstream;
+  /** How many entries at the end of `packs` are from the preset. */
+  readonly presetEntries: number;
   readonly terms: RunTerms;
   readonly rateLimits: ReadonlyMap<string, RateLimit>;
   readonly secrets: ReadonlyMap<string, string>;
@@ -96,6 +98,7 @@ export function planLocal(request: LocalRequest, environment: Environment = inhe
     path: query?.path,
     maskedHeaders: masked,
     definition,
+    presetEntries: preset?.upstream.packs?.length ?? 0,
     terms: {
       querySecrets,
       expectation: expect.length === 0 ? undefined : { pointers: expect, ownRules: rules.length },

@@ -4,8 +4,12 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import t from 'tap';
+import { readStored } from '../../../../src/engine/io/definitions/stored-definitions.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import { applyPlan } from '../../../../src/tables/commands/local/apply-plan.ts';
 import { type LocalRequest, planLocal } from '../../../../src/tables/commands/local/plan.ts';
 import { builtFile } from '../../../support/built.ts';
+import { useClaims } from '../../../support/claims.ts';
 import { listen } from '../../../support/listen.ts';
 import { containing } from '../../../support/patterns.ts';
 import { startIn, tableRun } from '../../../support/table-run.ts';
@@ -18,10 +22,33 @@ t.test('own entries come before those of the preset, and a run has no bucket', a
   const { definition, rateLimits } = plan({ preset: 'hubspot', packs: true, pack: [JSON.stringify(entry)] });
   t.same(
     definition.packs!.map(({ max_items }) => max_items),
-    [5, 100, 100, 100],
+    [5, 100, 100, 100, 100, 100, 100],
   );
   t.same([...rateLimits.keys()], [...plan({ preset: 'hubspot' }).rateLimits.keys()]);
   t.equal(plan({ preset: 'hubspot' }).definition.packs, undefined);
+});
+
+t.test('a run keeps the stored entries of a preset only while jobs are unfinished', async (t) => {
+  const store = await useClaims(t);
+  const current = plan({ preset: 'hubspot', packs: true });
+  const deps = { database: store.database, clock: systemClock, secrets: new Set(current.secrets.keys()) };
+  async function entriesAfter(next) {
+    await applyPlan(deps, next);
+    return (await readStored(store.database, 'upstreams', next.upstream))!.definition.packs;
+  }
+  const packs = current.definition.packs!.slice(0, 3).map((each) => ({ ...each, max_items: 7 }));
+  const earlier = { ...current, definition: { ...current.definition, packs }, presetEntries: packs.length };
+  await applyPlan(deps, earlier);
+  t.same(await entriesAfter(current), current.definition.packs);
+
+  await applyPlan(deps, earlier);
+  await store.addJobs({ count: 1, upstream: current.upstream });
+  t.same(await entriesAfter(current), packs);
+  const withOwn = plan({ preset: 'hubspot', packs: true, pack: [JSON.stringify({ ...entry, path: packs[0]!.path })] });
+  t.same(await entriesAfter(withOwn), [withOwn.definition.packs![0], ...packs], '--pack still adds an entry');
+  t.same(await entriesAfter(current), packs, 'which is not kept');
+  t.equal(await entriesAfter(plan({ preset: 'hubspot' })), undefined);
+  t.same(await entriesAfter(current), current.definition.packs);
 });
 
 t.test('a wrong option says what is wrong', async (t) => {

@@ -130,3 +130,19 @@ $$;
 create function fn.try_lock_snapshot() returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305009)
 $$;
+
+-- Held by an erasure, before any other lock, so that no snapshot brings an erased message back.
+create function fn.lock_snapshot() returns void language sql as $$
+  select pg_advisory_xact_lock(7305009)
+$$;
+
+-- Held while a label, a file or a callback is stored that an erasure may have to remove (sql/erasure/later-writes.sql).
+create function fn.share_erasures(p_tenant text) returns void language sql as $$
+  select pg_advisory_xact_lock_shared(7305030, hashtext(p_tenant))
+$$;
+
+-- p_tenants: in the order of their names.
+create function fn.lock_erasures(p_tenants text[]) returns void language plpgsql as $$
+begin
+  perform pg_advisory_xact_lock(7305030, hashtext(t)) from unnest(p_tenants) t;
+end $$;

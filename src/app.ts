@@ -11,6 +11,7 @@ import { batchFilesPlugin } from './features/batch-files/plugin.ts';
 import { batchesPlugin } from './features/batches/plugin.ts';
 import { callsPlugin } from './features/calls/plugin.ts';
 import { definitionsPlugin } from './features/definitions/plugin.ts';
+import { erasurePlugin } from './features/erasure/plugin.ts';
 import { failuresPlugin } from './features/failures/plugin.ts';
 import { createPlaceReader, gatewayPlugin, urlForRouter } from './features/gateway/plugin.ts';
 import { historyPlugin } from './features/history/plugin.ts';
@@ -52,6 +53,7 @@ const apiPlugins = [
   batchFilesPlugin,
   jobsPlugin,
   actionsPlugin,
+  erasurePlugin,
   answersPlugin,
   resultsPlugin,
   receiptsPlugin,

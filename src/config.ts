@@ -55,6 +55,7 @@ export interface Config {
   readonly poolMax: number;
   readonly retentionDays: number;
   readonly keyRetentionDays: number;
+  readonly eraseAfterDays: number | undefined;
   /** Submissions a minute of one key or address; undefined: any number. */
   readonly intakePerMinute: number | undefined;
   /** Mean delay of the event loop, in milliseconds, above which expensive requests are refused. undefined: never. */
@@ -137,6 +138,7 @@ export function loadConfig(given: Environment = process.env): Config {
     poolMax: found.SLUICE_POOL_MAX,
     retentionDays: found.SLUICE_RETENTION_DAYS,
     keyRetentionDays: found.SLUICE_KEY_RETENTION_DAYS,
+    eraseAfterDays: found.SLUICE_ERASE_AFTER_DAYS,
     intakePerMinute: found.SLUICE_INTAKE_PER_MINUTE,
     shedDelayMs: found.SLUICE_SHED_DELAY_MS === 0 ? undefined : found.SLUICE_SHED_DELAY_MS,
     restored: found.SLUICE_RESTORED === 1,

@@ -46,7 +46,7 @@ begin
      cross join lateral (select * from sluice.jobs x where x.id = asked.id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from sluice.attempts x where x.job_id = asked.id and x.number = s.calls offset 0) a
       left join lateral (select * from sluice.answers x where x.job_id = asked.id and x.number = s.calls offset 0) b on true
-     where a.status is not null;
+     where a.status is not null and a.is_erased is null;
 end $$;
 
 -- Locks the jobs of these verdicts, and returns those that have not changed since they were read. A job can be held only while its
@@ -67,6 +67,7 @@ begin
      cross join lateral (select * from fn.judged_by_response() x where x.job_id = v."jobId" offset 0) s
      cross join lateral (select * from sluice.jobs x where x.id = v."jobId" offset 0) j
      where j.id = any (locked) and s.state = v."from" and s.epoch = v.epoch
+       and (select a.is_erased from sluice.attempts a where a.job_id = j.id and a.number = s.calls) is null
        and (v."to" <> 'held' or (select true from sluice.batches b where b.id = j.batch_id));
 end $$;
 

@@ -26,9 +26,9 @@ declare
   v_written int;
 begin
   insert into sluice.receipts (job_id, tenant, idempotency_key, state, reason, evidence, attempts, status, excerpt, truncated,
-                               sha256, first_sent_at, ended_at)
+                               sha256, first_sent_at, ended_at, erased_at)
   select j.id, j.tenant, j.idempotency_key, d.state, d.reason, d.evidence, d.calls, d.status, a.excerpt,
-         coalesce(a.truncated, false), a.sha256, d.first_sent_at, d.ended_at
+         coalesce(a.truncated, false), a.sha256, d.first_sent_at, d.ended_at, j.erased_at
     from unnest(p_jobs) u (id)
     join sluice.done_jobs d on d.job_id = u.id
     join sluice.jobs j on j.id = u.id

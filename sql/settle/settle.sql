@@ -21,6 +21,7 @@ declare
   v_now timestamptz;
   ended fn.ended[];
   settled uuid[];
+  late uuid[];
 begin
   -- Cancelling a batch waits for the current settles (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
@@ -46,11 +47,16 @@ begin
     perform fn.store_stops(p_changes);
   end if;
   perform fn.settle_side_effects(ended, v_now);
-  if p_changes is not null then perform fn.store_targets(p_changes); end if;
+  if p_changes is not null then
+    perform fn.store_targets(p_changes);
+    if (p_changes ->> 'overwrites')::boolean then perform fn.erase_outdated_evidence(p_changes); end if;
+  end if;
   if cardinality(settled) < cardinality(outcomes) then
+    late := array(select o.job_id from unnest(outcomes) o where o.job_id <> all (settled));
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
   end if;
   if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
+  if late is not null then perform fn.erase_late_outcomes(late); end if;
   needs_claim := fn.check_new_orders(v_now);
   ids := to_json(settled);
 end $$;

@@ -318,8 +318,8 @@ export interface ApiKey {
   name: string;
   /** Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions */
   tenant: string;
-  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant */
-  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts")[];
+  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
+  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /**
    * When it was made
    * @format date-time
@@ -336,11 +336,11 @@ export interface ApiKeyRequestInput {
    */
   name: string;
   /**
-   * The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant
-   * @maxItems 5
+   * The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs
+   * @maxItems 6
    * @minItems 1
    */
-  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts")[];
+  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /**
    * Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions
    * @default "default"
@@ -1577,6 +1577,8 @@ export interface DismissedJob {
   ended_at: string | null;
   /** When a person dismissed the job. It is then no longer a dead letter. null: not dismissed */
   dismissed_at: string | null;
+  /** When the request and the answers of the job were erased; null: they were not */
+  erased_at: string | null;
   /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
   replaced_by: string | null;
   /** The job with a newer value that has cancelled this one; null: none */
@@ -2281,6 +2283,8 @@ export interface Job {
   ended_at: string | null;
   /** When a person dismissed the job. It is then no longer a dead letter. null: not dismissed */
   dismissed_at: string | null;
+  /** When the request and the answers of the job were erased; null: they were not */
+  erased_at: string | null;
   /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
   replaced_by: string | null;
   /** The job with a newer value that has cancelled this one; null: none */
@@ -2452,6 +2456,8 @@ export interface JobSummary {
   ended_at: string | null;
   /** When a person dismissed the job. It is then no longer a dead letter. null: not dismissed */
   dismissed_at: string | null;
+  /** When the request and the answers of the job were erased; null: they were not */
+  erased_at: string | null;
   /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
   replaced_by: string | null;
   /** The job with a newer value that has cancelled this one; null: none */
@@ -2741,9 +2747,9 @@ export interface ListedCall {
   batch_id: string | null;
   /** A batch with the name `batch_name` has the call. Also true if either name is missing */
   in_named_batch: boolean;
-  /** HTTP method of the call; null: the job is deleted */
+  /** HTTP method of the call; null: the job is deleted or erased */
   method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE" | null;
-  /** Path of the call; null: the job is deleted */
+  /** Path of the call; null: the job is deleted or erased */
   path: string | null;
   /** The JSON body of a POST or PATCH, as it was written; otherwise null */
   body_json: string | null;
@@ -2789,7 +2795,7 @@ export interface Me {
   /** The tenant whose data it sees */
   tenant: string;
   /** What it allows */
-  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts")[];
+  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /** `labels`: an item can have a `label`. Earlier releases have no such list */
   features: string[];
 }
@@ -2907,8 +2913,8 @@ export interface NewApiKey {
   name: string;
   /** Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions */
   tenant: string;
-  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant */
-  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts")[];
+  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
+  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /**
    * When it was made
    * @format date-time
@@ -3883,6 +3889,8 @@ export interface Result {
   ordering_key: string | null;
   /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
+  /** When the request and the answers of the job were erased; null: they were not */
+  erased_at: string | null;
 }
 
 /** A page of the feed of results */
@@ -7380,6 +7388,8 @@ export type CancelJobsData = JobsChanged;
 export type RetryJobsData = JobsChanged;
 
 export type DismissJobsData = JobsChanged;
+
+export type EraseJobsData = JobsChanged;
 
 export interface GetAnswerParams {
   /** Id of the job, from the verdict on its item */

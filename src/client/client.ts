@@ -44,7 +44,7 @@ import type {
 } from './api-types.ts';
 import { SluiceError } from './errors.ts';
 import { type FollowOptions, followEvents } from './events.ts';
-import { actOnJobs, type JobActionOptions, type JobsFilter, type JobsTotal } from './job-actions.ts';
+import { actOnJobs, eraseJobs, type JobActionOptions, type JobsFilter, type JobsTotal } from './job-actions.ts';
 import { checkNames } from './known-options.ts';
 import { type LiveFetchOptions, liveFetch } from './live-fetch.ts';
 import { decodeLines } from './ndjson.ts';
@@ -431,6 +431,11 @@ export class SluiceClient {
 
   dismissJobs(filter: JobsFilter, options: JobActionOptions = {}): Promise<JobsTotal> {
     return actOnJobs(this.#transport, 'dismiss', filter, options);
+  }
+
+  /** Removes the requests and answers of the jobs that match, for good. It cancels unfinished jobs, and waits for running calls. */
+  eraseJobs(filter: JobsFilter, options: JobActionOptions = {}): Promise<JobsTotal> {
+    return eraseJobs(this.#transport, filter, options);
   }
 
   cancelJob(jobId: string, options: CallOptions = {}): Promise<Job> {

@@ -1,6 +1,7 @@
 /** Repeats an action on many jobs with its cursor, until the service has gone through them all. */
 import type { JobsActionInput, JobsChanged } from './api-types.ts';
 import { checkNames } from './known-options.ts';
+import { pause } from './retries.ts';
 import type { CallOptions, Transport } from './transport.ts';
 
 export type JobsFilter = JobsActionInput['filter'];
@@ -15,16 +16,36 @@ export interface JobActionOptions extends CallOptions {
   readonly onProgress?: ((total: JobsTotal) => void) | undefined;
 }
 
+const nothing = (): JobsTotal => ({ changed: 0, skipped: 0, overtaken: 0, by_state: {}, partial_packs: [] });
+
+/** Most calls end within a second, but some take minutes. */
+const erasePauses = { firstMs: 250, maxMs: 5_000 };
+
+/** Begins again until no job is skipped. `skipped` counts only the jobs of the last pass. */
+export async function eraseJobs(
+  transport: Transport,
+  filter: JobsFilter,
+  options: JobActionOptions,
+): Promise<JobsTotal> {
+  let total = await actOnJobs(transport, 'erase', filter, options);
+  for (let pauseMs = erasePauses.firstMs; total.skipped > 0 && !options.dryRun; pauseMs *= 2) {
+    await pause(Math.min(pauseMs, erasePauses.maxMs), options.signal);
+    total = await actOnJobs(transport, 'erase', filter, options, { ...total, skipped: 0 });
+  }
+  return total;
+}
+
 export async function actOnJobs(
   transport: Transport,
   action: string,
   filter: JobsFilter,
   options: JobActionOptions,
+  earlier = nothing(),
 ): Promise<JobsTotal> {
   checkNames(`${action}Jobs`, options, { dryRun: true, onProgress: true, signal: true });
   refuseUndefined(filter);
   const { dryRun = false, onProgress, signal } = options;
-  let total: JobsTotal = { changed: 0, skipped: 0, overtaken: 0, by_state: {}, partial_packs: [] };
+  let total = earlier;
   let cursor: string | null = null;
   do {
     // Without a cursor, the repeat of a retry would also take the jobs that have failed again.

@@ -769,12 +769,16 @@ export const storedItems = sluice.table(
     primaryKey({ name: 'batch_items_pkey', columns: [t.batchId, t.index] }),
     // Which other batches have a job as a duplicate (sql/reports/batch-activity.sql).
     index('batch_items_duplicates').on(t.jobId).where(sql`${t.verdict} = 'duplicate'`),
+    // The other items that an erasure must find (sql/erasure/erase-jobs.sql).
+    index('batch_items_erasable')
+      .on(t.jobId)
+      .where(sql`${t.verdict} = 'conflict' or ${t.verdict} = 'accepted' and ${t.label} is not null`),
   ],
 );
 
 export const batchItems = sluice.view('batch_items', item()).existing();
 
-/** The call to make. Written once; only a person's retry (retry-jobs.ts) and a pack that fails touch it again. */
+/** The call to make. Written once; only a person's retry (retry-jobs.ts), a pack that fails and an erasure touch it again. */
 export const jobs = sluice.table(
   'jobs',
   {
@@ -1140,6 +1144,8 @@ export const attempts = sluice.table(
     ...inPack(),
     /** The stored body is the job's element of this `list` of the response. null: it is the response itself. */
     packList: text('pack_list'),
+    /** true: its response was erased, with this job or another one of its pack. */
+    isErased: boolean('is_erased'),
   },
   (t) => [
     primaryKey({ name: 'attempts_pkey', columns: [t.jobId, t.number] }),
@@ -1216,8 +1222,30 @@ export const receipts = sluice.table(
     note: text('note'),
     firstSentAt: instant('first_sent_at'),
     endedAt: instant('ended_at').notNull(),
+    /** As in `jobs`. */
+    erasedAt: instant('erased_at'),
   },
-  (t) => [index('receipts_ended').on(t.endedAt)],
+  (t) => [
+    index('receipts_ended').on(t.endedAt),
+    index('receipts_erasable').on(t.endedAt).where(sql`${t.erasedAt} is null`),
+  ],
+);
+
+/** How far the erasure by age has read the jobs (sql/erasure/by-age.sql). */
+export const erasureWalk = sluice.table('erasure_walk', {
+  onlyRow: boolean('only_row').primaryKey().default(true),
+  lastJob: uuid('last_job').notNull(),
+});
+
+/** The jobs that this walk has passed, and that are not yet erased. */
+export const erasureChecks = sluice.table(
+  'erasure_checks',
+  {
+    jobId: uuid('job_id').primaryKey(),
+    /** The job has neither ended nor been dismissed before this time. */
+    since: instant('since').notNull(),
+  },
+  (t) => [index('erasure_checks_oldest').on(t.since)],
 );
 
 // ---------------------------------------------------------------------------------------------- results
@@ -1273,7 +1301,7 @@ export const apiKeys = sluice.table('api_keys', {
   id: uuid('id').primaryKey(),
   tenant: exactText('tenant').notNull(),
   name: text('name').notNull(),
-  scopes: text('scopes', { enum: ['submit', 'read', 'receipts', 'admin', 'accounts'] })
+  scopes: text('scopes', { enum: ['submit', 'read', 'receipts', 'admin', 'accounts', 'erase'] })
     .array()
     .notNull(),
   /** SHA-256 of the whole key. */

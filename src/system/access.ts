@@ -5,9 +5,9 @@
 
 /**
  * `submit`: submit and manage jobs; `read`: read them; `receipts`: put evidence; `admin`: everything under `/admin`;
- * `accounts`: manage the tenant's own accounts.
+ * `accounts`: manage the tenant's own accounts; `erase`: erase jobs.
  */
-export const scopes = ['submit', 'read', 'receipts', 'admin', 'accounts'] as const;
+export const scopes = ['submit', 'read', 'receipts', 'admin', 'accounts', 'erase'] as const;
 export type Scope = (typeof scopes)[number];
 
 /** The tenant of requests without a key or with the bootstrap key. */

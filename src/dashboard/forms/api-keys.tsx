@@ -19,6 +19,7 @@ const scopeTexts: Readonly<Record<Scope, string>> = {
   read: 'read: see batches, jobs and answers',
   receipts: 'receipts: report that a call took effect',
   accounts: 'accounts: add, change and remove the accounts of its tenant',
+  erase: 'erase: remove the requests and answers of jobs for good',
   admin: 'admin: change all settings, and act for every tenant',
 };
 

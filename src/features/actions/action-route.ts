@@ -16,6 +16,7 @@ interface ActionRoute {
   readonly summary: string;
   readonly description: string;
   readonly body?: typeof actionRequestSchema | typeof retryActionSchema;
+  readonly errors?: readonly 'conflict'[];
 }
 
 /** A small retry needs two, because it reads its jobs twice. */
@@ -35,7 +36,7 @@ export function actionRoute(
   app: FastifyInstance,
   deps: JobDependencies,
   action: JobAction,
-  { name, scope, summary, description, body = actionRequestSchema }: ActionRoute,
+  { name, scope, summary, description, body = actionRequestSchema, errors = [] }: ActionRoute,
 ): void {
   app.withTypeProvider<ZodTypeProvider>().post(
     `/v1/jobs/${name}`,
@@ -47,7 +48,7 @@ export function actionRoute(
         description: `${description} ${repeatText}`,
         tags: ['jobs'],
         body,
-        errors: ['empty_filter'],
+        errors: ['empty_filter', ...errors],
         response: { 200: actionResultSchema.describe('The counts of this request') },
       },
     },

@@ -117,6 +117,7 @@ export interface ResultAnswer extends StoredAnswer {
   readonly failure: string | null;
   readonly replacedBy: string | null;
   readonly evidence: string | null;
+  readonly erasedAt: Date | null;
   /** Only if no response has ended the job, and it is no success. `message`: the API's words, or else what went wrong. */
   readonly lastCall: { readonly status: number | null; readonly message: string | null } | null;
 }
@@ -132,7 +133,7 @@ export async function* readResultAnswers(
   if (entries.length === 0) return;
   const rows = await database.query<Row>(
     `select e.nth::int - 1 as index, job.idempotency_key as key, e.job_id as "jobId", job.batch_id as "batchId",
-            nullif(job.partition_key, '') as "partitionKey", job.ordering_key as "orderingKey",
+            nullif(job.partition_key, '') as "partitionKey", job.ordering_key as "orderingKey", job.erased_at as "erasedAt",
             done.evidence, case when done.state = 'failed' then done.message end as failure, done.replaced_by as "replacedBy",
             case when done.status is null and done.state is distinct from 'succeeded' then (
               select json_build_object('status', x.status, 'message', coalesce(${fn}.question_message(x), ${fn}.seal_message(x), x.message, x.error))

@@ -11,11 +11,12 @@ import { inTransaction } from '../../db/transaction.ts';
 import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { requireBatch } from '../batches/get-batch.ts';
+import { mayStoreFile } from '../erasure/later-writes.ts';
 import type { BatchFile, FileSettings } from './schemas.ts';
 
 const partBytes = 524_288;
 
-/** Replaces an earlier file in one step. Throws a ProblemError `not_found`. */
+/** Replaces an earlier file in one step. Throws a ProblemError `not_found`, or `conflict` after an erasure. */
 export async function storeFile(
   database: Database,
   tenant: string,
@@ -38,6 +39,8 @@ export async function storeFile(
       .where(eq(batches.id, batchId))
       .for('no key update');
     if (batch === undefined) throw new ProblemError('not_found', `there is no batch ${batchId}`);
+    if (!(await mayStoreFile(client, tenant, batchId)))
+      throw new ProblemError('conflict', 'a job of this batch was erased, so its file is not stored');
     await orm(client).delete(batchFiles).where(eq(batchFiles.batchId, batchId));
     for (const [part, bytes] of parts.entries()) {
       await orm(client)

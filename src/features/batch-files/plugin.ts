@@ -81,11 +81,12 @@ function addUpload(app: FastifyInstance, deps: FileDependencies): void {
         operationId: 'putBatchFile',
         summary: 'Store the file of a batch',
         description:
-          'Keeps the table from which the batch was made, so that the dashboard can download it with the answers. The table has one row for each item, in order, and at most 32 MiB. It replaces an earlier file, and is deleted with the batch. The query parameters say how to read it; the service reads neither them nor the file.',
+          'Keeps the table from which the batch was made, so that the dashboard can download it with the answers. The table has one row for each item, in order, and at most 32 MiB. It replaces an earlier file, and is deleted with the batch, or when one of its jobs is erased. The query parameters say how to read it; the service reads neither them nor the file.',
         tags,
         params: batchParameter,
         querystring: fileParameters,
         body: { content },
+        errors: ['conflict'],
         response: { 200: fileInfoSchema.describe('The file is stored') },
       },
     },

@@ -111,10 +111,12 @@ function lookText(isOthers: boolean): string {
     wanted as materialized (
       select c.* from candidate c left join lateral (select * from sluice.jobs x where x.id = c.job_id offset 0) job on true
        where ${isOthers ? "not starts_with(job.idempotency_key, $5) and job.method <> 'GET' and" : 'job.id is null or'}
-             (job.tenant = $1 and job.upstream = $6 and job.partition_key = $7 and starts_with(job.path, $8)
-              and job.method = coalesce($9, job.method))),
+             (job.tenant = $1 and job.upstream = $6 and job.partition_key = $7 and job.method = coalesce($9, job.method)
+              and case when job.erased_at is null then starts_with(job.path, $8) else ${!isOthers} end)),
     matched as (
-      select c.sort_key, c.job_id, coalesce(job.idempotency_key, c.sort_key) as idempotency_key, job.batch_id, job.method, job.path,
+      select c.sort_key, c.job_id, coalesce(job.idempotency_key, c.sort_key) as idempotency_key, job.batch_id,
+             -- The request of an erased job is as unknown as that of a deleted one.
+             case when job.erased_at is null then job.method end as method, case when job.erased_at is null then job.path end as path,
              case when k.job_id is distinct from c.job_id then 'forgotten'
                   when coalesce(done.ended_at, receipt.ended_at) < now() - make_interval(days => $11::int - 1) then 'expiring'
                   else 'kept' end as key_state,

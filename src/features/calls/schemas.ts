@@ -35,8 +35,8 @@ export const listedCallSchema = z
     in_named_batch: z
       .boolean()
       .describe('A batch with the name `batch_name` has the call. Also true if either name is missing'),
-    method: method.nullable().describe('HTTP method of the call; null: the job is deleted'),
-    path: z.string().nullable().describe('Path of the call; null: the job is deleted'),
+    method: method.nullable().describe('HTTP method of the call; null: the job is deleted or erased'),
+    path: z.string().nullable().describe('Path of the call; null: the job is deleted or erased'),
     body_json: z.string().nullable().describe('The JSON body of a POST or PATCH, as it was written; otherwise null'),
     has_headers: z.boolean().describe('The item had headers'),
     state: jobState.describe('The state of the job'),

@@ -41,6 +41,8 @@ export type RetryOutcome =
   | { readonly kind: 'key_taken' }
   /** A later job of its ordering key is claimed or may have had its effect. */
   | { readonly kind: 'overtaken' }
+  /** Its request is gone. */
+  | { readonly kind: 'erased' }
   /** Another job was submitted in its place. */
   | { readonly kind: 'replaced'; readonly by: string };
 
@@ -67,11 +69,14 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
         )
       : null;
     const outcomes = new Map<string, RetryOutcome>();
+    // An erased job is dismissed. This reads after the lock, for which an erasure may have made the retry wait.
+    const erased = request.dismissed ? await findErased(client, request.jobIds) : [];
     const clear = jobs.filter(({ id, reason, outcomeUnknown, replacedBy }) => {
       const unknown = request.freshKey && (outcomeUnknown || reason === 'outcome_unknown');
       if (unknown) outcomes.set(id, { kind: 'outcome_unknown' });
       if (overtaken?.has(id)) outcomes.set(id, { kind: 'overtaken' });
       if (replacedBy !== null) outcomes.set(id, { kind: 'replaced', by: replacedBy });
+      if (erased.includes(id)) outcomes.set(id, { kind: 'erased' });
       return !outcomes.has(id);
     });
     if (request.dryRun) await client.query('savepoint dry_run');
@@ -130,6 +135,11 @@ async function lockJobs(client: TransactionClient, { tenant, jobIds, from, dismi
     return dryRun ? found : found.for('update', { of: s });
   };
   return [...(await lock(doneJobs)), ...(await lock(parkedJobs))];
+}
+
+async function findErased(client: TransactionClient, jobIds: readonly string[]): Promise<string[]> {
+  const [row] = await client.query<{ ids: string[] | null }>(`select ${fn}.erased_among($1) as ids`, [jobIds]);
+  return row!.ids ?? [];
 }
 
 async function inDefinedGroups(

@@ -13,7 +13,7 @@ export const retryable: readonly RetryableState[] = ['failed', 'cancelled', 'exp
 /**
  * Makes an ended or held job ready again. Throws ProblemError `not_found`, and `conflict` with its state if a retry is
  * impossible:
- * - The job has succeeded or is still active.
+ * - The job has succeeded, is still active or was erased.
  * - A fresh key is requested, but the outcome of a call is unknown.
  * - The upstream is deleted.
  * - The key was forgotten, and another job has it now.
@@ -55,6 +55,8 @@ function whyNot(outcome: Exclude<RetryOutcome, { kind: 'retried' | 'overtaken' }
       return `the queue "${outcome.queue}" or the upstream "${outcome.upstream}" is not defined any more`;
     case 'key_taken':
       return 'its key was forgotten after its retention, and has been taken by another job since';
+    case 'erased':
+      return 'it was erased; submit the call again under a new key';
     case 'replaced':
       return `the job ${outcome.by} was submitted in its place`;
   }

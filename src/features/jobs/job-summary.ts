@@ -54,6 +54,7 @@ export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   readonly endedAt: Date | null;
   /** When a person dismissed the job, or null. */
   readonly dismissedAt: Date | null;
+  readonly erasedAt: Date | null;
   /** The job that replaced or superseded it, or null. */
   readonly replacedBy: string | null;
   /** null: no attempt has ended. */
@@ -91,7 +92,7 @@ export const summaryColumns = `
   job.payload_version as "payloadVersion", job.correlation_id as "correlationId", job.run_at as "runAt", job.metadata,
   job.expires_at as "expiresAt", job.max_attempts as "maxAttempts", job.created_at as "createdAt", ${stateOfRows} as state,
   coalesce(done.reason, parked.reason) as reason, done.evidence, done.status, done.ended_at as "endedAt",
-  done.suspect - 'rule' as suspect, job.ordering_key as "orderingKey", job.supersede,
+  done.suspect - 'rule' as suspect, job.ordering_key as "orderingKey", job.supersede, job.erased_at as "erasedAt",
   coalesce(done.dismissed_at, parked.dismissed_at) as "dismissedAt", done.replaced_by as "replacedBy",
   coalesce(done.attempts_used, running.attempts_used, parked.attempts_used, ready.attempts_used) as "attemptsUsed",
   coalesce(done.throttles, running.throttles, parked.throttles, ready.throttles) as throttles,

@@ -126,6 +126,7 @@ const jobSummaryExample = {
   created_at: sample.at,
   ended_at: sample.later,
   dismissed_at: null,
+  erased_at: null,
   replaced_by: null,
   superseded_by: null,
   overtaken: false,
@@ -241,6 +242,9 @@ export const jobSchema = z
     dismissed_at: instant
       .nullable()
       .describe('When a person dismissed the job. It is then no longer a dead letter. null: not dismissed'),
+    erased_at: instant
+      .nullable()
+      .describe('When the request and the answers of the job were erased; null: they were not'),
     replaced_by: z
       .uuid()
       .nullable()

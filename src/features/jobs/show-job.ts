@@ -81,6 +81,7 @@ function showCommon(job: JobSummary & Overtaking): Omit<z.output<typeof jobSumma
     created_at: job.createdAt.toISOString(),
     ended_at: iso(job.endedAt),
     dismissed_at: iso(job.dismissedAt),
+    erased_at: iso(job.erasedAt),
     replaced_by: job.reason === 'superseded' ? null : job.replacedBy,
     superseded_by: job.reason === 'superseded' ? job.replacedBy : null,
     overtaken: job.isOvertaken,

@@ -162,6 +162,7 @@ export class Feed {
       partition_key: answer.partitionKey,
       ordering_key: answer.orderingKey,
       evidence: answer.evidence,
+      erased_at: answer.erasedAt?.toISOString() ?? null,
       ...explainResult(answer),
     };
     const shown = { ...answer, metadata: answer.metadata ?? 'null' };

@@ -33,6 +33,7 @@ const resultSchema = answerSchema
     metadata: metadataSchema.nullable().describe('As given with the item; null: none was'),
     state: z.enum(['succeeded', 'failed', 'cancelled', 'expired', 'held']).describe('State of the job'),
     evidence: jobSchema.shape.evidence,
+    erased_at: jobSchema.shape.erased_at,
     message: z
       .string()
       .nullable()

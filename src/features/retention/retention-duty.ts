@@ -36,24 +36,27 @@ export function retentionDuty(options: RetentionOptions): Duty {
 
 async function runRound({ database, clock, logger, policy }: RetentionOptions, signal: AbortSignal): Promise<NextRun> {
   const deleted = { keys: 0, batches: 0, jobs: 0 };
+  let erasedJobs = 0;
   let searchMs = 0;
   let deleteMs = 0;
   let hasResults = false;
   let sinceMs = clock.monotonicMs();
-  for await (const { keys, batches, jobs, hasMovedResults } of retentionRound(database, policy, maxItems)) {
+  for await (const { keys, batches, jobs, erased = 0, hasMovedResults } of retentionRound(database, policy, maxItems)) {
     const tookMs = clock.monotonicMs() - sinceMs;
-    const isSearch = keys + batches + jobs === 0 && !hasMovedResults;
+    const isSearch = keys + batches + jobs + erased === 0 && !hasMovedResults;
     if (isSearch) searchMs += tookMs;
     else deleteMs += tookMs;
     if (hasMovedResults) hasResults = true;
     deleted.keys += keys;
     deleted.batches += batches;
     deleted.jobs += jobs;
+    erasedJobs += erased;
     if (isSearch || deleteMs < behindAfterMs) await clock.sleep(tookMs, signal);
     if (signal.aborted) break;
     sinceMs = clock.monotonicMs();
   }
   const isBusy = deleted.keys + deleted.batches + deleted.jobs > 0;
   if (isBusy) logger.info(deleted, 'past their retention: deleted');
-  return { pauseMs: Math.max(busyPauseMs, searchMs / searchShare), hasMore: isBusy || hasResults };
+  if (erasedJobs > 0) logger.info({ jobs: erasedJobs }, 'past SLUICE_ERASE_AFTER_DAYS: erased');
+  return { pauseMs: Math.max(busyPauseMs, searchMs / searchShare), hasMore: isBusy || hasResults || erasedJobs > 0 };
 }

@@ -12,6 +12,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { workers } from '../../db/schema.ts';
+import { eraseByAge } from '../erasure/erase-by-age.ts';
 
 /** How long rows are kept after the end of their job, in days. */
 export interface RetentionPolicy {
@@ -19,6 +20,8 @@ export interface RetentionPolicy {
   readonly retentionDays: number;
   /** For keys and receipts. They can be kept longer than their job. */
   readonly keyRetentionDays: number;
+  /** For the request and the answers of each job. Absent: as long as the job. */
+  readonly eraseAfterDays?: number | undefined;
 }
 
 /** The number of rows that a step has deleted. */
@@ -26,6 +29,8 @@ export interface Deleted {
   readonly keys: number;
   readonly batches: number;
   readonly jobs: number;
+  /** Jobs that it has erased. */
+  readonly erased?: number;
   /** The step has numbered or deleted results. */
   readonly hasMovedResults?: true;
 }
@@ -50,7 +55,7 @@ interface Limits {
 /** Runs one round. Yields after each step, so that the caller can pause or stop. */
 export async function* retentionRound(
   database: Database,
-  { retentionDays, keyRetentionDays }: RetentionPolicy,
+  { retentionDays, keyRetentionDays, eraseAfterDays }: RetentionPolicy,
   max: number,
 ): AsyncGenerator<Deleted, void> {
   const [before] = await database.query<Limits>(
@@ -58,6 +63,10 @@ export async function* retentionRound(
             (clock_timestamp() - make_interval(secs => $2::float8 * 86400))::text as keys`,
     [retentionDays, keyRetentionDays],
   );
+  // First, because only a job that still exists leads to all copies of its data.
+  if (eraseAfterDays !== undefined) {
+    for await (const erased of eraseByAge(database, eraseAfterDays)) yield { ...nothing, erased };
+  }
   // Results go before their jobs. Without readers, only this step gives them their positions.
   while (await call<boolean>(database, 'number_results($1)', [max])) yield ofResults;
   while ((await call<number>(database, 'delete_results($1, $2)', [before!.rows, max])) > 0) yield ofResults;

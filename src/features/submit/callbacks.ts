@@ -14,6 +14,7 @@ import type { Logger } from '../../system/logger.ts';
 import { isDone } from '../batches/batch-watches.ts';
 import { countBatches } from '../batches/get-batch.ts';
 import { showCounts } from '../batches/show-batch.ts';
+import { mayQuoteStops } from '../erasure/later-writes.ts';
 import type { EndedAgainCallback, EndedCallback, NeedsActionCallback } from './callback-schemas.ts';
 import { reportWaits } from './needed-actions.ts';
 import {
@@ -42,6 +43,9 @@ interface Report {
   readonly key: string;
   readonly body: EndedCallback | EndedAgainCallback | NeedsActionCallback;
 }
+
+/** A report quotes a message that may have been erased. The next check of its batch words it again. */
+class OutdatedReportError extends Error {}
 
 /** Runs one round and returns the number of stored jobs. */
 export async function storeCallbacks(database: Database, logger: Logger): Promise<number> {
@@ -114,9 +118,16 @@ async function reportNeededActions(database: Database, logger: Logger): Promise<
     const sent = check.sent + 1;
     const key = callbackKey(batchId, 'needs_action', sent);
     const body = { event: 'needs_action', ...showCounts(batch), causes: news.causes } as const;
-    const note = (client: TransactionClient) =>
-      noteReport(client, batchId, { sent, lastKey: key, reported: news.reported });
-    if (checkStored(logger, batchId, await insertBatch(database, batchOf(check, { key, body }), note))) stored += 1;
+    const quoted = news.causes.flatMap(({ cause, message }) => (cause === 'stopped' && message) || []);
+    const note = async (client: TransactionClient) => {
+      if (!(await mayQuoteStops(client, check.tenant, quoted))) throw new OutdatedReportError();
+      await noteReport(client, batchId, { sent, lastKey: key, reported: news.reported });
+    };
+    try {
+      if (checkStored(logger, batchId, await insertBatch(database, batchOf(check, { key, body }), note))) stored += 1;
+    } catch (error) {
+      if (!(error instanceof OutdatedReportError)) throw error;
+    }
   }
   return stored;
 }

@@ -20,7 +20,8 @@ export async function changedCells(
     const number = calls.numberOf(index);
     if (number > (numbers.at(-1) ?? 0)) break;
     const call = numbers.includes(number) ? known.callOf(known.rows.first[index]!) : undefined;
-    const job = call?.name && (await client!.getJob(call.name.jobId, { signal }).catch(unlessGone));
+    const found = call?.name && (await client!.getJob(call.name.jobId, { signal }).catch(unlessGone));
+    const job = found && !found.erased_at ? found : undefined;
     const changes = job ? differences(job.body, fields.body) : [];
     if (job && job.path !== fields.path) changes.unshift('the URL has changed');
     if (call?.isOverwritten && call.match === 'same') changes.push('a later call has written to its URL');

@@ -53,7 +53,7 @@ t.test('every route of the document has a method, and no method asks for another
       client.getBatchFile('ID'),
       client.getBatchFileInfo('ID'),
     ],
-    ...[client.cancelJobs(none), client.retryJobs(none), client.dismissJobs(none)],
+    ...[client.cancelJobs(none), client.retryJobs(none), client.dismissJobs(none), client.eraseJobs(none)],
     client.upstreamAliases('ID'),
     ...[client.accounts.list('ID').next(), client.accounts.get('ID', 'ID'), client.accounts.delete('ID', 'ID')],
     ...[client.accounts.put('ID', 'ID', none), client.accounts.patch('ID', 'ID', none)],

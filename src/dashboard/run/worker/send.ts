@@ -73,7 +73,10 @@ export async function send(upload: Order<'send'>['input'], context: Context): Pr
     }
     await carryOut(client, plan, submission.batchId!, signal);
     step('Storing the file');
-    await stored;
+    // A batch with an erased job gets no file.
+    await stored?.catch((error: unknown) => {
+      if (!(error instanceof SluiceError && error.code === 'conflict')) throw error;
+    });
     return { ...sent, batchId: submission.batchId! };
   };
 

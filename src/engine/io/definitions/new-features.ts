@@ -37,6 +37,7 @@ export const newFeatures: readonly NewFeature[] = [
     release1_1,
   ),
   ...newCredentials('standard_webhooks', ['secret'], release1_1),
+  { kind: 'api_keys', pointer: '/scopes/*', value: 'erase', since: release1_2 },
   { kind: 'upstreams', pointer: '/lookups', since: release1_2 },
   { kind: 'upstreams', pointer: '/packs/*/results/*/echoes', since: release1_2 },
   { kind: 'upstreams', pointer: '/packs/*/results/*/then', value: 'split', since: release1_2 },

@@ -1,5 +1,5 @@
 /**
- * Marks the verdicts whose job needs no retry, because it is superseded, replaced or overtaken. A retry would be refused.
+ * Marks the verdicts whose job needs no retry, because it is superseded, replaced, erased or overtaken. A retry would be refused.
  * Reads the database only if a verdict has a job that ended without success.
  */
 import type { Queryable } from '../../../db/database.ts';
@@ -14,6 +14,8 @@ export async function markUnretryable<T extends ItemVerdict>(client: Queryable, 
     `select u.id from unnest($1::uuid[]) u (id)
       where coalesce((select d.replaced_by is not null from sluice.done_jobs d where d.job_id = u.id),
                      (select r.reason = 'superseded' from sluice.receipts r where r.job_id = u.id))
+     union all
+     select unnest(${fn}.erased_among($1::uuid[]))
      union all
      select o.job_id from ${fn}.overtaken($1::uuid[]) o`,
     [ended],

@@ -18,6 +18,7 @@ import type { LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
 import type { LaneKey } from '../../../engine/io/definitions/lanes.ts';
 import type { Callback } from '../../../engine/model/jobs/callback.ts';
 import type { Issue } from '../../../system/errors.ts';
+import { eraseLateItems } from '../../erasure/later-writes.ts';
 import type { Intake } from './begin-intake.ts';
 import { insertCallback } from './callback-rows.ts';
 import { checkItems, groupKeysOf } from './check-items.ts';
@@ -97,6 +98,18 @@ export async function storeItems(
   const sent = batches.map(({ batchId, callback }) => callback && insertCallback(client, batchId, callback));
   const held = replaces ? await replaceJobs(client, replacing, rows) : none;
   if (orders !== null) sent.push(joinOrders(client, tenant, orders, rows));
+  // Only a stream can have a file before it has all its items.
+  const erasable = rows.filter(
+    ({ behind, label }) => behind?.kind === 'stored' && (label !== null || position.lines !== null),
+  );
+  if (erasable.length > 0)
+    sent.push(
+      eraseLateItems(
+        client,
+        tenant,
+        erasable.map(({ jobId }) => jobId!),
+      ),
+    );
   // Otherwise, `markUnretryable` may have to read.
   if (!replaces && !rows.some(hasFailedJob)) client.commitAhead();
   const [[inserted]] = await Promise.all([inserting, ...sent]);

@@ -177,7 +177,7 @@ t.test('each scope opens its own routes and no other: every route of the documen
     })),
   );
   const found = new Set(routes.map(({ scope }) => scope));
-  t.same([...found].sort(), ['accounts', 'admin', 'any', 'open', 'read', 'receipts', 'submit']);
+  t.same([...found].sort(), ['accounts', 'admin', 'any', 'erase', 'open', 'read', 'receipts', 'submit']);
   for (const scope of scopes) {
     const its = await tenantClient({ database, app }, 'acme', [scope]);
     const others = await tenantClient({ database, app }, 'acme', scopes.filter((each) => each !== scope) as Scope[]);

@@ -1,0 +1,51 @@
+-- A `needs_action` callback quotes the message of a stop (src/features/submit/needed-actions.ts). It does not say which
+-- job got that message, so it loses the message if an erased job was refused earlier, with that account and status.
+-- The callback is still delivered. Few jobs cause a stop, so most erasures read no callback.
+
+create function fn.erase_from_callbacks(p_jobs uuid[]) returns void language plpgsql as $$
+declare
+  refusal record;
+  changed uuid[];
+begin
+  for refusal in
+    select j.tenant, min(x.started_at) as since,
+           jsonb_build_object('cause', 'stopped', 'upstream', j.upstream, 'status', x.status,
+                              'accounts', array_remove(array[j.partition_key], '')) as cause
+      from (select a.job_id, a.status, a.started_at from sluice.attempts a
+             where a.job_id = any (p_jobs)
+               and (a.outcome = 'rejected' and a.charged = 'none'
+                    or a.outcome = 'unknown' and a.pack_id is not null and a.status between 400 and 499)
+            union all
+            select q.job_id, q.status, q.started_at from sluice.reconciliations q
+             where q.job_id = any (p_jobs) and q.verdict in ('throttled', 'unclear') and q.status is not null) x
+      join sluice.jobs j on j.id = any (array[x.job_id])
+     group by j.tenant, j.upstream, j.partition_key, x.status
+  loop
+    with callback as materialized (
+      select j.id, j.body::jsonb as body from sluice.jobs j
+       where j.id = any (array(select fn.action_callback_jobs(refusal.tenant)))
+         and j.key_source = 'derived' and j.created_at >= refusal.since),
+    updated as (
+      update sluice.jobs j set body = erased::text from callback c, fn.without_message(c.body, refusal.cause) erased
+       where j.id = any (array[c.id]) and erased <> c.body and j.erased_at is null returning j.id)
+    select array_agg(u.id) into changed from updated u;
+    -- The receiver may have repeated the message.
+    perform fn.erase_responses(changed);
+  end loop;
+end $$;
+
+-- The jobs of a tenant with the key of a `needs_action` callback (src/engine/model/jobs/callback.ts).
+create function fn.action_callback_jobs(p_tenant text) returns setof uuid language sql stable as $$
+  select k.job_id
+    from (select x.tenant, x.key, x.job_id from sluice.idempotency_keys x
+          union all
+          select x.tenant, x.key, x.job_id from sluice.former_keys x) k
+   where k.tenant = p_tenant and k.key ~ '^sluice-callback-.{36}-[0-9]+$'
+$$;
+
+-- The body of a callback, without the message of each cause that contains p_cause.
+create function fn.without_message(p_body jsonb, p_cause jsonb) returns jsonb language sql immutable as $$
+  select jsonb_set(p_body, '{causes}', jsonb_agg(
+           case when c.cause @> p_cause then c.cause || '{"message": null}' else c.cause end order by c.nth))
+    from jsonb_array_elements(p_body -> 'causes') with ordinality c (cause, nth)
+$$;

@@ -1,0 +1,95 @@
+-- Erases what the API has answered to jobs, with its copies in the other jobs of their packs, in stops and in targets.
+-- Those other jobs keep their own elements of a response.
+
+create function fn.erase_responses(p_jobs uuid[]) returns void language plpgsql strict as $$
+declare
+  v_packs uuid[];
+begin
+  -- Waits for the settle of a late outcome, so that the next statements see all that it has written.
+  perform fn.lock_attempts(p_jobs);
+  v_packs := fn.shared_packs(p_jobs);
+  if v_packs <> '{}' then perform fn.erase_shared_responses(v_packs, p_jobs); end if;
+  perform fn.erase_attempts(array_agg(a.job_id), array_agg(a.number))
+     from sluice.attempts a where a.job_id = any (p_jobs);
+  update sluice.reconciliations q set error = null, excerpt = null, truncated = true, sha256 = null, headers = null
+   where q.job_id = any (p_jobs);
+  delete from sluice.answers a where a.job_id = any (p_jobs);
+  perform fn.erase_evidence(fn.with_fellows(p_jobs));
+end $$;
+
+create function fn.lock_attempts(p_jobs uuid[]) returns void language plpgsql as $$
+begin
+  perform from sluice.attempts a where a.job_id = any (p_jobs) order by a.job_id, a.number for no key update;
+end $$;
+
+-- The packs in which these jobs were sent together with others.
+create function fn.shared_packs(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
+begin
+  return array(select distinct a.pack_id from sluice.attempts a where a.job_id = any (p_jobs) and a.pack_size > 1);
+end $$;
+
+-- These jobs, and all others of their packs.
+create function fn.with_fellows(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
+declare
+  v_packs uuid[] := fn.shared_packs(p_jobs);
+begin
+  return array(select unnest(p_jobs) union select unnest(p.job_ids) from sluice.packs p where p.id = any (v_packs));
+end $$;
+
+-- p_numbers has the number of an attempt for each element of p_jobs.
+create function fn.erase_attempts(p_jobs uuid[], p_numbers int[]) returns void language plpgsql strict as $$
+begin
+  with erased as (
+    update sluice.attempts a
+       set message = null, excerpt = null, sha256 = null, error = null, content_type = '', headers = null,
+           truncated = coalesce(a.status, a.late_status) is not null, is_erased = true
+      from unnest(p_jobs, p_numbers) u (job_id, number)
+     where a.job_id = any (array[u.job_id]) and a.number = u.number returning a.job_id, a.number),
+  bodies as (
+    delete from sluice.answers b using erased e where b.job_id = any (array[e.job_id]) and b.number = e.number)
+  update sluice.done_jobs d set message = null, suspect = null from erased e
+   where d.job_id = any (array[e.job_id]) and d.calls = e.number and num_nonnulls(d.message, d.suspect) > 0;
+end $$;
+
+-- Erases the responses to these packs from their jobs other than p_erased. Each job has a copy of the headers, and a
+-- job without an element has a copy of the body.
+create function fn.erase_shared_responses(p_packs uuid[], p_erased uuid[]) returns void language plpgsql as $$
+declare
+  v_others uuid[] := array(
+    select unnest(p.job_ids) from sluice.packs p where p.id = any (p_packs) except select unnest(p_erased));
+  v_deleted uuid[] := array(select unnest(v_others) except select j.id from sluice.jobs j where j.id = any (v_others));
+begin
+  -- Retention has left only a receipt and the long bodies of such a job. The digest shows what the receipt has.
+  if v_deleted <> '{}' then
+    update sluice.receipts r set excerpt = null, truncated = true, sha256 = null
+     where r.job_id = any (v_deleted) and r.sha256 = any (array(
+       select a.sha256 from sluice.attempts a
+        where a.job_id = any (p_erased) and a.pack_id = any (p_packs) and a.pack_list is null));
+    delete from sluice.answers b
+     where b.job_id = any (v_deleted) and b.number <> fn.number_of_question()
+       and (select r.attempts = b.number and r.sha256 is not null and coalesce(r.evidence, 'response') = 'response'
+              from sluice.receipts r where r.job_id = b.job_id) is not true;
+  end if;
+  perform fn.erase_attempts(array_agg(a.job_id), array_agg(a.number)) from sluice.attempts a
+    where a.job_id = any (v_others) and a.pack_id = any (p_packs) and a.pack_list is null
+      and coalesce(a.status, a.late_status) is not null;
+  update sluice.attempts a set headers = null
+   where a.job_id = any (v_others) and a.pack_id = any (p_packs) and a.headers is not null;
+end $$;
+
+-- Whether a stop or a target quotes a response to one of these jobs. A healthy lane has a row in neither table.
+create function fn.is_evidence(p_jobs uuid[]) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.stops s where s.message is not null and s.job_id = any (p_jobs))
+      or exists (select from sluice.targets t where t.header is not null and t.job_id = any (p_jobs));
+end $$;
+
+-- The stops and cooldowns stay in force. Their new versions make a settle read them again.
+create function fn.erase_evidence(p_jobs uuid[]) returns void language plpgsql strict as $$
+begin
+  update sluice.stops s set message = null where s.message is not null and s.job_id = any (p_jobs);
+  update sluice.targets t
+     set header = null, memory = jsonb_set(t.memory, '{quota,header}', '""', false), version = txid_current()
+   where t.header is not null and t.job_id = any (p_jobs);
+  update sluice.cooldowns c set header = null where c.header is not null and c.job_id = any (p_jobs);
+end $$;

@@ -1,0 +1,27 @@
+/** For transactions that store a text which an erasure may have removed (sql/erasure/later-writes.sql). */
+import { fn } from '../../db/functions.ts';
+import type { TransactionClient } from '../../db/transaction.ts';
+
+/** Call it after the items that name these jobs are inserted. */
+export async function eraseLateItems(
+  client: TransactionClient,
+  tenant: string,
+  jobIds: readonly string[],
+): Promise<void> {
+  await client.query(`select ${fn}.erase_late_items($1, $2)`, [tenant, jobIds], 'erase-late-items');
+}
+
+/** false: an item of the batch names an erased job. */
+export async function mayStoreFile(client: TransactionClient, tenant: string, batchId: string): Promise<boolean> {
+  return (await client.query(`select where ${fn}.hold_for_file($1, $2)`, [tenant, batchId])).length > 0;
+}
+
+/** false: a stop has lost one of these messages since it was read. */
+export async function mayQuoteStops(
+  client: TransactionClient,
+  tenant: string,
+  messages: readonly string[],
+): Promise<boolean> {
+  if (messages.length === 0) return true;
+  return (await client.query(`select where ${fn}.hold_stop_messages($1, $2)`, [tenant, messages])).length > 0;
+}

@@ -1,0 +1,16 @@
+/** Erasure on request. `erase-by-age.ts` is a part of the retention duty. */
+import type { FastifyInstance } from 'fastify';
+import { actionRoute } from '../actions/action-route.ts';
+import type { JobDependencies } from '../jobs/jobs.ts';
+import { eraseAction } from './erase-action.ts';
+
+export async function erasurePlugin(app: FastifyInstance, deps: JobDependencies): Promise<void> {
+  actionRoute(app, deps, eraseAction, {
+    name: 'erase',
+    scope: 'erase',
+    summary: 'Erase many jobs',
+    description:
+      'Removes the path, headers, body, label and metadata of each job, and all that the API has answered. This cannot be undone. It first cancels an unfinished job. A running job counts as skipped: begin again until no job is skipped. The answer is 409 while a worker of 1.1.0 is alive.',
+    errors: ['conflict'],
+  });
+}

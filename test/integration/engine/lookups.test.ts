@@ -88,6 +88,20 @@ t.test('ten unclear results hold the job, and a retry looks once more before it 
   t.same(await states(), { succeeded: 'ab' });
 });
 
+t.test('the lookup of a retry outlasts a passing error, and an unclear result keeps the doubt', async (t) => {
+  const { lose, define, after, repeat, act, states } = await setup(t, { lookups: [] });
+  await lose(order('a'));
+  await define({ lookups: [lookup] });
+  await act('a', 'retry');
+  await after(1000, response(408));
+  t.same(await after(1000, ({ method }) => (method === 'GET' ? listing('other') : response(429))), [
+    'GET /orders?ref=a',
+  ]);
+  t.same(await after(1000, response(409)), ['POST /orders']);
+  await repeat(1, findsAll);
+  t.same(await states(), { succeeded: 'a' }, 'the conflict was with its own record');
+});
+
 t.test('throttles, stops and an outage within for_s hold no job', async (t) => {
   const { lose, add, after, repeat, states } = await setup(t, { retry: { for_s: 86_400 } });
   await lose(order('a'));

@@ -78,6 +78,8 @@ function decideAnswer(search: Search, answer: UpstreamAnswer): Settlement {
     if (meaning === 'throttle' || meaning === 'stop') return afterRefusal(search, reading, error);
     if (meaning === 'unavailable') return { ...afterFailure(search, delayMs, error), code: 'unavailable' };
     if (status >= 500) return { ...afterFailure(search, delayMs, error), ...answered };
+    // Such an error may pass, so it is too early to send the call that a person has retried.
+    if (lookup && meaning === 'retry') return { ...askAgain(search, delayMs, error), ...answered };
   }
   return {
     ...afterFinding(search, found, { seen, status, delayMs }),
@@ -152,7 +154,8 @@ function sendAgain(search: Search, verdict: ReconcileVerdict, error: string | nu
   return {
     ...asked(search, verdict, error),
     next: isOver ? exhausted : { kind: 'ready' },
-    outcomeUnknown: isOver && verdict !== 'absent',
+    // With `reconcile`, a job that stays in doubt would search again instead.
+    outcomeUnknown: verdict !== 'absent' && (isOver || upstream.reconcile === null),
     ...(job.asksFirst && { asksFirst: false }),
   };
 }

@@ -29,6 +29,7 @@ export async function jobActions(scene: Scene, { jobs }: Options): Promise<void>
     'a retry': () => client.retryJobs({ ...filter, state: 'cancelled' }),
     'a second cancel': () => client.cancelJobs(filter),
     'a dismissal': () => client.dismissJobs(filter),
+    'an erasure': () => client.eraseJobs(filter),
   })) {
     const { changed, tookMs, others } = await besideCalls(other, act);
     const ratio = tookMs / stored.tookMs;

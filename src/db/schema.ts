@@ -843,7 +843,7 @@ export const jobs = sluice.table(
   },
   (t) => [
     index('jobs_batch').on(t.batchId, t.itemIndex, t.id),
-    // Ids ascend with acceptance, so these give the newest first; see list-jobs.ts for which of them leads when.
+    // Ids ascend with acceptance, so these give the newest first; see leads.ts for which of them leads when.
     index('jobs_newest').on(sql.raw(jobsKind('tenant', 'queue', 'upstream')), t.id),
     index('jobs_ordering_key')
       .on(sql.raw(orderingKind('tenant', 'ordering_key')), t.id)

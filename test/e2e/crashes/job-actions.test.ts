@@ -10,6 +10,7 @@ const actions = [
   ['retryJobs', { ...filter, state: 'cancelled' }, 'before_commit', (job) => job.state === 'ready'],
   ['cancelJobs', filter, 'before_commit', (job) => job.state === 'cancelled'],
   ['dismissJobs', filter, 'after_commit', (job) => job.dismissed_at !== null],
+  ['eraseJobs', filter, 'before_commit', (job) => job.erased_at !== null],
 ] as const;
 
 t.test('a kill in the middle of an action loses nothing', async (t) => {

@@ -107,7 +107,9 @@ begin
              f.job_id in (select o.job_id from fn.overtaken(fn.ordered_failures(p_tenant, p_batch)) o) as is_overtaken
         from failure f group by 1, f.state, is_overtaken)
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id,
-           coalesce(a.question_message, a.seal_message, a.message, a.error),
+           case when f.state = 'held' and j.pack_cap = 1 and a.pack_size > 1 and a.status / 100 = 4
+                then 'its whole pack was refused (explain the job to see whether split_on helps): ' else '' end
+             || coalesce(a.question_message, a.seal_message, a.message, a.error),
            a.status is not null and a.rule is null and fn.has_success_near(g.first_id, j.upstream),
            (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = g.first_id)) is true, a.code,
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u

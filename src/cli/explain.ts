@@ -58,7 +58,10 @@ export function explanationLines(job: Job, { waiting_on, failing, pack, cancelle
   ];
   const last = attempts.at(-1);
   if (last !== undefined) {
-    const said = [last.status, last.message ?? last.error].filter((part) => part != null).join(' ');
+    const text = last.message ?? last.error;
+    const said = [text?.startsWith(`${last.status} `) ? null : last.status, text]
+      .filter((part) => part != null)
+      .join(' ');
     lines.push(
       `call ${last.number} at ${last.started_at}: ${last.outcome}${said === '' ? '' : `, ${shortMessage(said)}`}`,
     );

@@ -59,8 +59,9 @@ function adviceFor({ id, isHeldWhole, keyAgeMs, keyTtlSeconds }: PackFacts): str
 function cureFor({ size, cap, status, splitOn, hasElement, hasEarlierDoubt }: PackFacts): string {
   if (size === 1 || cap !== 1 || hasElement || hasEarlierDoubt || status === null || status < 300) return '';
   const fate = fateOf({ meaning: 'fail', status, rule: null }, { isRepeatable: false, isSealed: false, splitOn });
-  const split = ` If the API applies nothing when it answers ${status}, add ${status} to split_on in the entry of packs, and then retry the jobs.`;
-  return `${fate === 'refused_in_doubt' ? split : ''} If a ${status} has a result for each job, decide these jobs first. For later packs, then name it in statuses, beside the 2xx that the API uses.`;
+  const declare = fate === 'refused_in_doubt' ? `add ${status} to split_on in the entry of packs, and then ` : '';
+  const split = ` If the API applies nothing when it answers ${status}, ${declare}retry the jobs. Each then goes alone, as a new call.`;
+  return `${fate === 'as_the_call' ? '' : split} If a ${status} has a result for each job, decide these jobs first. For later packs, then name it in statuses, beside the 2xx that the API uses.`;
 }
 
 function jobs(count: number): string {

@@ -128,6 +128,7 @@ t.test('jobs that are held after a refusal go alone when a person retries them',
   await store.add(...elements('abc'));
   await store.work(response(409));
   t.match(await advice(store), /add 409 to split_on/);
+  t.match((await store.get('/admin/dead-letter/groups')).body.items[0].message, /split_on/);
   await store.send('/admin/dead-letter/redrive', { filter: { state: 'held' } });
   t.strictSame(await store.drain(refusing('b', response(409))), ['a', 'b', 'c']);
 });

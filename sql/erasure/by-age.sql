@@ -1,4 +1,4 @@
--- Finds the jobs that SLUICE_ERASE_AFTER_DAYS erases (src/features/erasure/erase-by-age.ts). An index by the time of
+-- Finds the jobs that SLUICE_ERASE_AFTER_DAYS erases (src/features/retention/erase-by-age.ts). An index by the time of
 -- their end would slow down every settle. But no job ends before it is accepted, so one walk goes through the jobs by
 -- id, and puts each into `erasure_checks` when it is old enough. A job that is not yet due stays there until it can be.
 

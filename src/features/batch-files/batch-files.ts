@@ -8,10 +8,10 @@ import type { Database } from '../../db/database.ts';
 import { orm } from '../../db/orm.ts';
 import { batches, batchFiles } from '../../db/schema.ts';
 import { inTransaction } from '../../db/transaction.ts';
+import { mayStoreFile } from '../../engine/io/jobs/after-erasure.ts';
 import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { requireBatch } from '../batches/get-batch.ts';
-import { mayStoreFile } from '../erasure/later-writes.ts';
 import type { BatchFile, FileSettings } from './schemas.ts';
 
 const partBytes = 524_288;

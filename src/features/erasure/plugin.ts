@@ -1,4 +1,4 @@
-/** Erasure on request. `erase-by-age.ts` is a part of the retention duty. */
+/** Erasure on request. The erasure by age is in `retention/erase-by-age.ts`. */
 import type { FastifyInstance } from 'fastify';
 import { actionRoute } from '../actions/action-route.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';

@@ -12,7 +12,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { workers } from '../../db/schema.ts';
-import { eraseByAge } from '../erasure/erase-by-age.ts';
+import { eraseByAge } from './erase-by-age.ts';
 
 /** How long rows are kept after the end of their job, in days. */
 export interface RetentionPolicy {

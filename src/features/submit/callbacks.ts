@@ -7,6 +7,7 @@ import type { Database } from '../../db/database.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import { fingerprint } from '../../engine/decisions/items/idempotency.ts';
 import { type BatchVerdict, defaultQueue } from '../../engine/decisions/items/submission.ts';
+import { mayQuoteStops } from '../../engine/io/jobs/after-erasure.ts';
 import { callbackAttempts, callbackKey } from '../../engine/model/jobs/callback.ts';
 import { noCallOptions } from '../../engine/model/jobs/job.ts';
 import { defaultTenant } from '../../system/access.ts';
@@ -14,7 +15,6 @@ import type { Logger } from '../../system/logger.ts';
 import { isDone } from '../batches/batch-watches.ts';
 import { countBatches } from '../batches/get-batch.ts';
 import { showCounts } from '../batches/show-batch.ts';
-import { mayQuoteStops } from '../erasure/later-writes.ts';
 import type { EndedAgainCallback, EndedCallback, NeedsActionCallback } from './callback-schemas.ts';
 import { reportWaits } from './needed-actions.ts';
 import {

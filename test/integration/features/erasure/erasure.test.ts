@@ -4,7 +4,7 @@ import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { runAttempt } from '../../../../src/engine/io/attempt/run-attempt.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
-import { eraseByAge } from '../../../../src/features/erasure/erase-by-age.ts';
+import { eraseByAge } from '../../../../src/features/retention/erase-by-age.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { newWorker, waitsForALock } from '../../../support/claims.ts';

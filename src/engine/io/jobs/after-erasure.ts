@@ -1,6 +1,6 @@
 /** For transactions that store a text which an erasure may have removed (sql/erasure/later-writes.sql). */
-import { fn } from '../../db/functions.ts';
-import type { TransactionClient } from '../../db/transaction.ts';
+import { fn } from '../../../db/functions.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
 
 /** Call it after the items that name these jobs are inserted. */
 export async function eraseLateItems(

@@ -1,4 +1,4 @@
--- Erases jobs: their requests, their responses, and every copy of either. One transaction does all of it for a job, so
+-- Erases jobs: their requests, their responses, and every copy of either. One transaction does all this for a job, so
 -- a job with `erased_at` needs no more work. test/unit/features/erasure/columns.test.ts lists what goes and what stays.
 -- later-writes.sql keeps out what arrives during or after an erasure.
 

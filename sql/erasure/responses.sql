@@ -48,7 +48,7 @@ begin
   bodies as (
     delete from sluice.answers b using erased e where b.job_id = any (array[e.job_id]) and b.number = e.number)
   update sluice.done_jobs d set message = null, suspect = null from erased e
-   where d.job_id = any (array[e.job_id]) and d.calls = e.number and num_nonnulls(d.message, d.suspect) > 0;
+   where d.job_id = any (array[e.job_id]) and d.calls = e.number and (d.message is not null or d.suspect is not null);
 end $$;
 
 -- Erases the responses to these packs from their jobs other than p_erased. Each job has a copy of the headers, and a

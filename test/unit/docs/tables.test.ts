@@ -56,6 +56,7 @@ const defaults: Readonly<Record<string, (config: Config) => string>> = {
   SLUICE_POOL_MAX: ({ poolMax }) => String(poolMax),
   SLUICE_RETENTION_DAYS: ({ retentionDays }) => String(retentionDays),
   SLUICE_KEY_RETENTION_DAYS: ({ keyRetentionDays }) => String(keyRetentionDays),
+  SLUICE_ERASE_AFTER_DAYS: ({ eraseAfterDays }) => String(eraseAfterDays ?? 'none'),
   SLUICE_CALLBACK_SECRET: ({ signsCallbacks }) => (signsCallbacks ? 'set' : 'none'),
   SLUICE_INTAKE_PER_MINUTE: ({ intakePerMinute }) => String(intakePerMinute ?? 'none'),
   SLUICE_SHED_DELAY_MS: ({ shedDelayMs }) => String(shedDelayMs ?? 'never'),

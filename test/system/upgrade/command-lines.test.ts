@@ -1,6 +1,7 @@
 /** The command line of each release works with this service. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { numberedItems } from '../../support/client.ts';
 import { startFleet } from '../../support/fleet.ts';
@@ -16,6 +17,8 @@ t.test('`submit --wait` ends with 0 after successes, and with 5 after a stop', a
   for (const release of releases) {
     await t.test(release, needsCommit(release), async (t) => {
       const main = releaseFile(release, 'dist/main.js');
+      // A build blocks this process. Within two turns, it sees that the service has closed its idle connection.
+      await setImmediate(await setImmediate());
       const file = join(t.testdir(), 'items.ndjson');
       for (const [path, expected] of Object.entries({ charges: 0, refused: 5 })) {
         const name = `${path}-${release}`;

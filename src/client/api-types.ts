@@ -4569,6 +4569,8 @@ export interface Upstream {
      * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
      */
     key?: string;
+    /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
+    without_key?: "alone";
     /**
      * An element does no harm if the API gets it twice, as with an upsert
      * @default false
@@ -4598,6 +4600,12 @@ export interface Upstream {
        * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
        */
       key?: string;
+      /**
+       * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
+       * @maxLength 512
+       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       */
+      request_key?: string;
       /**
        * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
        * @maxLength 512
@@ -5182,6 +5190,8 @@ export interface UpstreamDefinitionInput {
      * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
      */
     key?: string;
+    /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
+    without_key?: "alone";
     /**
      * An element does no harm if the API gets it twice, as with an upsert
      * @default false
@@ -5211,6 +5221,12 @@ export interface UpstreamDefinitionInput {
        * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
        */
       key?: string;
+      /**
+       * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
+       * @maxLength 512
+       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       */
+      request_key?: string;
       /**
        * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
        * @maxLength 512
@@ -5693,6 +5709,8 @@ export interface UpstreamPatchInput {
          * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
          */
         key?: string;
+        /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
+        without_key?: "alone";
         /**
          * An element does no harm if the API gets it twice, as with an upsert
          * @default false
@@ -5722,6 +5740,12 @@ export interface UpstreamPatchInput {
            * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
            */
           key?: string;
+          /**
+           * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
+           * @maxLength 512
+           * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+           */
+          request_key?: string;
           /**
            * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
            * @maxLength 512

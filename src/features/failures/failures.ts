@@ -1,4 +1,4 @@
-/** Groups failures by cause, and selects those of a batch or a group for a retry or a dismissal. */
+/** Groups failures by cause, and selects them by batch or by group for a retry or a dismissal. */
 
 import { ProblemError } from '../../system/errors.ts';
 import { type ActionResult, actOnJobs, idsOf, type JobAction, withIds } from '../actions/act-on-jobs.ts';

@@ -78,7 +78,7 @@ export function readCauses(database: Database, tenant: string, jobIds: readonly 
   return database.query<FailureCause>(`select * from ${fn}.failure_causes($1, $2::uuid[])`, [tenant, jobIds]);
 }
 
-/** Those of these jobs that are in one of these states, and not dismissed. */
+/** The given jobs that are in one of these states, and not dismissed. */
 export async function findFailures(
   database: Database,
   tenant: string,

@@ -233,7 +233,8 @@ const moveText = `
            asks_first = not $3 and (j.asks_first or g.renewed and g.outcome_unknown)
                         and ${fn}.may_look_up(j, a.lane_id, g.first_sent_at),
            sealed_pack = case when not $3 then
-             coalesce(j.sealed_pack, case when not g.renewed and not j.asks_first then ${fn}.seal_without_pack(j.id, g.calls) end) end,
+             coalesce(j.sealed_pack, case when not g.renewed and not (j.asks_first and ${fn}.may_look_up(j, a.lane_id, g.first_sent_at))
+                                          then ${fn}.seal_without_pack(j.id, g.calls) end) end,
            expires_at = case when j.expires_at > c.now then j.expires_at end
       from gone g join asked a on a.job_id = g.job_id cross join clock c
      where j.id = g.job_id

@@ -7,7 +7,7 @@
  * 5. queue and upstream (`jobs_newest`, with a number for tenant, queue and upstream, so that small ones are found quickly)
  *
  * Partition keys, paths and metadata have no index, because it would slow down the intake. Ready jobs have no index by age,
- * because every claim would have to update it. If they are not among the next jobs, each page reads all those of their lanes.
+ * because every claim would have to update it. If they are not among the next jobs, each page reads their whole lanes.
  */
 import { fn } from '../../db/functions.ts';
 import { jobsKind, orderingKind } from '../../db/jobs-kind.ts';
@@ -64,7 +64,7 @@ const leads = {
        and j.ordering_key is not null`,
   status: ({ lastCallStatus }, values) => `
     select a.job_id as id from sluice.attempts a where a.status = ${values.add(lastCallStatus)}`,
-  // `jobs_batch` orders the jobs of a stream by id, and those of a JSON batch by their items, with which the ids ascend.
+  // `jobs_batch` orders the jobs of a stream by id, and the jobs of a JSON batch by their items, with which the ids ascend.
   batch: ({ batchId }, values, next) => {
     const ofBatch = `select j.id, j.item_index from sluice.jobs j where j.batch_id = ${values.add(batchId)}`;
     return `${next(`${ofBatch} and j.item_index = -1`)} union all ${next(`${ofBatch} and j.item_index >= 0`, 'item_index')}`;

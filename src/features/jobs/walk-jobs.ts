@@ -28,7 +28,7 @@ export interface JobPage<T> {
   readonly next: string | null;
 }
 
-/** What to read of each job. `columns` has `id`, and `joins` has those of `jobRows` over `candidate.id`. */
+/** What to read of each job. `columns` has `id`, and `joins` includes `jobRows` over `candidate.id`. */
 export interface JobColumns {
   readonly columns: string;
   readonly joins: string;

@@ -131,9 +131,11 @@ for (const call of hubspotCalls('update')) {
     const [a, b, c] = [
       { id: 'a' },
       { category: 'OBJECT_NOT_FOUND', context: { ids: ['b'] } },
-      { id: 'c', objectWriteTraceId: 'c' },
+      { id: 'c', objectWriteTraceId: 'a' },
     ];
-    t.same(judge('hubspot', call, 207, { results: [c, a], errors: [b] }), { fates: partly, answers: [a, b, c] });
+    // Each trace id is the id of another record.
+    const sent = ['ab', 'bc', 'ca'].map(([id, objectWriteTraceId]) => ({ id, objectWriteTraceId }));
+    t.same(judge('hubspot', call, 207, { results: [c, a], errors: [b] }, sent), { fates: partly, answers: [a, b, c] });
   });
 }
 

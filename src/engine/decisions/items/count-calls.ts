@@ -128,6 +128,7 @@ function describeElement(job: CountedJob, packs: readonly PackEntry[] | undefine
   const headers = Object.entries(job.headers ?? {}).sort();
   const { method, path, timeoutMs, supersede = false, payloadVersion, orderingKey } = job;
   const key = packKeyOf(element, entry);
+  if (key === null && entry.key !== undefined) return null;
   return {
     entry,
     kind: JSON.stringify([method, path, headers, timeoutMs, supersede, payloadVersion, outside]),

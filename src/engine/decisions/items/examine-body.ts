@@ -48,7 +48,7 @@ function packKeyIssue(job: ExaminedJob, rules: BodyRules): Issue | null {
 
 function keyedEntryOf(job: ExaminedJob, { packs }: BodyRules): PackEntry | undefined {
   const entry = packs && job.body !== null && !job.bodyIsText ? findPackEntry(packs, job) : undefined;
-  return entry?.key === undefined ? undefined : entry;
+  return entry?.key === undefined || entry.without_key === 'alone' ? undefined : entry;
 }
 
 /** The costs of a live call, whose body is sent as these bytes. */

@@ -52,7 +52,6 @@ export function readResults(entry: PackEntry, sent: readonly Buffer[], body: Buf
   const arrays = body.length < 100 && start === '' ? [] : jsonAt(body, pointers);
   if (arrays === null) return allInDoubt('the response is not JSON', hasLists && /^[[{]/.test(start));
 
-  const positions = positionsByKey(sent.map((element) => packKeyOf(element, entry)));
   const named = sent.map((): Element[] => []);
   let namesLeft = maxNames;
   let hasStray = false;
@@ -74,6 +73,8 @@ export function readResults(entry: PackEntry, sent: readonly Buffer[], body: Buf
     }
     if (list.echoes?.some((pointer) => echoesAnother(pointer, sent, elements)))
       misfit ??= `the list "${list.list}" of the response has another order than the request`;
+    const key = list.key === undefined || elements.length === 0 ? undefined : (list.request_key ?? entry.key);
+    const positions = positionsByKey(sent.map((element) => packKeyOf(element, { key })));
     for (const [at, bytes] of elements.entries()) {
       const jobs = jobsNamedBy(bytes, at, list, positions)?.map((position) => named[position ?? -1]);
       namesLeft -= jobs?.length || 1;

@@ -36,6 +36,9 @@ const resultListSchema = z
       .describe(
         "Points to the value in an element that repeats the job's `key`. A segment `*` matches any member or index",
       ),
+    request_key: jsonPointerOrRootSchema
+      .optional()
+      .describe("Points to the value in the job's element that `key` repeats. Default: the `key` of the entry"),
     index: jsonPointerOrRootSchema
       .optional()
       .describe(
@@ -57,6 +60,10 @@ const resultListSchema = z
   .refine(({ key, index }) => key === undefined || index === undefined, {
     path: ['index'],
     message: 'is not allowed together with key',
+  })
+  .refine(({ key, request_key }) => request_key === undefined || key !== undefined, {
+    path: ['request_key'],
+    message: 'needs a key in the same list',
   })
   .refine((list) => list.echoes === undefined || isByPosition(list), {
     path: ['echoes'],
@@ -83,6 +90,10 @@ export const packEntrySchema = z
     key: jsonPointerOrRootSchema
       .optional()
       .describe('Points to the text or number that identifies an element. No call has the same value twice'),
+    without_key: z
+      .literal('alone')
+      .optional()
+      .describe('An item whose element has no value at `key` is an ordinary call. Default: it is rejected'),
     repeatable: z
       .boolean()
       .default(false)

@@ -178,3 +178,23 @@ t.test('lists with very many elements or keys are not read', async (t) => {
   await store.work(response(200, [['c', 'd'], ...Array(3).fill(Array(20_000).fill(0))]));
   t.strictSame(await store.states(), { held: 'abcd' });
 });
+
+t.test('a list can name jobs by another value, and an item without the key can go alone', async (t) => {
+  const results = [{ list: '', key: '', request_key: '/record', then: 'success' }];
+  const store = await usePackedJobs(t, withoutKeys, { results, without_key: 'alone' });
+  const inputs = [{ id: 1, record: 2 }, { id: 2, record: 3 }, { record: 4 }];
+  await store.add(...inputs.map((input, at) => element('abc'[at]!, { body: { inputs: [input] } })));
+  t.strictSame(await store.names(response(200, [2])), ['ab', 'c']);
+  t.strictSame(await store.states(), { succeeded: 'ac', held: 'b' });
+});
+
+t.test('a job that was cancelled before its lookup is held again if the lookup is gone', async (t) => {
+  const lookups = [{ method: 'POST', path: '/bulk/*', key: '/inputs/0/id', get: '/find/{key}' }];
+  const store = await usePackedJobs(t, { ...withoutKeys, lookups });
+  await store.add(...elements('ab'));
+  await store.work(lost);
+  for (const name of 'ab') await store.act(name, 'cancel');
+  await store.define({ lookups: undefined });
+  await store.act('a', 'retry');
+  t.strictSame([await store.names(), await store.states()], [[], { held: 'a', cancelled: 'b' }]);
+});

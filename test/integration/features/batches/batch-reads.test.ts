@@ -279,6 +279,7 @@ t.test(
       job_id,
       costs: null,
       dismissed_at: null,
+      erased_at: null,
       replaced_by: null,
       metadata: null,
       ordering_key: null,

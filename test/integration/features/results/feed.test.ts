@@ -28,6 +28,7 @@ t.test('a result has the fields of its item and its answer', async (t) => {
       state: 'succeeded',
       reason: null,
       evidence: 'response',
+      erased_at: null,
       status: 200,
       message: null,
       suspect: null,

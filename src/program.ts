@@ -8,6 +8,7 @@ import { demoCommand } from './cli/demo.ts';
 import { explainCommand } from './cli/explain.ts';
 import { failureActionCommand } from './cli/failure-action.ts';
 import { failuresCommand } from './cli/failures.ts';
+import { jobsCommand } from './cli/jobs.ts';
 import { migrateCommand } from './cli/migrate.ts';
 import { presetsCommand } from './cli/presets.ts';
 import { reencryptCommand } from './cli/reencrypt.ts';
@@ -32,11 +33,12 @@ export function createProgram(): Command {
     .addCommand(failureActionCommand('dismiss'))
     .addCommand(serveCommand())
     .addCommand(demoCommand())
-    .commandsGroup('More for batches:')
+    .commandsGroup('More for batches and jobs:')
     .addCommand(submitCommand())
     .addCommand(watchCommand())
     .addCommand(explainCommand())
     .addCommand(resumeCommand())
+    .addCommand(jobsCommand())
     .commandsGroup('Setup and maintenance:')
     .addCommand(presetsCommand())
     .addCommand(checkCommand())

@@ -1,7 +1,7 @@
 /** `sluice explain KEY`: shows the state of one call, and what it waits for. */
 
 import { Command } from 'commander';
-import type { Explanation, Job, SluiceClient } from '../client/index.ts';
+import { type Explanation, type Job, type SluiceClient, SluiceError } from '../client/index.ts';
 import { print } from '../system/terminal.ts';
 import { shortMessage } from './failure-lines.ts';
 import {
@@ -13,6 +13,7 @@ import {
   type ServiceOptions,
 } from './run-client-command.ts';
 import { fullJobId } from './short-ids.ts';
+import { tenantAdvice } from './tenant-advice.ts';
 
 const help = `
 Exit codes:
@@ -36,7 +37,10 @@ export function explainCommand(): Command {
         const [job, explanation] = await Promise.all([
           client.getJob(jobId, { signal }),
           client.explainJob(jobId, { signal }),
-        ]);
+        ]).catch(async (error: unknown) => {
+          if (error instanceof SluiceError && error.status === 404) print(await tenantAdvice(client, signal), 'stderr');
+          throw error;
+        });
         print(explanationLines(job, explanation));
         return exitCodes.ok;
       }),
@@ -68,6 +72,7 @@ export function explanationLines(job: Job, { waiting_on, failing, pack, cancelle
     if (last.pack_id) lines.push(`pack ${last.pack_id}, size ${last.pack_size}`);
   }
   // An earlier release has no such fields.
+  if (job.erased_at) lines.push(`erased at ${job.erased_at}`);
   if (pack) lines.push(pack);
   if (cancelled_in_doubt) lines.push('Its call may have taken effect, so a retry can apply it twice.');
   if (failing) lines.push(failing.replace(/\s+/g, ' '));

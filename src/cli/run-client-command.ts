@@ -51,7 +51,11 @@ export function clientCommand(command: Command): Command {
   return command
     .option('--url <url>', 'address of the service (default: SLUICE_URL, else http://127.0.0.1:3000)')
     .option('--tenant <name>', 'act for this tenant; needs an API key with the scope admin')
-    .exitOverride((error: CommanderError) => process.exit(error.exitCode === 0 ? exitCodes.ok : exitCodes.usage));
+    .exitOverride(exitWithUsageCode);
+}
+
+export function exitWithUsageCode(error: CommanderError): never {
+  process.exit(error.exitCode === 0 ? exitCodes.ok : exitCodes.usage);
 }
 
 export const clientHelp = `

@@ -45,6 +45,7 @@ import type {
 import { SluiceError } from './errors.ts';
 import { type FollowOptions, followEvents } from './events.ts';
 import { actOnJobs, eraseJobs, type JobActionOptions, type JobsFilter, type JobsTotal } from './job-actions.ts';
+import { jsonText } from './json-text.ts';
 import { checkNames } from './known-options.ts';
 import { type LiveFetchOptions, liveFetch } from './live-fetch.ts';
 import { decodeLines } from './ndjson.ts';
@@ -378,10 +379,11 @@ export class SluiceClient {
 
   /** Newest first. */
   listJobs(
-    filter: Omit<ListJobsParams, 'cursor' | 'limit'> = {},
+    filter: Omit<ListJobsParams, 'cursor' | 'limit' | 'metadata'> & { readonly metadata?: JobsFilter['metadata'] } = {},
     options: CallOptions = {},
   ): AsyncGenerator<JobSummary> {
-    return itemsOf(this.#transport, '/v1/jobs', filter, options);
+    const metadata = typeof filter.metadata === 'object' ? jsonText(filter.metadata) : filter.metadata;
+    return itemsOf(this.#transport, '/v1/jobs', { ...filter, metadata }, options);
   }
 
   /** The calls whose keys have a prefix, in the order of the keys. */

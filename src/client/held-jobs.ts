@@ -16,6 +16,13 @@ interface Selection {
   readonly reason?: string;
 }
 
+/** The warning before a retry of all jobs that a filter selects; undefined: it needs none. */
+export function repeatWarning({ state, reason }: Selection): string | undefined {
+  if (state === 'cancelled') return cancelledInDoubtNote;
+  if (state !== 'held' || !mayHaveTakenEffect(reason)) return undefined;
+  return 'Held calls may have taken effect, so a retry can apply them twice. Look in the records of the API first.';
+}
+
 /**
  * How many of the jobs that a filter selects are held, and may have taken effect.
  * @param count the dry run of a retry

@@ -23,7 +23,7 @@ const erasePauses = { firstMs: 250, maxMs: 5_000 };
 
 /** Begins again until no job is skipped. `skipped` counts only the jobs of the last pass. */
 export async function eraseJobs(
-  transport: Transport,
+  transport: Pick<Transport, 'call'>,
   filter: JobsFilter,
   options: JobActionOptions,
 ): Promise<JobsTotal> {
@@ -36,7 +36,7 @@ export async function eraseJobs(
 }
 
 export async function actOnJobs(
-  transport: Transport,
+  transport: Pick<Transport, 'call'>,
   action: string,
   filter: JobsFilter,
   options: JobActionOptions,

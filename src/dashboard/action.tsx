@@ -14,11 +14,14 @@ export interface ActionProps {
   readonly run: () => Promise<string>;
   /** The text of the dialog before the action. undefined: no dialog. */
   readonly ask?: (() => Promise<ComponentChildren>) | undefined;
+  /** The label of a box that a person must tick in the dialog, if the action destroys data. */
+  readonly confirmation?: string | undefined;
   readonly main?: boolean;
 }
 
-export function Action({ children, run, ask, main = false }: ActionProps) {
+export function Action({ children, run, ask, confirmation, main = false }: ActionProps) {
   const busy = useSignal(false);
+  const isConfirmed = useSignal(false);
   const question = useSignal<ComponentChildren>(null);
   const dialog = useRef<HTMLDialogElement>(null);
 
@@ -42,8 +45,10 @@ export function Action({ children, run, ask, main = false }: ActionProps) {
     ask === undefined
       ? act()
       : attempt(async () => {
+          isConfirmed.value = false;
           question.value = await ask();
-          dialog.current!.showModal();
+          // The visitor may have left during a long count.
+          dialog.current?.showModal();
         });
 
   return (
@@ -56,8 +61,25 @@ export function Action({ children, run, ask, main = false }: ActionProps) {
         <dialog ref={dialog} aria-label={children}>
           <h2>{children}</h2>
           {question.value}
+          {confirmation !== undefined && (
+            <label class="confirmation">
+              <input
+                type="checkbox"
+                checked={isConfirmed.value}
+                onChange={({ currentTarget }) => {
+                  isConfirmed.value = currentTarget.checked;
+                }}
+              />
+              {confirmation}
+            </label>
+          )}
           <div class="buttons">
-            <button type="button" class="main" onClick={act}>
+            <button
+              type="button"
+              class="main"
+              disabled={confirmation !== undefined && !isConfirmed.value}
+              onClick={act}
+            >
               {children}
             </button>
             <button type="button" onClick={() => dialog.current!.close()}>

@@ -47,10 +47,15 @@ export interface Request {
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
+  readonly timeoutMs?: number;
 }
 
-export async function call<T>(method: string, path: string, { signal, ...request }: Request = {}): Promise<T> {
-  const signals = [AbortSignal.timeout(longestAnswerMs), ...(signal ? [signal] : [])];
+export async function call<T>(
+  method: string,
+  path: string,
+  { signal, timeoutMs = longestAnswerMs, ...request }: Request = {},
+): Promise<T> {
+  const signals = [AbortSignal.timeout(timeoutMs), ...(signal ? [signal] : [])];
   try {
     const { status, headers, body } = await transport.value.send<T>(method, path, {
       ...request,

@@ -18,6 +18,7 @@ import { Upstreams } from './pages/upstreams.tsx';
 import { Workers } from './pages/workers.tsx';
 import { link, type Route, route } from './route.ts';
 import { Matches, Search } from './search.tsx';
+import { useTenantWithWork } from './tenant-with-work.tsx';
 import { TenantSwitch } from './tenants.tsx';
 import { tick } from './time.tsx';
 
@@ -31,6 +32,7 @@ const FormPage = onDemand(async () => (await import('./forms/pages.tsx')).FormPa
 
 function App() {
   const access = useAccess();
+  useTenantWithWork();
   const { id, query } = route.value;
   const page = route.value.page || (usablePages()[0]?.[0] ?? '');
   const main = useRef<HTMLElement>(null);
@@ -64,7 +66,7 @@ function App() {
         ) : (
           <Loaded from={access}>{() => <Page page={page} id={id} query={query} />}</Loaded>
         )}
-        {access.error !== undefined && chosenTenant !== undefined && <a href={baseUrl}>Open the tenant of your key</a>}
+        {access.error !== undefined && chosenTenant !== undefined && <a href={baseUrl}>Leave this tenant</a>}
       </main>
       <footer>
         <span>Times are local. Point at one to see it in UTC.</span>

@@ -1,4 +1,4 @@
-/** A list shows one tenant. If it is empty, an operator learns which other tenants have what they look for. */
+/** A list shows one tenant. An operator learns which other tenants have what they look for. */
 import { useEffect, useState } from 'preact/hooks';
 import type { Overview } from '../client/api-types.ts';
 import type { Query } from '../client/transport.ts';
@@ -33,7 +33,7 @@ export async function findInOtherTenants(path: string, query: Query): Promise<Fo
   return { tenants: asked.filter((_, at) => pages[at]!.items.length > 0), unknown: all.length - finished.length };
 }
 
-/** Continues the text of an empty list. It asks once, and the list itself reports an error. */
+/** Names the other tenants that have such items. It asks once, and the list itself reports an error. */
 export function InOtherTenants({ path, query }: { readonly path: string; readonly query: Query }) {
   const [found, setFound] = useState<Found>();
   const others = otherTenants.value.length;

@@ -1,7 +1,4 @@
-/**
- * Retries or dismisses the selected jobs, or else all jobs of one state that fit the filters. It first collects the jobs and
- * asks, and then changes exactly these jobs.
- */
+/** Retries or dismisses jobs that a person has picked. It first asks, and then changes exactly these jobs. */
 import { useRef } from 'preact/hooks';
 import type { JobSummary, Redriven } from '../../client/api-types.ts';
 import { SluiceError } from '../../client/errors.ts';
@@ -12,7 +9,7 @@ import { call, needsKey } from '../api.ts';
 import { count, counted } from '../format.ts';
 import { problemText, said } from '../notice.tsx';
 import { readAll } from '../read-page.ts';
-import { link, type Route } from '../route.ts';
+import type { Route } from '../route.ts';
 import { unsuccessful } from '../state.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
 import { overtakenNote } from './failure-groups.tsx';
@@ -24,48 +21,21 @@ const jobsPerReport = 20;
 
 const whySkipped = 'To see why a job is skipped, retry it on its own page.';
 
-const verbs = {
-  retry: { effect: 'will run again, with the same idempotency keys', done: 'Retried' },
-  dismiss: { effect: 'will no longer count as dead letters', done: 'Dismissed' },
+export const verbs = {
+  retry: { label: 'Retry', effect: 'will run again, with the same idempotency keys', done: 'Retried' },
+  dismiss: { label: 'Dismiss', effect: 'will no longer count as dead letters', done: 'Dismissed' },
+  cancel: { label: 'Cancel', effect: 'will be cancelled', done: 'Cancelled' },
+  erase: {
+    label: 'Erase',
+    effect: 'will be erased: Sluice cancels unfinished jobs, and removes all requests and answers',
+    done: 'Erased',
+  },
 };
-type Verb = keyof typeof verbs;
-
-interface BulkProps {
-  readonly filter: Route['query'];
-  /** Job ids. */
-  readonly selected: readonly string[];
-  readonly clearSelection: () => void;
-}
-
-export function BulkActions(props: BulkProps) {
-  const { selected, clearSelection } = props;
-  const filter = { state: 'failed', ...props.filter };
-  if (!unsuccessful.includes(filter.state)) return null;
-  const read = () => (selected.length > 0 ? readSelected(selected) : readMatching(filter));
-  // The buttons name no number, because only the dialog knows how many of the jobs can be changed.
-  const target = selected.length > 0 ? 'the selected jobs' : `all matching ${filter.state} jobs`;
-  const { upstream, partition_key } = props.filter;
-  return (
-    <div class="buttons">
-      {filter.state === 'held' && (
-        <a class="button main" href={link('held', null, { upstream, partition_key })}>
-          Decide the held calls
-        </a>
-      )}
-      <JobsAction verb="retry" read={read} after={clearSelection}>{`Retry ${target}`}</JobsAction>
-      <JobsAction verb="dismiss" read={read} after={clearSelection}>{`Dismiss ${target}`}</JobsAction>
-      {selected.length > 0 && (
-        <button type="button" onClick={clearSelection}>
-          Clear the selection
-        </button>
-      )}
-    </div>
-  );
-}
+export type Verb = keyof typeof verbs;
 
 interface JobsActionProps {
   readonly children: string;
-  readonly verb: Verb;
+  readonly verb: 'retry' | 'dismiss';
   readonly read: () => Promise<readonly JobSummary[]>;
   readonly after?: () => void;
 }
@@ -127,11 +97,6 @@ function Plan({ verb, jobs, byState }: PlanProps) {
   );
 }
 
-/** A job may have changed since it was selected. */
-async function readSelected(ids: readonly string[]): Promise<JobSummary[]> {
-  return (await Promise.all(ids.map((id) => call<JobSummary>('GET', `/v1/jobs/${id}`)))).filter(isActionable);
-}
-
 export async function readMatching(filter: Route['query']): Promise<JobSummary[]> {
   const jobs: JobSummary[] = [];
   for await (const job of readAll<JobSummary>('/v1/jobs', filter)) {
@@ -142,7 +107,7 @@ export async function readMatching(filter: Route['query']): Promise<JobSummary[]
 }
 
 /** Leaving the page ends the work, and so does a switch of the tenant. The reload for another key must not be refused. */
-function warnBeforeLeaving<T>(work: Promise<T>): Promise<T> {
+export function warnBeforeLeaving<T>(work: Promise<T>): Promise<T> {
   const warn = (event: Event) => {
     if (!needsKey.value) event.preventDefault();
   };

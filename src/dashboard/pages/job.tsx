@@ -47,7 +47,7 @@ export function Job({ id }: { readonly id: string }) {
               <Body text={JSON.stringify(job.metadata)} />
             </section>
           )}
-          {job.response !== null && (
+          {job.response !== null && !job.erased_at && (
             <section>
               <h2>Answer</h2>
               {job.response.excerpt === null && packOf(job) !== null ? (
@@ -162,6 +162,14 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
 
 function WhyNoRetry({ job }: { readonly job: JobData }) {
   const { state, overtaken, overtaken_by, superseded_by, replaced_by, dismissed_at } = job;
+  if (job.erased_at) {
+    return (
+      <p>
+        Erased: <At time={job.erased_at} />
+        <span class="under">Its request and answers were removed, so it cannot be retried.</span>
+      </p>
+    );
+  }
   const successor = superseded_by ?? replaced_by;
   if (successor != null) {
     return (
@@ -247,7 +255,7 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
         </a>
       )}
       {isInDoubt && may('receipts') && <WentThrough job={job} />}
-      {may('submit') && unsuccessful.includes(state) && dismissed_at === null && (
+      {may('submit') && unsuccessful.includes(state) && dismissed_at === null && !job.erased_at && (
         <Action run={act('dismiss', 'Dismissed the job. It is no longer listed as a failure.')}>Dismiss</Action>
       )}
       {may('submit') && ['scheduled', 'ready', 'held'].includes(state) && (

@@ -9,10 +9,10 @@ import { InOtherTenants } from '../other-tenants.tsx';
 import { namedPeriods, PeriodFilter } from '../period-filter.tsx';
 import { readPage } from '../read-page.ts';
 import { link, type Route } from '../route.ts';
-import { BulkActions } from './bulk-actions.tsx';
-import { GroupAction } from './failure-groups.tsx';
+import { hasSeveralTenants } from '../tenants.tsx';
 import { isActionable } from './job-actions.ts';
 import { headlineOf, jobColumns } from './job-columns.tsx';
+import { FilterActions, SelectionActions } from './list-actions.tsx';
 
 export function Jobs({ filter }: { readonly filter: Route['query'] }) {
   return (
@@ -34,6 +34,7 @@ export function Jobs({ filter }: { readonly filter: Route['query'] }) {
             { name: 'partition_key', label: 'Account' },
             { name: 'path_contains', label: 'Part of the path' },
             { name: 'ordering_key', label: 'Ordering key' },
+            { name: 'metadata', label: 'Metadata (JSON)' },
           ]}
           custom={{ names: ['since', 'until'], fields: <PeriodFilter /> }}
         />
@@ -67,20 +68,16 @@ function FailedOn({ day }: { readonly day: 'today' | 'yesterday' }) {
   );
 }
 
-/** Takes all held jobs of the pack, whatever the other filters say, because a part of them would break its seal. */
-function RetryPack({ id }: { readonly id: string }) {
-  if (!may('admin')) return null;
-  return (
-    <div class="buttons">
-      <GroupAction label="Retry" path="/admin/dead-letter/redrive" filter={{ pack_id: id, state: 'held' }} />
-    </div>
-  );
-}
-
 function SelectableJobs({ filter }: { readonly filter: Route['query'] }) {
   const [selected, setSelected] = useState<readonly string[]>([]);
   const toggle = (id: string) =>
     setSelected((ids) => (ids.includes(id) ? ids.filter((each) => each !== id) : [...ids, id]));
+  // The overview counts such jobs for all tenants, so even a full list may show only a part of that number.
+  const isCounted =
+    hasSeveralTenants.value &&
+    'state' in filter &&
+    Object.keys(filter).every((name) => ['state', 'upstream'].includes(name));
+  const elsewhere = <InOtherTenants path="/v1/jobs" query={filter} />;
   const checkbox = (job: JobSummary) =>
     isActionable(job) && (
       <input
@@ -92,11 +89,12 @@ function SelectableJobs({ filter }: { readonly filter: Route['query'] }) {
     );
   return (
     <>
-      {filter.pack_id !== undefined && selected.length === 0 ? (
-        <RetryPack id={filter.pack_id} />
+      {selected.length === 0 ? (
+        <FilterActions filter={filter} />
       ) : (
-        may('submit') && <BulkActions filter={filter} selected={selected} clearSelection={() => setSelected([])} />
+        <SelectionActions ids={selected} clear={() => setSelected([])} />
       )}
+      {isCounted && <p class="soft">{elsewhere}</p>}
       <List
         path="/v1/jobs"
         query={filter}
@@ -106,7 +104,7 @@ function SelectableJobs({ filter }: { readonly filter: Route['query'] }) {
         empty={
           <>
             {Object.keys(filter).length > 0 ? 'No job fits these filters.' : 'No job yet.'}
-            <InOtherTenants path="/v1/jobs" query={filter} />
+            {!isCounted && elsewhere}
           </>
         }
       />

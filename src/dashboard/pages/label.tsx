@@ -11,8 +11,8 @@ export function nameOf<Key>({ label, idempotency_key }: Labelled & { readonly id
   return label?.trim() || idempotency_key;
 }
 
-export function callOf({ method, path }: Pick<JobSummary, 'method' | 'path'>): string {
-  return `${method} ${path}`;
+export function callOf({ method, path, erased_at }: Pick<JobSummary, 'method' | 'path' | 'erased_at'>): string {
+  return `${method} ${erased_at ? '(erased)' : path}`;
 }
 
 /** The link to the example of a group. */

@@ -5,13 +5,14 @@
 import type { ListBatchesData, ListUpstreamsData, Overview as OverviewData } from '../../client/api-types.ts';
 import { shownTenant } from '../access.ts';
 import { Activity } from '../activity.tsx';
-import { count, counted, shortCount } from '../format.ts';
+import { count, counted } from '../format.ts';
 import { Failure, Loaded, problemText } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { readPage } from '../read-page.ts';
 import { link } from '../route.ts';
 import { Shape } from '../state.tsx';
 import { Table } from '../table.tsx';
+import { JobCount } from '../tenant-with-work.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
 import { batchColumns } from './batches.tsx';
 import { upstreamColumns, windowColumns } from './glance.tsx';
@@ -48,7 +49,7 @@ export function Overview() {
       )}
       <Figures {...data} />
       {hasSeveralTenants.value && (
-        <p class="under">These numbers count all tenants. The lists of jobs show the tenant {shownTenant.value}.</p>
+        <p class="under">These numbers count all tenants. Each leads to a tenant that has such jobs.</p>
       )}
       <Activity />
       <div class="pair">
@@ -115,18 +116,18 @@ function Empty(data: OverviewData) {
 
 function Figures({ jobs, workers }: OverviewData) {
   const figures = [
-    ['Waiting', jobs.ready, link('jobs', null, { state: 'ready' }), 'due now'],
-    ['Running', jobs.running, link('workers'), `in ${counted(workers.slots, 'worker slot')}`],
-    ['Scheduled', jobs.scheduled, link('jobs', null, { state: 'scheduled' }), 'due later'],
-    ['Held', jobs.held, link('jobs', null, { state: 'held' }), 'for your decision'],
+    ['Waiting', 'ready', 'due now'],
+    ['Running', 'running', `in ${counted(workers.slots, 'worker slot')}`],
+    ['Scheduled', 'scheduled', 'due later'],
+    ['Held', 'held', 'for your decision'],
   ] as const;
   return (
     <dl class="figures">
-      {figures.map(([name, number, address, note]) => (
+      {figures.map(([name, state, note]) => (
         <div key={name}>
           <dt>{name}</dt>
           <dd>
-            <a href={address}>{shortCount(number)}</a> <span class="note">{note}</span>
+            <JobCount jobs={jobs[state]} filter={{ state }} /> <span class="note">{note}</span>
           </dd>
         </div>
       ))}

@@ -122,7 +122,7 @@ t.test('a person finds calls, and retries only the chosen jobs', async (t) => {
   const mayLeave = () => page.evaluate("dispatchEvent(new Event('beforeunload', { cancelable: true }))");
   let mayLeaveEarly: unknown;
   await page.route('**/retry', async (route) => {
-    mayLeaveEarly ??= await mayLeave();
+    if (!route.request().postDataJSON().dry_run) mayLeaveEarly ??= await mayLeave();
     await route.continue();
   });
   await confirm('Retry all matching failed jobs', '1 overtaken job cannot be retried');

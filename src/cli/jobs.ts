@@ -111,6 +111,8 @@ async function readSelection(action: Action, options: ActionOptions, signal: Abo
   if (options.tenant?.trim() === '') throw new UsageError('--tenant must not be empty');
   if (action === 'retry' && filter.state === undefined)
     throw new UsageError('a retry needs --state: failed, held, cancelled or expired');
+  if (action === 'erase' && filter.state === 'running')
+    throw new UsageError('a job is erased after its call, when --state running no longer selects it; filter by a key');
   if (Object.keys(filter).length === 0) throw new UsageError('give at least one filter, such as --upstream NAME');
   const client = openClient(options);
   const batch = filter.batch_id === undefined ? {} : { batch_id: await fullBatchId(client, filter.batch_id, signal) };

@@ -31,7 +31,7 @@ export function FilterActions({ filter }: { readonly filter: Route['query'] }) {
       {may('submit') && isFiltered && (state === undefined || unfinished.includes(state)) && (
         <MatchingAction verb="cancel" filter={filter} />
       )}
-      {may('erase') && isFiltered && <MatchingAction verb="erase" filter={filter} />}
+      {may('erase') && isFiltered && state !== 'running' && <MatchingAction verb="erase" filter={filter} />}
     </div>
   );
 }

@@ -1,7 +1,7 @@
 /** Acts on all jobs that fit the filters of the list. A dry run counts them first, and the client's loop reports the progress. */
 import { useRef } from 'preact/hooks';
 import { repeatWarning } from '../../client/held-jobs.ts';
-import { actOnJobs, type JobsFilter, type JobsTotal } from '../../client/job-actions.ts';
+import { actOnJobs, eraseJobs, type JobsFilter, type JobsTotal } from '../../client/job-actions.ts';
 import { shownTenant } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, type Request } from '../api.ts';
@@ -84,7 +84,7 @@ const whySkipped: Readonly<Record<Verb, string>> = {
   retry: 'cannot be retried with the others. The page of a job shows why, for example that it is dismissed.',
   dismiss: 'cannot be dismissed now.',
   cancel: 'cannot be cancelled. A running call finishes, but is not repeated.',
-  erase: 'will be erased when the running calls have ended.',
+  erase: 'will be erased when the running calls have ended, if the filters still match then.',
 };
 
 function skippedNotes(verb: Verb, { skipped, overtaken }: JobsTotal): string[] {
@@ -112,7 +112,8 @@ async function apply(action: MatchingProps, planned: number): Promise<string> {
 function send({ verb, filter }: MatchingProps, dryRun: boolean, onProgress: (total: JobsTotal) => void) {
   // The address has only texts. The service refuses an unknown or empty filter.
   const typed = { ...filter, ...(filter.status !== undefined && { status: Number(filter.status) }) } as JobsFilter;
-  return actOnJobs(transport, verb, typed, { dryRun, onProgress });
+  const options = { dryRun, onProgress };
+  return verb === 'erase' ? eraseJobs(transport, typed, options) : actOnJobs(transport, verb, typed, options);
 }
 
 function showProgress(text: string): void {

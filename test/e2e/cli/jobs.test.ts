@@ -43,6 +43,7 @@ t.test('an operator acts on the jobs of one shop', async (t) => {
       [`cancel ${north} --partition-key south`, /only once/],
       [`retry ${north}`, /needs --state/],
       [`erase ${north}`, /--yes/],
+      [`erase ${north} --state running --yes`, /filter by a key/],
     ] as const)
       t.match(await sluice(`jobs ${line}`), strictly({ code: 2, stderr }), line);
     t.strictSame(await states(), ['ready', 'ready', 'ready']);

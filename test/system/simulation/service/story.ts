@@ -43,10 +43,14 @@ const untilS = 30 * 86_400;
 const personComesAfterS = 300;
 const maxVisits = 20;
 
-/** No pause takes real time, and no read uses up its share of the time. A sleep with a signal is a timeout. */
+let nowMs = 0;
+/** No pause takes real time. The clock leaps, so that no read pauses for another tenant. A sleep with a signal is a timeout. */
 const clock: Clock = {
   ...systemClock,
-  monotonicMs: () => 0,
+  monotonicMs() {
+    nowMs += 2_000;
+    return nowMs;
+  },
   sleep: (ms, signal) => systemClock.sleep(signal ? ms : 0, signal),
 };
 

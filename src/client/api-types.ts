@@ -2597,6 +2597,82 @@ export interface JobsChanged {
   next_cursor: string | null;
 }
 
+/** Which jobs to erase */
+export interface JobsErasureInput {
+  /** The filters of `GET /v1/jobs`. A job must pass them all. At least one is required */
+  filter: {
+    /**
+     * Only jobs whose id ends with these 8 digits, with or without `#`
+     * @pattern ^#?[0-9a-fA-F]{8}$
+     */
+    short_id?: string;
+    /** Only jobs in this state */
+    state?:
+      | "scheduled"
+      | "ready"
+      | "running"
+      | "succeeded"
+      | "failed"
+      | "held"
+      | "cancelled"
+      | "expired";
+    /** Only jobs with this `reason`, such as `attempts_exhausted` */
+    reason?: string;
+    /** Only jobs of this queue */
+    queue?: string;
+    /** Only jobs of this upstream */
+    upstream?: string;
+    /**
+     * Only jobs that this batch created
+     * @format uuid
+     */
+    batch_id?: string;
+    /** Only jobs with this key. Several jobs match if the key expired and was used again */
+    idempotency_key?: string;
+    /** Only jobs of batches with this correlation id */
+    correlation_id?: string;
+    /**
+     * Only jobs whose last call got this HTTP status
+     * @min 100
+     * @max 599
+     */
+    status?: number;
+    /** Only jobs with this partition key */
+    partition_key?: string;
+    /**
+     * Only jobs whose `path` contains this text. Case matters, and no character is a wildcard
+     * @minLength 1
+     */
+    path_contains?: string;
+    /** Only jobs with this ordering key */
+    ordering_key?: string;
+    /** Only jobs whose `metadata` has all members of this object. For a number above 2^53, give it as JSON text */
+    metadata?: Partial<Record<string, unknown>> | string;
+    /**
+     * Only the jobs of this pack, as `pack_id` of an attempt names it
+     * @format uuid
+     */
+    pack_id?: string;
+    /**
+     * Only jobs created at or after this time, such as `2026-12-01T00:00:00Z`
+     * @format date-time
+     */
+    since?: string;
+    /**
+     * Only jobs created before this time
+     * @format date-time
+     */
+    until?: string;
+  };
+  /**
+   * Only count
+   * @default false
+   */
+  dry_run?: boolean;
+  /** `next_cursor` of the response before, for the same `filter` and `dry_run` */
+  cursor?: string | null;
+}
+
 /** Which jobs to retry */
 export interface JobsRetryInput {
   /** The filters of `GET /v1/jobs`. A job must pass them all. At least one is required */

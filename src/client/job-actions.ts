@@ -63,7 +63,7 @@ export async function actOnJobs(
 function refuseUndefined(filter: JobsFilter): void {
   JSON.stringify(filter, (name, value: unknown) => {
     if (value === undefined) throw new TypeError(`the filter has no value for "${name}"`);
-    return value;
+    return typeof value === 'bigint' ? 0 : value;
   });
 }
 

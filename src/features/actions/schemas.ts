@@ -69,6 +69,17 @@ export const retryActionSchema = actionRequestSchema
     examples: [{ filter: { state: 'failed', partition_key: 'shop-17', since: '2026-12-01T12:00:00Z' } }],
   });
 
+export const eraseActionSchema = actionRequestSchema
+  .refine(({ filter }) => filter.state !== 'running', {
+    path: ['filter', 'state'],
+    message: 'must not be running, because a job is erased after its call; filter by a key',
+  })
+  .meta({
+    id: 'JobsErasure',
+    description: 'Which jobs to erase',
+    examples: [{ filter: { partition_key: 'shop-17' } }],
+  });
+
 const jobsByState = jobState.options.map(
   (state) => [state, z.int().optional().describe(`Jobs that were ${state}`)] as const,
 );

@@ -1,6 +1,7 @@
 /** Erasure on request. The erasure by age is in `retention/erase-by-age.ts`. */
 import type { FastifyInstance } from 'fastify';
 import { actionRoute } from '../actions/action-route.ts';
+import { eraseActionSchema } from '../actions/schemas.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { eraseAction } from './erase-action.ts';
 
@@ -11,6 +12,7 @@ export async function erasurePlugin(app: FastifyInstance, deps: JobDependencies)
     summary: 'Erase many jobs',
     description:
       'Removes the path, headers, body, label and metadata of each job, and all that the API has answered. This cannot be undone. It first cancels an unfinished job. A running job counts as skipped: begin again until no job is skipped. The answer is 409 while a worker of 1.1.0 is alive.',
+    body: eraseActionSchema,
     errors: ['conflict'],
   });
 }

@@ -16,7 +16,7 @@ import { isStale } from './snapshots.ts';
 export { healthPlugin } from './health-routes.ts';
 
 /** The routes with which an operator cures a problem. */
-const curing = /^\/admin\/|\/(retry|dismiss|resume|cancel)$/;
+const curing = /^\/admin\/|\/(retry|dismiss|resume|cancel|erase)$/;
 
 /** Watches the routes of all features, so it belongs on the app itself. */
 export function watchCures(app: FastifyInstance, deps: Pick<ProblemDependencies, 'snapshots'>): void {

@@ -51,6 +51,7 @@ t.test('a mistyped or empty filter changes nothing, and neither does another ten
     t.equal((await post(store, 'cancel', { filter })).statusCode, 400, JSON.stringify(filter));
   t.equal((await act(store, 'cancel', {})).code, 'empty_filter');
   t.has((await act(store, 'retry', shop)).errors, [{ pointer: '/filter/state' }]);
+  t.has((await act(store, 'erase', { state: 'running' })).errors, [{ pointer: '/filter/state' }]);
   const ofOther = await post(store, 'cancel', { filter: { upstream: 'api' } }, { 'sluice-tenant': 'other' });
   t.has(ofOther.json(), { changed: 0, skipped: 0 });
   t.strictSame(await statesOf(store, 'a1'), ['ready']);

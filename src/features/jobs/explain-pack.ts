@@ -55,9 +55,12 @@ function adviceFor({ id, isHeldWhole, keyAgeMs, keyTtlSeconds }: PackFacts): str
   return `To send the pack again with the same key and bytes, retry all its jobs at once: POST /admin/dead-letter/redrive with {"filter":{"pack_id":"${id}"}}. Any other retry can apply the job twice.`;
 }
 
-/** A job that is in doubt after a refusal has the cap 1. Each cure changes the entry, so the pack loses its key. */
+/** A job that is in doubt after a refusal has the cap 1. If a cure changes the entry, the pack loses its key. */
 function cureFor({ size, cap, status, splitOn, hasElement, hasEarlierDoubt }: PackFacts): string {
-  if (size === 1 || cap !== 1 || hasElement || hasEarlierDoubt || status === null || status < 300) return '';
+  if (size === 1 || hasElement) return '';
+  if (status === null || status === 504)
+    return ' If a pack of this size always takes too long, raise timeout_ms. Or lower max_items, and retry only the jobs that the API has not applied.';
+  if (cap !== 1 || hasEarlierDoubt || status < 300) return '';
   const fate = fateOf({ meaning: 'fail', status, rule: null }, { isRepeatable: false, isSealed: false, splitOn });
   const declare = fate === 'refused_in_doubt' ? `add ${status} to split_on in the entry of packs, and then ` : '';
   const split = ` If the API applies nothing when it answers ${status}, ${declare}retry the jobs. Each then goes alone, as a new call.`;

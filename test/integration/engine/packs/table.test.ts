@@ -89,6 +89,17 @@ for (const [name, failure] of Object.entries({ timeout: lost, 504: response(504)
   }
 }
 
+t.test('the advice names max_items only for a pack that may have taken too long', async (t) => {
+  const store = await usePackedJobs(t, { ...withoutKeys, outage: null });
+  const advised = [];
+  for (const [names, failure] of Object.entries({ ab: lost, cd: response(504), ef: response(500), g: lost })) {
+    await store.add(...elements(names));
+    await store.work(failure);
+    if ((await store.job(names[0], '/explain')).pack.includes('lower max_items')) advised.push(names);
+  }
+  t.strictSame(advised, ['ab', 'cd']);
+});
+
 t.test('a job with one attempt is not sent again after a lost response', async (t) => {
   const store = await usePackedJobs(t, { retry: { max_attempts: 1 } }, { repeatable: true });
   await store.add(...elements('ab'));

@@ -3,7 +3,7 @@
  * steps. `--scenario JSON` runs a scenario that was printed. `--accounts` draws scenarios in which accounts size the limits.
  * `--step 20` takes every twentieth seed, and so one kind of scenario. `--targets` draws scenarios in which an API throttles,
  * fails and refuses calls. `--quiet` draws a quiet application and an outage, and `--no-keys` takes its idempotency keys away.
- * `--evidence` draws an API that keeps records, has no keys and loses responses.
+ * `--evidence` draws an API that keeps records, has no keys and loses responses. `--packs` draws a bulk endpoint.
  *
  * `--record FILE` writes a digest of the claims of each seed, and the claims themselves to the folder FILE.claims.
  * `--compare FILE` runs the seeds again, and prints the first claim of each that differs. Both draw all kinds of scenario.
@@ -12,6 +12,8 @@ import { parseArgs } from 'node:util';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { drawEvidence } from './evidence/draw.ts';
 import { judgeEvidence } from './evidence/judge.ts';
+import { drawPacks } from './packs/draw.ts';
+import { judgePacks } from './packs/judge.ts';
 import { drawQuiet } from './quiet/draw.ts';
 import { judgeAll } from './quiet/judge-all.ts';
 import { compareSeeds, recordSeeds } from './recording/files.ts';
@@ -30,6 +32,7 @@ const { values } = parseArgs({
     targets: { type: 'boolean', default: false },
     quiet: { type: 'boolean', default: false },
     evidence: { type: 'boolean', default: false },
+    packs: { type: 'boolean', default: false },
     'no-keys': { type: 'boolean', default: false },
     scenario: { type: 'string' },
     record: { type: 'string' },
@@ -49,6 +52,7 @@ await withSimulation(async (simulation) => {
 function countPassed(simulation: Simulation): Promise<number> {
   if (values.compare !== undefined) return compareSeeds(simulation, range, values.compare);
   if (values.evidence) return judgeStories(simulation.store, scenariosOf(drawEvidence), judgeEvidence);
+  if (values.packs) return judgeStories(simulation.store, scenariosOf(drawPacks), judgePacks);
   if (!values.quiet) return checkSeeds(simulation);
   const hasKeys = !values['no-keys'];
   return judgeAll(

@@ -1,6 +1,7 @@
 /** Compares the results that the application has read with the API's records. It reads no table of Sluice, and no attempt. */
 import type { Result } from '../../../../src/client/index.ts';
 import type { Judged } from '../service/judge-stories.ts';
+import { followAdvice } from '../service/person.ts';
 import { type Played, play, type Service } from '../service/story.ts';
 import { type ApiRecord, RecordApi } from './api.ts';
 import { type Call, type EvidenceScenario, storyOf } from './scenario.ts';
@@ -11,9 +12,8 @@ export async function judgeEvidence(
 ): Promise<Judged & Pick<RecordApi, 'records'>> {
   const api = new RecordApi(scenario);
   const { records } = api;
-  const played = await play(service, storyOf(scenario), api, (label) =>
-    records.find(({ call }) => call === Number(label)),
-  );
+  const findRecord = (label: string) => records.find(({ call }) => call === Number(label));
+  const played = await play(service, storyOf(scenario), api, (note) => followAdvice(service, findRecord, note));
   return { ...played, records, complaints: findComplaints(scenario, records, played.results) };
 }
 

@@ -9,7 +9,7 @@ import { createTestApp } from '../../../support/app.ts';
 import type { Claims } from '../../../support/claims.ts';
 import { createFeedReader } from '../../../support/feed-reader.ts';
 import { testLogger } from '../../../support/log.ts';
-import { cancelAndRetry, type FindRecord, followAdvice } from './person.ts';
+import { cancelAndRetry, type Person } from './person.ts';
 import { ServiceWorld, type SimulatedApi, vault } from './world.ts';
 
 export interface StoryJob {
@@ -67,13 +67,7 @@ export async function openService(t: Pick<Test, 'teardown'>, store: Claims) {
   return { store, send };
 }
 
-/** @param findRecord how the person looks in the API's records. Without it, no person comes */
-export async function play(
-  service: Service,
-  story: Story,
-  api: SimulatedApi,
-  findRecord?: FindRecord,
-): Promise<Played> {
+export async function play(service: Service, story: Story, api: SimulatedApi, person: Person): Promise<Played> {
   const { jobs, cancelsAtS = [] } = story;
   const definitions = { 'queues/default': {}, ...story.definitions };
   const tenants = [...new Set(jobs.map(({ tenant }) => tenant))];
@@ -97,9 +91,8 @@ export async function play(
     const news: Result[] = [];
     for (const read of readers) news.push(...(await read()));
     for (const result of news) results.get(result.metadata!.label as string)!.push(result);
-    if (findRecord === undefined || !news.some(({ state }) => state === 'held' || state === 'failed')) break;
-    const visit = () => followAdvice(service, findRecord, (text) => world.note(text));
-    world.actAt(world.nowS + personComesAfterS, 'a person reads the overview', visit);
+    if (!news.some(({ state }) => state === 'held' || state === 'failed')) break;
+    world.actAt(world.nowS + personComesAfterS, 'a person comes', () => person((text) => world.note(text)));
   }
   return { results, trace: world.trace };
 }

@@ -60,7 +60,9 @@ function cureFor({ size, cap, status, splitOn, hasElement, hasEarlierDoubt }: Pa
   if (size === 1 || hasElement) return '';
   if (status === null || status === 504)
     return ' If a pack of this size always takes too long, raise timeout_ms. Or lower max_items, and retry only the jobs that the API has not applied.';
-  if (cap !== 1 || hasEarlierDoubt || status < 300) return '';
+  if (hasEarlierDoubt)
+    return ' If the pack fails each time, one job may be the cause. Retry only the jobs that the API has not applied, one at a time, and wait for each result.';
+  if (cap !== 1 || status < 300) return '';
   const fate = fateOf({ meaning: 'fail', status, rule: null }, { isRepeatable: false, isSealed: false, splitOn });
   const declare = fate === 'refused_in_doubt' ? `add ${status} to split_on in the entry of packs, and then ` : '';
   const split = ` If the API applies nothing when it answers ${status}, ${declare}retry the jobs. Each then goes alone, as a new call.`;

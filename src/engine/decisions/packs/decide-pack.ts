@@ -153,8 +153,9 @@ function decideByElement(job: SettledJob, { list, bytes, meaning }: Element, ter
 function decideByTable(job: SettledJob, whole: WholeResponse | null, why: string | undefined, terms: Terms): Decided {
   const { pack, upstream, context } = terms;
   const usual = why === undefined ? decideAsCall(job, terms) : decideUnlisted(job, why, terms);
-  // The 409 for a sealed pack only says that its earlier call may still be running.
-  if (whole === null || (usual.charge === 'none' && usual.effect === 'in_doubt')) return usual;
+  // The 409 for a sealed pack only says that its earlier call may still be running. After that wait, a repeatable pack splits.
+  const isConflict = usual.charge === 'none' && usual.effect === 'in_doubt';
+  if (whole === null || (isConflict && !(pack.isRepeatable && usual.next.kind === 'held'))) return usual;
   const size = pack.jobs.length;
   const fate = fateOf(whole, { ...pack, splitOn: pack.entry?.split_on ?? [] });
   if (fate === 'as_the_call') return usual;
@@ -176,7 +177,9 @@ function decideByTable(job: SettledJob, whole: WholeResponse | null, why: string
 
 function decideAsCall(job: SettledJob, terms: Terms): Decided {
   const { pack, upstream, result, context } = terms;
-  const usual = decideSettlement(job, upstream, result, context);
+  // If each call of the pack has got a 409, none is still running.
+  const hasOnlyConflicts = result.kind === 'answered' && result.answer.status === 409 && job.doubtAgeMs == null;
+  const usual = decideSettlement(hasOnlyConflicts ? { ...job, outcomeUnknown: false } : job, upstream, result, context);
   if (usual.outcome === 'success') return { ...usual, isSettled: true };
   const isUnsafe = !pack.isRepeatable && mayActTwice(upstream, 'POST');
   return isUnsafe && usual.serverError && !usual.outcomeUnknown && effectOfPack(usual, result) === 'in_doubt'

@@ -100,6 +100,37 @@ t.test('the advice names max_items only for a pack that may have taken too long'
   t.strictSame(advised, ['ab', 'cd']);
 });
 
+t.test('a pack that has only ever got a 409 waits for no earlier call after its redrive', async (t) => {
+  const store = await usePackedJobs(t);
+  await store.add(...elements('ab'));
+  await store.work(response(409));
+  await store.send('/admin/dead-letter/redrive', { filter: { state: 'held' } });
+  t.strictSame(await store.names(response(409)), ['ab']);
+  t.strictSame(await store.states(), { held: 'ab' });
+});
+
+t.test('a repeatable pack splits if a 409 outlasts the wait for its lost call', async (t) => {
+  const store = await usePackedJobs(t, {}, { repeatable: true });
+  const respond = refusing('b', response(409));
+  await store.add(...elements('ab'));
+  await store.work(lost);
+  await store.later();
+  await store.work(respond);
+  await passTime(store, 601_000);
+  t.strictSame(await store.drain(respond), ['ab', 'a', 'b']);
+  t.strictSame(await store.states(), { succeeded: 'a', failed: 'b' });
+});
+
+t.test('if the retry of a pack fails too, the advice is to retry one job at a time', async (t) => {
+  const store = await usePackedJobs(t, { ...withoutKeys, outage: null });
+  await store.add(...elements('ab'));
+  await store.work(response(500));
+  t.notMatch(await advice(store), /one at a time/);
+  await store.send('/admin/dead-letter/redrive', { filter: { state: 'held' } });
+  t.strictSame(await store.names(response(500)), ['ab']);
+  t.match(await advice(store), /one at a time/);
+});
+
 t.test('a job with one attempt is not sent again after a lost response', async (t) => {
   const store = await usePackedJobs(t, { retry: { max_attempts: 1 } }, { repeatable: true });
   await store.add(...elements('ab'));

@@ -21,6 +21,7 @@ const callMs = 200;
 
 export class BulkApi implements SimulatedApi {
   readonly records: BulkRecord[] = [];
+  calls = 0;
   readonly #scenario: PackScenario;
   readonly #faultsOfJobs: Fault[][];
 
@@ -30,6 +31,7 @@ export class BulkApi implements SimulatedApi {
   }
 
   receive({ headers, body, timeoutMs }: OutboundRequest, atS: number, sentAfterMs: number) {
+    this.calls += 1;
     const jobs = JSON.parse(String(body)).inputs.map(({ job }) => job);
     const call = { jobs, key: headers['idempotency-key'], atS };
     const fault = this.#takeFault(call);
@@ -54,10 +56,9 @@ export class BulkApi implements SimulatedApi {
     if (reply === 'no connection') return { kind: 'not_sent', code: 'ECONNREFUSED', error: reply };
     if (reply === 'reset' || reply === 'timeout')
       return { kind: 'no_answer', reason: reply, error: reply, sentAfterMs: 0 };
-    if (typeof reply === 'number')
-      return response(reply, applies === 'all' ? {} : { results }, reply === 429 ? { 'retry-after': '20' } : {});
+    if (typeof reply === 'number') return failure(reply, applies === 'all' ? {} : { results });
     const flaw = call.jobs.map((job) => this.#scenario.jobs[job]!.flaw).find(Boolean);
-    if (flaw && kind !== 'partial') return response(flaw === 'exists' ? 409 : refusal, isTerse ? {} : { results });
+    if (flaw && kind !== 'partial') return failure(flaw === 'exists' ? 409 : refusal, isTerse ? {} : { results });
     return response(200, { results: results!.slice(reply === 'short' ? 1 : 0) });
   }
 
@@ -78,4 +79,10 @@ export class BulkApi implements SimulatedApi {
     const ofKey = this.records.filter(({ call }) => call.key === key);
     return ofKey.some((each) => each.job === job) && atS < ofKey[0]!.call.atS + (this.#scenario.endpoint.keyTtlS ?? 0);
   }
+}
+
+/** The pause after a 409 makes the wait for an earlier call cheap. */
+function failure(status: number, body: object): CallResult {
+  const pause = { 409: '250', 429: '20' }[status];
+  return response(status, body, pause ? { 'retry-after': pause } : {});
 }

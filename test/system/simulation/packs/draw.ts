@@ -14,11 +14,16 @@ export function drawPacks(seed: number): PackScenario {
   const { kind, refusal, reorders, isTerse } = endpoint;
   const tooLarge = dice.pick([{ reply: 413 }, { reply: 504 }, { reply: 'timeout', applies: 'all' }]);
   const refusals = [...new Set([refusal, 409])].filter((status) => status < 500);
+  const slowness = dice.maybe(0.15, { slow: { ...tooLarge, above: dice.int(1, 2) } });
+  const jobs = drawJobs(dice, endpoint);
+  const writes = dice.pick(['create', 'create', 'upsert', 'value']);
+  // A sealed pack of creates that is too slow is repeated for all of this time.
+  const forS = slowness && endpoint.keyTtlS && writes === 'create' ? 200 : 3600;
   return {
     seed,
-    endpoint: { ...endpoint, ...dice.maybe(0.15, { slow: { ...tooLarge, above: dice.int(1, 2) } }) },
-    jobs: drawJobs(dice, endpoint),
-    writes: dice.pick(['create', 'create', 'upsert', 'value']),
+    endpoint: { ...endpoint, ...slowness },
+    jobs,
+    writes,
     matchesBy: dice.pick(['key', 'index', 'echo', reorders ? 'echo' : 'position']),
     entry: {
       max_items: dice.pick([2, 4, 4]),
@@ -26,8 +31,9 @@ export function drawPacks(seed: number): PackScenario {
       ...(kind === 'one status' && !isTerse && dice.maybe(0.3, { statuses: [200, ...refusals] })),
     },
     upstream: {
-      retry: { max_attempts: dice.pick([2, 2, 3]), base_ms: 20_000, ...(isPatient && { for_s: 200 }) },
-      ...dice.maybe(0.3, { outage: { failures: 2, max_s: 300 } }),
+      retry: { max_attempts: dice.pick([2, 2, 3]), base_ms: 20_000, ...(isPatient && { for_s: forS }) },
+      // Two sealed packs that always fail look like an outage, which would last for a day.
+      outage: { max_s: 300, ...dice.maybe(0.3, { failures: 2 }) },
     },
     ...dice.maybe(0.15, {
       outage: { reply: dice.pick([429, 502, 503, 'no connection']), fromS: dice.pick([0, 0.1]), forS: 40 },

@@ -10,14 +10,17 @@ import { correctionFor, type PackScenario, storyOf } from './scenario.ts';
 
 interface Run extends Played {
   readonly records: readonly BulkRecord[];
+  readonly calls: number;
 }
 
 /** A record is current if it waits for the running call, one call of a bad record, and its own. */
 const maxLagInCalls = 3;
+const maxCallsPerJob = 30;
 
 export async function judgePacks(service: Service, scenario: PackScenario): Promise<Judged & Run> {
   const run = await runJobs(service, scenario, true);
   const complaints = findComplaints(scenario, run);
+  if (run.calls > maxCallsPerJob * scenario.jobs.length) complaints.push(`the jobs have made ${run.calls} calls`);
   const missed = [...scenario.jobs.keys()].filter((job) => shouldSucceed(scenario, job) && !hasSucceeded(run, job));
   // No result is better than a success, so most seeds can save the second run.
   if (missed.length > 0) {
@@ -27,7 +30,7 @@ export async function judgePacks(service: Service, scenario: PackScenario): Prom
   return { ...run, complaints };
 }
 
-export async function runJobs(service: Service, scenario: PackScenario, hasPacks: boolean): Promise<Run> {
+async function runJobs(service: Service, scenario: PackScenario, hasPacks: boolean): Promise<Run> {
   const api = new BulkApi(scenario);
   const { records } = api;
   const findRecord = (label: string) => records.find(({ job }) => job === Number(label));
@@ -39,7 +42,7 @@ export async function runJobs(service: Service, scenario: PackScenario, hasPacks
     const { definitions } = storyOf({ ...scenario, entry }, hasPacks);
     await service.send(null, 'PUT', '/admin/upstreams/api', definitions['upstreams/api']);
   });
-  return { ...(await play(service, storyOf(scenario, hasPacks), api, person)), records };
+  return { ...(await play(service, storyOf(scenario, hasPacks), api, person)), records, calls: api.calls };
 }
 
 export function findComplaints(scenario: PackScenario, run: Run): string[] {
@@ -78,6 +81,8 @@ function* checkProgress(scenario: PackScenario, { records, results }: Run, job: 
 function shouldSucceed(scenario: PackScenario, job: number): boolean {
   const { jobs, endpoint, entry, upstream, outage, lostLeases } = scenario;
   if (jobs[job]!.flaw || isReplaced(scenario, job)) return false;
+  // With or without packs, its own 401 fails a job if another job happens to succeed next.
+  if (jobs[job]!.faults?.some(({ reply }) => reply === 401)) return false;
   const faults = jobs.flatMap((each) => each.faults ?? []);
   if (faults.some(({ reply }) => reply === 403)) return false;
   if (endpoint.kind === 'all or nothing' && endpoint.refusal === 403 && !entry.split_on) return false;

@@ -5,10 +5,10 @@ import type { Service } from './story.ts';
 /** The record that the job with this label has written. */
 export type FindRecord = (label: string) => object | undefined;
 
-/** Makes one visit. */
-export type Person = (note: (text: string) => void) => Promise<void>;
+/** Makes one visit. true: the person has left work for another. */
+export type Person = (note: (text: string) => void) => Promise<unknown>;
 
-const maxRetries = 3;
+const maxRetries = 4;
 
 /** Reads the overview. */
 export async function followAdvice(
@@ -60,8 +60,10 @@ export function explanationReader(
         await beforeRetry(advice);
         retries.set(job_id, count + 1);
         await send(null, 'POST', `/v1/jobs/${job_id}/${count < maxRetries ? 'retry' : 'cancel'}`, {});
+        if (/one at a time/.test(advice)) return true;
       }
     }
+    return false;
   };
 }
 

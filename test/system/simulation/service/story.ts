@@ -86,13 +86,16 @@ export async function play(service: Service, story: Story, api: SimulatedApi, pe
   }
   const results = new Map(jobs.map(({ item }) => [item.label, [] as Result[]]));
   const readers = tenants.map((tenant) => feedReader(service, tenant));
+  let comesAgain = false;
   for (let visits = 0; visits < maxVisits; visits += 1) {
     await world.run(untilS);
     const news: Result[] = [];
     for (const read of readers) news.push(...(await read()));
     for (const result of news) results.get(result.metadata!.label as string)!.push(result);
-    if (!news.some(({ state }) => state === 'held' || state === 'failed')) break;
-    world.actAt(world.nowS + personComesAfterS, 'a person comes', () => person((text) => world.note(text)));
+    if (!comesAgain && !news.some(({ state }) => state === 'held' || state === 'failed')) break;
+    world.actAt(world.nowS + personComesAfterS, 'a person comes', async () => {
+      comesAgain = (await person((text) => world.note(text))) === true;
+    });
   }
   return { results, trace: world.trace };
 }

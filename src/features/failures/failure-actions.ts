@@ -31,8 +31,8 @@ export function retryAction({ freshKey = false, keepsPacks = false }: RetryOptio
     finish: releaseLaterJobs,
     async step(run, selected) {
       const { database, tenant, dryRun } = run;
-      const partialPacks = keepsPacks ? await findPartialPacks(run, selected) : [];
-      const jobs = selected.filter(({ sealedPack }) => sealedPack === null || !partialPacks.includes(sealedPack));
+      const { skippedPacks, partialPacks } = await checkPacks(run, keepsPacks ? selected : []);
+      const jobs = selected.filter(({ sealedPack }) => sealedPack === null || !skippedPacks.includes(sealedPack));
       const request = { tenant, jobIds: idsOf(jobs), from: statesOf(run), freshKey, dismissed: false, dryRun };
       const outcomes = await retryJobs(database, request);
       return {
@@ -48,13 +48,25 @@ function statesOf({ filter }: Run): RetryableState[] {
   return retryable.filter((state) => filter.states?.includes(state));
 }
 
-/** The sealed packs of these jobs that have a held job which the retry leaves out. */
-async function findPartialPacks({ database, tenant, filter }: Run, jobs: readonly SelectedJob[]): Promise<string[]> {
-  const partial: string[] = [];
-  const packs = new Set(jobs.flatMap(({ sealedPack }) => sealedPack ?? []));
+/**
+ * Finds the sealed packs of these held jobs that have a held job which the retry leaves out. A pack is partial if the filter is
+ * the cause, and not a dismissal. A job that has ended needs no check, because a claim holds it unless its pack can go.
+ */
+async function checkPacks(
+  { database, tenant, filter }: Run,
+  jobs: readonly SelectedJob[],
+): Promise<{ skippedPacks: string[]; partialPacks: string[] }> {
+  const skippedPacks: string[] = [];
+  const partialPacks: string[] = [];
+  const selectsAll = async (jobIds: readonly string[], notDismissed: boolean) => {
+    const walk = { tenant, filter: { ...filter, jobIds, notDismissed }, before: null, limit: jobIds.length };
+    return (await selectJobs(database, walk)).items.length === jobIds.length;
+  };
+  const packs = new Set(jobs.filter(({ state }) => state === 'held').flatMap(({ sealedPack }) => sealedPack ?? []));
   for (const { packId, jobIds } of packs.size === 0 ? [] : await readHeldInPacks(database, [...packs])) {
-    const walk = { tenant, filter: { ...filter, jobIds, notDismissed: true }, before: null, limit: jobIds.length };
-    if ((await selectJobs(database, walk)).items.length < jobIds.length) partial.push(packId);
+    if (await selectsAll(jobIds, true)) continue;
+    skippedPacks.push(packId);
+    if (!(await selectsAll(jobIds, false))) partialPacks.push(packId);
   }
-  return partial;
+  return { skippedPacks, partialPacks };
 }

@@ -117,3 +117,25 @@ t.test('a retry takes a sealed pack only as a whole', async (t) => {
   t.has(await act(store, 'retry', { state: 'held', pack_id }), { changed: 2 });
   t.strictSame(await store.work(), calls);
 });
+
+t.test('a retry names no pack if the filter by that pack would skip it too', async (t) => {
+  const store = await usePackedJobs(t, { retry: { max_attempts: 1 } });
+  await store.add(element('a'), element('b'));
+  await store.work(lost);
+  await act(store, 'dismiss', { idempotency_key: 'a' });
+  const counts = { changed: 0, skipped: 2, by_state: {}, next_cursor: null };
+  t.strictSame(await act(store, 'retry', { state: 'held' }), counts);
+});
+
+t.test('a cancelled job can return to its sealed pack, which then keeps its key', async (t) => {
+  const store = await usePackedJobs(t);
+  await store.add(element('a'), element('b'));
+  const calls = await store.work(lost);
+  await act(store, 'cancel', { idempotency_key: 'a' });
+  await store.later();
+  t.strictSame([await store.work(), await store.states()], [[], { cancelled: 'a', held: 'b' }]);
+  t.has(await act(store, 'retry', { state: 'cancelled' }), { changed: 1 });
+  t.strictSame([await store.work(), await store.states()], [[], { held: 'ab' }]);
+  await act(store, 'retry', { state: 'held' });
+  t.strictSame(await store.work(), calls);
+});

@@ -49,7 +49,7 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   }
   if (stop?.state === 'stopped') {
     if (call.seq <= (stop.last_seq ?? Infinity)) return stop;
-    return { ...stop, job_id: jobId, later_jobs_pass: false, holds: [stop.job_id, jobId] };
+    return { ...stop, ...evidenceOf(call), later_jobs_pass: false, holds: [stop.job_id, jobId] };
   }
   if (row.next.kind !== 'stopped' || hasOldCredentials(token, call) || token?.isFetching) {
     if (stop?.state === 'asking') return { ...stop, suspects: suspectsAfter(stop, call) };

@@ -285,3 +285,15 @@ t.test('the refusal of a reconcile call fails no job', async (t) => {
   await after(1, created, 1);
   t.same(await states(), { ready: 'a', succeeded: 'b' });
 });
+
+t.test('if `reconcile` cannot see an absence, a retry asks as before, and then sends the call', async (t) => {
+  const reconcile = { path: '/orders?ref={key}', applied_when: [{ body: { '/orders': { empty: false } } }] };
+  const store = await setup(t, { lookups: undefined, reconcile, retry: { max_throttles: 1 } });
+  const questions = Array(2).fill('GET /orders?ref=a');
+  await store.lose(order('a'));
+  t.strictSame(await store.repeat(3, listing()), questions);
+  await store.act('a', 'retry');
+  t.strictSame(await store.repeat(3, response(400)), questions, 'unless the search is broken');
+  await store.act('a', 'retry');
+  t.strictSame(await store.repeat(3, listing()), [...questions, 'POST /orders']);
+});

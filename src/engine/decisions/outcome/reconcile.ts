@@ -122,7 +122,7 @@ function afterFinding(
       return askAgain(search, delayMs, `${seen} with several records that have the job's reference`);
     case 'unclear':
       if (isBlind && status <= 299) return withoutEvidence(search, delayMs, seen + blindText);
-      return (lookup ? withoutEvidence : askAgain)(search, delayMs, seen + found.why);
+      return (lookup || endsRetry(search, status) ? withoutEvidence : askAgain)(search, delayMs, seen + found.why);
     case 'absent': {
       if (isBlind) return withoutEvidence(search, delayMs, seen + blindText);
       const afterSeconds = lookup === null ? 0 : lookup.entry.absent_after_s;
@@ -134,6 +134,11 @@ function afterFinding(
       return { ...asked(search, 'unclear', `${missing} before absent_after_s`), next, isUncounted: true };
     }
   }
+}
+
+/** Without `absent_when` for a 2xx, `reconcile` would hold a job again after each retry, so that no person could send it. */
+function endsRetry(search: Search, status: number): boolean {
+  return search.job.lastCall?.isRetried === true && status <= 299 && askedTooOften(search);
 }
 
 const blindText = ', but it searches for a key that the request does not contain; use lookups';

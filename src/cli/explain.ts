@@ -57,7 +57,7 @@ export function explanationLines(job: Job, { waiting_on, failing, pack, cancelle
   const { job_id, idempotency_key, label, state, reason, upstream, method, path, attempts } = job;
   const lines = [
     `${label || idempotency_key}: ${state}${reason === null ? '' : `, ${reason}`}`,
-    `job ${job_id} of batch ${job.batch_id}: ${method} ${path} at ${upstream}`,
+    `job ${job_id} of batch ${job.batch_id}: ${method} ${job.erased_at ? '(erased)' : path} at ${upstream}`,
     ...(label ? [`key ${idempotency_key}`] : []),
   ];
   const last = attempts.at(-1);
@@ -74,7 +74,8 @@ export function explanationLines(job: Job, { waiting_on, failing, pack, cancelle
   // An earlier release has no such fields.
   if (job.erased_at) lines.push(`erased at ${job.erased_at}`);
   if (pack) lines.push(pack);
-  if (cancelled_in_doubt) lines.push('Its call may have taken effect, so a retry can apply it twice.');
+  if (cancelled_in_doubt)
+    lines.push(`Its call may have taken effect${job.erased_at ? '' : ', so a retry can apply it twice'}.`);
   if (failing) lines.push(failing.replace(/\s+/g, ' '));
   if (job.replaced_by !== null) lines.push(`replaced by job ${job.replaced_by}`);
   else if (job.superseded_by) lines.push(`superseded by job ${job.superseded_by}`);

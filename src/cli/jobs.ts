@@ -156,6 +156,7 @@ function resultLines(action: Action, total: JobsTotal, dryRun: boolean): string[
   const states = Object.entries(by_state).map(([state, jobs]) => `${jobs} ${state}`);
   const result = `${counted(changed, 'job')} ${dryRun ? `to ${action}` : done}`;
   const lines = [states.length === 0 ? result : `${result}: ${states.join(', ')}`];
+  if (changed + skipped === 0) lines.push('If you expected some, check the tenant and the spelling of each value.');
   if (skipped > overtaken) lines.push(`Skipped: ${skipped - overtaken}. ${whySkipped}`);
   if (overtaken > 0) lines.push(`Overtaken: ${overtaken}. ${overtakenAdvice}`);
   for (const { pack_id } of partial_packs)

@@ -14,7 +14,7 @@ export const metadataText = z
     'must be a JSON object, such as {"customer":17}',
   );
 
-const timeParameter = z.iso.datetime({ offset: true }).optional();
+const timeParameter = z.iso.datetime({ offset: true, error: 'must be a time such as 2026-12-01T00:00:00Z' }).optional();
 
 export const packIdFilter = z
   .uuid()

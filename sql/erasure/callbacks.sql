@@ -4,29 +4,35 @@
 
 create function fn.erase_from_callbacks(p_jobs uuid[]) returns void language plpgsql as $$
 declare
-  refusal record;
+  refusals record;
   changed uuid[];
 begin
-  for refusal in
-    select j.tenant, min(x.started_at) as since,
-           jsonb_build_object('cause', 'stopped', 'upstream', j.upstream, 'status', x.status,
-                              'accounts', array_remove(array[j.partition_key], '')) as cause
-      from (select a.job_id, a.status, a.started_at from sluice.attempts a
-             where a.job_id = any (p_jobs)
-               and (a.outcome = 'rejected' and a.charged = 'none'
-                    or a.outcome = 'unknown' and a.pack_id is not null and a.status between 400 and 499)
-            union all
-            select q.job_id, q.status, q.started_at from sluice.reconciliations q
-             where q.job_id = any (p_jobs) and q.verdict in ('throttled', 'unclear') and q.status is not null) x
-      join sluice.jobs j on j.id = any (array[x.job_id])
-     group by j.tenant, j.upstream, j.partition_key, x.status
+  for refusals in
+    with refusal as (
+      select j.tenant, min(x.started_at) as since,
+             jsonb_build_object('cause', 'stopped', 'upstream', j.upstream, 'status', x.status,
+                                'accounts', array_remove(array[j.partition_key], '')) as cause
+        from (select a.job_id, a.status, a.started_at from sluice.attempts a
+               where a.job_id = any (p_jobs)
+                 and (a.outcome = 'rejected' and a.charged = 'none'
+                      or a.outcome = 'unknown' and a.pack_id is not null and a.status between 400 and 499)
+              union all
+              select q.job_id, q.status, q.started_at from sluice.reconciliations q
+               where q.job_id = any (p_jobs) and q.verdict in ('throttled', 'unclear') and q.status is not null) x
+        join sluice.jobs j on j.id = any (array[x.job_id])
+       group by j.tenant, j.upstream, j.partition_key, x.status)
+    select r.tenant, min(r.since) as since, array_agg(r.cause) as causes, array_agg(r.since) as times
+      from refusal r group by r.tenant
   loop
     with callback as materialized (
-      select j.id, j.body::jsonb as body from sluice.jobs j
-       where j.id = any (array(select fn.action_callback_jobs(refusal.tenant)))
-         and j.key_source = 'derived' and j.created_at >= refusal.since),
+      select j.id, j.body::jsonb as body, j.created_at from sluice.jobs j
+       where j.id = any (array(select fn.action_callback_jobs(refusals.tenant)))
+         and j.key_source = 'derived' and j.created_at >= refusals.since),
     updated as (
-      update sluice.jobs j set body = erased::text from callback c, fn.without_message(c.body, refusal.cause) erased
+      update sluice.jobs j set body = erased::text
+        from callback c, fn.without_message(c.body, array(
+               select r.cause from unnest(refusals.causes, refusals.times) r (cause, since)
+                where r.since <= c.created_at)) erased
        where j.id = any (array[c.id]) and erased <> c.body and j.erased_at is null returning j.id)
     select array_agg(u.id) into changed from updated u;
     -- The receiver may have repeated the message.
@@ -43,9 +49,9 @@ create function fn.action_callback_jobs(p_tenant text) returns setof uuid langua
    where k.tenant = p_tenant and k.key ~ '^sluice-callback-.{36}-[0-9]+$'
 $$;
 
--- The body of a callback, without the message of each cause that contains p_cause.
-create function fn.without_message(p_body jsonb, p_cause jsonb) returns jsonb language sql immutable as $$
+-- The body of a callback, without the message of each cause that contains one of p_causes.
+create function fn.without_message(p_body jsonb, p_causes jsonb[]) returns jsonb language sql immutable as $$
   select jsonb_set(p_body, '{causes}', jsonb_agg(
-           case when c.cause @> p_cause then c.cause || '{"message": null}' else c.cause end order by c.nth))
+           case when c.cause @> any (p_causes) then c.cause || '{"message": null}' else c.cause end order by c.nth))
     from jsonb_array_elements(p_body -> 'causes') with ordinality c (cause, nth)
 $$;

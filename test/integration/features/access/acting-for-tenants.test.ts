@@ -19,7 +19,7 @@ async function setup(t: Test) {
 
 t.test('every operation refuses a key without admin that names another tenant, and changes nothing', async (t) => {
   const { intake, acme, admin, batch_id, job_id } = await setup(t);
-  const beta = await tenantClient(intake, 'beta', ['submit', 'read', 'receipts', 'accounts']);
+  const beta = await tenantClient(intake, 'beta', ['submit', 'read', 'receipts', 'accounts', 'erase']);
   const values: Record<string, string> = { batch_id, job_id, key: 'ord-1' };
   const before = (await acme.send('GET', `/v1/jobs/${job_id}`)).body;
   const withoutHeader: string[] = [];

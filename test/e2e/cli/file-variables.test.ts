@@ -45,7 +45,7 @@ t.test('check --skip-secrets needs no variable, and still finds the other errors
   for (const env of [{}, { SLUICE_SECRETS: 'CRM_KEY' }]) {
     t.match(
       await check('good.yaml --skip-secrets', env),
-      strictly({ code: 0, stderr: /^good\.yaml: crm tries .*\n$/ }),
+      strictly({ code: 0, stderr: /^good\.yaml: crm tries .*\ngood\.yaml: crm holds a POST .*\n$/ }),
     );
   }
   t.match(

@@ -83,7 +83,8 @@ t.test(
         ],
       },
     });
-    const batch = await client.submit('api', numberedItems('order', 40));
+    const items = numberedItems('order', 40).map((item) => ({ ...item, body: { reference: item.idempotency_key } }));
+    const batch = await client.submit('api', items);
     await client.waitForBatch(batch.batch_id, 40_000);
     const log = await upstream.log();
     t.equal(log.requests.filter(({ method }) => method === 'GET').length, 10);

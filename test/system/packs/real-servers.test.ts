@@ -11,6 +11,7 @@ import { bulkDocs, startCouchDb } from '../../support/couchdb.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
+import { expectError } from '../../support/log.ts';
 import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
 
@@ -201,6 +202,9 @@ async function runMutations(t, name, status, entry = {}) {
   t.strictSame(ascending(stored), [...items.keys()].filter(isAllowed), 'each allowed record is stored once');
   return answers;
 }
+
+// The 401 also stops its lane. That line can come after the end of its test.
+expectError(t, /their lane stops/);
 
 for (const status of [401, 403]) {
   t.test(`Apollo Server: the ${status} of one mutation holds its pack, and no job fails or goes again`, async (t) => {

@@ -36,7 +36,7 @@ export async function jobActions(scene: Scene, { jobs }: Options): Promise<void>
     scene.check(
       changed === jobs && ratio <= maxRatio,
       `${name} takes at most ${maxRatio} times as long`,
-      `${ratio.toFixed(1)} times for ${inWords(changed)} jobs; ${others}`,
+      `${ratio.toFixed(1)} times for ${inWords(changed)} jobs; ${others}; the peak is ${inWords(await residentMb(pid, 'VmHWM'))} MB`,
     );
   }
   const growthMb = (await residentMb(pid, 'VmHWM')) - beforeMb;

@@ -52,7 +52,7 @@ begin
    where c.job_id = any (v_jobs);
 end $$;
 
--- Erases what is left of up to p_max deleted jobs that ended before p_before. Returns how many.
+-- Erases up to p_max receipts, and returns how many. Their jobs ended before p_before, and retention has deleted them.
 -- Index used: receipts_erasable.
 create function fn.erase_old_receipts(p_before timestamptz, p_max int) returns int language plpgsql
 set sluice.plan = 'lookups no_bitmaps' as $$

@@ -27,6 +27,9 @@ export interface TestDatabaseOptions {
   readonly fresh?: boolean;
 }
 
+/** A test may fill its tables with one statement, which takes minutes on a busy machine. */
+const limits = { statementMs: 1_800_000, queryMs: 2_100_000, connectMs: 300_000, turnMs: 900_000 };
+
 const spares = new Set<TestDatabase>();
 
 /** When `t` ends, it fails if the database is in a state that must not be (`invariants.ts`). */
@@ -73,7 +76,7 @@ export async function createEmptyDatabase(t: Test): Promise<{ connectionString: 
 
 async function openCopy(server: string, max: number): Promise<TestDatabase> {
   const connectionString = await copyDatabase(server, templateName);
-  const database = openDatabase({ connectionString, max, logger: testLogger(), applicationName: 'test' });
+  const database = openDatabase({ connectionString, max, limits, logger: testLogger(), applicationName: 'test' });
   Object.assign(database.pool.options, { allowExitOnIdle: true, idleTimeoutMillis: 0 });
   return { connectionString, database };
 }

@@ -4,7 +4,10 @@ import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import type { Reply } from '../targets/scenario.ts';
 import { dayS, type Outage, probePath, type QuietScenario } from './scenario.ts';
 
+/** A pack has one entry for each of its events. */
 export interface LoggedCall extends Reply {
+  /** Counts the requests from 1. */
+  readonly request: number;
   readonly atS: number;
   /** The index of its event; null: a GET of the probe path. */
   readonly event: number | null;
@@ -23,27 +26,34 @@ export class Api {
   readonly log: LoggedCall[] = [];
   readonly #scenario: QuietScenario;
   readonly #appliedAtS = new Map<string, number>();
+  #requests = 0;
 
   constructor(scenario: QuietScenario) {
     this.#scenario = scenario;
   }
 
   receive(request: OutboundRequest, atS: number, sentAfterMs: number): Exchange {
-    const { url, headers, body, timeoutMs } = request;
+    const { url, headers, timeoutMs } = request;
     if (url.href === tokenUrl) {
       return { result: resultOf({ status: 200 }, sentAfterMs, { access_token: `issued-at-${atS}` }), tookMs: quickMs };
     }
-    const event: number | null = url.pathname === probePath ? null : JSON.parse(String(body)).event;
-    const { bad, account } = this.#scenario.events[event ?? -1] ?? { account: accountOf(url) };
-    const callMs = event === null ? quickMs : (this.#scenario.callS ?? quickMs / 1000) * 1000;
+    const isProbe = url.pathname === probePath;
+    const indexes = isProbe ? [] : readEvents(request);
+    const events = indexes.map((index) => this.#scenario.events[index]!);
+    const account = isProbe ? accountOf(url) : events[0]!.account;
+    const bad = events.find(({ bad, healsAtS = Infinity }) => bad !== undefined && atS < healsAtS)?.bad;
+    const callMs = isProbe ? quickMs : (this.#scenario.callS ?? quickMs / 1000) * 1000;
     const outage = this.#outageAt(atS, account);
     const refusal = outage ?? this.#refuseToken(headers.authorization, atS) ?? bad;
     // An outage that begins during a call loses its response.
     const isCut = refusal === undefined && this.#outageAt(atS + callMs / 1000, account) !== undefined;
     const { status, retryAfterS }: Reply = refusal ?? { status: isCut ? 502 : 200 };
     const reply = { status, ...(retryAfterS !== undefined && { retryAfterS }) };
-    const isHandled = event !== null && bad === undefined && (refusal === undefined || outage?.applies === true);
-    this.log.push({ atS, event, ...reply, isApplied: isHandled && this.#isNew(headers['idempotency-key'], atS) });
+    const isHandled = !isProbe && bad === undefined && (refusal === undefined || outage?.applies === true);
+    const isApplied = isHandled && this.#isNew(headers['idempotency-key'], atS);
+    this.#requests += 1;
+    for (const event of isProbe ? [null] : indexes)
+      this.log.push({ request: this.#requests, atS, event, ...reply, isApplied });
     const tookMs = status === 'timeout' ? timeoutMs : refusal === undefined || status === 504 ? callMs : quickMs;
     return { result: resultOf(reply, sentAfterMs), tookMs };
   }
@@ -70,6 +80,11 @@ export class Api {
 
 export function originOf(account: number): string {
   return `https://shop-${account}.example.test`;
+}
+
+function readEvents({ method, url, body }: OutboundRequest): number[] {
+  if (method === 'GET') return [Number(url.searchParams.get('event'))];
+  return [JSON.parse(String(body))].flat().map(({ event }) => event);
 }
 
 function accountOf({ hostname }: URL): number | undefined {

@@ -4,9 +4,8 @@
  */
 import { Dice } from '../dice.ts';
 import type { Reply } from '../targets/scenario.ts';
-import { byPartition, type Event, forADay, probePath, type QuietScenario, withoutKeys } from './scenario.ts';
+import { byPartition, type Event, forADay, hourS, probePath, type QuietScenario, withoutKeys } from './scenario.ts';
 
-const hourS = 3600;
 /** A seed gets the first size that divides it. */
 const sizes = [
   { oneIn: 500, leastS: 5, mostS: 20, maxAccounts: 1000, maxEvents: 1000 },

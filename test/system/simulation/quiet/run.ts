@@ -3,7 +3,7 @@ import type { Database } from '../../../../src/db/database.ts';
 import type { Claims } from '../../../support/claims.ts';
 import { ServiceWorld } from '../service/world.ts';
 import { Api, type LoggedCall } from './api.ts';
-import { declare, submit } from './application.ts';
+import { declare, setUpstreamPaused, submit } from './application.ts';
 import { dayS, type Event, type QuietScenario } from './scenario.ts';
 
 export interface JobResult extends Event {
@@ -26,13 +26,17 @@ export interface QuietRun {
 /** @param store with one connection, and for no other kind of scenario */
 export async function runQuiet(store: Claims, scenario: QuietScenario): Promise<QuietRun> {
   const { database } = store;
-  const { seed, events, untilS = 3 * dayS } = scenario;
+  const { seed, events, pause, untilS = 3 * dayS } = scenario;
   const api = new Api(scenario);
   const world = await ServiceWorld.open(store, api, seed);
   await declare(database, scenario);
   for (const atS of new Set(events.map((event) => event.atS))) {
     const indexes = events.flatMap((event, index) => (event.atS === atS ? [index] : []));
     world.actAt(atS, `submitted: ${indexes}`, () => submit(database, scenario, indexes));
+  }
+  if (pause !== undefined) {
+    world.actAt(pause.fromS, 'paused', () => setUpstreamPaused(database, true));
+    world.actAt(pause.fromS + pause.forS, 'resumed', () => setUpstreamPaused(database, false));
   }
   await world.run(untilS);
   const { log } = api;

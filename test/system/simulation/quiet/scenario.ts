@@ -8,8 +8,13 @@ export interface Event {
   /** The ordering key. */
   readonly record?: string;
   readonly supersede?: boolean;
+  /** Default: POST, or PUT with `supersede`. */
+  readonly method?: 'GET' | 'PUT';
+  readonly path?: string;
   /** The job is bad: this is the reply to each of its calls. */
   readonly bad?: Reply;
+  /** From this time on, the API accepts the bad job. Default: never. */
+  readonly healsAtS?: number;
 }
 
 export interface Outage extends Reply {
@@ -33,6 +38,10 @@ export interface QuietScenario {
   readonly callS?: number;
   /** Calls need an OAuth token. It lasts this long, and the API does not say so. */
   readonly tokenLifeS?: number;
+  /** Each job is one element of a call to a bulk endpoint. One bad element fails the whole call. */
+  readonly packSize?: number;
+  /** An operator pauses the upstream. */
+  readonly pause?: { readonly fromS: number; readonly forS: number };
   readonly outages: readonly Outage[];
   /** In the order of their times. */
   readonly events: readonly Event[];
@@ -40,6 +49,7 @@ export interface QuietScenario {
   readonly untilS?: number;
 }
 
+export const hourS = 3600;
 export const dayS = 86_400;
 export const probePath = '/status';
 export const forADay = { retry: { for_s: dayS } };
@@ -48,6 +58,10 @@ export const byPartition = { limit: 10, by_partition: true };
 
 export function every(gapS: number, count: number, fields: (nth: number) => Partial<Event> = () => ({})): Event[] {
   return Array.from({ length: count }, (_, nth) => ({ atS: nth * gapS, ...fields(nth) }));
+}
+
+export function inOrder(...events: readonly Event[][]): Event[] {
+  return events.flat().sort((one, other) => one.atS - other.atS);
 }
 
 export function hasKeys({ definition }: QuietScenario): boolean {

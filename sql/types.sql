@@ -19,6 +19,8 @@ create type fn.gate as (
   probe_excludes uuid[],     -- the next call should be for another job than these …
   probe_needs_other_job boolean,  -- … and if there is no other job, no call starts
   probe_any_position boolean,     -- the next call may be for any job, because a probe has failed or a job is invited
+  asks_each_lane boolean,    -- an outage lets new jobs pass, so only a lane can say whether it is closed …
+  passes_new_job boolean,    -- … and this lane has such a job
   probes_path boolean,    -- the next call is a GET of `outage.probe_path`, in the place of a job
   defers uuid[],          -- these jobs are to blame for a cooldown, so they go last, and one at a time
   after_seq bigint,       -- only later jobs may start
@@ -309,6 +311,7 @@ create type fn.outcome as (
   job_id uuid, epoch int, upstream text,
   next text,              -- done, ready, scheduled or held
   state text, reason text, evidence text, delay_ms float8,
+  longest_ms float8,      -- the job may wait so long for its turn (settle/repeats.sql); null: it takes no turns
   outcome text,           -- null: no attempt is recorded
   charged text, status int, sent_after_ms float8, ended_after_ms float8, retry_after_ms float8, capped boolean,
   excerpt text, truncated boolean, sha256 text, error text,
@@ -349,6 +352,9 @@ create type fn.ended as (
   sent_at timestamptz, ended_at timestamptz,  -- not before the real times, unless `sent_at` is `admitted_at`
   status int,
   is_cancelled boolean,   -- during its call
+  latest_at timestamptz,  -- the job may wait for its turn until then
+  has_recovered boolean,  -- it has succeeded, after it had been failing for more than a moment
+  asks_first boolean,
   pack_id uuid, seals boolean, pack_cap int
 );
 

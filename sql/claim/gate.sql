@@ -39,6 +39,7 @@ begin
   a.probe_needs_other_job := a.probe_needs_other_job or b.probe_needs_other_job;
   a.probe_any_position := a.probe_any_position or b.probe_any_position;
   a.probes_path := a.probes_path or b.probes_path;
+  a.passes_new_job := a.passes_new_job or b.passes_new_job;
   a.defers := a.defers || b.defers;
   a.busy := a.busy or b.busy;
   a.after_seq := greatest(a.after_seq, b.after_seq);

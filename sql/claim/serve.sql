@@ -84,7 +84,8 @@ begin
   if gate.tracks_in_flight then
     gate := fn.judge_group(p_member, v_now, p_flow.is_live);
     p_member.gate := gate;
-    p_member.has_lane_gates := p_member.has_lane_gates or gate.probe_excludes is not null;
+    p_member.has_lane_gates := p_member.has_lane_gates or gate.probe_excludes is not null
+      or gate.asks_each_lane is true;
   end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, p_claim.permit_ms));
   if gate.permit_ms is not null or p_member.has_targets or p_member.is_paced then

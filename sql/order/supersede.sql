@@ -92,14 +92,18 @@ create function fn.supersede_jobs(p_jobs uuid[]) returns void language plpgsql s
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   locked uuid[] := array(select u.id from unnest(p_jobs) u (id) where fn.try_lock_waiting(u.id));
-  -- A separate statement, so that it sees the last call of each locked job.
-  taken fn.waiting_job[] := fn.take_waiting(array(
-    select u.id from unnest(locked) u (id) where (fn.doubt_ends_at(u.id) > v_now) is not true));
+  taken fn.waiting_job[];
   link record;
   oldest fn.waiting_job;
   superseded uuid[];
   successors uuid[];
 begin
+  -- The new value may be a correction, so it inherits no more than the longest usual pause.
+  update sluice.parked_jobs p set due_at = fn.due_out_of_turn(p, '15 minutes')
+   where p.job_id = any (locked) and (p.budget_id is null) is false;
+  -- A separate statement, so that it sees the last call of each locked job.
+  taken := fn.take_waiting(array(
+    select u.id from unnest(locked) u (id) where (fn.doubt_ends_at(u.id) > v_now) is not true));
   if taken = '{}' then return; end if;
   -- A batch can have a run of values for one record. The last job of the run inherits from the first.
   for link in

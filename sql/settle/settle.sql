@@ -4,7 +4,7 @@
 
 -- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must
 -- decide first: because it has not seen these outcomes (p_changes null) and they can change something, or because its
--- state is outdated. `needs_claim`: the next job of an ordering key may be able to start.
+-- state is outdated. `needs_claim`: a job that waited for its ordering key or its turn may be able to start.
 -- p_request: SettleRequest (src/engine/io/settle/settle-jobs.ts).
 create function fn.settle(
   p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb,
@@ -22,6 +22,8 @@ declare
   ended fn.ended[];
   settled uuid[];
   late uuid[];
+  has_recovered boolean;
+  takes_turns boolean;
 begin
   -- Cancelling a batch waits for the current settles (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
@@ -41,7 +43,8 @@ begin
   if (p_request ->> 'onlyExpired')::boolean and not fn.lock_expired_worker(v_worker) then return; end if;
   v_now := fn.at_us(fn.clock_us());
   ended := fn.end_leases(v_worker, outcomes, v_now);
-  settled := array(select e.job_id from unnest(ended) e);
+  select coalesce(array_agg(e.job_id), '{}'), bool_or(e.has_recovered), count(e.latest_at) > 0
+    into settled, has_recovered, takes_turns from unnest(ended) e;
   if p_changes is not null then
     perform fn.store_verdicts(p_changes, v_now);
     perform fn.store_stops(p_changes);
@@ -58,6 +61,8 @@ begin
   if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
   if late is not null then perform fn.erase_late_outcomes(late); end if;
   needs_claim := fn.check_new_orders(v_now);
+  if takes_turns then perform fn.take_turns(ended, v_now); end if;
+  if has_recovered then needs_claim := fn.end_turns(ended, v_now) or needs_claim; end if;
   ids := to_json(settled);
 end $$;
 

@@ -1,6 +1,11 @@
 -- What ends the pause of an outage early. src/engine/decisions/targets/outage.ts decides what an outage is. While `reason` is `outage`, no
 -- Retry-After is in force, so the pause may be shortened.
 
+-- Whether the outage holds back only jobs that have been called.
+create function fn.is_small_outage(t sluice.targets) returns boolean language sql immutable as $$
+  select t.reason = 'outage' and t.ramp is not null and t.memory ? 'isSmall' is true
+$$;
+
 -- Bad jobs can look like an outage. So a job that is accepted in one of these lanes is the next probe, and need not wait.
 create function fn.invite_probes(p_lanes bigint[]) returns void language plpgsql as $$
 declare
@@ -16,7 +21,7 @@ begin
   for v_found in
     select l.id as lane_id, t.*, coalesce((t.memory #>> '{invited,count}')::int, 0) as probes, (t.memory #>> '{invited,atMs}')::float8 as last_ms
       from unnest(p_lanes[:k_max_lanes]) l (id) cross join lateral fn.targets_over(array[l.id]) t
-     where t.kind = 'upstream' and t.reason = 'outage' and t.ramp = 1
+     where t.kind = 'upstream' and t.reason = 'outage' and t.ramp = 1 and not fn.is_small_outage(t)
   loop
     -- The last such probe has not failed yet.
     continue when v_found.probes >= k_max_probes or v_found.last_ms >= fn.ms_of(v_found.at);

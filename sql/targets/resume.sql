@@ -88,7 +88,7 @@ create function fn.forget_address(p_upstream text, p_account text) returns void 
      set version = txid_current(), ramp = null, in_row = 0, outage_since = null, failed_job = null, quota_until = null, quota_left = null,
          until = case when t.reason = 'throttled' then t.until else least(t.until, fn.at_us(fn.clock_us())) end,
          per_second = null, pace_in_flight = null, pace_since = null, pace_status = null, pace_until = null, last_start_at = null,
-         memory = t.memory - 'pace' - 'failures' - 'invited' - 'doubtSinceMs'
+         memory = t.memory - 'pace' - 'failures' - 'invited' - 'doubtSinceMs' - 'isSmall'
    where t.name = p_upstream and t.kind <> 'limit'
      and case when p_account is not null then t.kind = 'upstream' and t.partition_key = p_account
               when t.kind = 'host' then t.partition_key = ''

@@ -17,6 +17,13 @@ begin
     if p_is_live and v_target.reason = 'outage' and v_target.kind <> 'limit' then
       gate.tracks_in_flight := gate.tracks_in_flight or v_target.ramp is not null;
       v_target.ramp := null;
+    elsif fn.is_small_outage(v_target) and (p_lane is null or (fn.first_new_job(p_lane, p_group.fifo)).seq > 0)
+    then
+      gate.calls := least(gate.calls, 1);
+      gate.tracks_in_flight := true;
+      gate.asks_each_lane := p_lane is null;
+      gate.passes_new_job := p_lane is not null;
+      v_target.ramp := null;
     elsif v_target.until > p_now then
       -- New jobs and live calls wake nothing that a `cooldown` has closed (wake.sql).
       gate := fn.both(gate, fn.closed_gate(v_target.until, case v_target.reason when 'outage' then 'probing' else 'cooldown' end, v_target.name));

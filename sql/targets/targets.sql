@@ -107,6 +107,8 @@ begin
                    select b.name is not null
                      from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id])
                     where j.id = r.job_id) end,
+                 'probeBudgets', case when r.is_refused or r.probes_path
+                                      then fn.probe_budgets(r.lane_id, r.charged) end,
                  'orderId', (k.job).order_id,
                  'hasJobBehind', case when r.is_refused and (k.job).is_open then fn.has_job_behind(k.job) end,
                  'isRefusedRecord', case when r.is_refused and (k.job).is_open
@@ -159,6 +161,7 @@ begin
     select json_build_object(
              'id', l.id, 'upstream', g.upstream, 'scope', r.scope, 'host', r.host, 'isFifo', g.fifo, 'paceMode', fn.pace_mode(u),
              'maxAttempts', coalesce((u.definition #>> '{retry,max_attempts}')::int, 5),
+             'isPatient', (u.definition #>> '{retry,for_s}')::float8 > 0,
              'limits', array(select json_build_object('kind', 'limit', 'name', x.name, 'partition_key', k,
                                                       'sharesCooldown', x.shares_cooldown and x.by_partition = (k <> ''))
                                from sluice.rate_limits x, unnest(array['', fn.partition_scope(l.partition_key)]) k

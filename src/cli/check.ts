@@ -12,11 +12,13 @@ import {
 } from '../engine/decisions/definitions/check-definitions.ts';
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
+import { repeatRisk } from '../engine/decisions/outcome/effect.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
 import { packWarnings, starvedPacksWarning, starvesPacks } from '../engine/decisions/packs/pack-warnings.ts';
-import { retryPolicySchema, upstreamSchema } from '../engine/model/definitions/definitions.ts';
+import { retryPolicySchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
 import { membersOf, soundFields } from '../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../system/errors.ts';
+import { methods } from '../system/job-values.ts';
 import { jsonPointer } from '../system/json/schema-issues.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
@@ -62,7 +64,7 @@ export function checkCommand(): Command {
       }
       // On stderr, because programs compare stdout.
       for (const [name, upstream] of Object.entries(upstreams)) {
-        const notes = [describeTries(upstream.retry), ...describeDoubts(upstream)];
+        const notes = [describeTries(upstream.retry), ...describeKeyLife(upstream), ...describeDoubts(upstream)];
         print(
           notes.map((note) => `${file}: ${name} ${note}`),
           'stderr',
@@ -91,6 +93,19 @@ export function describeTries(written: unknown): string {
   // The jitter halves the pauses on average.
   const isShort = Math.max(forSeconds, pauseSeconds / 2) < shortTrySeconds;
   return `tries a failing job ${tries}${isShort ? advice : ''}`;
+}
+
+/** The methods whose repeats `key_ttl_s` ends before `for_s` does. */
+export function describeKeyLife(written: unknown): string[] {
+  const upstream = {
+    ...upstreamSchema.parse({ base_url: 'https://example.com' }),
+    ...soundFields(upstreamSchema, written),
+  } as Upstream;
+  const firstSentAgeMs = (upstream.retry.for_s ?? 0) * 1000;
+  const bound = methods.filter((method) => repeatRisk({ method, firstSentAgeMs }, upstream) === 'key_expired');
+  if (bound.length === 0) return [];
+  const calls = new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(bound);
+  return [`repeats a ${calls} that the API may have handled for only ${inWords(upstream.key_ttl_s)} (key_ttl_s)`];
 }
 
 /** What happens to a create whose response is lost, where `lookups` could do better. */

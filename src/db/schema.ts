@@ -1057,8 +1057,12 @@ export const parkedJobs = sluice.table(
     ...ledger(),
     reconcileFailures: reconcileFailures(),
     failingSince: failingSince(),
+    /** It waits for its turn under this row of `repeat_budgets`. */
+    budgetId: bigint('budget_id', { mode: 'bigint' }),
   },
   (t) => [
+    index('parked_jobs_turns').on(t.budgetId, t.dueAt).where(sql`${t.budgetId} is not null`),
+    index('parked_jobs_lane_turns').on(t.laneId, t.dueAt).where(sql`${t.budgetId} is not null`),
     index('parked_jobs_due').on(t.dueAt).where(sql`${t.dueAt} is not null`),
     index('parked_jobs_lane').on(t.laneId, t.seq),
     index('parked_jobs_expiry').on(t.expiresAt).where(sql`${t.expiresAt} is not null`),
@@ -1070,6 +1074,13 @@ export const parkedJobs = sluice.table(
     index('parked_jobs_held').on(t.jobId).where(sql`${t.state} = 'held'`),
   ],
 );
+
+/** What jobs without attempts have spent of a rate window (sql/settle/repeats.sql). A full budget needs no row. */
+export const repeatBudgets = sluice.table('repeat_budgets', {
+  /** A hash of the limit and the partition key. */
+  id: bigint('id', { mode: 'bigint' }).primaryKey(),
+  fullAt: instant('full_at').notNull(),
+});
 
 export const doneJobs = sluice.table(
   'done_jobs',

@@ -7,7 +7,15 @@ import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { sweepClaimsAhead } from '../io/claim/leases.ts';
-import { newSweepCursor, sweepLanes, sweepOrders, sweepStops, sweepTargets, sweepWindows } from '../io/claim/sweep.ts';
+import {
+  newSweepCursor,
+  sweepBudgets,
+  sweepLanes,
+  sweepOrders,
+  sweepStops,
+  sweepTargets,
+  sweepWindows,
+} from '../io/claim/sweep.ts';
 import { repairJobLimits } from '../io/definitions/repair-job-limits.ts';
 import type { Duty } from '../io/duties/duty-loop.ts';
 
@@ -79,6 +87,7 @@ function tasksOf({ database }: SweepOptions): Record<string, Task> {
     },
     claims_ahead: { step: () => sweepClaimsAhead(database, max) },
     targets: { step: () => sweepTargets(database, max) },
+    repeat_budgets: { step: () => sweepBudgets(database, max) },
     ordering_keys: { step: () => sweepOrders(database, cursor, max), hasMore: () => cursor.orderId !== null },
   };
 }

@@ -20,7 +20,12 @@ export function isUnsafeToRepeat(
   // The call lasts, the lease runs out, and another worker needs some time to take the job.
   const repeatInMs = (job.timeoutMs ?? upstream.timeout_ms) + 2 * leaseSeconds * 1000;
   const pauseMs = overtimePauseMs((job.failingAgeMs ?? 0) + repeatInMs, 1);
-  const call = { method: job.method, supersede: job.supersede === true, firstSentAgeMs: job.firstSentAgeMs ?? 0 };
+  const call = {
+    method: job.method,
+    maxAttempts: job.maxAttempts,
+    supersede: job.supersede === true,
+    firstSentAgeMs: job.firstSentAgeMs ?? 0,
+  };
   return (
     mayActTwice(upstream, job.method) ||
     givesUp(job, upstream, { spent: 1, nextInMs: repeatInMs + pauseMs, mayHaveActed: true }) ||

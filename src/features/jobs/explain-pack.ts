@@ -50,7 +50,7 @@ function whyHeld({ size, hasElement, isUnlisted }: PackFacts): string {
 function adviceFor({ id, isHeldWhole, keyAgeMs, keyTtlSeconds }: PackFacts): string {
   const risk = 'so a retry can apply the job twice. Look in the records of the API first.';
   if (!isHeldWhole) return `The pack cannot be sent again with the same key and bytes, ${risk}`;
-  if (keyMayBeForgotten({ firstSentAgeMs: keyAgeMs }, { key_ttl_s: keyTtlSeconds }))
+  if (keyMayBeForgotten({ method: 'POST', firstSentAgeMs: keyAgeMs }, { key_ttl_s: keyTtlSeconds }))
     return `The pack's key has expired (key_ttl_s), ${risk}`;
   return `To send the pack again with the same key and bytes, retry all its jobs at once: POST /admin/dead-letter/redrive with {"filter":{"pack_id":"${id}"}}. Any other retry can apply the job twice.`;
 }

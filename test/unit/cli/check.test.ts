@@ -1,6 +1,6 @@
 /** What `sluice check` says about how long an upstream tries. */
 import t from 'tap';
-import { describeDoubts, describeTries } from '../../../src/cli/check.ts';
+import { describeDoubts, describeKeyLife, describeTries } from '../../../src/cli/check.ts';
 import { containing } from '../../support/patterns.ts';
 
 for (const [retry, words, advises] of [
@@ -30,4 +30,12 @@ t.test('check names lookups where a lost response holds or can double a create',
   t.match(notes({ lookups: [lookup] }), /^holds POST \/orders .*absent_after_s$/);
   t.equal(notes({ lookups }), '');
   t.equal(notes({ idempotency_header: 'Idempotency-Key' }), '');
+});
+
+t.test('check names key_ttl_s where it ends the repeats before for_s does', async (t) => {
+  const retry = { for_s: 3 * 86_400 };
+  t.match(describeKeyLife({ retry }).join(), /^repeats a POST, PUT, PATCH or DELETE .* only 24 h.* \(key_ttl_s\)$/);
+  t.same(describeKeyLife({ retry, idempotency_header: null }), []);
+  t.same(describeKeyLife({ retry, key_ttl_s: retry.for_s }), []);
+  t.same(describeKeyLife({}), []);
 });

@@ -6,6 +6,7 @@
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob, Method } from '../../model/jobs/job.ts';
+import { tryForMs } from './give-up.ts';
 
 export type Effect =
   | 'applied'
@@ -25,11 +26,13 @@ export function effectOfError(status: number): Effect {
 /** Why a call that is in doubt must not be sent again. `declared`: `on_unknown` says so. */
 export type RepeatRisk = 'declared' | 'no_key' | 'key_expired';
 
-export type RepeatedCall = Pick<ClaimedJob, 'method' | 'supersede' | 'firstSentAgeMs'>;
-export type RepeatTerms = Pick<Upstream, 'idempotency_header' | 'on_unknown' | 'key_ttl_s'> & {
-  /** A run sends keys without knowing whether the API honours them. */
-  readonly mayIgnoreKeys?: boolean;
-};
+export type RepeatedCall = Pick<ClaimedJob, 'method' | 'supersede' | 'firstSentAgeMs'> &
+  Partial<Pick<ClaimedJob, 'maxAttempts' | 'lastCall'>>;
+export type RepeatTerms = Pick<Upstream, 'idempotency_header' | 'on_unknown' | 'key_ttl_s'> &
+  Partial<Pick<Upstream, 'retry'>> & {
+    /** A run sends keys without knowing whether the API honours them. */
+    readonly mayIgnoreKeys?: boolean;
+  };
 
 /** null: the call may be sent again in `inMs` milliseconds, although an earlier one is in doubt. */
 export function repeatRisk(call: RepeatedCall, terms: RepeatTerms, inMs = 0): RepeatRisk | null {
@@ -54,10 +57,24 @@ export function isUnsafeMethod(method: Method): boolean {
 }
 
 /** This part of the risk also binds a repeat that a rule or a person has asked for. */
-export function keyMayBeForgotten(
-  { firstSentAgeMs, supersede }: Omit<RepeatedCall, 'method'>,
-  { key_ttl_s }: Pick<RepeatTerms, 'key_ttl_s'>,
-  inMs = 0,
+export function keyMayBeForgotten(call: RepeatedCall, terms: KeyTerms, inMs = 0): boolean {
+  return inMs > keyLeftMs(call, terms);
+}
+
+type KeyTerms = Pick<RepeatTerms, 'key_ttl_s'> & Partial<RepeatTerms>;
+
+/** For how long the API surely knows the key of the job's earlier calls. Infinity: no key can be forgotten. */
+export function keyLeftMs(call: RepeatedCall, terms: KeyTerms): number {
+  if (call.firstSentAgeMs === null || call.supersede === true || needsNoKey(call, terms)) return Infinity;
+  return terms.key_ttl_s * 1000 - call.firstSentAgeMs;
+}
+
+/** Its method makes the repeat safe. Without `for_s`, `key_ttl_s` binds such a call too, as in earlier releases. */
+function needsNoKey(
+  { method, maxAttempts = null, lastCall }: RepeatedCall,
+  { retry, idempotency_header }: KeyTerms,
 ): boolean {
-  return firstSentAgeMs !== null && supersede !== true && firstSentAgeMs + inMs > key_ttl_s * 1000;
+  if (retry === undefined || tryForMs({ maxAttempts }, { retry }) === 0) return false;
+  const wasPacked = lastCall?.isRepeatable != null;
+  return method === 'GET' || (idempotency_header === null && !isUnsafeMethod(method) && !wasPacked);
 }

@@ -18,7 +18,7 @@ import {
   missingSecretCode,
   type OutcomeClass,
 } from '../../model/jobs/outcome.ts';
-import { type Effect, effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './effect.ts';
+import { type Effect, effectOfError, isNeverRepeated, isUnsafeMethod, keyLeftMs, keyMayBeForgotten } from './effect.ts';
 import { attemptsSpent, givesUp, isTimeUp, outlastsThrottle, overtimePauseMs, tryForMs } from './give-up.ts';
 import { findLookup, type JobRequest } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
@@ -36,8 +36,16 @@ export type Next =
     }
   /** Ready at once, in its old position. */
   | { readonly kind: 'ready' }
-  /** `delayMs` starts when the settlement is written. `isOvertime`: only `for_s` keeps the job from failing. */
-  | { readonly kind: 'scheduled'; readonly delayMs: number; readonly reason: string | null; readonly isOvertime?: true }
+  | {
+      readonly kind: 'scheduled';
+      /** It starts when the settlement is written. */
+      readonly delayMs: number;
+      readonly reason: string | null;
+      /** Only `for_s` keeps the job from failing. */
+      readonly isOvertime?: true;
+      /** If the quota is scarce, the job waits for its turn, up to this time (sql/settle/repeats.sql). */
+      readonly longestMs?: number;
+    }
   | { readonly kind: 'held'; readonly reason: string }
   /** No call of the lane would succeed, so the lane stops, and the job waits in it. Without `probeSeconds`, it waits for a person. */
   | { readonly kind: 'stopped'; readonly probeSeconds?: number };
@@ -152,7 +160,7 @@ export function askInsteadOfHolding<S extends Settlement>(
   const { next, isHeldByRule, retryAfterMs } = decided;
   if (next !== heldUnknown || isHeldByRule || findLookup(job, upstream) === null) return decided;
   const delayMs = pauseAfterAttempt(job, upstream, context, retryAfterMs || backoff(job, upstream, context));
-  return { ...decided, next: laterOrNow(delayMs), asksFirst: true };
+  return { ...decided, next: inTurn(job, upstream, context, delayMs), asksFirst: true };
 }
 
 /** A receiver that is down or misconfigured for hours must still hear of the batch. It recognises repeats by `webhook-id`. */
@@ -206,7 +214,7 @@ export function refuseLateResend(job: SettledJob, upstream: Upstream): Settlemen
 
 export type AskingJob = Pick<
   SettledJob,
-  'asksFirst' | 'outcomeUnknown' | 'firstSentAgeMs' | 'supersede' | 'keySource' | 'idempotencyKey'
+  'method' | 'asksFirst' | 'outcomeUnknown' | 'firstSentAgeMs' | 'supersede' | 'keySource' | 'idempotencyKey'
 >;
 
 /** Whether a search for the job's record comes before its next call. `reconcile` also searches if a repeat would be safe. */
@@ -393,7 +401,7 @@ function outcomeUnknown(
   const isUnsafe = isNeverRepeated(job, upstream);
   // A reconcile call spends no attempt and has no effect, so it comes first.
   if (upstream.reconcile !== null) {
-    const next = laterOrNow(pauseAfterAttempt(job, upstream, context, delayMs));
+    const next = inTurn(job, upstream, context, pauseAfterAttempt(job, upstream, context, delayMs));
     return { ...doubt, next, ...(isUnsafe && { asksFirst: true }) };
   }
   return { ...doubt, next: isUnsafe ? heldUnknown : retryOrEnd(job, upstream, context, 'in_doubt', delayMs) };
@@ -415,8 +423,30 @@ function retryOrEnd(
   if (upstream.reconcile === null && keyMayBeForgotten(key, upstream, delayMs ?? 0)) {
     return afterForgottenKey(job, upstream, nextInMs);
   }
-  if (delayMs === null || !attemptsSpent(job, upstream, 1)) return laterOrNow(delayMs);
-  return { kind: 'scheduled', delayMs, reason: null, isOvertime: true };
+  const next = inTurn(key, upstream, context, delayMs);
+  return next.kind === 'scheduled' && attemptsSpent(job, upstream, 1) ? { ...next, isOvertime: true } : next;
+}
+
+/**
+ * After a call that spent an attempt. A job without attempts may wait for as long as it has been failing. Its last call comes so
+ * shortly before its time or its key ends that no usual pause fits after it.
+ */
+function inTurn(
+  job: SettledJob,
+  upstream: Upstream,
+  { random01, tookMs = 0 }: SettleContext,
+  delayMs: number | null,
+): Next {
+  if (delayMs === null || !isOnlyTimeLeft(job, upstream)) return laterOrNow(delayMs);
+  const ageMs = (job.failingAgeMs ?? 0) + tookMs;
+  const leftMs = Math.min(tryForMs(job, upstream) - ageMs, keyLeftMs(job, upstream) - tookMs);
+  // Chance parts the jobs that have failed together, so that one of them finds a recovery early.
+  const longestMs = Math.round(Math.min(ageMs * (1 - random01 / 3), leftMs - delayMs / 2));
+  return { kind: 'scheduled', delayMs, reason: null, longestMs };
+}
+
+function isOnlyTimeLeft(job: SettledJob, upstream: Upstream): boolean {
+  return tryForMs(job, upstream) > 0 && attemptsSpent(job, upstream, 1);
 }
 
 function pauseAfterAttempt(
@@ -425,7 +455,7 @@ function pauseAfterAttempt(
   { random01, tookMs = 0 }: SettleContext,
   usualMs: number | null,
 ): number | null {
-  if (tryForMs(job, upstream) === 0 || !attemptsSpent(job, upstream, 1)) return usualMs;
+  if (!isOnlyTimeLeft(job, upstream)) return usualMs;
   return Math.max(usualMs ?? 0, overtimePauseMs((job.failingAgeMs ?? 0) + tookMs, random01));
 }
 

@@ -4,8 +4,10 @@
  * several targets count for their host too, which then closes all its targets.
  * A job that is to blame spends its attempts. Only many of them in a row that find the API unavailable are an outage too,
  * because an API can come back for a moment. Such a doubtful outage ends by itself.
+ * With `for_s`, a job loses nothing by a call into an outage. So a small outage lets new jobs pass, and a long one saves the quota.
  */
 import { usualOutageFailures } from '../../model/definitions/definitions.ts';
+import { longestPauseMs } from '../outcome/give-up.ts';
 import { amend } from '../packs/riders.ts';
 import { blameForFailure, findsApiDown, isUnavailable, noteRefusal, refusalOf, surelyWorkedMs } from './blame.ts';
 import { backoffMs, close } from './cooldown.ts';
@@ -45,6 +47,7 @@ export function fail(target: Target, host: Target | null, call: Call, isFollowed
   if (down.length === 0) return null;
   const excused = [own, ...down.flatMap(({ memory }) => memory.failures ?? [])];
   for (const level of new Set([target, ...down])) {
+    level.memory.isSmall = isSmall(level, call) || undefined;
     level.outage_since ??= call.nowMs;
     level.memory.failures = level.memory.failures?.map((each) => ({ ...each, firstCall: null }));
     if (call.row.outage!.probe_path != null) level.memory.jobProbeMs = call.nowMs + longestPathProbingMs;
@@ -66,7 +69,30 @@ function pause(level: Target, call: Call, backoff: typeof backoffMs): void {
   if (level.until > (level.reason === 'outage' ? call.admittedMs : call.nowMs)) return;
   const doubtLeftMs = (level.memory.doubtSinceMs ?? Infinity) + maxDoubtMs - call.nowMs;
   const longestMs = level.kind === 'host' ? longestHostCooldownMs : doubtLeftMs > 0 ? doubtLeftMs : Infinity;
-  close(level, call, { reason: 'outage', header: null, delayMs: null, longestMs, backoff });
+  const withinBudget: typeof backoffMs = (inRow, random01) =>
+    Math.max(backoff(inRow, random01), budgetPauseMs(level, call, inRow));
+  close(level, call, { reason: 'outage', header: null, delayMs: null, longestMs, backoff: withinBudget });
+}
+
+/** Until the budget for repeats has earned so many probes. A short outage keeps its backoff, which is about its age. */
+function budgetPauseMs({ outage_since }: Target, { lane, nowMs, probeBudgets }: Call, probes: number): number {
+  if (!lane.isPatient || !probeBudgets) return 0;
+  const ageMs = nowMs - (outage_since ?? nowMs);
+  const earnedMs = Math.max(...probeBudgets.map(({ costMs, savingsMs }) => probes * costMs - savingsMs));
+  return Math.min(earnedMs - ageMs, ageMs / 2, longestPauseMs);
+}
+
+function isSmall({ memory: { failures = [] } }: Target, call: Call): boolean {
+  if (!call.lane.isPatient || isOnlyCall(call)) return false;
+  return witnessesOf(failures).length < call.row.outage!.failures && heldOf(failures, call).length < heldInRow;
+}
+
+function witnessesOf(failures: readonly Failure[]): Failure[] {
+  return failures.filter(({ blame }) => blame !== 'sure');
+}
+
+function heldOf(failures: readonly Failure[], { row }: Call): Failure[] {
+  return row.outage!.failures === usualOutageFailures ? failures.filter(({ isHeld }) => isHeld) : [];
 }
 
 /**
@@ -91,7 +117,13 @@ export function succeed(level: Target, call: Call): void {
   level.failed_job = later.at(-1)?.jobId ?? null;
   if (level.outage_since !== null && level.outage_since <= workedMs) level.outage_since = null;
   if (level.outage_since !== null) return;
-  if (row.isLive && level.reason === 'outage') level.until = Math.min(level.until, admittedMs);
+  const { isSmall } = level.memory;
+  if (level.reason === 'outage') {
+    if (row.isLive || isSmall) level.until = Math.min(level.until, admittedMs);
+    // Bad jobs with slow calls would fill the ramp.
+    if (isSmall) level.ramp = null;
+  }
+  level.memory.isSmall = undefined;
   level.memory.invited = undefined;
   level.memory.jobProbeMs = undefined;
   // The success of a repeated job shows that the outage was real.
@@ -165,7 +197,7 @@ function isDown({ outage_since, ramp }: Target, { nowMs, row }: Call): boolean {
 function endsInDoubt(level: Target, { nowMs, row, lane }: Call): boolean {
   const { memory } = level;
   const failures = memory.failures ?? [];
-  const witnesses = failures.filter(({ blame }) => blame !== 'sure');
+  const witnesses = witnessesOf(failures);
   const areFew = witnesses.length < row.outage!.failures;
   if (witnesses.some(({ blame }) => blame !== 'likely' || !areFew)) {
     memory.doubtSinceMs = undefined;
@@ -192,7 +224,7 @@ function begins({ kind, memory: { failures = [] } }: Target, call: Call, own: Fa
   const areEnough = (some: readonly Failure[], count: number) =>
     some.length >= count && (kind !== 'host' || some.some(({ scope }) => scope !== own.scope));
   const recent = failures.filter(({ lastMs }) => lastMs > call.nowMs - within_s * 1000);
-  const held = enough === usualOutageFailures && own.isHeld ? failures.filter(({ isHeld }) => isHeld) : [];
+  const held = own.isHeld ? heldOf(failures, call) : [];
   if (areEnough(recent, enough) || areEnough(held, heldInRow)) return true;
   if (own.blame === 'sure') return kind !== 'host' && failures.length >= enough;
   if (!own.hasEnded) return false;

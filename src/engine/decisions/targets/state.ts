@@ -45,6 +45,8 @@ export interface Target extends TargetKey {
     failures?: readonly Failure[] | undefined;
     /** Since when jobs that are probably bad have counted as an outage. */
     doubtSinceMs?: number | undefined;
+    /** A broken path could explain the outage, so it holds back no job that has never been called. */
+    isSmall?: true | undefined;
     /** The probes of this outage by new jobs (sql/targets/outage.sql). */
     invited?: { readonly count: number; readonly atMs: number; readonly laneId: number } | undefined;
     /** In an outage, a GET of `probe_path` is the probe until this time, and a job after it. */
@@ -156,6 +158,8 @@ export interface Lane {
   /** Calls per second that the limits allow; null: they state none. */
   readonly statedRate: number | null;
   readonly maxAttempts: number;
+  /** Its upstream has `retry.for_s`. */
+  readonly isPatient?: boolean | null;
   /** When its address or idempotency header, and when its account, upstream or token, last changed. */
   readonly movedMs: number | null;
   readonly credentialsMs: number | null;
@@ -199,6 +203,8 @@ export interface Lease {
   readonly throttles: number;
   /** Read only for refused calls: its batch has a name, as the batch of a file has. */
   readonly isOfFile?: boolean | null;
+  /** Read only in an outage: the budget for repeats under each of its limits (sql/settle/repeats.sql). */
+  readonly probeBudgets?: readonly { readonly costMs: number; readonly savingsMs: number }[] | null;
   /** Of its ordering key; absent or null: it has none. */
   readonly orderId?: string | null;
   /** These two are read only for refused calls: a job of its ordering key waits behind it, or is among `refused` of the lane's stop. */

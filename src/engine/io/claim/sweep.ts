@@ -116,6 +116,18 @@ export async function sweepTargets(database: Database, maxRows: number): Promise
   return swept.length;
 }
 
+/** Deletes the budgets for repeats that are full again. Returns how many. */
+export async function sweepBudgets(database: Database, maxRows: number): Promise<number> {
+  const swept = await database.query(
+    `delete from sluice.repeat_budgets b where b.id = any (array(
+       select x.id from sluice.repeat_budgets x where x.full_at < ${fn}.at_us(${fn}.clock_us())
+        limit $1::int for update skip locked))
+     returning true`,
+    [maxRows],
+  );
+  return swept.length;
+}
+
 /** Deletes the stops of lanes that were deleted. Returns how many. */
 export async function sweepStops(database: Database, maxRows: number): Promise<number> {
   const db = orm(database);

@@ -30,7 +30,7 @@ export interface SettleOptions {
   readonly onlyExpired?: boolean;
   /** Called after the write, if the controller has seen the outcomes. */
   readonly onReaction?: (reaction: Reaction) => void;
-  /** Called after the write, if the next job of an ordering key may be able to start. */
+  /** Called after the write, if a job that waited for its ordering key or its turn may be able to start. */
   readonly onNextInOrder?: (() => void) | undefined;
   /** For the jitter of cooldowns. Default: `Math.random`. */
   readonly random?: () => number;
@@ -207,6 +207,7 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   reason: ({ next }) => ('reason' in next ? next.reason : null),
   evidence: ({ next }) => (next.kind === 'done' ? next.evidence : null),
   delay_ms: ({ next }) => (next.kind === 'scheduled' ? next.delayMs : null),
+  longest_ms: ({ next }) => (next.kind === 'scheduled' ? (next.longestMs ?? null) : null),
   outcome: (row) => row.outcome,
   charged: (row) => row.charge,
   status: (row) => row.status,

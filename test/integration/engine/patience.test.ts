@@ -1,0 +1,84 @@
+/** With `retry.for_s`, bad jobs leave the quota and the target to the good ones. */
+import t from 'tap';
+import { sweepBudgets } from '../../../src/engine/io/claim/sweep.ts';
+import { passTime } from '../../support/counted-clock.ts';
+import { response, usePackedJobs } from '../../support/packed-jobs.ts';
+
+const items = (names, fields = {}) => [...names].map((name) => ({ idempotency_key: name, path: '/x', ...fields }));
+
+async function setup(t, upstream = {}) {
+  const retry = { for_s: 3 * 86_400, max_attempts: 2 };
+  const store = await usePackedJobs(t, { retry, packs: undefined, ...upstream }, {}, { fresh: true });
+  async function after(seconds, status) {
+    await passTime(store, seconds * 1000);
+    return (await store.names(response(status))).join('');
+  }
+  return { ...store, after };
+}
+
+for (const [limit, expected] of [
+  [100, ''],
+  [100_000, 'abcdef'],
+]) {
+  t.test(`under ${limit} calls a day, bad jobs ${expected ? 'keep their pauses' : 'take turns'}`, async (t) => {
+    const { add, after, putLimit, states, database } = await setup(t, { outage: null });
+    await putLimit('quota', { limit, per: 86_400, upstreams: ['api'] });
+    await add(...items('abcdef'));
+    for (const seconds of [0, 100, 200, 4000]) t.equal(await after(seconds, 500), 'abcdef');
+    t.equal(await after(900, 500), expected);
+
+    await add(...items('g'));
+    t.equal(await after(0, 500), 'g');
+    t.equal(await after(60, 200), 'g');
+    for (const seconds of [expected ? 900 : 0, 0]) await after(seconds, 200);
+    t.same(await states(), { succeeded: 'abcdefg' }, 'the others follow a job that has recovered');
+    await after(3 * 86_400, 200);
+    t.equal(await sweepBudgets(database, 10), 1);
+  });
+}
+
+t.test('the correction of a bad value does not wait for its turn', async (t) => {
+  const { add, after, putLimit } = await setup(t);
+  await putLimit('quota', { limit: 10, per: 86_400, upstreams: ['api'] });
+  const record = { method: 'PUT', ordering_key: 'order', supersede: true };
+  await add(...items('a', record));
+  for (const seconds of [0, 100, 20_000]) t.equal(await after(seconds, 500), 'a');
+  t.equal(await after(1000, 500), '');
+  await add(...items('b', record));
+  t.equal(await after(0, 200), 'b');
+});
+
+for (const by_partition of [false, true]) {
+  t.test(
+    `an outage of ${by_partition ? 'an account' : 'the upstream'} holds back new jobs only after ten records`,
+    async (t) => {
+      const { add, after, putLimit, database } = await setup(t);
+      await putLimit('quota', { limit: null, by_partition, upstreams: ['api'] });
+      const send = async (name) => {
+        await add(...items(name, { partition_key: 'shop' }));
+        return after(0, 502);
+      };
+      await send('ab');
+      await after(5, 502);
+      t.equal((await database.query('select from sluice.targets where outage_since is not null')).length, 1);
+      for (const name of 'cdefghij') t.equal(await send(name), name);
+      t.equal(await send('k'), 'k', 'it is invited to probe');
+      t.equal(await send('l'), '');
+    },
+  );
+}
+
+for (const [method, idempotency_header, state] of [
+  ['GET', 'Idempotency-Key', 'succeeded'],
+  ['PUT', null, 'succeeded'],
+  ['DELETE', null, 'succeeded'],
+  ['PUT', 'Idempotency-Key', 'held'],
+]) {
+  t.test(`after key_ttl_s, a ${method} with the header ${idempotency_header} has ${state}`, async (t) => {
+    const { add, after, states } = await setup(t, { idempotency_header });
+    await add(...items('a', { method }));
+    await after(0, 500);
+    await after(30 * 3600, 200);
+    t.same(await states(), { [state]: 'a' });
+  });
+}

@@ -4,6 +4,7 @@
  * `--step 20` takes every twentieth seed, and so one kind of scenario. `--targets` draws scenarios in which an API throttles,
  * fails and refuses calls. `--quiet` draws a quiet application and an outage, and `--no-keys` takes its idempotency keys away.
  * `--evidence` draws an API that keeps records, has no keys and loses responses. `--packs` draws a bulk endpoint.
+ * `--patience` draws bad jobs under a daily quota.
  *
  * `--record FILE` writes a digest of the claims of each seed, and the claims themselves to the folder FILE.claims.
  * `--compare FILE` runs the seeds again, and prints the first claim of each that differs. Both draw all kinds of scenario.
@@ -16,6 +17,7 @@ import { drawPacks } from './packs/draw.ts';
 import { judgePacks } from './packs/judge.ts';
 import { drawQuiet } from './quiet/draw.ts';
 import { judgeAll } from './quiet/judge-all.ts';
+import { drawPatience } from './quiet/patience-draw.ts';
 import { compareSeeds, recordSeeds } from './recording/files.ts';
 import { judgeStories } from './service/judge-stories.ts';
 import { shrink } from './shrink.ts';
@@ -31,6 +33,7 @@ const { values } = parseArgs({
     accounts: { type: 'boolean', default: false },
     targets: { type: 'boolean', default: false },
     quiet: { type: 'boolean', default: false },
+    patience: { type: 'boolean', default: false },
     evidence: { type: 'boolean', default: false },
     packs: { type: 'boolean', default: false },
     'no-keys': { type: 'boolean', default: false },
@@ -53,6 +56,7 @@ function countPassed(simulation: Simulation): Promise<number> {
   if (values.compare !== undefined) return compareSeeds(simulation, range, values.compare);
   if (values.evidence) return judgeStories(simulation.store, scenariosOf(drawEvidence), judgeEvidence);
   if (values.packs) return judgeStories(simulation.store, scenariosOf(drawPacks), judgePacks);
+  if (values.patience) return judgeAll(simulation.store, scenariosOf(drawPatience));
   if (!values.quiet) return checkSeeds(simulation);
   const hasKeys = !values['no-keys'];
   return judgeAll(

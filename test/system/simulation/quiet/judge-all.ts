@@ -1,6 +1,7 @@
 /** Runs quiet scenarios for a person, and prints each failure and the totals. */
 import type { Claims } from '../../../support/claims.ts';
 import { countJobs, findComplaints } from './judge.ts';
+import { judgePatience } from './patience-judge.ts';
 import { type QuietRun, runQuiet } from './run.ts';
 import type { QuietScenario } from './scenario.ts';
 
@@ -12,7 +13,7 @@ export async function judgeAll(store: Claims, scenarios: readonly QuietScenario[
     const run = await runQuiet(store, scenario).catch((cause) => {
       throw new Error(`seed ${scenario.seed} has ended with an error`, { cause });
     });
-    const complaints = findComplaints(run);
+    const complaints = scenario.events.some(({ bad }) => bad) ? await judgePatience(store, run) : findComplaints(run);
     if (scenarios.length === 1) console.log([JSON.stringify(scenario), ...run.trace].join('\n'));
     if (complaints.length === 0) totals.passed += 1;
     else console.log(`seed ${scenario.seed}, ${complaints.slice(0, 3).join('; ')}`);
@@ -29,8 +30,8 @@ export async function judgeAll(store: Claims, scenarios: readonly QuietScenario[
   return totals.passed;
 }
 
-/** The longest time that a job has taken after its submission and the end of all outages. */
+/** The longest time that a good job has taken after its submission and the end of all outages. */
 function delayAfterOutageS({ scenario, jobs }: QuietRun): number {
   const backS = Math.max(0, ...scenario.outages.map(({ fromS, forS }) => fromS + forS));
-  return Math.max(...jobs.map(({ atS, endedS }) => (endedS ?? 0) - Math.max(atS, backS)));
+  return Math.max(...jobs.filter(({ bad }) => !bad).map(({ atS, endedS }) => (endedS ?? 0) - Math.max(atS, backS)));
 }

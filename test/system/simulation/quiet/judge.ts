@@ -40,7 +40,7 @@ export function countJobs({ jobs }: QuietRun, state: string): number {
   return jobs.filter((job) => job.state === state).length;
 }
 
-function isBehind({ fifo }: QuietScenario, job: JobResult, other: JobResult): boolean {
+export function isBehind({ fifo }: QuietScenario, job: JobResult, other: JobResult): boolean {
   const isSameRecord = job.record !== undefined && job.record === other.record;
   return job.event > other.event && job.account === other.account && (fifo === true || isSameRecord);
 }

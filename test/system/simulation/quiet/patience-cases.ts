@@ -1,11 +1,18 @@
 /** Stories in which jobs keep failing for hours, because the upstream has `for_s`. */
-import { dayS, every, forADay, hourS, inOrder, type QuietScenario, withoutKeys } from './scenario.ts';
+import { Dice } from '../dice.ts';
+import {
+  daily,
+  dayS,
+  type Event,
+  every,
+  forADay,
+  hourS,
+  inOrder,
+  type QuietScenario,
+  withoutKeys,
+} from './scenario.ts';
 
 const patient = { seed: 1, definition: forADay, outages: [] };
-
-export function daily(limit: number, algorithm = 'fixed_window') {
-  return { limit, per: dayS, algorithm };
-}
 
 export const sixBadRecords: QuietScenario = {
   ...patient,
@@ -16,11 +23,14 @@ export const sixBadRecords: QuietScenario = {
   ),
 };
 
+const arrivals = new Dice(1);
+
+/** The times are random, so that several bad jobs sometimes arrive in a row. */
 export const brokenPath: QuietScenario = {
   ...patient,
   events: inOrder(
-    every(30, 120),
-    every(0, 120, (nth) => ({ atS: 15 + 30 * nth, path: '/invoices', bad: { status: 502 } })),
+    every(0, 120, () => ({ atS: arrivals.int(0, hourS) })),
+    every(0, 120, () => ({ atS: arrivals.int(0, hourS), path: '/invoices', bad: { status: 502 } })),
   ),
   untilS: hourS + 300,
 };
@@ -46,4 +56,47 @@ export const pausedAfterOneFailure: QuietScenario = {
   events: [{ atS: 0, method: 'GET' }],
   outages: [{ status: 500, fromS: 0, forS: 1 }],
   pause: { fromS: 0.03, forS: 25 * hourS },
+};
+
+/** Four bad records, and a good one each hour, under 250 calls a day. */
+export function fourBadRecords(fields: (nth: number) => Partial<Event> = () => ({})): QuietScenario {
+  const bad = every(0, 4, (nth) => ({ atS: 100 + 600 * nth, bad: { status: 500 }, ...fields(nth) }));
+  return { ...patient, limit: daily(250, 'sliding_window'), events: inOrder(every(hourS, 24), bad) };
+}
+
+export const healingRecords = fourBadRecords(() => ({ healsAtS: 10 * hourS }));
+
+export const healingInLastHour = fourBadRecords(() => ({ atS: 100, healsAtS: 23.5 * hourS }));
+
+/** The bad records arrive together with a good one. */
+export const badRecordsInPacks: QuietScenario = { ...fourBadRecords(() => ({ atS: hourS })), packSize: 10 };
+
+export const slowOrderedRecords: QuietScenario = {
+  ...patient,
+  definition: { ...forADay, timeout_ms: 30_000 },
+  limit: daily(250),
+  callS: 20,
+  events: inOrder(
+    every(hourS, 24, (nth) => ({ record: `order-${nth % 12}` })),
+    every(600, 4, (nth) => ({ record: `order-${nth}`, bad: { status: 504 } })),
+  ),
+};
+
+export const badRecordInEachAccount: QuietScenario = {
+  ...patient,
+  limit: daily(500),
+  events: inOrder(
+    every(1800, 48, (nth) => ({ account: nth % 10 })),
+    every(0, 10, (account) => ({ atS: 100 + 600 * account, account, bad: { status: 500 } })),
+  ),
+};
+
+/** Three of six endpoints die after an hour. All share one quota. */
+export const dyingEndpoints: QuietScenario = {
+  ...patient,
+  limit: daily(600),
+  hasHostPerAccount: true,
+  events: every(1800, 48, (nth) => ({ account: nth % 6, ...(nth % 6 >= 3 && { bad: { status: 503 } }) })),
+  outages: [3, 4, 5].map((account) => ({ account, status: 503, fromS: hourS, forS: dayS })),
+  untilS: dayS,
 };

@@ -56,6 +56,10 @@ export const forADay = { retry: { for_s: dayS } };
 export const withoutKeys = { idempotency_header: null };
 export const byPartition = { limit: 10, by_partition: true };
 
+export function daily(limit: number, algorithm = 'fixed_window') {
+  return { limit, per: dayS, algorithm };
+}
+
 export function every(gapS: number, count: number, fields: (nth: number) => Partial<Event> = () => ({})): Event[] {
   return Array.from({ length: count }, (_, nth) => ({ atS: nth * gapS, ...fields(nth) }));
 }

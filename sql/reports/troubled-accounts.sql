@@ -1,38 +1,51 @@
--- The accounts of an upstream that cannot send, in no order, each with its gravest trouble. It reads failed tokens,
--- stopped lanes and targets, and all accounts only while a host is down. The keys of lanes without an account are
--- among them. An outage has no message, because the response may have been for another tenant. For the same reason,
+-- The accounts of an upstream that cannot send, in no order, each with its gravest trouble. `since` is the start of
+-- its oldest trouble. It reads failed tokens, stopped lanes, targets, and held and failing jobs (failing-accounts.sql),
+-- and all accounts only while a host is down. The keys of lanes without an account are among them.
+-- An outage has no message, because the response may have been for another tenant. For the same reason,
 -- only the stopped lanes of p_tenant count (null: every tenant).
 create function fn.account_troubles(p_upstream text, p_only_refused boolean, p_tenant text)
-returns table (partition_key text, cause text, status smallint, message text) language plpgsql stable set sluice.plan = 'indexes' as $$
+returns table (partition_key text, cause text, status smallint, message text, since timestamptz)
+language plpgsql stable set sluice.plan = 'indexes' as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
 begin
   return query
     with down as materialized (
-      select t.partition_key, t.status::smallint, t.kind = 'host' or t.partition_key = '' as is_host
+      select t.partition_key, t.status::smallint, t.kind = 'host' or t.partition_key = '' as is_host,
+             coalesce(t.outage_since, t.at) as since
         from sluice.targets t
-       where not p_only_refused and t.name = p_upstream collate "C" and t.kind <> 'limit' and fn.is_down(t, v_now))
-    select distinct on (x.partition_key) x.partition_key::text, x.cause, x.status, x.message from (
-      select t.partition_key, case when t.refused_at is null then 'no_token' else 'refused' end as cause, t.status, t.error as message
+       where not p_only_refused and t.name = p_upstream collate "C" and t.kind <> 'limit' and fn.is_down(t, v_now)),
+    gravest as (select distinct on (x.partition_key) x.partition_key::text, x.cause, x.status, x.message,
+           min(x.since) over (partition by x.partition_key) from (
+      select t.partition_key, case when t.refused_at is null then 'no_token' else 'refused' end as cause,
+             t.status, t.error as message, t.refused_at as since
         from sluice.tokens t
        where t.upstream = p_upstream collate "C" and t.error is not null
          and (t.refused_at is not null or not p_only_refused and not fn.is_usable(t, v_now))
       union all
-      select l.partition_key, 'stopped', s.status, s.message
+      select l.partition_key, 'stopped', s.status, s.message, s.at
         from sluice.stops s join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
        where not p_only_refused and g.upstream = p_upstream collate "C" and fn.reported_stop_state(s) = 'stopped'
          and (p_tenant is null or fn.tenant_of(l.tenant) = p_tenant)
       union all
-      select d.partition_key, 'outage', d.status, null from down d where not d.is_host
+      select d.partition_key, 'outage', d.status, null, d.since from down d where not d.is_host
       union all
-      select a.partition_key, 'outage', d.status, null
+      select b.partition_key, 'blocked', b.status, b.message, b.since
+        from fn.blocked_lanes(p_upstream, p_tenant) b where not p_only_refused
+      union all
+      -- A row without a cause only dates another trouble of its account.
+      select f.partition_key, case when f.is_failing then 'failing' end, f.status, f.message, f.since
+        from fn.failing_accounts(p_upstream, p_tenant) f where not p_only_refused
+      union all
+      select a.partition_key, 'outage', d.status, null, d.since
         from (select y.partition_key,
                      case when y.base_url is null then ''
                           else (select r.host from fn.route_of(p_upstream, '{}', y.partition_key) r) end as host
                 from sluice.accounts y
                where y.upstream = p_upstream collate "C" and exists (select from down z where z.is_host) offset 0) a
         join down d on d.is_host and d.partition_key = a.host collate "C") x
-     order by x.partition_key, array_position('{refused,stopped,no_token,outage}', x.cause);
+     order by x.partition_key, array_position('{refused,stopped,no_token,outage,blocked,failing}', x.cause))
+    select * from gravest g where g.cause is not null;
 end $$;
 
 -- The keys of a page of accounts: the troubled ones, and with p_with_others the others after them. The page begins after p_after,
@@ -44,7 +57,9 @@ begin
   return query
     with troubled as materialized (select * from fn.account_troubles(p_upstream, p_only_refused, p_tenant))
     select page.key, page.trouble from (
-      (select 1 as part, t.partition_key collate "C" as key, json_build_object('cause', t.cause, 'status', t.status, 'message', t.message) as trouble
+      (select 1 as part, t.partition_key collate "C" as key,
+              json_build_object('cause', t.cause, 'status', t.status, 'message', t.message,
+                                'since', to_char(t.since at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')) as trouble
          from (select * from troubled x where p_after_troubled and x.partition_key collate "C" > p_after
                 order by x.partition_key collate "C" offset 0) t
         cross join lateral fn.account(p_upstream, t.partition_key) a

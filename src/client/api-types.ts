@@ -2799,12 +2799,20 @@ export interface ListedAccount {
   updated_at: string;
   /** Why the account cannot send; null: it can. Only with the parameter `trouble` or `order=troubled_first` */
   trouble?: {
-    /** `refused`: the token endpoint has refused the grant or the credentials. `stopped`: the API refuses its calls. `no_token`: the token endpoint fails, and Sluice tries again while jobs wait. `outage`: the API is down for the account or its host, and no call has succeeded since */
-    cause: "refused" | "stopped" | "no_token" | "outage";
+    /** `refused`: the token endpoint has refused the grant or the credentials. `stopped`: the API refuses its calls. `no_token`: the token endpoint fails, and Sluice tries again while jobs wait. `outage`: the API is down for the account or its host, and no call has succeeded since. `blocked`: a held job blocks its FIFO lane. `failing`: a job has spent its attempts and is still tried, and no call of the account has succeeded since */
+    cause:
+      | "refused"
+      | "stopped"
+      | "no_token"
+      | "outage"
+      | "blocked"
+      | "failing";
     /** HTTP status of the response; null: there was none */
     status: number | null;
     /** What the API or the token endpoint said; null: nothing */
     message: string | null;
+    /** The account has been in trouble at least since then, with this cause or another; null: unknown */
+    since: string | null;
   } | null;
 }
 

@@ -42,6 +42,8 @@ const troubles = {
   stopped: ['stopped', 'stopped'],
   no_token: ['error', 'no token'],
   outage: ['outage', 'outage'],
+  blocked: ['held', 'blocked'],
+  failing: ['error', 'failing'],
 } as const;
 
 function columnsWithout(explained: AccountsProps['explained']): Column<ListedAccount>[] {

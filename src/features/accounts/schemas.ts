@@ -76,12 +76,16 @@ export const storedAccountSchema = z
 
 export const troubleSchema = z.object({
   cause: z
-    .enum(['refused', 'stopped', 'no_token', 'outage'])
+    .enum(['refused', 'stopped', 'no_token', 'outage', 'blocked', 'failing'])
     .describe(
-      '`refused`: the token endpoint has refused the grant or the credentials. `stopped`: the API refuses its calls. `no_token`: the token endpoint fails, and Sluice tries again while jobs wait. `outage`: the API is down for the account or its host, and no call has succeeded since',
+      '`refused`: the token endpoint has refused the grant or the credentials. `stopped`: the API refuses its calls. `no_token`: the token endpoint fails, and Sluice tries again while jobs wait. `outage`: the API is down for the account or its host, and no call has succeeded since. `blocked`: a held job blocks its FIFO lane. `failing`: a job has spent its attempts and is still tried, and no call of the account has succeeded since',
     ),
   status: z.number().int().nullable().describe('HTTP status of the response; null: there was none'),
   message: z.string().nullable().describe('What the API or the token endpoint said; null: nothing'),
+  since: z.iso
+    .datetime()
+    .nullable()
+    .describe('The account has been in trouble at least since then, with this cause or another; null: unknown'),
 });
 
 export const listedAccountSchema = storedAccountSchema
@@ -96,5 +100,10 @@ export const listedAccountSchema = storedAccountSchema
   .meta({
     id: 'ListedAccount',
     description: 'An account in a list',
-    examples: [{ ...storedExample, trouble: { cause: 'stopped', status: 401, message: 'Invalid access token' } }],
+    examples: [
+      {
+        ...storedExample,
+        trouble: { cause: 'stopped', status: 401, message: 'Invalid access token', since: sample.at },
+      },
+    ],
   });

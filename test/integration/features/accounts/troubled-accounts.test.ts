@@ -39,7 +39,8 @@ t.test('troubled accounts can be selected or listed first, with any size of page
   }
 
   const [, stopped] = await list('trouble=any', 100);
-  t.strictSame(stopped!.trouble, { cause: 'stopped', status: 401, message: 'bad key' });
+  const [stop] = await database.query<{ at: Date }>('select min(at) as at from sluice.stops');
+  t.strictSame(stopped!.trouble, { cause: 'stopped', status: 401, message: 'bad key', since: stop!.at.toISOString() });
   t.equal((await accounts.put('c', stopped)).status, 200, 'a listed account can be sent back');
   await accounts.put('B', { credentials: { ...credentials, client_secret: 'another-secret' } });
   t.strictSame(

@@ -253,6 +253,8 @@ export interface AccountPatchInput {
             type?: "standard_webhooks" | null;
             /** `whsec_` and 16 to 64 bytes in base64 */
             secret?: string | null;
+            /** Adds a second signature, while the receiver changes to `secret` */
+            previous_secret?: string | null;
           }
       )
     | null;
@@ -1361,6 +1363,12 @@ export type CredentialsInput =
        * @maxLength 8192
        */
       secret: string;
+      /**
+       * Adds a second signature, while the receiver changes to `secret`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      previous_secret?: string;
     };
 
 /** Stored credentials without their values. Send it back in a PUT to keep them */
@@ -6214,6 +6222,8 @@ export interface UpstreamPatchInput {
             type?: "standard_webhooks" | null;
             /** `whsec_` and 16 to 64 bytes in base64 */
             secret?: string | null;
+            /** Adds a second signature, while the receiver changes to `secret` */
+            previous_secret?: string | null;
           }
       )
     | null;

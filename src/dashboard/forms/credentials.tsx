@@ -113,7 +113,15 @@ const types: Record<Type, { readonly title: string; readonly members: readonly M
   },
   standard_webhooks: {
     title: 'Signature of Standard Webhooks',
-    members: [{ member: 'secret', label: 'Signing secret', kind: 'secret', hint: 'It begins with whsec_.' }],
+    members: [
+      { member: 'secret', label: 'Signing secret', kind: 'secret', hint: 'It begins with whsec_.' },
+      {
+        member: 'previous_secret',
+        label: 'Previous secret',
+        kind: 'secret',
+        hint: 'Only while you rotate the secret.',
+      },
+    ],
   },
 };
 

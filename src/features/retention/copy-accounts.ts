@@ -6,7 +6,8 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { release1_1, takeOverFor } from '../../db/take-over.ts';
+import { type OldestVersion, selectOldestVersion } from '../../db/program-version.ts';
+import { release1_1, release1_2, takeOverFor } from '../../db/take-over.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import { allowNewFeatures } from '../../engine/io/definitions/new-features.ts';
 
@@ -94,6 +95,7 @@ async function copyPage(from: Database, to: Database, upstream: string, after: s
     const copies = rows
       .filter(({ isElsewhere }) => !isElsewhere)
       .map(({ key, account, hasGrant }) => (hasGrant && !keys.has(key) ? { ...account, credentials: '' } : account));
+    await allowPreviousSecrets(client, to, copies);
     await writeCopies(to, upstream, copies, moved);
     await client.query(
       `update sluice.accounts set credentials = '', credentials_version = credentials_version + 1
@@ -106,6 +108,14 @@ async function copyPage(from: Database, to: Database, upstream: string, after: s
   counts.moved += moved;
   counts.kept += rows.filter(({ hasGrant }) => hasGrant).length - moved;
   return rows.at(-1)?.key ?? null;
+}
+
+/** Sealed credentials do not show a `previous_secret`. They can have one only if 1.2.0 has taken over their cell. */
+async function allowPreviousSecrets(from: TransactionClient, to: Database, copies: readonly Copy[]): Promise<void> {
+  if (!copies.some(({ credentials_type }) => credentials_type === 'standard_webhooks')) return;
+  const [allowed] = await from.query<OldestVersion>(selectOldestVersion);
+  if (allowed === undefined || allowed.oldest < release1_2.programVersion) return;
+  await inTransaction(to, (client) => takeOverFor(client, 'a copy that may have a previous_secret', release1_2));
 }
 
 function writeCopies(to: Database, upstream: string, copies: readonly Copy[], tokens: readonly object[]) {

@@ -22,7 +22,7 @@ t.test('the guides with Python', async (t) => {
   t.equal(await reader.run([startPracticeApi, ...programs]), 5, 'the output of each program was compared');
 
   const body = '{"event":"ended"}';
-  const signed = (by: string, atMs: number) => signWebhook(by, { body, id: () => 'id', nowMs: () => atMs }).headers;
+  const signed = (by: string, atMs: number) => signWebhook([by], { body, id: () => 'id', nowMs: () => atMs }).headers;
   const now = Date.now();
   const callbacks = {
     genuine: [signed(secret, now), body],

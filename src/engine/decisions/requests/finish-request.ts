@@ -97,7 +97,7 @@ function withProofs(
   const proven = withProof(request, isReplaced ? { secrets: proof.secrets } : proof);
   if (!isCallback) return proven;
   const secret = readSecret(callbackSecretName);
-  if (secret !== undefined) return withProof(proven, signWebhook(secret, { ...call, id: () => job.idempotencyKey }));
+  if (secret !== undefined) return withProof(proven, signWebhook([secret], { ...call, id: () => job.idempotencyKey }));
   const error = `the environment variable ${callbackSecretName} is not set in this process (${missingSecretCode})`;
   return { kind: 'not_sent', code: missingSecretCode, error };
 }

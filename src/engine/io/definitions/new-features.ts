@@ -44,6 +44,8 @@ export const newFeatures: readonly NewFeature[] = [
   { kind: 'upstreams', pointer: '/packs/*/results/*/echoes', since: release1_2 },
   { kind: 'upstreams', pointer: '/packs/*/results/*/then', value: 'split', since: release1_2 },
   { kind: 'upstreams', pointer: '/packs/*/results/*/rules/*/then', value: 'split', since: release1_2 },
+  { kind: 'upstreams', pointer: '/credentials/previous_secret', since: release1_2 },
+  { kind: 'accounts', pointer: '/credentials/previous_secret', since: release1_2 },
 ];
 
 /** A new type of credentials, with the fields that no older type has. */

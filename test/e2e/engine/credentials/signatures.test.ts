@@ -8,7 +8,7 @@ import { SignatureV4 } from '@smithy/signature-v4';
 import { Webhook } from 'standardwebhooks';
 import t, { type Test } from 'tap';
 import { type OldestVersion, selectOldestVersion } from '../../../../src/db/program-version.ts';
-import { release1_1 } from '../../../../src/db/take-over.ts';
+import { release1_1, release1_2 } from '../../../../src/db/take-over.ts';
 import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { buildLiveRequest } from '../../../../src/engine/decisions/requests/build-request.ts';
 import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
@@ -28,6 +28,7 @@ const aws = {
   service: 'execute-api',
 };
 const webhooks = { type: 'standard_webhooks', secret: `whsec_${randomBytes(24).toString('base64')}` };
+const rotating = { ...webhooks, previous_secret: `whsec_${randomBytes(24).toString('base64')}` };
 
 interface Received {
   readonly method: string;
@@ -202,9 +203,29 @@ t.test('keys, tokens and signatures are redacted, also in the hex dump of S3', a
   t.match(ofHook, /"v1,\*{44}.*"known\\?": ?\\?"\*{32}/s);
 });
 
+t.test('a previous secret and its signature are redacted, and no account shows it', async (t) => {
+  const key = rotating.previous_secret.slice(6);
+  const server = await recordingServer(t, ({ headers }) => ({ body: `${headers['webhook-signature']} ${key}` }));
+  const api = await useVault(t, server.url, undefined, true);
+  await api.putApi();
+  t.notMatch(await api.putAccount('hook', { credentials: rotating }), key);
+  await api.work();
+  const [id] = await api.add(['hook']);
+  await api.reach('succeeded', [id]);
+  t.match((await api.app.app.inject(`/v1/jobs/${id}/answer`)).payload, /v1,\*{44} v1,\*{44} \*{32}/);
+  const [{ credentials }] = await api.database.query(
+    `select credentials from sluice.accounts where partition_key = 'hook'`,
+  );
+  t.notOk(credentials.includes(key), 'it is stored encrypted');
+});
+
 t.test('a malformed secret, region or token is refused', async (t) => {
   const api = await useVault(t, 'http://127.0.0.1:9');
   await t.rejects(api.putApi({ credentials: { ...webhooks, secret: 'short' } }), /\/credentials\/secret/);
+  await t.rejects(
+    api.putApi({ credentials: { ...webhooks, previous_secret: 'short' } }),
+    /\/credentials\/previous_secret/,
+  );
   await t.rejects(api.putApi({ credentials: { ...aws, region: 'a/b' } }), /\/credentials\/region/);
   await t.rejects(api.putApi({ credentials: { ...aws, session_token: 'a\nb' } }), /\/credentials\/session_token/);
   await t.resolves(api.putApi({ credentials: { ...webhooks, secret: `\${API_KEY}` } }));
@@ -213,9 +234,11 @@ t.test('a malformed secret, region or token is refused', async (t) => {
 const uses = {
   'aws_sigv4 on an upstream': [{ credentials: aws }],
   'standard_webhooks on an account': [{}, { credentials: webhooks }],
+  'previous_secret on an upstream': [{ credentials: rotating }, undefined, release1_2],
+  'previous_secret on an account': [{}, { credentials: rotating }, release1_2],
   'a secret in base_url': [{ base_url: `http://127.0.0.1:9/\${API_KEY}` }],
 };
-for (const [name, [definition, account]] of Object.entries(uses)) {
+for (const [name, [definition, account, release = release1_1]] of Object.entries(uses)) {
   t.test(`the first use of ${name} takes the database over`, async (t) => {
     const api = await useVault(t, 'http://127.0.0.1:9', undefined, true);
     const oldest = async () => (await api.database.query<OldestVersion>(selectOldestVersion))[0]!.oldest;
@@ -223,6 +246,6 @@ for (const [name, [definition, account]] of Object.entries(uses)) {
     t.ok((await oldest()) < release1_1.programVersion, 'what 1.0.0 can use does not');
     await api.putApi(definition);
     if (account !== undefined) await api.putAccount('a', account);
-    t.equal(await oldest(), release1_1.programVersion);
+    t.equal(await oldest(), release.programVersion);
   });
 }

@@ -1,7 +1,7 @@
 /** A cell that takes over an upstream gets its accounts, and a refresh token is never usable in two cells. */
 import t from 'tap';
 import { type OldestVersion, selectOldestVersion } from '../../../../src/db/program-version.ts';
-import { release1_1 } from '../../../../src/db/take-over.ts';
+import { release1_1, release1_2 } from '../../../../src/db/take-over.ts';
 import { copyAccounts } from '../../../../src/features/retention/copy-accounts.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
@@ -109,9 +109,9 @@ t.test('an account that an application has changed in the other cell gets no cre
   t.has((await young.get(own)).body, { credentials: { type: grant.type } });
 });
 
-t.test('credentials of a new type take the other cell over', async (t) => {
+t.test('credentials of a new type or with a new field take the other cell over', async (t) => {
   const { url } = await recordingServer(t);
-  const old = await useVault(t, url);
+  const old = await useVault(t, url, undefined, true);
   const young = await useVault(t, url, old.vault, true);
   const oldest = async () => (await young.database.query<OldestVersion>(selectOldestVersion))[0]!.oldest;
   await young.putApi();
@@ -121,4 +121,8 @@ t.test('credentials of a new type take the other cell over', async (t) => {
   await old.putAccount('a', { credentials: { type: 'standard_webhooks', secret: `whsec_${'A'.repeat(32)}` } });
   await copyAccounts(old.database, young.database, ['api']);
   t.equal(await oldest(), release1_1.programVersion);
+  const secret = `whsec_${'B'.repeat(32)}`;
+  await old.putAccount('a', { credentials: { type: 'standard_webhooks', secret, previous_secret: secret } });
+  await copyAccounts(old.database, young.database, ['api']);
+  t.equal(await oldest(), release1_2.programVersion);
 });

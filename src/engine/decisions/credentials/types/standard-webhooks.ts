@@ -11,12 +11,21 @@ export const standardWebhooks = credentialType({
   schema: z.strictObject({
     type: z.literal('standard_webhooks').describe('Sluice signs each call as in Standard Webhooks'),
     secret: filled.describe('`whsec_` and 16 to 64 bytes in base64'),
+    previous_secret: filled.optional().describe('Adds a second signature, while the receiver changes to `secret`'),
   }),
   header: () => 'webhook-signature',
-  check: ({ secret }, checks) => (checks.hasSecret(secret) || isWebhookSecret(secret) ? {} : { secret: secretRule }),
-  apply({ secret }, call) {
-    if (isWebhookSecret(secret)) return signWebhook(secret, call);
-    const error = `the environment variable with the secret of standard_webhooks ${secretRule} (${missingSecretCode})`;
+  check({ secret, previous_secret }, checks) {
+    const isValid = (text: string) => checks.hasSecret(text) || isWebhookSecret(text);
+    return {
+      ...(!isValid(secret) && { secret: secretRule }),
+      ...(previous_secret !== undefined && !isValid(previous_secret) && { previous_secret: secretRule }),
+    };
+  },
+  apply({ secret, previous_secret }, call) {
+    const secrets = previous_secret === undefined ? [secret] : [secret, previous_secret];
+    if (secrets.every(isWebhookSecret)) return signWebhook(secrets, call);
+    const field = isWebhookSecret(secret) ? 'previous_secret' : 'secret';
+    const error = `the environment variable with the ${field} of standard_webhooks ${secretRule} (${missingSecretCode})`;
     return { kind: 'not_sent', code: missingSecretCode, error };
   },
 });
@@ -28,16 +37,20 @@ export function isWebhookSecret(text: string): boolean {
   return isBase64 && bytes.length >= 16 && bytes.length <= 64;
 }
 
-export function signWebhook(secret: string, call: Pick<FinalCall, 'body' | 'id' | 'nowMs'>): Proof {
+/** A receiver accepts the call if it knows one of the secrets. */
+export function signWebhook(secrets: readonly string[], call: Pick<FinalCall, 'body' | 'id' | 'nowMs'>): Proof {
   const id = call.id();
   const timestamp = String(Math.floor(call.nowMs() / 1000));
-  const key = secret.slice(secretPrefix.length);
-  const signature = createHmac('sha256', Buffer.from(key, 'base64'))
-    .update(`${id}.${timestamp}.`)
-    .update(call.body ?? '')
-    .digest('base64');
+  const keys = secrets.map((secret) => secret.slice(secretPrefix.length));
+  const signatures = keys.map((key) =>
+    createHmac('sha256', Buffer.from(key, 'base64'))
+      .update(`${id}.${timestamp}.`)
+      .update(call.body ?? '')
+      .digest('base64'),
+  );
+  const header = signatures.map((signature) => `v1,${signature}`).join(' ');
   return {
-    headers: { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': `v1,${signature}` },
-    secrets: [secret, key, signature],
+    headers: { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': header },
+    secrets: [...secrets, ...keys, ...signatures],
   };
 }

@@ -34,6 +34,21 @@ tests:
               runbook: docs/reference/troubleshooting.md#stopped
       - { alertname: SluiceStandstill, eval_time: 12m, exp_alerts: [] }
 
+  - name: an account is dead, and after an hour another upstream is down for ten minutes
+    interval: 15s
+    input_series:
+      - { series: 'up{job="sluice", instance="a"}', values: 1x320 }
+      - { series: 'sluice_problems{kind="cooling", instance="a"}', values: 1x239 2x39 1x40 }
+      - { series: 'sluice_account_problems{kind="cooling", instance="a"}', values: 1x320 }
+    promql_expr_test:
+      - { expr: 'max_over_time(ALERTS{severity="page"}[59m])', eval_time: 59m, exp_samples: [] }
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 63m
+        exp_samples:
+          - { labels: '{alertname="SluiceAccountsInTrouble", severity="ticket"}', value: 1 }
+          - { labels: '{alertname="SluiceStandstill", severity="page"}', value: 1 }
+      - { expr: 'ALERTS{severity="page"}', eval_time: 72m, exp_samples: [] }
+
   - name: jobs run, and no call ends
     interval: 1m
     input_series:

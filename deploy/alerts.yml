@@ -2,13 +2,26 @@
 groups:
   - name: sluice
     rules:
-      # These two cover every problem that needs a person. The range bridges the moments in which a probe or a retry hides one.
+      # These three cover every problem that needs a person. The range bridges the moments in which a probe or a retry hides one.
+      # The sums differ if a scrape had a problem that is not one of some accounts. All problems of a 1.1.0 replica count.
       - alert: SluiceStandstill
-        expr: max by (kind) (max_over_time(sluice_problems{kind!~"held|failed|suspect_successes"}[1m])) > 0
+        expr: >-
+          max by (kind) (
+            max_over_time(sluice_problems{kind!~"held|failed|suspect_successes"}[1m])
+            unless sum_over_time(sluice_problems[1m]) == sum_over_time(sluice_account_problems[1m])
+          ) > 0
         for: 3m
         labels: { severity: page }
         annotations:
           summary: "Calls do not get through ({{ $labels.kind }}). The overview of Sluice names the cause and the fix."
+          runbook: docs/reference/troubleshooting.md#{{ $labels.kind }}
+
+      - alert: SluiceAccountsInTrouble
+        expr: max by (kind) (max_over_time(sluice_account_problems[1m])) > 0
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The calls of some accounts do not get through ({{ $labels.kind }}). The overview of Sluice names the cause and the fix."
           runbook: docs/reference/troubleshooting.md#{{ $labels.kind }}
 
       - alert: SluiceDecisionNeeded

@@ -31,9 +31,14 @@ declare
   v_writes jsonb := fn.job_writes();
   v_same jsonb := case when v_writes = p_last->'writes' then p_last end;
   v_sample jsonb := fn.sample_states(v_same->'sample');
+  v_at_rest jsonb := fn.jobs_at_rest(p_now, v_sample, v_same);
+  v_obstacles jsonb := fn.service_obstacles(p_now);
+  v_live_refusals jsonb := (select coalesce(jsonb_agg(r), '[]') from fn.live_refusals(p_now) r);
 begin
-  return fn.jobs_at_rest(p_now, v_sample, v_same) || jsonb_build_object(
-    'obstacles', fn.service_obstacles(p_now),
+  return v_at_rest || jsonb_build_object(
+    'obstacles', v_obstacles,
+    'partial_troubles', (select coalesce(jsonb_agg(p), '[]')
+                           from fn.partial_troubles(v_obstacles, v_at_rest->'blocking', v_live_refusals, p_now) p),
     'sampled', fn.sample_percent('sluice.done_jobs') < 100,
     'sample', v_sample,
     'writes', v_writes,
@@ -43,7 +48,7 @@ begin
                   from sluice.workers w where w.lease_expires_at > p_now),
     'failing', fn.failing_work(p_now),
     'callbacks', (select coalesce(jsonb_agg(c), '[]') from fn.failing_callbacks() c),
-    'live_refusals', (select coalesce(jsonb_agg(r), '[]') from fn.live_refusals(p_now) r),
+    'live_refusals', v_live_refusals,
     'suspects', (select coalesce(jsonb_agg(s), '[]') from fn.suspect_groups(null, null, p_now - interval '1 day', 100) s where s.decided is null),
     'windows', (select coalesce(jsonb_agg(w), '[]') from fn.window_levels(p_now) w),
     'names', jsonb_build_object('upstreams', array(select u.name::text from sluice.upstreams u order by u.name limit 1000),

@@ -21,12 +21,14 @@ $$;
 -- Held jobs behind which a job waits, with the same ordering key or in a FIFO lane. The oldest one is the example.
 -- An outdated job counts too, because it blocks its key until a person decides.
 create function fn.blocking_work()
-returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, job_id uuid, first_at timestamptz)
+returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, job_id uuid, first_at timestamptz,
+               partition_keys text[])
 language sql stable set sluice.plan = 'indexes' as $$
   with blocking as materialized (
-    select l.tenant, g.upstream, p.job_id, p.parked_at
+    select l.tenant, g.upstream, l.partition_key, p.job_id, p.parked_at
       from (select * from sluice.parked_jobs x where x.state = 'held' order by x.job_id desc limit 10000) p
-     cross join lateral (select x.tenant, x.group_id from sluice.lanes x where x.id = p.lane_id offset 0) l
+     cross join lateral (select x.tenant, x.group_id, x.partition_key from sluice.lanes x
+                          where x.id = p.lane_id offset 0) l
      cross join lateral (select x.upstream, x.fifo from sluice.lane_groups x where x.id = l.group_id offset 0) g
      where g.fifo and p.seq < (select r.seq from sluice.ready_jobs r where r.lane_id = p.lane_id
                                 order by r.rank, r.seq limit 1)
@@ -35,7 +37,7 @@ language sql stable set sluice.plan = 'indexes' as $$
               from fn.ordered_job(p.job_id) o where o.is_open))
   select b.tenant::text, b.upstream::text,
          b.job_id in (select o.job_id from fn.overtaken(array(select x.job_id from blocking x)) o),
-         count(*), (min(array[b.job_id]))[1], min(b.parked_at)
+         count(*), (min(array[b.job_id]))[1], min(b.parked_at), (array_agg(distinct b.partition_key::text))[:1000]
     from blocking b group by 1, 2, 3
 $$;
 

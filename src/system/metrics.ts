@@ -46,6 +46,10 @@ export const gauges = {
   sluice_worker_slots_used: { help: 'Worker slots of this process that are in use' },
   sluice_unwritten_outcomes: { help: 'Ended calls whose outcome is only in the memory of this process' },
   sluice_problems: { help: 'Problems of the overview that need a person', labels: ['kind'] },
+  sluice_account_problems: {
+    help: 'The part of sluice_problems that concerns only some accounts of a working upstream',
+    labels: ['kind'],
+  },
   sluice_snapshot_timestamp_seconds: { help: 'When the gauges below were taken from the database; 0: never' },
   sluice_jobs: { help: 'Jobs by state (from the database)', labels: ['state'] },
   sluice_waiting_jobs: { help: 'Jobs that are due and wait for their start (from the database)', labels: ['upstream'] },

@@ -1,6 +1,7 @@
 /** The gauges of `/metrics`: for the whole service from its snapshot, and for this process. */
 
 import type { GaugeName, Level } from '../../system/metrics.ts';
+import { isOfSomeAccounts } from './account-problems.ts';
 import { countJobs, oldestAge } from './glance.ts';
 import { failingJobs } from './problems.ts';
 import type { Snapshot } from './read-snapshot.ts';
@@ -18,16 +19,21 @@ export function levelsOf(
   { slots, slotsUsed, unwritten }: ProcessLevels,
 ): Partial<Record<GaugeName, Level[]>> {
   return {
-    sluice_problems: Object.keys(problemKinds).map((kind) => ({
-      labels: { kind },
-      value: problems.filter((each) => each.kind === kind && each.needs_action).length,
-    })),
+    sluice_problems: countByKind(problems),
+    sluice_account_problems: countByKind(problems.filter((each) => snapshot && isOfSomeAccounts(each, snapshot))),
     sluice_worker_slots: [{ value: slots }],
     sluice_worker_slots_used: [{ value: slotsUsed }],
     sluice_unwritten_outcomes: [{ value: unwritten }],
     sluice_snapshot_timestamp_seconds: [{ value: (snapshot?.takenAt.getTime() ?? 0) / 1000 }],
     ...(snapshot === undefined ? {} : levelsOfService(snapshot)),
   };
+}
+
+function countByKind(problems: readonly Problem[]): Level[] {
+  return Object.keys(problemKinds).map((kind) => ({
+    labels: { kind },
+    value: problems.filter((each) => each.kind === kind && each.needs_action).length,
+  }));
 }
 
 function levelsOfService(snapshot: Snapshot): Partial<Record<GaugeName, Level[]>> {

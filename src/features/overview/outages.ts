@@ -38,7 +38,11 @@ export function outageProblems({ obstacles, failing, waiting }: Snapshot, now: D
 export function withoutIdleOutages({ obstacles, waiting, running, failing }: Snapshot, now: Date): Obstacle[] {
   const busy = new Set([...waiting, ...running].map(({ upstream }) => upstream));
   for (const { name } of failing) busy.add(name);
-  return obstacles.filter((each) => {
+  const down = new Set(failing.filter(({ is_down }) => is_down).map(({ name }) => name));
+  const marked = obstacles.map(
+    (each): Obstacle => (each.is === 'outage' && down.has(each.name) ? { ...each, has_failing_jobs: true } : each),
+  );
+  return marked.filter((each) => {
     if (each.is !== 'outage' || isLongOutage(each, now)) return true;
     return now.getTime() - Date.parse(each.closed_until) < (busy.has(each.name) ? idleOutageMs : quietOutageMs);
   });

@@ -21,7 +21,7 @@ export const editUpstream = { action: 'upstream_settings', label: 'Edit the API'
 const lastingTokenFailures = 5;
 /** A deployment of the API ends sooner. */
 const longOutageMs = 5 * 60_000;
-/** Without a probe for this time, no job waits, and no call will show that the outage has ended. */
+/** Without a probe for this time, no job is due, and no call will show that the outage has ended. */
 export const idleOutageMs = 10 * 60_000;
 
 export function problem({ cure, ...fields }: Fields & Pick<Problem, 'title'>): Problem {
@@ -146,9 +146,10 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
   }
 }
 
-export function isLongOutage({ since, closed_until }: ObstacleOf<'outage'>, now: Date): boolean {
+export function isLongOutage({ since, closed_until, has_failing_jobs }: ObstacleOf<'outage'>, now: Date): boolean {
   const lastSeenMs = Math.min(now.getTime(), Date.parse(closed_until));
-  return since !== null && lastSeenMs - Date.parse(since) >= longOutageMs && now.getTime() - lastSeenMs < idleOutageMs;
+  const isIdle = !has_failing_jobs && now.getTime() - lastSeenMs >= idleOutageMs;
+  return since !== null && lastSeenMs - Date.parse(since) >= longOutageMs && !isIdle;
 }
 
 function cureOfStop(stop: ObstacleOf<'stop'>, now: Date): Pick<Fields, 'advice' | 'fix' | 'cure'> {

@@ -169,7 +169,12 @@ function liveRefused({ upstream, calls, result, reason, first_at: since }: LiveR
   return problem({ kind: 'live_refused', needs_action: result !== 'unauthorized', title, advice, since, upstream });
 }
 
-function orderBlocked({ first_at: since, is_overtaken, ...group }: Snapshot['blocking'][number]): Problem {
+function orderBlocked({
+  first_at: since,
+  is_overtaken,
+  partition_keys: _,
+  ...group
+}: Snapshot['blocking'][number]): Problem {
   const { upstream, jobs } = group;
   const title = `Later jobs for ${upstream} wait behind ${numberOfJobs(jobs)} that ${jobs === 1 ? 'is' : 'are'} held${is_overtaken ? ' and overtaken' : ''}.`;
   const decide = is_overtaken ? 'Dismiss each of them, because a retry is refused.' : heldAdvice;

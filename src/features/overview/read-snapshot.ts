@@ -58,11 +58,13 @@ export interface Snapshot {
   readonly held: ReadonlyArray<
     Pick<JobGroup, 'tenant' | 'upstream' | 'jobs'> & MaybeOvertaken & { readonly outdated: number }
   >;
-  readonly blocking: ReadonlyArray<JobGroup & MaybeOvertaken>;
+  readonly blocking: ReadonlyArray<JobGroup & MaybeOvertaken & { readonly partition_keys: readonly string[] }>;
   readonly callbacks: readonly EndedJobs[];
   /** By tenant and upstream. They close nothing, so they are not among `obstacles`. `is_down`: their lanes are in an outage. */
   readonly failing: ReadonlyArray<ObstacleOf<'failing'> & { readonly is_down: boolean }>;
   readonly live_refusals: readonly LiveRefusals[];
+  /** See `fn.partial_troubles`. */
+  readonly partial_troubles: ReadonlyArray<{ readonly upstream: string; readonly shared: readonly string[] }>;
   /** Suspect successes of the last day, for which their upstream has no rule yet. */
   readonly suspects: readonly EndedJobs[];
   /** Each limit with its fullest window. `capacity` null: no limit on starts. */

@@ -59,7 +59,7 @@ t.test('alerts and panels ask for metrics that exist', async (t) => {
     expr: string;
     annotations: { runbook: string };
   }>;
-  t.equal(rules.length, 7);
+  t.equal(rules.length, 8);
   const page = 'docs/reference/troubleshooting.md';
   const headings = readDocument(page).toLowerCase();
   const notices = ['failing', 'failover', 'slowed', 'config_differs'];

@@ -78,6 +78,11 @@ export function lastingFailure(error: string): LastingFailure | undefined {
   return found && { cause: found[1], advice: found[2] };
 }
 
+/** Whether the settings of a worker or an upstream are at fault, whichever account has made the call. */
+export function isFaultOfService(error: string): boolean {
+  return [missingKeyCode, missingSecretCode, proxyCredentialsCode, invalidTlsCode].some((code) => error.includes(code));
+}
+
 /**
  * The code of an error which proves that the server did not process a request that was already written; undefined: it may
  * have. In TLS 1.3, a server judges the client certificate after the client has begun to write (RFC 8446, 4.4.2.4). In

@@ -34,11 +34,12 @@ export function findDelays({ scenario, jobs }: QuietRun, control: QuietRun): str
 }
 
 /** No bad job waits longer than it has been failing, and each is tried until its time is up. A dead endpoint gets only probes. */
-export function findNeglect({ scenario, jobs }: QuietRun): string[] {
+export function findNeglect(run: QuietRun): string[] {
+  const { scenario, jobs } = run;
   const isUp = (job: JobResult) => !scenario.outages.some(({ account = job.account }) => account === job.account);
   return jobs
     .filter((job) => job.bad && isUp(job))
-    .flatMap((job) => [...findLongWaits(job), ...findWrongEnd(scenario, job)]);
+    .flatMap((job) => [...findLongWaits(run, job), ...findWrongEnd(scenario, job)]);
 }
 
 /** Jobs of one account that heal together follow the first that succeeds. */
@@ -51,12 +52,27 @@ export function findStragglers({ jobs }: QuietRun): string[] {
   });
 }
 
-function findLongWaits({ event, calls }: JobResult): string[] {
+function findLongWaits(run: QuietRun, { event, account, calls }: JobResult): string[] {
   return calls.slice(0, -1).flatMap(({ atS }, nth) => {
     const ageS = Math.round(atS - calls[0]!.atS);
     const waitS = Math.round(calls[nth + 1]!.atS - atS);
-    return waitS > ageS + backoffS ? [`bad job ${event} waits ${waitS} s after failing for ${ageS} s`] : [];
+    if (waitS <= ageS + backoffS || looksDown(run, account, atS, atS + waitS - backoffS)) return [];
+    return [`bad job ${event} waits ${waitS} s after failing for ${ageS} s`];
   });
+}
+
+/** While several jobs fail and none succeeds, the API may be down. It is then enough that some job keeps asking. */
+function looksDown(
+  { scenario, jobs, log }: QuietRun,
+  account: number | undefined,
+  fromS: number,
+  toS: number,
+): boolean {
+  const hasOwnQuota = scenario.limit?.by_partition === true;
+  const calls = log.filter(({ atS, event }) => atS < toS && (!hasOwnQuota || jobs[event!]?.account === account));
+  const failures = calls.slice(calls.findLastIndex(({ isApplied }) => isApplied) + 1);
+  if (new Set(failures.map(({ event }) => event)).size < 2 || failures[0]!.atS > fromS) return false;
+  return failures.every(({ atS }, nth) => atS < fromS || (failures[nth + 1]?.atS ?? toS) - atS < shortlyS);
 }
 
 function findWrongEnd({ definition, untilS }: QuietScenario, { event, state, calls }: JobResult): string[] {

@@ -1,0 +1,87 @@
+/** With `for_s`, bad jobs live for a day. They must cost the good jobs nothing, and still get their own chances. */
+import t from 'tap';
+import { useClaims } from '../../support/claims.ts';
+import { thisFile } from '../../support/this-file.ts';
+import { countJobs, findComplaints } from './quiet/judge.ts';
+import * as cases from './quiet/patience-cases.ts';
+import { drawPatience } from './quiet/patience-draw.ts';
+import { findDelays, findNeglect, findStragglers, judgePatience, withoutBadJobs } from './quiet/patience-judge.ts';
+import { runQuiet } from './quiet/run.ts';
+import { daily, every, hourS, type QuietScenario } from './quiet/scenario.ts';
+
+const store = await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true });
+const run = (scenario: QuietScenario) => runQuiet(store, scenario);
+
+t.test('the judge finds a late good job, a long wait, an early end and a straggler', async (t) => {
+  const events = [{ atS: 0, bad: { status: 500 } }, { atS: 60 }];
+  const starved = await run({ ...cases.sixBadRecords, limit: daily(2), events });
+  t.match((await judgePatience(store, starved)).join(), /good job 1 is \d+ s late/);
+
+  const healed = await run({ ...cases.sixBadRecords, events: every(0, 2, () => ({ ...events[0], healsAtS: 60 })) });
+  t.strictSame(await judgePatience(store, healed), []);
+  const [first, second] = healed.jobs;
+  const calls = second!.calls.map((call) => (call.isApplied ? { ...call, atS: hourS } : call));
+  const late = { ...healed, jobs: [first!, { ...second!, calls }] };
+  t.match(findNeglect(late).join(), /^bad job 1 waits \d+ s/);
+  t.match(findStragglers(late).join(), /^healed job 1 follows/);
+  t.match(findNeglect({ ...healed, jobs: [{ ...first!, state: 'failed' }] }).join(), /^bad job 0 has its last call/);
+});
+
+for (const [name, scenario] of Object.entries({
+  'six bad records under 1,000 calls a day delay none of 300 good jobs': cases.sixBadRecords,
+  'a bad record in each of ten accounts leaves their shared quota to the good jobs': cases.badRecordInEachAccount,
+  'three dead endpoints leave the shared quota to the healthy ones': cases.dyingEndpoints,
+  'bad records in packs delay no good job': cases.badRecordsInPacks,
+  'bad records with calls of 20 s delay only their own ordering keys': cases.slowOrderedRecords,
+})) {
+  t.test(name, async (t) => t.strictSame(await judgePatience(store, await run(scenario)), []));
+}
+
+for (const [name, scenario] of Object.entries({
+  'if one of four bad records succeeds after ten hours, the others follow quickly': cases.healingRecords,
+  'records that heal half an hour before their time is up succeed': cases.healingInLastHour,
+})) {
+  t.test(name, async (t) => {
+    const result = await run(scenario);
+    t.strictSame(await judgePatience(store, result), []);
+    t.equal(countJobs(result, 'succeeded'), scenario.events.length);
+  });
+}
+
+t.test('in the stories of 3 seeds, bad jobs delay no good one', async (t) => {
+  for (let seed = 1; seed <= 3; seed += 1)
+    t.strictSame(await judgePatience(store, await run(drawPatience(seed))), [], `seed ${seed}`);
+});
+
+t.test('beside a broken path, 95 % of the good jobs leave within 5 s', async (t) => {
+  // The whole hour takes thousands of calls.
+  const scenario = {
+    ...cases.brokenPath,
+    events: cases.brokenPath.events.filter(({ atS }) => atS < 900),
+    untilS: 1100,
+  };
+  const result = await run(scenario);
+  const control = await run(withoutBadJobs(scenario));
+  t.strictSame(findComplaints(result), []);
+  const delays = findDelays(result, control);
+  t.ok(delays.length <= control.jobs.length / 20, `${delays.length} of ${control.jobs.length} are late`);
+});
+
+t.test('after 22 hours of 503 under 1,000 calls a day, all jobs end within 20 minutes', async (t) => {
+  const result = await run(cases.longOutageUnderQuota);
+  t.strictSame(findComplaints(result), []);
+  const lateS = Math.max(...result.jobs.map(({ endedS }) => endedS!)) - 22 * hourS;
+  t.ok(lateS < 1200, `${lateS} s`);
+});
+
+for (const method of ['GET', 'PUT'] as const) {
+  t.test(`with for_s of three days, a ${method} without keys outlasts 30 hours of 500`, async (t) => {
+    t.equal((await run(cases.thirtyHoursWithoutKeys(method))).jobs[0]!.state, 'succeeded');
+  });
+}
+
+t.test('a GET that has failed once is sent after a pause that is longer than for_s', async (t) => {
+  const { state, calls } = (await run(cases.pausedAfterOneFailure)).jobs[0]!;
+  t.strictSame([state, calls.map(({ status }) => status)], ['succeeded', [500, 200]]);
+  t.ok(calls[1]!.atS > 25 * hourS);
+});

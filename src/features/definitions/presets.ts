@@ -21,10 +21,14 @@ const daySeconds = 86_400;
 /** How long `--unattended` tries a job. */
 const unattendedSeconds = daySeconds;
 
+/** The first wait of a stopped lane with `--unattended`, as after a plain 401. */
+const stopProbeSeconds = 60;
+
 /** The share of a daily quota that `--packs` lets through at once. The rest is spread over the day. */
 const burstShare = 0.1;
 
 type Limit = z.input<typeof rateLimitSchema>;
+type Rule = NonNullable<z.input<typeof upstreamSchema>['rules']>[number];
 
 const limitsSchema = z.record(z.string(), z.custom<Limit>());
 
@@ -48,6 +52,8 @@ const fileSchema = z.strictObject({
     .optional(),
   /** A cheap GET that the provider documents. `--unattended` makes it the `outage.probe_path` of these upstreams. */
   probe: z.strictObject({ path: z.string(), upstreams: z.array(z.string()), source: z.string() }).optional(),
+  /** The pattern of the `stop` rule for a banned account. More calls could count against an appeal, so `--unattended` adds no tries. */
+  ban: z.string().optional(),
   /** A configuration file. Its first upstream takes the ordinary calls. */
   definitions: z.strictObject({
     upstreams: z.record(z.string(), z.custom<z.input<typeof upstreamSchema> & { credentials?: Credentials }>()),
@@ -187,14 +193,28 @@ function bucketFor({ limit, by_partition, upstreams }: Limit): Limit {
 
 /** The preset with upstreams whose jobs outlast an outage without a person. */
 export function forUnattended(preset: Preset): Preset {
-  const { probe, definitions } = preset;
+  const { probe, ban, definitions } = preset;
   const upstreams = Object.entries(definitions.upstreams).map(([name, upstream]) => {
     const retry = { ...upstream.retry, for_s: unattendedSeconds };
-    if (!probe?.upstreams.includes(name)) return [name, { ...upstream, retry }];
-    return [name, { ...upstream, retry, outage: { ...upstream.outage, probe_path: probe.path } }];
+    const rules = upstream.rules?.map((rule) =>
+      needsProbe(rule, ban) ? { ...rule, probe_s: stopProbeSeconds } : rule,
+    );
+    const patient = { ...upstream, retry, ...(rules && { rules }) };
+    if (!probe?.upstreams.includes(name)) return [name, patient];
+    return [name, { ...patient, outage: { ...upstream.outage, probe_path: probe.path } }];
   });
   const sources = probe === undefined ? preset.sources : [...preset.sources, `${probe.source} (GET ${probe.path})`];
-  return { ...preset, sources, definitions: { ...definitions, upstreams: Object.fromEntries(upstreams) } };
+  const exception = ban === undefined ? '' : `, except after "${ban}"`;
+  const caveats = [
+    ...preset.caveats,
+    `Unattended: a lane that a response has stopped tries again by itself${exception}.`,
+  ];
+  return { ...preset, caveats, sources, definitions: { ...definitions, upstreams: Object.fromEntries(upstreams) } };
+}
+
+function needsProbe({ then, probe_s, body, header }: Rule, ban: string | undefined): boolean {
+  const isBan = Object.values({ ...body, ...header }).some((pattern) => pattern === ban);
+  return then === 'stop' && probe_s === undefined && !isBan;
 }
 
 function addToEach<T>(definitions: Record<string, T>, fields: NoInfer<Partial<T>>): Record<string, T> {

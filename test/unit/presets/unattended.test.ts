@@ -1,7 +1,14 @@
 /** What `sluice presets NAME --unattended` prints. */
 import t from 'tap';
 import { checkDefinitions } from '../../../src/engine/decisions/definitions/check-definitions.ts';
-import { forAccounts, forGateway, forUnattended, listPresets } from '../../../src/features/definitions/presets.ts';
+import {
+  findPreset,
+  forAccounts,
+  forGateway,
+  forUnattended,
+  listPresets,
+  type Preset,
+} from '../../../src/features/definitions/presets.ts';
 
 t.test('every form of every preset is a valid file that tries for a day', async (t) => {
   const presets = listPresets().flatMap((each) => [
@@ -23,4 +30,30 @@ t.test('without the flag, no preset has either field, so 1.0.0 can read it', asy
   for (const { name, definitions } of listPresets().map(forGateway)) {
     t.notMatch(JSON.stringify(definitions), /for_s|probe_path/, name);
   }
+});
+
+t.test('a stop ends by itself, unless the provider has banned the account', async (t) => {
+  const manual = listPresets()
+    .map(forUnattended)
+    .flatMap(({ name, definitions }) =>
+      Object.values(definitions.upstreams)
+        .flatMap(({ rules = [] }) => rules)
+        .filter(({ then, probe_s }) => then === 'stop' && probe_s === undefined)
+        .map(({ body, header }) => `${name}: ${Object.values({ ...body, ...header })}`),
+    );
+  t.strictSame(manual, [
+    'anthropic: This organization has been disabled*',
+    'github: Sorry. Your account was suspended*',
+    'github: Sorry. Your account was suspended*',
+    'ses: AccountSuspendedException*',
+  ]);
+});
+
+t.test('only the flag adds a first wait, and a rule keeps its own', async (t) => {
+  const waitAfter = (status: number, { name, definitions }: Preset) =>
+    definitions.upstreams[name]!.rules!.find((rule) => rule.status === status)!.probe_s;
+  const ses = findPreset('ses')!;
+  t.equal(waitAfter(403, forUnattended(ses)), 60);
+  t.equal(waitAfter(403, ses), undefined);
+  t.equal(waitAfter(402, forUnattended(findPreset('anthropic')!)), 300);
 });

@@ -1,6 +1,6 @@
 /** Who may use the free slots of a worker: reserved slots, weights, and an upstream that never answers (sql/claim/slots.sql). */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
+import { type ClaimMemory, claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { useClaims } from '../../support/claims.ts';
 
@@ -12,6 +12,7 @@ async function useWorker(t: Test, upstreams: readonly string[], queues: Readonly
   for (const name of upstreams) await store.putUpstream(name);
   for (const [name, definition] of Object.entries(queues)) await store.putQueue(name, definition);
   const running: ClaimedJob[] = [];
+  let memory: ClaimMemory = {};
   const count = (which: Partial<ClaimedJob>) =>
     running.filter((job) => Object.entries(which).every(([name, value]) => job[name as keyof ClaimedJob] === value))
       .length;
@@ -23,8 +24,9 @@ async function useWorker(t: Test, upstreams: readonly string[], queues: Readonly
       for (let more = true; more; ) {
         const ids = [...new Set(running.map((job) => job.groupId))];
         const groups = ids.map((groupId) => ({ groupId, slots: count({ groupId }), prefetch: 0 }));
-        const request = { workerId: store.workerId, slots: size - running.length, groups };
+        const request = { workerId: store.workerId, slots: size - running.length, groups, memory };
         const claim = await claimJobs(store.database, request);
+        memory = claim.memory;
         running.push(...claim.jobs);
         more = claim.more && running.length < size;
       }
@@ -71,6 +73,18 @@ t.test('queues with work share the slots by their weights, also when slots free 
   }
   t.equal(worker.count({ queue: 'a' }), 24);
   t.equal(worker.count({ queue: 'b' }), 8);
+});
+
+t.test('shares of 4.5 and 1.5 slots are rounded both ways, and hold on average', async (t) => {
+  const worker = await useWorker(t, ['api'], { a: { weight: 3 }, b: {}, idle: { reserved_slots: size - 6 } });
+  for (const queue of ['a', 'b']) await worker.addJobs({ count: 100, queue });
+  const splits: string[] = [];
+  for (let round = 0; round < 8; round += 1) {
+    await worker.fill();
+    splits.push(`${worker.count({ queue: 'a' })}:${worker.count({ queue: 'b' })}`);
+    for (const queue of ['a', 'b']) await worker.end(queue, size);
+  }
+  t.strictSame(splits.sort(), [...Array(4).fill('4:2'), ...Array(4).fill('5:1')]);
 });
 
 t.test('queues share by their weights what a rate limit allows, if that is less than the slots', async (t) => {

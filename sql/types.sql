@@ -192,6 +192,7 @@ create type fn.slot_shares as (
   are_in_force boolean, upstream text,
   lane_loads jsonb,       -- as in the claim
   slow_lanes jsonb,       -- SlowLanes (src/engine/io/claim/claim-jobs.ts); null: no lane is slow
+  full_targets text[],    -- their lanes get none (full-targets.sql); null: no target is full
   for_one_lane int,       -- including the jobs that it has
   for_slow int,           -- for all slow lanes together
   for_unknown int         -- for all slow lanes and all lanes of unknown speed together
@@ -283,6 +284,7 @@ create type fn.claim_state as (
   prefetch jsonb,         -- how many jobs the worker takes beyond its free slots, by group
   prefetching jsonb,      -- by group: 1 if its calls are fast enough for that
   lane_loads jsonb, slow jsonb, -- `lanes` and `slow` of Shares (src/engine/io/claim/claim-jobs.ts)
+  full_targets text[],    -- see full-targets.sql; null: none
   bytes bigint,           -- memory for request bodies; the first job may be larger
   takes_riders boolean,   -- false: each pack has only one job, unless it is sealed
   memory jsonb,           -- what the worker keeps between its claims: its buckets, its slots' times, its recent checks

@@ -79,6 +79,9 @@ begin
   c.prefetching := p -> 'prefetching';
   c.lane_loads := coalesce(p -> 'lanes', '{}');
   c.slow := p -> 'slow';
+  if p -> 'fullTargets' <> '[]' then
+    c.full_targets := array(select jsonb_array_elements_text(p -> 'fullTargets'));
+  end if;
   c.bytes := p ->> 'bytes';
   c.takes_riders := coalesce((p ->> 'takesRiders')::boolean, true);
   c.memory := p -> 'memory';

@@ -18,6 +18,8 @@ declare
   taken fn.lane_result;
 begin
   if (turn.gate).busy or (turn.gate).opens_at is not null then return fn.skip_turn(result, turn); end if;
+  -- All lanes have the same target, so none needs to be read.
+  if shares.full_targets is not null and not p_member.has_targets then return result; end if;
   p_jobs := greatest(1, fn.jobs_with_room(p_windows, least(p_jobs, (turn.gate).calls), (turn.gate).horizon_us));
   max_lanes := greatest(fn.max_blocked_lanes(), least(p_jobs, p_claim.lanes_left));
   lanes := fn.lock_first_lanes(p_member.lane_group, p_flow, shares, max_lanes);
@@ -104,8 +106,8 @@ create function fn.nothing_served(t fn.turn, s fn.slot_shares) returns fn.flow_r
   select fn.new_flow_result(
     picks => '{}', windows => t.windows, costs => array_fill(0, array[cardinality(t.windows)]), bytes => 0,
     tracks_in_flight => false, has_more => false, busy => false, visited => 0, gate => fn.open_gate(), emptied => '{}',
-    lane_loads => s.lane_loads, needs_slots => coalesce(s.for_slow < 1, false), left_tickets => 0, blocked => 0,
-    stays_open => false, shares_probes => false, is_over => false)
+    lane_loads => s.lane_loads, needs_slots => coalesce(s.for_slow < 1, false) or s.full_targets is not null,
+    left_tickets => 0, blocked => 0, stays_open => false, shares_probes => false, is_over => false)
 $$;
 
 -- The result of a turn whose gate is closed. A flow that only a pace or a lock holds back keeps room (held-back.sql).
@@ -130,6 +132,7 @@ begin
       from sluice.lanes l
      where l.group_id = g.id and l.tenant = f.lane_tenant and l.closed_by is null
        and not fn.has_used_share(s, l.id, l.call_s)
+       and (s.full_targets is null or fn.target_name(g, l.partition_key) <> all (s.full_targets))
        and fn.try_share_partition(g.upstream, fn.partition_scope(l.partition_key))
      order by l.virtual_time, l.id
      limit p_max

@@ -12,7 +12,9 @@ language plpgsql stable as $$
 declare
   shares fn.slot_shares := fn.new_slot_shares(are_in_force => false, lane_loads => c.lane_loads);
 begin
-  if f.is_live or not m.has_targets then return shares; end if;
+  if f.is_live then return shares; end if;
+  if c.full_targets is not null then shares.full_targets := fn.full_targets_of(c.full_targets, m); end if;
+  if not m.has_targets then return shares; end if;
   shares.upstream := (m.lane_group).upstream;
   shares.slow_lanes := c.slow -> shares.upstream;
   -- Prefetched jobs show that the calls are fast.

@@ -23,10 +23,15 @@ export class MemoryBudget {
     this.#clock = clock;
   }
 
+  /** Negative if more than the budget is in use. */
+  get freeBytes(): number {
+    return this.#totalBytes - this.#usedBytes;
+  }
+
   /** How much this owner can take now. */
   roomFor(owner: string): number {
     const used = this.#usedBy.get(owner) ?? 0;
-    return Math.max(0, Math.floor((this.#totalBytes - this.#usedBytes - used) / (used === 0 ? 1 : 2)));
+    return Math.max(0, Math.floor((this.freeBytes - used) / (used === 0 ? 1 : 2)));
   }
 
   /** Takes memory if there is room and no other request of this owner waits. */

@@ -1,67 +1,137 @@
 /**
- * Limits the memory for responses. If the budget is used up, only the oldest response is read on, and the others wait at
- * their upstreams. So the responses end one after the other, and never wait for each other's memory.
+ * Limits the memory for responses, and shares it among targets. Responses take three quarters of the budget, and one target
+ * takes twice what it leaves of that. So a lone target gets half of the budget, and the next one still a sixth.
+ *
+ * If a target is full, only its oldest response is read on, and the others wait at their upstream. If all of the memory is used
+ * up, only two targets read on in this way. So responses end one after the other, and cannot deadlock. The wait counts
+ * for the timeout of a call, so the worker claims no job of a full target (sql/claim/full-targets.sql).
  */
 import type { MemoryBudget } from '../../system/memory-budget.ts';
+import type { ClaimedCall } from './claimed-calls.ts';
 
 /** Shares the budget with the tenants, whose names have no slash. */
 const owner = '/answers';
+/** The rest stays free for the bodies of submissions and calls. */
+const budgetShare = 3 / 4;
+
+type Call = Pick<ClaimedCall, 'target'>;
+
+interface Target {
+  bytes: number;
+  /** In the order of their first bytes. */
+  readonly calls: Set<Call>;
+}
 
 interface Answer {
+  readonly target: Target;
   bytes: number;
+  /** Counted when the read continues: its last piece, or the window that its decoder waits for. */
+  wantedBytes: number;
   /** Continues to read the response. undefined: it is being read. */
   readOn?: (() => void) | undefined;
 }
 
 export class AnswerMemory {
   readonly #budget: MemoryBudget;
-  /** By call, in the order of their first bytes. */
-  readonly #answers = new Map<object, Answer>();
+  /** Both in the order of their first bytes. */
+  readonly #answers = new Map<Call, Answer>();
+  readonly #targets = new Map<string, Target>();
+  #readBytes = 0;
+  #unwrittenBytes = 0;
 
   constructor(budget: MemoryBudget) {
     this.#budget = budget;
   }
 
+  /** No target has room. */
   get isFull(): boolean {
-    return this.#budget.roomFor(owner) === 0;
+    return !this.#hasRoom(0);
   }
 
-  /** Counts received bytes. Returns whether to read on. If not, it calls `readOn` later. */
-  grow(call: object, bytes: number, readOn: () => void): boolean {
-    const answer = this.#answers.get(call) ?? { bytes: 0 };
-    this.#answers.set(call, answer);
-    answer.bytes += bytes;
-    this.add(bytes);
-    if (this.#mayGrow(call)) return true;
+  get fullTargets(): string[] {
+    return [...this.#targets.keys()].filter((name) => !this.hasRoomFor(name));
+  }
+
+  hasRoomFor(target: string): boolean {
+    return this.#hasRoom(this.#targets.get(target)?.bytes ?? 0);
+  }
+
+  /** Asks for more bytes. Returns whether to read on. If not, it calls `readOn` later. */
+  grow(call: Call, bytes: number, readOn: () => void): boolean {
+    const answer = this.#answers.get(call) ?? this.#begin(call);
+    answer.wantedBytes += bytes;
+    if (this.#tryToGrow(call, answer)) return true;
     answer.readOn = readOn;
     return false;
   }
 
   /** The call has ended, and its response is packed or dropped. */
-  end(call: object): void {
+  end(call: Call): void {
     const answer = this.#answers.get(call);
     if (answer === undefined) return;
+    const { target, bytes } = answer;
     this.#answers.delete(call);
-    this.give(answer.bytes);
+    target.calls.delete(call);
+    if (target.calls.size === 0) this.#targets.delete(call.target);
+    target.bytes -= bytes;
+    this.#readBytes -= bytes;
+    this.#release(bytes);
   }
 
   /** Counts a packed response that waits to be written. */
   add(bytes: number): void {
+    this.#unwrittenBytes += bytes;
     this.#budget.add(owner, bytes);
   }
 
-  /** Releases memory, and continues to read where there is room. */
+  /** Packed responses are written. */
   give(bytes: number): void {
+    this.#unwrittenBytes -= bytes;
+    this.#release(bytes);
+  }
+
+  #begin(call: Call): Answer {
+    const target = this.#targets.get(call.target) ?? { bytes: 0, calls: new Set() };
+    target.calls.add(call);
+    this.#targets.set(call.target, target);
+    const answer = { target, bytes: 0, wantedBytes: 0 };
+    this.#answers.set(call, answer);
+    return answer;
+  }
+
+  /** Continues to read where there is room. */
+  #release(bytes: number): void {
     this.#budget.give(owner, bytes);
     for (const [call, answer] of this.#answers) {
-      if (!this.#mayGrow(call)) return;
       const { readOn } = answer;
+      if (readOn === undefined || !this.#tryToGrow(call, answer)) continue;
       answer.readOn = undefined;
-      readOn?.();
+      readOn();
     }
   }
 
-  #mayGrow(call: object): boolean {
-    return !this.isFull || call === this.#answers.keys().next().value;
+  #tryToGrow(call: Call, answer: Answer): boolean {
+    const { target, wantedBytes } = answer;
+    if (!this.#hasRoom(target.bytes) && !this.#mayExceedShare(call, target)) return false;
+    answer.wantedBytes = 0;
+    answer.bytes += wantedBytes;
+    target.bytes += wantedBytes;
+    this.#readBytes += wantedBytes;
+    this.#budget.add(owner, wantedBytes);
+    return true;
+  }
+
+  #mayExceedShare(call: Call, target: Target): boolean {
+    const [oldest] = target.calls;
+    // With only one, a target that stalls would hold up all others once they have filled the rest.
+    const [first, second] = this.#targets.values();
+    return call === oldest && (!this.isFull || target === first || target === second);
+  }
+
+  /** Unwritten responses wait for the database and not for a target, so they count for every target. */
+  #hasRoom(targetBytes: number): boolean {
+    const usedBytes = this.#readBytes + this.#unwrittenBytes;
+    const leftBytes = budgetShare * (this.#budget.freeBytes + usedBytes) - usedBytes;
+    return targetBytes + this.#unwrittenBytes < 2 * leftBytes;
   }
 }

@@ -63,6 +63,8 @@ export class Dispatcher {
   readonly #parts: DispatcherParts;
   readonly #databaseTime = new DatabaseTime();
   #claimMemory: ClaimMemory = {};
+  /** The targets that the last claim left out. */
+  #fullTargets: readonly string[] = [];
   #shortUntilMs = -Infinity;
   #isClosed = false;
 
@@ -80,7 +82,8 @@ export class Dispatcher {
     const bytes = calls.freeBytes;
     const demand = nextClaim({
       freeSlots: calls.freeSlots,
-      keptSlots,
+      // A target that has memory again can use the slots that it left.
+      keptSlots: this.#fullTargets.some((target) => answers.hasRoomFor(target)) ? 0 : keptSlots,
       hasMemory: bytes > 0 && !answers.isFull,
       unfinished: calls.unfinished,
       unwritten: settler.unwritten,
@@ -105,6 +108,10 @@ export class Dispatcher {
           pace.groups.filter((id) => pace.prefetch(id) > 0),
           calls,
         ),
+      fullTargets: () => {
+        this.#fullTargets = answers.fullTargets;
+        return this.#fullTargets;
+      },
       ...(tickets.wantsClaim && { tickets: () => tickets.postedIds }),
     };
   }

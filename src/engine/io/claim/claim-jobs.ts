@@ -30,6 +30,8 @@ export interface ClaimRequest {
   readonly takesRiders?: boolean;
   /** A function, because most requests are only made to see whether the worker can take anything. */
   readonly shares?: () => Shares;
+  /** Targets that get no job, because their responses fill their share of the worker's memory. */
+  readonly fullTargets?: () => readonly string[];
   /** Of the live calls that wait in this worker (`live/tickets.ts`). undefined: there are none. */
   readonly tickets?: () => readonly string[];
 }
@@ -181,6 +183,7 @@ function requestJson(request: ClaimRequest, claimId: string): string {
     used: byGroup('slots'),
     prefetch: byGroup('prefetch'),
     ...request.shares?.(),
+    fullTargets: request.fullTargets?.(),
     tickets: request.tickets?.(),
   });
 }

@@ -20,7 +20,7 @@ create type fn.gate as (
   probe_needs_other_job boolean,  -- … and if there is no other job, no call starts
   probe_any_position boolean,     -- the next call may be for any job, because a probe has failed or a job is invited
   asks_each_lane boolean,    -- an outage lets new jobs pass, so only a lane can say whether it is closed …
-  passes_new_job boolean,    -- … and this lane has such a job
+  passing_rank int, passing_seq bigint,  -- … and this lane has such a job here
   probes_path boolean,    -- the next call is a GET of `outage.probe_path`, in the place of a job
   defers uuid[],          -- these jobs are to blame for a cooldown, so they go last, and one at a time
   after_seq bigint,       -- only later jobs may start

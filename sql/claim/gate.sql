@@ -39,7 +39,8 @@ begin
   a.probe_needs_other_job := a.probe_needs_other_job or b.probe_needs_other_job;
   a.probe_any_position := a.probe_any_position or b.probe_any_position;
   a.probes_path := a.probes_path or b.probes_path;
-  a.passes_new_job := a.passes_new_job or b.passes_new_job;
+  a.passing_rank := coalesce(a.passing_rank, b.passing_rank);
+  a.passing_seq := coalesce(a.passing_seq, b.passing_seq);
   a.defers := a.defers || b.defers;
   a.busy := a.busy or b.busy;
   a.after_seq := greatest(a.after_seq, b.after_seq);

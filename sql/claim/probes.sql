@@ -69,27 +69,9 @@ begin
     from ((select * from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank desc, r.seq desc limit 1)
           union all
           select * from fn.jobs_near(p_lane, p_near, k_max_read)) j
-   where fn.is_uncalled(j)
+   where j.calls = 0 and j.throttles = 0 and j.failing_since is null
    limit 1;
   return job;
-end $$;
-
-create function fn.is_uncalled(j sluice.ready_jobs) returns boolean language sql immutable as $$
-  select j.calls = 0 and j.throttles = 0 and j.failing_since is null
-$$;
-
--- The next job that may pass a small outage. If many that have failed come first, it is the last one. null: none may.
-create function fn.first_new_job(p_lane bigint, p_is_fifo boolean) returns fn.position language plpgsql stable as $$
-begin
-  return (
-    select fn.new_position(rank => j.rank, seq => j.seq)
-      from ((select * from sluice.ready_jobs r where r.lane_id = p_lane
-              order by r.rank, r.seq limit case when p_is_fifo then 1 else 1000 end)
-            union all
-            (select * from sluice.ready_jobs r where r.lane_id = p_lane and not p_is_fifo
-              order by r.rank desc, r.seq desc limit 1)) j
-     where fn.is_uncalled(j)
-     limit 1);
 end $$;
 
 -- The job whose last call is the oldest, so that a few bad jobs cannot take every probe. Among jobs that were called

@@ -18,9 +18,8 @@ declare
   v_passed int := coalesce(cardinality(p_gate.probe_excludes || p_gate.defers), 0)
     + (a.tickets is not null)::int * k_other_tickets;
 begin
-  if p_gate.passes_new_job then
-    v_after := fn.first_new_job(l.id, p_is_fifo => false);
-    v_after.seq := v_after.seq - 1;
+  if p_gate.passing_seq is not null then
+    v_after := fn.new_position(rank => p_gate.passing_rank, seq => p_gate.passing_seq - 1);
   elsif p_gate.is_probe then
     v_after := fn.position_before_probe(l.id, p_gate);
   end if;

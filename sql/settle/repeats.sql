@@ -99,7 +99,8 @@ begin
   return (
     select json_agg(json_build_object(
              'savingsMs', 1000 * date_part('epoch', b.savings),
-             'costMs', 1000 * date_part('epoch', b.cost) * greatest(1, case when b.is_shared then (
+             'costMs', 1000 * date_part('epoch', b.cost),
+             'targets', greatest(1, case when b.is_shared then (
                select count(t.outage_since)
                  from (select x.outage_since from sluice.targets x
                         where x.name = v_upstream collate "C" and x.kind = 'upstream' limit 1000) t) end)))

@@ -1,10 +1,31 @@
 -- What ends the pause of an outage early. src/engine/decisions/targets/outage.ts decides what an outage is. While `reason` is `outage`, no
 -- Retry-After is in force, so the pause may be shortened.
 
--- Whether the outage holds back only jobs that have been called.
+-- Whether the outage holds back only jobs that have failed.
 create function fn.is_small_outage(t sluice.targets) returns boolean language sql immutable as $$
   select t.reason = 'outage' and t.ramp is not null and t.memory ? 'isSmall' is true
 $$;
+
+-- The next job of a lane that may pass a small outage, and when. A job that has not failed may pass at once. If a
+-- scarce quota makes the probes rare, any other may when it has waited for as long as it had been failing. Otherwise,
+-- a good job with one failure would queue behind the bad ones for hours.
+create function fn.next_to_pass(t sluice.targets, p_lane bigint, p_is_fifo boolean, out rank int, out seq bigint,
+  out at timestamptz) language plpgsql stable as $$
+declare
+  k_longest_backoff constant interval := '90 seconds';
+begin
+  select j.rank, j.seq,
+         case when j.failing_since is null then '-infinity'
+              when t.until - t.at > k_longest_backoff then j.eligible_at + (j.eligible_at - j.failing_since) end
+    into rank, seq, at
+    from ((select * from sluice.ready_jobs r where r.lane_id = p_lane
+            order by r.rank, r.seq limit case when p_is_fifo then 1 else 500 end)
+          union all
+          (select * from sluice.ready_jobs r where r.lane_id = p_lane and not p_is_fifo
+            order by r.rank desc, r.seq desc limit 1)) j
+   order by 3, 1, 2
+   limit 1;
+end $$;
 
 -- Bad jobs can look like an outage. So a job that is accepted in one of these lanes is the next probe, and need not wait.
 create function fn.invite_probes(p_lanes bigint[]) returns void language plpgsql as $$

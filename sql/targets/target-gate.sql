@@ -8,25 +8,34 @@ language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
   v_target sluice.targets;
+  v_rank int;
+  v_seq bigint;
+  passes_at timestamptz;
 begin
   for v_target in
     select x.* from fn.target_keys(p_group.upstream, p_scope, p_host, p_group.shared_limits || p_group.partition_limits, array[p_limit_scope]) k
      cross join lateral fn.target(k.kind, k.name, k.partition_key) x
   loop
+    passes_at := null;
+    if p_lane is not null and fn.is_small_outage(v_target) then
+      select * into v_rank, v_seq, passes_at from fn.next_to_pass(v_target, p_lane, p_group.fifo);
+    end if;
     -- A limit has no outages. Its reason can be any words of an operator.
     if p_is_live and v_target.reason = 'outage' and v_target.kind <> 'limit' then
       gate.tracks_in_flight := gate.tracks_in_flight or v_target.ramp is not null;
       v_target.ramp := null;
-    elsif fn.is_small_outage(v_target) and (p_lane is null or (fn.first_new_job(p_lane, p_group.fifo)).seq > 0)
-    then
+    elsif fn.is_small_outage(v_target) and (p_lane is null or passes_at <= p_now) then
       gate.calls := least(gate.calls, 1);
       gate.tracks_in_flight := true;
       gate.asks_each_lane := p_lane is null;
-      gate.passes_new_job := p_lane is not null;
+      gate.passing_rank := v_rank;
+      gate.passing_seq := v_seq;
       v_target.ramp := null;
     elsif v_target.until > p_now then
       -- New jobs and live calls wake nothing that a `cooldown` has closed (wake.sql).
-      gate := fn.both(gate, fn.closed_gate(v_target.until, case v_target.reason when 'outage' then 'probing' else 'cooldown' end, v_target.name));
+      gate := fn.both(gate, fn.closed_gate(
+        least(v_target.until, passes_at), case v_target.reason when 'outage' then 'probing' else 'cooldown' end,
+        v_target.name));
       continue;
     end if;
     if v_target.kind = 'upstream' and v_target.failed_job is not null and p_scope <> '' and not p_is_live then

@@ -7,7 +7,7 @@ import * as cases from './quiet/patience-cases.ts';
 import { drawPatience } from './quiet/patience-draw.ts';
 import { findDelays, findNeglect, findStragglers, judgePatience, withoutBadJobs } from './quiet/patience-judge.ts';
 import { runQuiet } from './quiet/run.ts';
-import { daily, every, hourS, type QuietScenario } from './quiet/scenario.ts';
+import { daily, every, hourS, inOrder, type QuietScenario } from './quiet/scenario.ts';
 
 const store = await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true });
 const run = (scenario: QuietScenario) => runQuiet(store, scenario);
@@ -65,6 +65,24 @@ t.test('beside a broken path, 95 % of the good jobs leave within 5 s', async (t)
   t.strictSame(findComplaints(result), []);
   const delays = findDelays(result, control);
   t.ok(delays.length <= control.jobs.length / 20, `${delays.length} of ${control.jobs.length} are late`);
+});
+
+t.test('a good job with one failure does not queue behind the rare probes of six bad ones', async (t) => {
+  const events = inOrder(
+    every(600, 6, () => ({ bad: { status: 500 } })),
+    [{ atS: 9000 }],
+  );
+  const outages = [{ status: 500, fromS: 9000, forS: 0.01 }];
+  const { state, calls } = (await run({ ...cases.healingRecords, events, outages, untilS: 9010 })).jobs.at(-1)!;
+  t.strictSame([state, calls.length], ['succeeded', 2]);
+});
+
+t.test('dead endpoints leave a part of a quota that a probe each 15 minutes would use up', async (t) => {
+  const events = inOrder(
+    every(hourS, 24, () => ({ account: 9 })),
+    every(60, 6, (nth) => ({ account: nth % 3, bad: { status: 503 } })),
+  );
+  t.equal(countJobs(await run({ ...cases.dyingEndpoints, limit: daily(300), outages: [], events }), 'succeeded'), 24);
 });
 
 t.test('after 22 hours of 503 under 1,000 calls a day, all jobs end within 20 minutes', async (t) => {

@@ -78,8 +78,12 @@ function pause(level: Target, call: Call, backoff: typeof backoffMs): void {
 function budgetPauseMs({ outage_since }: Target, { lane, nowMs, probeBudgets }: Call, probes: number): number {
   if (!lane.isPatient || !probeBudgets) return 0;
   const ageMs = nowMs - (outage_since ?? nowMs);
-  const earnedMs = Math.max(...probeBudgets.map(({ costMs, savingsMs }) => probes * costMs - savingsMs));
-  return Math.min(earnedMs - ageMs, ageMs / 2, longestPauseMs);
+  const pauses = probeBudgets.map(({ costMs, savingsMs, targets }) => {
+    // Many dead accounts would use up a shared limit even at the longest pause. They get three budgets: half the limit.
+    const longestMs = Math.max(longestPauseMs, targets * Math.min(longestPauseMs, costMs / 3));
+    return Math.min(probes * targets * costMs - savingsMs - ageMs, longestMs);
+  });
+  return Math.min(Math.max(...pauses), ageMs / 2);
 }
 
 function isSmall({ memory: { failures = [] } }: Target, call: Call): boolean {

@@ -45,7 +45,7 @@ export interface Target extends TargetKey {
     failures?: readonly Failure[] | undefined;
     /** Since when jobs that are probably bad have counted as an outage. */
     doubtSinceMs?: number | undefined;
-    /** A broken path could explain the outage, so it holds back no job that has never been called. */
+    /** A broken path could explain the outage, so it holds back only jobs that have failed. */
     isSmall?: true | undefined;
     /** The probes of this outage by new jobs (sql/targets/outage.sql). */
     invited?: { readonly count: number; readonly atMs: number; readonly laneId: number } | undefined;
@@ -204,7 +204,7 @@ export interface Lease {
   /** Read only for refused calls: its batch has a name, as the batch of a file has. */
   readonly isOfFile?: boolean | null;
   /** Read only in an outage: the budget for repeats under each of its limits (sql/settle/repeats.sql). */
-  readonly probeBudgets?: readonly { readonly costMs: number; readonly savingsMs: number }[] | null;
+  readonly probeBudgets?: readonly ProbeBudget[] | null;
   /** Of its ordering key; absent or null: it has none. */
   readonly orderId?: string | null;
   /** These two are read only for refused calls: a job of its ordering key waits behind it, or is among `refused` of the lane's stop. */
@@ -212,6 +212,14 @@ export interface Lease {
   readonly isRefusedRecord?: boolean | null;
   /** Of the job, and of the jobs that it has superseded. Read only for refused calls. */
   readonly firstRefusals: Partial<Record<RefusalKind, Refusal>> | null;
+}
+
+export interface ProbeBudget {
+  /** How long it needs to earn one call, and how much of that time it can save. */
+  readonly costMs: number;
+  readonly savingsMs: number;
+  /** Those that are down and share it. */
+  readonly targets: number;
 }
 
 /** The jobs of one ordering key are one record. Any other job is a record of its own. */

@@ -143,6 +143,7 @@ create type fn.pack as (
   id uuid, entry jsonb, is_sealed boolean, job_ids uuid[], riders tid[], price fn.price,
   costs jsonb,            -- by rate limit; null: it has only one job
   bytes bigint,           -- of the claim's memory
+  members jsonb,          -- of a poll: as in ClaimedPack
   has_searched boolean,   -- it has read later jobs of the lane
   ends_turn boolean
 );
@@ -326,6 +327,8 @@ create type fn.outcome as (
   verdict text,           -- for a search for the job's record: its result
   is_uncounted boolean,   -- that search brings the job no nearer to a hold
   has_answer boolean,     -- the response is to be stored
+  operation jsonb,        -- NewOperation (src/engine/model/jobs/job.ts), which the call has begun
+  concludes text,         -- of a poll that has ended its operation: the new outcome of the accepted call
   asks_first boolean,     -- as in jobs; null: as before
   costs jsonb,            -- what the call has cost, by rate limit, if the response says it
   content_type text,      -- of the response; null: application/json
@@ -356,7 +359,7 @@ create type fn.ended as (
   is_cancelled boolean,   -- during its call
   latest_at timestamptz,  -- the job may wait for its turn until then
   has_recovered boolean,  -- it has succeeded, after it had been failing for more than a moment
-  asks_first boolean,
+  asks_first boolean, rides boolean,
   pack_id uuid, seals boolean, pack_cap int
 );
 

@@ -70,7 +70,9 @@ declare
 begin
   select * into leader from sluice.jobs j where j.id = p_job.job_id;
   v_entry := fn.pack_entry_of(leader, (p_allowance.packing).entries);
-  if v_entry is null or p_gate.probes_path or leader.asks_first then return pack; end if;
+  if v_entry is null or p_gate.probes_path then return pack; end if;
+  if leader.operation ->> 'pack' is not null then return fn.join_poll(pack, leader, v_entry); end if;
+  if leader.asks_first then return pack; end if;
   v_element := fn.pack_element_of(leader.body, fn.path_of_pointer(v_entry ->> 'items'), fn.key_path_of(v_entry));
   if v_element.bytes is null
      or (select fn.shuns_packs(r, p_allowance.packing) from sluice.ready_jobs r where r.ctid = p_job.at) then
@@ -214,5 +216,6 @@ end $$;
 -- ClaimedPack (src/engine/model/jobs/job.ts), without its riders. null: the call is an ordinary one.
 create function fn.claimed_pack(p fn.pack) returns jsonb language sql stable as $$
   select case when p.id is not null
-              then jsonb_build_object('id', p.id, 'entry', p.entry, 'isSealed', p.is_sealed, 'costs', p.costs) end
+              then jsonb_build_object(
+                'id', p.id, 'entry', p.entry, 'isSealed', p.is_sealed, 'costs', p.costs, 'members', p.members) end
 $$;

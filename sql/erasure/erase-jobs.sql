@@ -27,7 +27,7 @@ begin
      where d.job_id = any (v_due) returning d.job_id),
   erased as (
     update sluice.jobs j
-       set path = '', headers = null, body = null, label = null, metadata = null, erased_at = v_now
+       set path = '', headers = null, body = null, label = null, metadata = null, operation = null, erased_at = v_now
      where j.id = any (array(select e.job_id from ended e)) and j.erased_at is null returning j.id, j.tenant)
   select array_agg(e.id), array_agg(distinct e.tenant) into v_erased, v_tenants from erased e;
   if v_erased is not null then

@@ -28,6 +28,7 @@ begin
   -- A batch that was cancelled over a day before p_oldest has none of these jobs.
   if not exists (select 1 from sluice.batches b where b.cancelled_at > p_oldest - interval '1 day') then return; end if;
   select array_agg(j.id) into v_jobs from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id])
-   where j.id = any (p_jobs) and b.cancelled_at is not null and (j.retried_at is null or j.retried_at < b.cancelled_at);
+   where j.id = any (p_jobs) and b.cancelled_at is not null and (j.retried_at is null or j.retried_at < b.cancelled_at)
+     and j.operation is null;
   if v_jobs is not null then perform fn.cancel_jobs(v_jobs, p_now); end if;
 end $$;

@@ -44,7 +44,7 @@ begin
 
   if v_running.job_id is not null then perform fn.block_during_call(v_running); end if;
   -- A question is not recorded as an attempt.
-  if v_running.pack_id is not null
+  if v_running.pack_id is not null and (select j.operation from sluice.jobs j where j.id = v_job) is null
      or v_running.job_id is not null and v_running.probes_path is not true
      and not (select j.asks_first from sluice.jobs j where j.id = v_job) and not exists (
        select 1 from sluice.upstreams u

@@ -63,13 +63,16 @@ create function fn.record_questions(p_ended fn.ended[], p_outcomes fn.outcome[])
 begin
   insert into sluice.reconciliations (
     job_id, epoch, started_at, sent_at, at, status, verdict, error, cost, excerpt, truncated, sha256, headers)
-  select e.job_id, e.epoch, e.admitted_at, e.sent_at, e.ended_at, o.status, o.verdict, o.error,
+  select e.job_id, e.epoch, e.admitted_at, case when e.rides is null then e.sent_at end, e.ended_at, o.status,
+         o.verdict, case when o.concludes is null then o.error end,
          (select 1 from sluice.jobs x where x.id = e.job_id and x.asks_first), answer.*
     from unnest(p_outcomes) o
     join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
     left join lateral (
-      select o.excerpt, o.truncated, decode(o.sha256, 'hex'), o.headers where o.has_answer) answer on true
-   where o.verdict is not null;
+      select o.excerpt, o.truncated, decode(o.sha256, 'hex'), o.headers
+       where o.has_answer and o.concludes is null) answer on true
+   -- The many polls of a large pack are stored once.
+   where o.verdict is not null and (e.rides and o.reason = 'following') is not true;
   update sluice.jobs x set asks_first = o.asks_first
     from unnest(p_outcomes) o
     join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)

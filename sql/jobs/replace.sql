@@ -38,7 +38,8 @@ begin
   perform fn.lock_orders(fn.orders_of(v_jobs));
   overtaken := fn.lock_overtaken(v_jobs);
   return query
-    select k.key, k.job_id, l.state, l.replaced_by, k.job_id in (select unnest(overtaken))
+    select k.key, k.job_id, case when fn.is_following(k.job_id) then 'running' else l.state end,
+           l.replaced_by, k.job_id in (select unnest(overtaken))
       from (select x.key, x.job_id from sluice.idempotency_keys x
              where x.tenant = p_tenant and x.key = any (p_keys) order by x.job_id offset 0) k
      cross join lateral fn.lock_job(k.job_id) l;

@@ -171,7 +171,8 @@ begin
     check_at := p_now;
     if not fn.try_lock_to_supersede(v_job, v_successor) then return; end if;
     check_at := nullif(greatest(fn.doubt_ends_at(v_job), p_now), p_now);
-    if check_at is null then
+    -- The settle of each poll asks for a check too.
+    if check_at is null and not fn.is_following(v_job) then
       supersedes := v_job;
       return;
     end if;

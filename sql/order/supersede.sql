@@ -103,7 +103,8 @@ begin
    where p.job_id = any (locked) and (p.budget_id is null) is false;
   -- A separate statement, so that it sees the last call of each locked job.
   taken := fn.take_waiting(array(
-    select u.id from unnest(locked) u (id) where (fn.doubt_ends_at(u.id) > v_now) is not true));
+    select u.id from unnest(locked) u (id)
+     where (fn.doubt_ends_at(u.id) > v_now) is not true and not fn.is_following(u.id)));
   if taken = '{}' then return; end if;
   -- A batch can have a run of values for one record. The last job of the run inherits from the first.
   for link in

@@ -48,7 +48,7 @@ begin
       sent_at => j.sent_at, ended_at => j.ended_at, status => j.status, pack_id => j.pack_id, seals => j.seals,
       pack_cap => j.pack_cap, epoch => j.epoch, is_cancelled => j.is_cancelled and j.goes_to <> 'held',
       has_recovered => j.state = 'succeeded' and j.failing_since < p_now - interval '30 seconds',
-      latest_at => j.latest_turn, asks_first => j.asks_first)), '{}') as ended,
+      latest_at => j.latest_turn, asks_first => j.asks_first, rides => j.rides)), '{}') as ended,
     bool_or(j.verdict is not null or j.asks_first is not null) as has_questions,
     fn.end_jobs(array_agg(fn.new_done_job(
       job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,
@@ -104,7 +104,7 @@ $$;
 -- How many reconcile calls in a row have given no clear verdict.
 create function fn.reconcile_failures_after(r sluice.running_jobs, o fn.outcome) returns int language sql stable as $$
   select case
-    when o.verdict is null or o.is_uncounted then r.reconcile_failures
+    when o.verdict is null or o.is_uncounted or o.reason = 'following' then r.reconcile_failures
     when o.verdict in ('throttled', 'unclear') and o.asks_first is null then r.reconcile_failures + 1
     else 0
   end

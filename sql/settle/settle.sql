@@ -22,6 +22,7 @@ declare
   ended fn.ended[];
   settled uuid[];
   late uuid[];
+  departed uuid[];
   has_recovered boolean;
   takes_turns boolean;
 begin
@@ -42,6 +43,7 @@ begin
   ids := '[]';
   if (p_request ->> 'onlyExpired')::boolean and not fn.lock_expired_worker(v_worker) then return; end if;
   v_now := fn.at_us(fn.clock_us());
+  if (p_request ->> 'hasOperations')::boolean then departed := fn.settle_operations(v_worker, outcomes, v_now); end if;
   ended := fn.end_leases(v_worker, outcomes, v_now);
   select coalesce(array_agg(e.job_id), '{}'), bool_or(e.has_recovered), count(e.latest_at) > 0
     into settled, has_recovered, takes_turns from unnest(ended) e;
@@ -59,7 +61,7 @@ begin
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
   end if;
   if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
-  if late is not null then perform fn.erase_late_outcomes(late); end if;
+  if late || departed is not null then perform fn.erase_late_outcomes(late || departed); end if;
   needs_claim := fn.check_new_orders(v_now);
   if takes_turns then perform fn.take_turns(ended, v_now); end if;
   if has_recovered then needs_claim := fn.end_turns(ended, v_now) or needs_claim; end if;
@@ -108,7 +110,10 @@ begin
     join unnest(p_outcomes) o on o.body = b.nth
     join sluice.attempts a on a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.worker_id = p_worker
   union all
-  select q.job_id, fn.number_of_question(), p_bodies[o.body]
+  select q.job_id,
+         case when o.concludes is null then fn.number_of_question()
+              else (select max(a.number) from sluice.attempts a where a.job_id = q.job_id and a.epoch < q.epoch) end,
+         p_bodies[o.body]
     from unnest(p_outcomes) o
     join sluice.reconciliations q on q.job_id = any (array[o.job_id]) and q.epoch = o.epoch and q.verdict = o.verdict
    where o.body is not null and o.verdict is not null

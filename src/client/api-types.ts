@@ -1624,8 +1624,14 @@ export interface DismissedJob {
     at: string;
     /** null: no answer came */
     status: number | null;
-    /** `applied` ends the job, and `absent` sends the call again. After any other verdict, Sluice asks again */
-    verdict: "applied" | "absent" | "throttled" | "unclear";
+    /** `applied` ends the job, and `absent` sends the call again. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
+    verdict:
+      | "applied"
+      | "absent"
+      | "throttled"
+      | "unclear"
+      | "working"
+      | "ended";
     /** Why it has not ended the doubt */
     error?: string;
   }[];
@@ -2033,7 +2039,7 @@ export interface FailureGroup {
      * @maxLength 1000
      */
     contains?: string;
-    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call */
+    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
     then:
       | "success"
       | "fail"
@@ -2041,7 +2047,62 @@ export interface FailureGroup {
       | "unavailable"
       | "throttle"
       | "stop"
-      | "hold";
+      | "hold"
+      | "follow";
+    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+    follow?: {
+      /**
+       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+       * @maxLength 2000
+       */
+      get: string;
+      /**
+       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+       * @min 0.01
+       * @max 86400
+       * @default 1
+       */
+      every_s: number;
+      /**
+       * If a poll after so many seconds does not decide, the job is held
+       * @exclusiveMin 0
+       * @max 2592000
+       * @default 3600
+       */
+      for_s: number;
+      /**
+       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+       * @maxItems 50
+       */
+      rules: {
+        /** A status, a class such as `"5xx"`, or a list of them */
+        status?: (number | string) | (number | string)[];
+        /** Values by header name. `*` at the end of a value matches any remainder */
+        header?: Partial<Record<string, string>>;
+        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+        body?: Partial<
+          Record<
+            string,
+            | string
+            | number
+            | boolean
+            | null
+            | {
+                /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                empty: boolean;
+              }
+          >
+        >;
+        /**
+         * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+         * @minLength 1
+         * @maxLength 1000
+         */
+        contains?: string;
+        /** How the operation has ended */
+        then: "success" | "fail" | "hold";
+      }[];
+    };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -2330,8 +2391,14 @@ export interface Job {
     at: string;
     /** null: no answer came */
     status: number | null;
-    /** `applied` ends the job, and `absent` sends the call again. After any other verdict, Sluice asks again */
-    verdict: "applied" | "absent" | "throttled" | "unclear";
+    /** `applied` ends the job, and `absent` sends the call again. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
+    verdict:
+      | "applied"
+      | "absent"
+      | "throttled"
+      | "unclear"
+      | "working"
+      | "ended";
     /** Why it has not ended the doubt */
     error?: string;
   }[];
@@ -4428,7 +4495,7 @@ export interface SuspectGroup {
      * @maxLength 1000
      */
     contains?: string;
-    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call */
+    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
     then:
       | "success"
       | "fail"
@@ -4436,7 +4503,62 @@ export interface SuspectGroup {
       | "unavailable"
       | "throttle"
       | "stop"
-      | "hold";
+      | "hold"
+      | "follow";
+    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+    follow?: {
+      /**
+       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+       * @maxLength 2000
+       */
+      get: string;
+      /**
+       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+       * @min 0.01
+       * @max 86400
+       * @default 1
+       */
+      every_s: number;
+      /**
+       * If a poll after so many seconds does not decide, the job is held
+       * @exclusiveMin 0
+       * @max 2592000
+       * @default 3600
+       */
+      for_s: number;
+      /**
+       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+       * @maxItems 50
+       */
+      rules: {
+        /** A status, a class such as `"5xx"`, or a list of them */
+        status?: (number | string) | (number | string)[];
+        /** Values by header name. `*` at the end of a value matches any remainder */
+        header?: Partial<Record<string, string>>;
+        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+        body?: Partial<
+          Record<
+            string,
+            | string
+            | number
+            | boolean
+            | null
+            | {
+                /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                empty: boolean;
+              }
+          >
+        >;
+        /**
+         * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+         * @minLength 1
+         * @maxLength 1000
+         */
+        contains?: string;
+        /** How the operation has ended */
+        then: "success" | "fail" | "hold";
+      }[];
+    };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -4603,7 +4725,7 @@ export interface Upstream {
      * @maxLength 1000
      */
     contains?: string;
-    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call */
+    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
     then:
       | "success"
       | "fail"
@@ -4611,7 +4733,62 @@ export interface Upstream {
       | "unavailable"
       | "throttle"
       | "stop"
-      | "hold";
+      | "hold"
+      | "follow";
+    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+    follow?: {
+      /**
+       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+       * @maxLength 2000
+       */
+      get: string;
+      /**
+       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+       * @min 0.01
+       * @max 86400
+       * @default 1
+       */
+      every_s: number;
+      /**
+       * If a poll after so many seconds does not decide, the job is held
+       * @exclusiveMin 0
+       * @max 2592000
+       * @default 3600
+       */
+      for_s: number;
+      /**
+       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+       * @maxItems 50
+       */
+      rules: {
+        /** A status, a class such as `"5xx"`, or a list of them */
+        status?: (number | string) | (number | string)[];
+        /** Values by header name. `*` at the end of a value matches any remainder */
+        header?: Partial<Record<string, string>>;
+        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+        body?: Partial<
+          Record<
+            string,
+            | string
+            | number
+            | boolean
+            | null
+            | {
+                /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                empty: boolean;
+              }
+          >
+        >;
+        /**
+         * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+         * @minLength 1
+         * @maxLength 1000
+         */
+        contains?: string;
+        /** How the operation has ended */
+        then: "success" | "fail" | "hold";
+      }[];
+    };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -5224,7 +5401,7 @@ export interface UpstreamDefinitionInput {
      * @maxLength 1000
      */
     contains?: string;
-    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call */
+    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
     then:
       | "success"
       | "fail"
@@ -5232,7 +5409,62 @@ export interface UpstreamDefinitionInput {
       | "unavailable"
       | "throttle"
       | "stop"
-      | "hold";
+      | "hold"
+      | "follow";
+    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+    follow?: {
+      /**
+       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+       * @maxLength 2000
+       */
+      get: string;
+      /**
+       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+       * @min 0.01
+       * @max 86400
+       * @default 1
+       */
+      every_s?: number;
+      /**
+       * If a poll after so many seconds does not decide, the job is held
+       * @exclusiveMin 0
+       * @max 2592000
+       * @default 3600
+       */
+      for_s?: number;
+      /**
+       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+       * @maxItems 50
+       */
+      rules: {
+        /** A status, a class such as `"5xx"`, or a list of them */
+        status?: (number | string) | (number | string)[];
+        /** Values by header name. `*` at the end of a value matches any remainder */
+        header?: Partial<Record<string, string>>;
+        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+        body?: Partial<
+          Record<
+            string,
+            | string
+            | number
+            | boolean
+            | null
+            | {
+                /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                empty: boolean;
+              }
+          >
+        >;
+        /**
+         * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+         * @minLength 1
+         * @maxLength 1000
+         */
+        contains?: string;
+        /** How the operation has ended */
+        then: "success" | "fail" | "hold";
+      }[];
+    };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -5744,7 +5976,7 @@ export interface UpstreamPatchInput {
          * @maxLength 1000
          */
         contains?: string;
-        /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call */
+        /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
         then:
           | "success"
           | "fail"
@@ -5752,7 +5984,62 @@ export interface UpstreamPatchInput {
           | "unavailable"
           | "throttle"
           | "stop"
-          | "hold";
+          | "hold"
+          | "follow";
+        /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+        follow?: {
+          /**
+           * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+           * @maxLength 2000
+           */
+          get: string;
+          /**
+           * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+           * @min 0.01
+           * @max 86400
+           * @default 1
+           */
+          every_s?: number;
+          /**
+           * If a poll after so many seconds does not decide, the job is held
+           * @exclusiveMin 0
+           * @max 2592000
+           * @default 3600
+           */
+          for_s?: number;
+          /**
+           * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+           * @maxItems 50
+           */
+          rules: {
+            /** A status, a class such as `"5xx"`, or a list of them */
+            status?: (number | string) | (number | string)[];
+            /** Values by header name. `*` at the end of a value matches any remainder */
+            header?: Partial<Record<string, string>>;
+            /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+            body?: Partial<
+              Record<
+                string,
+                | string
+                | number
+                | boolean
+                | null
+                | {
+                    /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                    empty: boolean;
+                  }
+              >
+            >;
+            /**
+             * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+             * @minLength 1
+             * @maxLength 1000
+             */
+            contains?: string;
+            /** How the operation has ended */
+            then: "success" | "fail" | "hold";
+          }[];
+        };
         /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
         retry_after?: number | string;
         /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */

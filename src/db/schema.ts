@@ -838,6 +838,8 @@ export const jobs = sluice.table(
     packCap: smallint('pack_cap'),
     /** Its next call is a question (sql/jobs/questions.sql). */
     asksFirst: boolean('asks_first').notNull().default(false),
+    /** The API has accepted its last call, and no poll has found the end of that work (sql/jobs/operations.sql). */
+    operation: jsonb('operation'),
     /** When its request and its answers were erased; null: they are there. */
     erasedAt: instant('erased_at'),
   },
@@ -1157,6 +1159,8 @@ export const attempts = sluice.table(
     packList: text('pack_list'),
     /** true: its response was erased, with this job or another one of its pack. */
     isErased: boolean('is_erased'),
+    /** The status with which the API accepted the call. The other columns have the response that ended its operation. */
+    acceptedStatus: smallint('accepted_status'),
   },
   (t) => [
     primaryKey({ name: 'attempts_pkey', columns: [t.jobId, t.number] }),
@@ -1197,7 +1201,7 @@ export const reconciliations = sluice.table(
     at: instant('at').notNull(),
     /** null: no answer came. */
     status: smallint('status'),
-    verdict: text('verdict', { enum: ['applied', 'absent', 'throttled', 'unclear'] }).notNull(),
+    verdict: text('verdict', { enum: ['applied', 'absent', 'throttled', 'unclear', 'working', 'ended'] }).notNull(),
     error: text('error'),
     /** What each limit has counted for it. null: as much as for the job's own call. */
     cost: integer('cost'),

@@ -7,6 +7,7 @@ const effects: Readonly<Record<Rule['then'], string>> = {
   success: 'With this rule, the job succeeds, and its answer is not suspect. Sluice does not send the call again.',
   fail: 'With this rule, the job fails. Sluice does not send the call again unless you retry the job.',
   hold: 'With this rule, the job is held until you decide, because its call may have taken effect.',
+  follow: 'With this rule, the job waits for the operation that the API has begun. Sluice polls for its result.',
   retry: `With this rule, Sluice sends the call again after a pause. ${mayDouble}`,
   unavailable: `With this rule, Sluice takes the API to be down, and sends the call again after a pause. ${mayDouble}`,
   throttle: `With this rule, Sluice slows down, and sends the call again without spending an attempt. ${mayDouble}`,

@@ -33,6 +33,8 @@ export function Timeline({ job }: { readonly job: Job }) {
 }
 
 const findings: Record<Job['reconciliations'][number]['verdict'], string> = {
+  working: 'the API is working',
+  ended: 'the operation has ended',
   applied: 'the API has the record',
   absent: 'the API did not have the record',
   throttled: 'the search was throttled',

@@ -8,6 +8,7 @@ import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import { groupBy } from '../../system/group-by.ts';
 import type { Logger } from '../../system/logger.ts';
+import { decidePoll } from '../decisions/operations/poll.ts';
 import { decideReconciliation } from '../decisions/outcome/reconcile.ts';
 import { asksFirst, decideSettlement, type SettleContext, type Settlement } from '../decisions/outcome/settle.ts';
 import { noResponse, returnUnstarted, type SettleRow } from '../decisions/outcome/settle-row.ts';
@@ -122,6 +123,10 @@ function lostCall(jobs: readonly OrphanedJob[], upstream: Upstream, context: Set
   // Of a pack, only the leader has the mark.
   if (jobs.some(({ neverCalled }) => neverCalled))
     return { ...returnUnstarted(job), jobRows: jobs.map(returnUnstarted) };
+  if (job.operation) {
+    const jobRows = jobs.map((each) => ({ ...rowOf(each, decidePoll(each, upstream, lost, context)), sentAfterMs: 0 }));
+    return { ...jobRows[0]!, jobRows };
+  }
   if (job.inPack !== null) {
     const decided = decidePack({ ...job.inPack, jobs }, upstream, lost, context);
     return { ...rowOf(job, decided.call), jobRows: jobs.map((each, at) => rowOf(each, decided.jobs[at]!)) };

@@ -3,10 +3,10 @@
  * if it were interrupted. After that, no job of the batch starts again.
  */
 
-import { cancelJobs, markBatchCancelled, maxLooks } from '../../engine/io/jobs/cancel-jobs.ts';
+import { cancelInBatch, cancelJobs, markBatchCancelled, maxLooks } from '../../engine/io/jobs/cancel-jobs.ts';
 import { isLegalTransition } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
-import { actOnJobs } from '../actions/act-on-jobs.ts';
+import { actOnJobs, idsOf, type JobAction, withIds } from '../actions/act-on-jobs.ts';
 import { cancelAction } from '../actions/cancel-action.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { type BatchDependencies, type BatchProgress, getBatch } from './get-batch.ts';
@@ -34,8 +34,15 @@ function notNow({ state, replacedBy }: JobView): ProblemError {
   return new ProblemError('conflict', `the job is ${state}: ${why}${successor}`, { state });
 }
 
+const cancelOfBatch: JobAction = {
+  ...cancelAction,
+  // Claims take the oldest jobs, so this order stops the calls of a long batch at once.
+  order: 'asc',
+  step: async ({ database }, jobs) => ({ changed: withIds(jobs, await cancelInBatch(database, idsOf(jobs))) }),
+};
+
 /**
- * Cancels the waiting jobs that the batch created, in steps. Calls in progress end by themselves. Repeating the request is
+ * Cancels the waiting jobs that the batch created, in steps. Calls and operations in progress end by themselves. Repeating the request is
  * safe and continues an interrupted one. Throws ProblemError `not_found`, or `conflict` if the whole batch has ended.
  */
 export async function cancelBatch(
@@ -48,8 +55,7 @@ export async function cancelBatch(
     throw new ProblemError('conflict', 'the batch is completed: everything in it has ended', { state: batch.status });
   }
   if (batch.status === 'cancelled' || !(await markBatchCancelled(database, tenant, batchId))) return batch;
-  // Claims take the oldest jobs, so this order stops the calls of a long batch at once.
-  await actOnJobs({ database }, { ...cancelAction, order: 'asc' }, { tenant, filter: { batchId }, dryRun: false });
+  await actOnJobs({ database }, cancelOfBatch, { tenant, filter: { batchId }, dryRun: false });
   notifyWorkers?.();
   return getBatch({ database }, tenant, batchId);
 }

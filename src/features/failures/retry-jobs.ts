@@ -8,6 +8,7 @@
  * - The job's lane exists and is open. If it was removed, it is created again.
  * - The age of the key counts from now on. If the effect of earlier calls is unknown, it counts from the first call. The
  *   claim then holds a job whose key the upstream may have forgotten, and a person decides.
+ * - A job with an operation polls again, unless its upstream has moved.
  * - The job keeps the seal of its pack. The claim decides whether that can still be repeated (sql/claim/sealed-packs.sql).
  */
 
@@ -220,19 +221,23 @@ const moveText = `
   asked as materialized (select * from unnest($1::uuid[], $2::bigint[]) u (job_id, lane_id)),
   ended as (
     delete from sluice.done_jobs d using asked a where d.job_id = a.job_id
-    returning d.job_id, d.epoch, d.calls, d.first_sent_at, d.outcome_unknown, not d.outcome_unknown as renewed),
+    returning d.job_id, d.epoch, d.calls, d.first_sent_at, d.outcome_unknown, not d.outcome_unknown as renewed, d.reason),
   held as (
     delete from sluice.parked_jobs p using asked a where p.job_id = a.job_id
-    returning p.job_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, true as renewed),
-  gone as (select * from ended union all select * from held),
+    returning p.job_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, true as renewed, p.reason),
+  gone as (
+    select x.*, x.reason is distinct from 'upstream_changed'
+                and (select j.operation from sluice.jobs j where j.id = x.job_id) is not null as polls
+      from (select * from ended union all select * from held) x),
   job as (
     update sluice.jobs j
        set lane_id = a.lane_id, retried_at = c.now, key_age_from = case when g.renewed then c.now else j.key_age_from end,
            fresh_keys = j.fresh_keys + case when $3 then 1 else 0 end,
            pack_cap = case when g.renewed and g.outcome_unknown then j.pack_cap end,
-           asks_first = not $3 and (j.asks_first or g.renewed and g.outcome_unknown)
+           operation = case when g.polls then j.operation end,
+           asks_first = g.polls or not $3 and (j.asks_first or g.renewed and g.outcome_unknown)
                         and ${fn}.may_look_up(j, a.lane_id, g.first_sent_at),
-           sealed_pack = case when not $3 then
+           sealed_pack = case when not $3 and not g.polls then
              coalesce(j.sealed_pack, case when not g.renewed and not (j.asks_first and ${fn}.may_look_up(j, a.lane_id, g.first_sent_at))
                                           then ${fn}.seal_without_pack(j.id, g.calls) end) end,
            expires_at = case when j.expires_at > c.now then j.expires_at end
@@ -240,7 +245,8 @@ const moveText = `
      where j.id = g.job_id
     returning j.id, j.lane_id, j.run_at > c.now as later,
               ${fn}.new_waiting_job(job_id => j.id, lane_id => j.lane_id, rank => j.rank, seq => j.seq, cost => j.cost,
-                expires_at => j.expires_at, eligible_at => greatest(j.run_at, c.now), epoch => g.epoch, calls => g.calls,
+                expires_at => case when not g.polls then j.expires_at end,
+                eligible_at => greatest(j.run_at, c.now), epoch => g.epoch, calls => g.calls,
                 first_sent_at => case when not $3 then g.first_sent_at end, outcome_unknown => g.outcome_unknown) as waiting)
   select ${fn}.make_ready(array_agg(j.waiting) filter (where j.later is not true)),
          ${fn}.park(array_agg(j.waiting) filter (where j.later)), ${fn}.wake_lanes(array_agg(distinct j.lane_id)),

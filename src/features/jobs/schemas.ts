@@ -285,9 +285,9 @@ export const jobSchema = z
           at: instant.describe('When it happened'),
           status: z.number().int().nullable().describe('null: no answer came'),
           verdict: z
-            .enum(['applied', 'absent', 'throttled', 'unclear'])
+            .enum(['applied', 'absent', 'throttled', 'unclear', 'working', 'ended'])
             .describe(
-              '`applied` ends the job, and `absent` sends the call again. After any other verdict, Sluice asks again',
+              '`applied` ends the job, and `absent` sends the call again. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again',
             ),
           error: z.string().optional().describe('Why it has not ended the doubt'),
         }),

@@ -113,7 +113,7 @@ function showAttempt(attempt: StoredAttempt): z.output<typeof attemptSchema> {
     worker_id: attempt.workerId,
     outcome: attempt.outcome,
     charged: attempt.charged,
-    status: attempt.status,
+    status: attempt.acceptedStatus ?? attempt.status,
     started_at: attempt.startedAt.toISOString(),
     sent_at: iso(attempt.sentAt),
     ended_at: attempt.endedAt.toISOString(),

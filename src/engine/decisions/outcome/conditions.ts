@@ -1,6 +1,6 @@
 /** Conditions on the status, the headers and the body of a response. Rules and the lists of `reconcile` consist of them. */
 import { valuesAt } from '../../../system/json/json-pointer.ts';
-import type { BodyConditions, Conditions } from '../../model/definitions/rule.ts';
+import type { BodyConditions, Conditions } from '../../model/definitions/conditions.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';

@@ -35,17 +35,13 @@ export function readAnswer(answer: UpstreamAnswer, upstream: Upstream & RunTerms
 }
 
 function readByDefinition(answer: UpstreamAnswer, upstream: Upstream, nowWallMs: number): Reading {
-  const { headers } = answer;
   const status = countedStatus(answer);
   const ruling = upstream.rules.length === 0 ? null : findRuling(upstream.rules, answer, status);
   // Most responses end here.
   if (ruling === null && status !== 429 && isSuccess(status, upstream)) {
     return { meaning: 'success', rule: null, retryAfter: absent, status, declared: false };
   }
-  // The longest wait applies, of the rule and of all headers.
-  const waits = [...(ruling?.waits ?? []), ...waitsInHeaders(headers)];
-  const capMs = upstream.retry.retry_after_cap_s * 1000;
-  const retryAfter = parseRetryAfter(waits, { responseDate: headers.date, nowMs: nowWallMs, capMs });
+  const retryAfter = readRetryAfter(answer, upstream, nowWallMs, ruling?.waits);
   return {
     meaning: ruling?.meaning ?? usualMeaning(status, answer.excerpt, upstream, retryAfter),
     rule: ruling?.rule ?? null,
@@ -53,6 +49,17 @@ function readByDefinition(answer: UpstreamAnswer, upstream: Upstream, nowWallMs:
     status,
     declared: ruling !== null || upstream.retry_statuses?.includes(status) === true,
   };
+}
+
+/** The longest wait of all headers, and of a rule. */
+export function readRetryAfter(
+  { headers }: UpstreamAnswer,
+  { retry }: Upstream,
+  nowMs: number,
+  ofRule: readonly string[] = [],
+): RetryAfter {
+  const capMs = retry.retry_after_cap_s * 1000;
+  return parseRetryAfter([...ofRule, ...waitsInHeaders(headers)], { responseDate: headers.date, nowMs, capMs });
 }
 
 /** A stream sends its status before the work is done, so it reports a failure as an event. */

@@ -2,8 +2,9 @@
  * Compares the response to a reconcile call with `applied_when` and `absent_when`. A wrong "applied" loses a call, and a wrong
  * "absent" doubles one, so every doubt makes the response unclear. `reconcile.ts` decides what follows for the job.
  */
+
+import type { Conditions } from '../../model/definitions/conditions.ts';
 import type { Reconcile } from '../../model/definitions/definitions.ts';
-import type { Conditions } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';

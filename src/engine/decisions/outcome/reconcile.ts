@@ -128,7 +128,9 @@ function afterFinding(
       const afterSeconds = lookup === null ? 0 : lookup.entry.absent_after_s;
       const missing = `${seen} without the record, which proves nothing`;
       if (afterSeconds === undefined) return withoutEvidence(search, delayMs, `${missing} without absent_after_s`);
-      const leftMs = afterSeconds * 1000 - ageMs(job);
+      // The lost response may have named an operation, whose record appears only when it ends.
+      const workSeconds = search.upstream.rules.map(({ follow }) => follow?.for_s ?? 0);
+      const leftMs = Math.max(afterSeconds, ...workSeconds) * 1000 - ageMs(job);
       if (leftMs <= 0) return sendAgain(search, 'absent', null);
       const next = laterOrNow(Math.ceil(Math.min(leftMs, Math.max(1000, 2 * ageMs(job)))));
       return { ...asked(search, 'unclear', `${missing} before absent_after_s`), next, isUncounted: true };

@@ -3,7 +3,9 @@
  * first rule that matches. What follows from it is decided in `settle.ts`.
  */
 import { parseJson, valuesAt } from '../../../system/json/json-pointer.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Meaning, Rule } from '../../model/definitions/rule.ts';
+import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
 import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
@@ -26,30 +28,51 @@ export interface Ruling {
 type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut' | 'events'>;
 
 /**
- * The first rule that matches; null: none does, and the built-in rules decide.
+ * The first rule that matches and does not say `follow`; null: none does, and the built-in rules decide.
  * @param countsAs a second status that the rules can name
  */
 export function findRuling(rules: readonly Rule[], answer: Judged, countsAs = answer.status): Ruling | null {
-  const { events } = answer;
-  const jsonFor = (at: number) => {
-    if (events === undefined) return answerJson(answer);
-    const data = events.dataByRule.get(at);
-    return data === undefined ? undefined : parseJson(data);
-  };
-  const at = rules.findIndex(
-    (rule, at) =>
-      (matchesStatus(rule.status, answer.status) || matchesStatus(rule.status, countsAs)) &&
-      matchesHeaders(rule.header, answer.headers) &&
-      matchesContains(rule.contains, answer) &&
-      (rule.body === undefined || matchesBody(rule.body, jsonFor(at))),
-  );
+  const at = rules.findIndex((rule, at) => rule.then !== 'follow' && matches(rule, at, answer, countsAs));
   const rule = rules[at];
   if (rule === undefined) return null;
-  return { rule: at, meaning: rule.then, waits: waitsOf(rule, pointsToWait(rule) ? jsonFor(at) : undefined) };
+  return {
+    rule: at,
+    meaning: rule.then as Meaning,
+    waits: waitsOf(rule, pointsToWait(rule) ? jsonFor(answer, at) : undefined),
+  };
+}
+
+/** The index of the first rule that matches, if it says `follow`. */
+export function findFollowRule(rules: readonly Rule[], answer: Judged, countsAs: number): number | null {
+  if (!rules.some(({ follow }) => follow)) return null;
+  const at = rules.findIndex((rule, at) => matches(rule, at, answer, countsAs));
+  return rules[at]?.follow ? at : null;
+}
+
+function matches(rule: Rule, at: number, answer: Judged, countsAs: number): boolean {
+  const status = rule.status ?? (rule.follow && '2xx');
+  return (
+    (matchesStatus(status, answer.status) || matchesStatus(status, countsAs)) &&
+    matchesHeaders(rule.header, answer.headers) &&
+    matchesContains(rule.contains, answer) &&
+    (rule.body === undefined || matchesBody(rule.body, jsonFor(answer, at)))
+  );
+}
+
+function jsonFor(answer: Judged, at: number): unknown {
+  if (answer.events === undefined) return answerJson(answer);
+  const data = answer.events.dataByRule.get(at);
+  return data === undefined ? undefined : parseJson(data);
+}
+
+/** The upstream with these rules in place of its own. */
+export function withRules<U extends Upstream & RunTerms>(upstream: U, rules: readonly Rule[]): U {
+  const expectation = upstream.expectation && { ...upstream.expectation, ownRules: 0 };
+  return { ...upstream, rules, reconcile: null, expectation };
 }
 
 export function readsBody(rule: Rule): boolean {
-  return rule.contains !== undefined || readsJson(rule);
+  return rule.contains !== undefined || rule.follow !== undefined || readsJson(rule);
 }
 
 export function readsJson(rule: Rule): boolean {

@@ -111,7 +111,7 @@ export function returnUnstarted(
   return forAllJobs(job, { ...noResponse, ...spendNothing(job, null), jobId, epoch, upstream, permitUnused: true });
 }
 
-/** Gives each job of a pack the row of its leader, whose call was not made. */
+/** Gives each job of a pack the row of its leader if their own call was not made. */
 export function forAllJobs(
   leader: Pick<ClaimedJob, 'jobId' | 'epoch' | 'outcomeUnknown' | 'pack'>,
   row: SettleRow,

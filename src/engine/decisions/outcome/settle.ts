@@ -10,7 +10,7 @@
 
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { callbackAttempts, callbackDelayMs, isCallback } from '../../model/jobs/callback.ts';
-import type { ClaimedJob, EndedState, Ledger } from '../../model/jobs/job.ts';
+import type { ClaimedJob, EndedState, Ledger, NewOperation } from '../../model/jobs/job.ts';
 import {
   type CallResult,
   type Charge,
@@ -63,8 +63,9 @@ export interface Throttle {
 
 /**
  * The result of a reconcile call. `applied`: the earlier call had its effect; `absent`: it had none; others: still unknown.
+ * Only a poll can find that its operation is `working` or has `ended`.
  */
-export type ReconcileVerdict = 'applied' | 'absent' | 'throttled' | 'unclear';
+export type ReconcileVerdict = 'applied' | 'absent' | 'throttled' | 'unclear' | 'working' | 'ended';
 
 /**
  * `stop_probe`: the call was the probe of a stopped lane, so its refusal never counts against the job.
@@ -94,7 +95,7 @@ export interface Settlement {
   readonly outcomeUnknown: boolean;
   /** For a reconcile call: its result. Otherwise null. */
   readonly reconciliation: ReconcileVerdict | null;
-  /** For a lookup: how the API took it. `refused`: with a throttle or a stop. */
+  /** For a lookup or a poll: how the API took it. `refused`: with a throttle or a stop. */
   readonly lookup?: 'answered' | 'refused' | 'failed';
   /** The search brings the job no nearer to a hold. */
   readonly isUncounted?: boolean;
@@ -102,6 +103,10 @@ export interface Settlement {
   readonly record?: Buffer;
   /** The new value in the job's ledger. Absent: as before. */
   readonly asksFirst?: boolean;
+  /** The API has accepted the call, and does the work later. */
+  readonly operation?: NewOperation;
+  /** For the poll that has ended an operation: the outcome that the accepted call has from now on. */
+  readonly concludes?: OutcomeClass;
   /** For a GET of `outage.probe_path`: its result. */
   readonly pathProbe?: 'failed' | 'passed' | 'throttled';
   /** What went wrong, in words and without secrets of the upstream; null: nothing. */

@@ -75,6 +75,12 @@ export function decidePack(pack: Pack, upstream: Upstream, result: SettledCall, 
   return { call: decideCall(decided, results !== null, terms), jobs: decided };
 }
 
+/** For a pack that the API has accepted. Its operation will say what became of each job, so the seal ends. */
+export function acceptPack({ jobs, isRepeatable, isSealed: wasSealed }: Pack, call: Settlement): PackDecision {
+  const inPack = { size: jobs.length, isRepeatable, isSealed: false, wasSealed };
+  return { call, jobs: jobs.map(({ maxAttempts }) => ({ ...call, inPack: { ...inPack, maxAttempts } })) };
+}
+
 interface Terms {
   readonly pack: Pack;
   readonly upstream: Upstream & RunTerms;

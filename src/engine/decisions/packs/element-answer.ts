@@ -5,6 +5,7 @@ import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { ResponseHead, UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { AnswerBody, keptBytesOf } from '../outcome/answer-body.ts';
 import { contentTypeOf } from '../outcome/answer-text.ts';
+import { withRules } from '../outcome/rules.ts';
 
 /** The jobs of a pack that have no element store the response itself. Together they store about this much … */
 const sharedBytes = 1_048_576;
@@ -19,10 +20,9 @@ export function elementAnswer({ status, headers }: ResponseHead, element: Buffer
 
 /** The upstream with the rules of a list in place of its own. The last one matches every element. */
 export function withListRules<U extends Upstream & RunTerms>(upstream: U, { rules = [], then }: ResultList): U {
-  const expectation = upstream.expectation && { ...upstream.expectation, ownRules: 0 };
   // A job that is alone has no neighbours to blame.
   const alone = [...rules, { then }].map((rule) => ({ ...rule, then: rule.then === 'split' ? 'fail' : rule.then }));
-  return { ...upstream, rules: alone, reconcile: null, expectation };
+  return withRules(upstream, alone);
 }
 
 /** As much of a response as each of so many jobs stores. */

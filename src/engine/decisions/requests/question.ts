@@ -1,5 +1,5 @@
 /**
- * A question is a GET of Sluice's own that takes the place of a job's call: the probe of a path, or the search for the job's
+ * A question is a GET of Sluice's own that takes the place of a job's call: the probe of a path, a poll, or the search for the job's
  * record. It passes the same gates and windows, and has the job's address and credentials. Each kind names only its path, and
  * what its response means.
  */
@@ -9,6 +9,7 @@ import { splitQuery } from '../../../system/request/request-rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { NotSent } from '../credentials/fill-secrets.ts';
+import { decidePoll } from '../operations/poll.ts';
 import { maxParsedBytes } from '../outcome/answer-json.ts';
 import { findLookup } from '../outcome/lookup.ts';
 import { decidePathProbe } from '../outcome/path-probe.ts';
@@ -33,6 +34,7 @@ export function questionOf(job: ClaimedJob, upstream: Upstream, sources: Request
     const path = upstream.outage?.probe_path ?? invalidPath('the upstream has no probe_path any more');
     return { path, decide: decidePathProbe };
   }
+  if (job.operation) return { path: job.operation.path, decide: decidePoll };
   if (job.pack || !asksFirst(job, upstream)) return null;
   const lookup = findLookup(job, upstream);
   if (lookup !== null) {

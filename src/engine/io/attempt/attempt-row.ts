@@ -69,7 +69,7 @@ export function toRow(
     reconciliation,
     error: settlement.error,
   };
-  if (outcome === 'success') return row;
+  if (outcome === 'success' && settlement.operation === undefined) return row;
   const isOfRun = 'mayIgnoreKeys' in upstream;
   const { record: _, ...decided } = settlement;
   return { ...decided, ...row, ...(isOfRun && { isOfRun }) };

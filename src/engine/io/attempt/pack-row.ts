@@ -1,9 +1,8 @@
 /** Joins the jobs of a pack for its request, and builds the rows for its settle. `decisions/packs` has the decisions. */
 import type { NotSent } from '../../decisions/credentials/fill-secrets.ts';
 import { costsInLongAnswer } from '../../decisions/outcome/costs-in-answer.ts';
-import type { SettleContext } from '../../decisions/outcome/settle.ts';
 import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
-import { decidePack, type JobDecision, type Pack } from '../../decisions/packs/decide-pack.ts';
+import type { JobDecision, Pack, PackDecision } from '../../decisions/packs/decide-pack.ts';
 import { sharedAnswer } from '../../decisions/packs/element-answer.ts';
 import { joinBodies } from '../../decisions/packs/pack-body.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
@@ -49,13 +48,12 @@ export interface EndedPack extends Omit<EndedCall, 'response'> {
 
 /** The row of the call, with the rows of its jobs. */
 export async function packRow(
-  pack: OutboundPack,
+  pack: Pick<OutboundPack, 'jobs' | 'call'>,
   upstream: Upstream,
   ended: EndedPack,
-  context: SettleContext,
+  decision: PackDecision,
 ): Promise<SettleRow> {
   const { result, accept } = ended;
-  const decision = decidePack(pack, upstream, result, context);
   const whole = result.kind === 'answered' ? sharedAnswer(result.answer, pack.jobs.length, upstream) : undefined;
   // Jobs without an element mostly store the same.
   const shared = new Map<string, Promise<ResponseToStore>>();

@@ -9,6 +9,8 @@ import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts
 import type { Logger } from '../../../system/logger.ts';
 import type { NotSent } from '../../decisions/credentials/fill-secrets.ts';
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
+import { decideAcceptance } from '../../decisions/operations/accept.ts';
+import { refusePoll } from '../../decisions/operations/poll.ts';
 import { keptBytesOf } from '../../decisions/outcome/answer-body.ts';
 import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import { isEventStream } from '../../decisions/outcome/event-stream.ts';
@@ -22,7 +24,7 @@ import {
 } from '../../decisions/outcome/settle.ts';
 import { forAllJobs, type SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { refuseUnknownAccount } from '../../decisions/outcome/unknown-account.ts';
-import { isTooLateToRepeat } from '../../decisions/packs/decide-pack.ts';
+import { acceptPack, decidePack, isTooLateToRepeat } from '../../decisions/packs/decide-pack.ts';
 import { elementAnswer } from '../../decisions/packs/element-answer.ts';
 import { amend } from '../../decisions/packs/riders.ts';
 import { buildOutboundRequest } from '../../decisions/requests/build-request.ts';
@@ -35,6 +37,7 @@ import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import type { SecretWatch } from '../credentials/secret-watch.ts';
 import type { Sender, SendOptions } from '../outbound/send-request.ts';
 import { noCall, responseToStore, toRow } from './attempt-row.ts';
+import { pollRow } from './operation-row.ts';
 import { type OutboundPack, openPack, packRow } from './pack-row.ts';
 import { withEvents } from './with-events.ts';
 
@@ -107,20 +110,26 @@ async function makeAttempt(
 ): Promise<SettleRow> {
   const { clock, faultPoints = noFaultPoints } = deps;
   let question: Question | null = null;
-  const pack = job.pack ? openPack(job, job.pack) : undefined;
+  const operation = job.probesPath ? null : job.operation;
+  const pack = job.pack && !operation ? openPack(job, job.pack) : undefined;
   const endedAfterMs = () => clock.monotonicMs() - terms.startedAtMs;
   const conclude = async (result: CallResult, accept?: string): Promise<SettleRow> => {
     const afterMs = endedAfterMs();
     const callMs = afterMs - (terms.booking?.waitMs ?? 0);
     const context = { random01: Math.random(), nowWallMs: clock.wallMs(), tookMs: callMs };
-    const ended = { result, endedAfterMs: afterMs, callMs };
+    const ended = { result, endedAfterMs: afterMs, callMs, accept };
     const answer = result.kind === 'answered' ? result.answer : null;
+    const isOwnCall = question === null && live === undefined;
+    const accepted = isOwnCall ? decideAcceptance(job, upstream, result, context) : null;
     let row: SettleRow;
-    if (pack !== undefined) row = await packRow(pack, upstream, { ...ended, accept }, context);
-    else {
-      const settlement = (question?.decide ?? decideSettlement)(job, upstream, result, context);
+    if (operation) row = await pollRow(job, upstream, ended, context);
+    else if (pack !== undefined) {
+      const decision = accepted ? acceptPack(pack, accepted) : decidePack(pack, upstream, result, context);
+      row = await packRow(pack, upstream, ended, decision);
+    } else {
+      const settlement = accepted ?? (question?.decide ?? decideSettlement)(job, upstream, result, context);
       const record = answer && settlement.record && elementAnswer(answer, settlement.record, keptBytesOf(upstream));
-      const stored = record ?? (question === null && live === undefined ? answer : null);
+      const stored = record ?? (isOwnCall ? answer : null);
       const response = stored && (await responseToStore(stored, upstream, settlement, { job, accept }));
       const own = record && result.kind === 'answered' ? { ...result, answer: record } : result;
       row = toRow(job, upstream, settlement, { result: own, response, endedAfterMs: afterMs, callMs });
@@ -131,7 +140,9 @@ async function makeAttempt(
     const ofAccount = upstreamOfAccount(upstream, job.account);
     question = questionOf(job, ofAccount, deps);
     const refused =
-      refuseUnknownAccount(job, upstream) ?? (question === null ? refuseRepeat(job, pack, upstream) : null);
+      refuseUnknownAccount(job, upstream) ??
+      (operation && refusePoll(job, operation, upstream)) ??
+      (question === null ? refuseRepeat(job, pack, upstream) : null);
     if (refused !== null) return forAllJobs(job, { ...toRow(job, upstream, refused, noCall), permitUnused: true });
     const watched = deps.secretWatch?.watchCall();
     const sources = watched === undefined ? deps : { ...deps, readSecret: watched.readSecret };
@@ -141,7 +152,7 @@ async function makeAttempt(
       (question && buildQuestion(question, job, ofAccount, sources, traceparent)) ??
       buildOutboundRequest(pack?.call ?? job, ofAccount, sources, traceparent);
     const sent = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
-    const isStream = sent.kind === 'answered' && isEventStream(contentTypeOf(sent.answer));
+    const isStream = !operation && sent.kind === 'answered' && isEventStream(contentTypeOf(sent.answer));
     const result = live?.read(sent) ?? (isStream ? await readStream(sent, job, upstream) : sent);
     const call = { row: await conclude(result, 'kind' in request ? undefined : request.headers.accept) };
     if (watched !== undefined && (await watched.usedOldValue())) amend(call, withoutStop);

@@ -102,6 +102,7 @@ export async function findOrphanedJobs(database: Database, limit: number): Promi
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
             -- A worker of 1.1.0 leaves asks_first set when its reconcile call ends the doubt.
             j.asks_first and (r.outcome_unknown or u.definition ? 'lookups') as "asksFirst",
+            ${fn}.claimed_operation(j.operation, j.retried_at, clock_timestamp()) as operation,
             j.path, j.body_is_text as "bodyIsText",
             case when u.definition ? 'lookups' then j.body end as body,
             exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) or r.probes_path is true as "neverCalled",

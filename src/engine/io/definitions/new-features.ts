@@ -38,6 +38,8 @@ export const newFeatures: readonly NewFeature[] = [
   ),
   ...newCredentials('standard_webhooks', ['secret'], release1_1),
   { kind: 'api_keys', pointer: '/scopes/*', value: 'erase', since: release1_2 },
+  { kind: 'upstreams', pointer: '/rules/*/then', value: 'follow', since: release1_2 },
+  { kind: 'upstreams', pointer: '/rules/*/follow', since: release1_2 },
   { kind: 'upstreams', pointer: '/lookups', since: release1_2 },
   { kind: 'upstreams', pointer: '/packs/*/without_key', since: release1_2 },
   { kind: 'upstreams', pointer: '/packs/*/results/*/request_key', since: release1_2 },

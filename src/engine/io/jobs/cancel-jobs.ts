@@ -58,6 +58,25 @@ export async function cancelUnfinished(database: Database, jobIds: readonly stri
   return cancelled;
 }
 
+/** As `cancelJobs`, for jobs of a batch that is marked as cancelled. A job that follows an operation counts as running. */
+export async function cancelInBatch(database: Database, jobIds: readonly string[]): Promise<string[]> {
+  const cancelled: string[] = [];
+  // The second look finds a job that a claim has parked during the first.
+  for (let looks = 0; looks < 2 && cancelled.length < jobIds.length; looks++) {
+    const idle = await database.query<{ id: string }>(
+      `select j.id from sluice.jobs j where j.id = any ($1::uuid[]) and (j.operation is null or not ${fn}.is_following(j.id))`,
+      [jobIds],
+    );
+    cancelled.push(
+      ...(await cancelJobs(
+        database,
+        idle.map(({ id }) => id),
+      )),
+    );
+  }
+  return cancelled;
+}
+
 async function cancelWaiting(client: TransactionClient, jobIds: readonly string[]): Promise<string[]> {
   await lockOrdersOf(client, jobIds);
   const [row] = await client.query<{ cancelled: string[] }>(

@@ -4,14 +4,14 @@ import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import { matchesHeaders, matchesStatus } from '../../decisions/outcome/conditions.ts';
 import { isEventStream } from '../../decisions/outcome/event-stream.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import type { Meaning, Rule } from '../../model/definitions/rule.ts';
+import type { Rule } from '../../model/definitions/rule.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { ResponseHead } from '../../model/jobs/outcome.ts';
 
 type LiveJob = Pick<ClaimedJob, 'throttles' | 'token'>;
 
 /** Only a throttle and a new token repeat a live call. */
-export function causesRepeat(meaning: Meaning, job: LiveJob, { retry }: Upstream): boolean {
+export function causesRepeat(meaning: Rule['then'], job: LiveJob, { retry }: Upstream): boolean {
   if (meaning === 'throttle') return job.throttles < retry.max_throttles;
   return meaning === 'stop' && job.token !== undefined;
 }

@@ -112,6 +112,8 @@ interface SettleRequest {
   /** The lowest `slotsToOverrun` of the quotas that responses report; null: none does. */
   readonly quota: number | null;
   readonly hasTokens: boolean;
+  /** An operation begins or ends. */
+  readonly hasOperations: boolean;
 }
 
 /** `state` is not null if nothing was written. */
@@ -137,7 +139,8 @@ function requestOf(
     if (row.quota !== null) quota = Math.min(quota ?? Infinity, slotsToOverrun(row.quota));
     hasTokens ||= row.tokenVersion !== undefined;
   }
-  return { workerId, onlyExpired, lanes: [...lanes], refused, quota, hasTokens };
+  const hasOperations = rows.some(({ operation, concludes }) => operation ?? concludes);
+  return { workerId, onlyExpired, lanes: [...lanes], refused, quota, hasTokens, hasOperations };
 }
 
 async function readState(
@@ -220,7 +223,8 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   sha256: inOwnArray,
   error: (row) => row.error,
   code: (row) => row.code ?? null,
-  message: (row) => (row.outcome === 'success' || row.lookup ? null : messageOfRow(row)),
+  message: (row) =>
+    (row.concludes ?? row.outcome) === 'success' || (row.lookup && !row.concludes) ? null : messageOfRow(row),
   rule: (row) => row.rule,
   counts_as_sent: (row) => row.effect !== 'none',
   unknown: (row) => row.outcomeUnknown,
@@ -228,6 +232,8 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   verdict: (row) => row.reconciliation,
   is_uncounted: (row) => row.isUncounted ?? null,
   has_answer: (row) => row.response !== null,
+  operation: ({ operation }) => (operation ? JSON.stringify(operation) : null),
+  concludes: (row) => row.concludes ?? null,
   asks_first: (row) => row.asksFirst ?? null,
   costs: ({ costs }) => costs && JSON.stringify(costs),
   content_type: ({ response }) => response?.contentType ?? null,

@@ -7,10 +7,11 @@ import { z } from 'zod';
 import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
 import { algorithmFields, algorithmNames } from '../windows/rate-window.ts';
 import { accountOriginsSchema } from './account-origins.ts';
+import { conditionsSchema } from './conditions.ts';
 import { costFromSchema } from './costs.ts';
 import { lookupsSchema } from './lookup.ts';
 import { packsSchema } from './pack-entry.ts';
-import { conditionsSchema, rulesSchema } from './rule.ts';
+import { rulesSchema } from './rule.ts';
 
 export const rateHeaderForms = ['off', 'auto', 'ietf', 'delta', 'epoch', 'openai', 'anthropic'] as const;
 export type RateHeaderForm = (typeof rateHeaderForms)[number];

@@ -2,8 +2,8 @@
 import { z } from 'zod';
 import { jsonPointerOrRootSchema, jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
 import { storableTextSchema } from '../../../system/storable-text.ts';
+import { conditionsSchema } from './conditions.ts';
 import { packEntrySchema } from './pack-entry.ts';
-import { conditionsSchema } from './rule.ts';
 
 /** `{key}`, or the number of a `*` in `path`. */
 export const placeholderPattern = /\{(\w+)\}/g;

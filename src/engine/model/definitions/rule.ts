@@ -1,54 +1,8 @@
 /** A rule of an upstream: conditions on a response, and what a response means that meets them. */
 import { z } from 'zod';
-import { jsonPointerOrRootSchema, jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
-import { storableTextSchema } from '../../../system/storable-text.ts';
-
-/** More than any known API needs. */
-const maxConditions = 20;
-
-const status = z.union(
-  [z.number().int().min(100).max(599), z.string().regex(/^[1-5]xx$/)],
-  'must be a status such as 429, or a class such as "5xx"',
-);
-const wanted = storableTextSchema.max(1000);
-const few = (conditions: object) => Object.keys(conditions).length <= maxConditions;
-const tooMany = `must have at most ${maxConditions} members`;
-
-const emptiness = z.strictObject({
-  empty: z.boolean().describe('Whether the value is missing, null, `""`, `[]` or `{}`'),
-});
-
-export const conditionsSchema = z.strictObject({
-  status: z
-    .union([status, z.array(status).min(1).max(100)], 'must be a status such as 429, a class such as "5xx", or a list')
-    .optional()
-    .describe('A status, a class such as `"5xx"`, or a list of them'),
-  header: z
-    .record(storableTextSchema.min(1).max(200), wanted)
-    .refine(few, tooMany)
-    .optional()
-    .describe('Values by header name. `*` at the end of a value matches any remainder'),
-  body: z
-    .record(
-      jsonPointerOrRootSchema,
-      z.union(
-        [wanted, z.number(), z.boolean(), z.null(), emptiness],
-        'must be a text, a number, a boolean, null, { "empty": true } or { "empty": false }',
-      ),
-    )
-    .refine(few, tooMany)
-    .optional()
-    .describe(
-      'Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder',
-    ),
-  contains: wanted
-    .min(1)
-    .optional()
-    .describe('A text that the first MiB of the body has, in the same letter case. The body need not be JSON'),
-});
-
-export type Conditions = z.output<typeof conditionsSchema>;
-export type BodyConditions = NonNullable<Conditions['body']>;
+import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
+import { type Conditions, conditionsSchema } from './conditions.ts';
+import { followSchema } from './follow.ts';
 
 /** What a response does to its job. */
 export const meanings = ['success', 'fail', 'retry', 'unavailable', 'throttle', 'stop', 'hold'] as const;
@@ -62,10 +16,13 @@ export const ruleSchema = z
   .strictObject({
     ...conditionsSchema.shape,
     then: z
-      .enum(meanings)
+      .enum([...meanings, 'follow'])
       .describe(
-        'What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call',
+        'What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later',
       ),
+    follow: followSchema
+      .optional()
+      .describe('For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx'),
     retry_after: z
       .union(
         [z.number().min(0).max(longestWaitSeconds), jsonPointerSchema],
@@ -98,7 +55,16 @@ export const ruleSchema = z
   .refine(({ then, probe_s }) => then === 'stop' || probe_s === undefined, {
     path: ['probe_s'],
     message: 'is allowed only with "then": "stop"',
+  })
+  .refine(({ then, follow }) => (then === 'follow') === (follow !== undefined), {
+    path: ['follow'],
+    message: 'is needed with "then": "follow", and allowed only there',
   });
 
 export const rulesSchema = z.array(ruleSchema).max(maxRules);
 export type Rule = z.output<typeof ruleSchema>;
+
+/** As JSON has them: without the absent ones. */
+export function conditionsOf({ status, header, body, contains }: Rule): Conditions {
+  return JSON.parse(JSON.stringify({ status, header, body, contains }));
+}

@@ -1,6 +1,7 @@
 /** A claimed job, and the names of all job states. The legal transitions are in `state-machine.ts`. */
 
 import type { JobState, Method } from '../../../system/job-values.ts';
+import type { Conditions } from '../definitions/conditions.ts';
 import type { Costs } from '../definitions/costs.ts';
 import type { PackEntry } from '../definitions/pack-entry.ts';
 import type { WrittenBy } from '../definitions/written-by.ts';
@@ -52,6 +53,28 @@ export interface Ledger {
   /** It would be held if no search could end its doubt. So it must not make its own call. */
   readonly asksFirst?: boolean;
   readonly lastCall?: LastCall | null;
+  /** The API is working on its last call, so a poll takes the place of the next one. */
+  readonly operation?: Operation | null;
+}
+
+/** What a job stores when the API accepts its call. */
+export interface NewOperation {
+  /** Of the poll, under `base_url`. */
+  readonly path: string;
+  /** Names the `base_url` that got the call. */
+  readonly base: string;
+  /** These two name the `follow` rule. */
+  readonly get: string;
+  readonly when: Conditions;
+  /** null: it was an ordinary call. */
+  readonly pack: string | null;
+}
+
+export interface Operation extends NewOperation {
+  /** Since the API accepted the call, or since a person retried the job. */
+  readonly ageMs: number;
+  /** What the job's `failingAgeMs` is if the operation fails. */
+  readonly failingAgeMs: number;
 }
 
 /** The last call of a job that the API may have handled. */
@@ -102,6 +125,8 @@ export interface ClaimedPack {
   readonly costs: Costs | null;
   /** The other jobs, in the order of their elements. */
   readonly riders: readonly ClaimedJob[];
+  /** For a poll: the jobs as they were sent. Only a job that takes no part in the poll has its body here, unless it is erased. */
+  readonly members?: readonly Pick<ClaimedJob, 'jobId' | 'body'>[] | null;
 }
 
 /** A job that is leased to this process, with its request. */

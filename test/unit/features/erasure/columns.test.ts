@@ -12,7 +12,7 @@ const erased = {
   batch_files: 'bytes settings',
   cooldowns: 'header',
   done_jobs: 'message suspect',
-  jobs: 'path headers body metadata label',
+  jobs: 'path headers body metadata label operation',
   receipts: 'excerpt sha256 note',
   reconciliations: 'error excerpt sha256 headers',
   snapshots: 'body',

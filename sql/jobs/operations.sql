@@ -1,0 +1,105 @@
+-- Work that ends after the response (src/engine/decisions/operations). A job with an `operation` has `asks_first`, so
+-- each of its leases is a poll. Meanwhile it neither expires nor counts as failing.
+--
+-- The response that ends the operation replaces the accepting one in the attempt of the call. So answers, receipts,
+-- effects and erasure need no case for it.
+
+-- Whether the job waits for its operation. For a newer job and for the cancel of its batch, it then counts as running.
+-- Volatile, so that it sees the job as it is after the caller's lock.
+create function fn.is_following(p_job uuid) returns boolean language plpgsql as $$
+begin
+  if (select j.operation from sluice.jobs j where j.id = p_job) is null then return false; end if;
+  return (select true from sluice.done_jobs d where d.job_id = p_job) is null
+     and (select p.state from sluice.parked_jobs p where p.job_id = p_job) is distinct from 'held';
+end $$;
+
+-- `Operation` (src/engine/model/jobs/job.ts). PostgreSQL inlines this function.
+create function fn.claimed_operation(p jsonb, p_retried timestamptz, p_now timestamptz) returns jsonb
+language sql stable as $$
+  select case when p is not null then p || jsonb_build_object(
+    'ageMs', fn.age_ms(greatest((p ->> 'acceptedAt')::timestamptz, p_retried), p_now),
+    'failingAgeMs', fn.age_ms(fn.failing_before(p, p_retried), p_now)) end
+$$;
+
+-- Since when the job has been failing, if its operation fails too.
+create function fn.failing_before(p jsonb, p_retried timestamptz) returns timestamptz language sql stable as $$
+  select greatest(coalesce(p ->> 'failingSince', p ->> 'acceptedAt')::timestamptz, p_retried)
+$$;
+
+-- The first step of a settle in which operations begin or end. Returns the jobs that have left the packs of the ended
+-- ones, because those responses may quote an erased job. null: none has.
+create function fn.settle_operations(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns uuid[]
+language plpgsql as $$
+declare
+  own fn.outcome[] := array(
+    select o from unnest(p_outcomes) o
+      join sluice.running_jobs r on r.job_id = any (array[o.job_id]) and r.epoch = o.epoch and r.worker_id = p_worker
+     where o.operation is not null or o.concludes is not null
+       for update of r);
+  v_packs uuid[];
+begin
+  with job as materialized (
+    select o.*, r.calls, r.failing_since, r.pack_id, j.operation as stored, j.retried_at, j.expires_at,
+           o.concludes is not null and o.next in ('ready', 'scheduled') as returns, j.batch_id
+      from unnest(own) o
+      join sluice.running_jobs r on r.job_id = any (array[o.job_id])
+      join sluice.jobs j on j.id = any (array[o.job_id])),
+  ledger as (
+    update sluice.running_jobs r
+       set expires_at = case when x.returns then x.expires_at end,
+           failing_since = case when x.returns and (x.charged = 'attempt' or x.stored ->> 'failingSince' is not null)
+                                then fn.failing_before(x.stored, x.retried_at) end,
+           -- The cancel of its batch may be older than fn.cancel_returned looks.
+           is_cancelled = r.is_cancelled or x.returns and (
+             select b.cancelled_at > coalesce(x.retried_at, '-infinity') from sluice.batches b where b.id = x.batch_id)
+      from job x where r.job_id = any (array[x.job_id])),
+  operation as (
+    update sluice.jobs j
+       set operation = x.operation || jsonb_build_object('acceptedAt', p_now, 'failingSince', x.failing_since)
+      from job x where j.id = any (array[x.job_id])),
+  attempt as (
+    update sluice.attempts a
+       set accepted_status = a.status, status = x.status, outcome = x.concludes, charged = x.charged, code = x.code,
+           message = x.message, error = x.error, excerpt = x.excerpt, truncated = coalesce(x.truncated, false),
+           sha256 = decode(x.sha256, 'hex'), content_type = x.content_type, headers = x.headers,
+           pack_list = x.pack_list, is_erased = null
+      from job x where x.concludes is not null and a.job_id = any (array[x.job_id]) and a.number = x.calls),
+  body as (
+    delete from sluice.answers b using job x
+     where x.concludes is not null and b.job_id = any (array[x.job_id]) and b.number = x.calls)
+  select array_agg(distinct x.pack_id) into v_packs from job x where x.concludes is not null and x.pack_id is not null;
+  return nullif(array(
+    select unnest(p.job_ids) from sluice.packs p where p.id = any (v_packs)
+    except select o.job_id from unnest(own) o), '{}');
+end $$;
+
+-- Lets the jobs that wait for the same operation ride with the poll of this one. A job that another transaction has
+-- locked joins a later poll.
+create function fn.join_poll(p_pack fn.pack, leader sluice.jobs, p_entry jsonb) returns fn.pack language plpgsql as $$
+declare
+  stored sluice.packs := (select p from sluice.packs p where p.id = (leader.operation ->> 'pack')::uuid);
+  locked uuid[] := array(
+    select m.id from unnest(stored.job_ids) m (id) where m.id <> leader.id and fn.try_lock_waiting(m.id));
+  -- A separate statement, so that it sees the state of each locked job.
+  waiting uuid[] := array(
+    select j.id from sluice.jobs j
+     where j.id = any (locked) and j.operation ->> 'pack' = stored.id::text
+       and coalesce((select p.state = 'scheduled' from sluice.parked_jobs p where p.job_id = j.id), true));
+begin
+  perform fn.make_ready(fn.take_parked(waiting));
+  select coalesce(array_agg(r.ctid) filter (where r.job_id is not null), '{}'), sum(octet_length(j.body)),
+         jsonb_agg(jsonb_build_object(
+           'jobId', m.id, 'body', case when r.job_id is null and m.id <> leader.id then j.body end) order by m.nth)
+    into p_pack.riders, p_pack.bytes, p_pack.members
+    from unnest(stored.job_ids) with ordinality m (id, nth)
+    left join lateral (select * from sluice.jobs x where x.id = m.id offset 0) j on true
+    left join lateral (select x.ctid, x.job_id from sluice.ready_jobs x
+                        where x.lane_id = j.lane_id and x.rank = j.rank and x.seq = j.seq and m.id = any (waiting)
+                       offset 0) r on true;
+  p_pack.id := stored.id;
+  p_pack.job_ids := stored.job_ids;
+  p_pack.entry := p_entry;
+  p_pack.is_sealed := false;
+  p_pack.ends_turn := cardinality(stored.job_ids) > 1;
+  return p_pack;
+end $$;

@@ -1,0 +1,59 @@
+/**
+ * Some APIs accept a call, and do or refuse the work later. A `follow` rule makes the job wait for that operation. The call has
+ * then succeeded as far as its target is concerned, but the job is in doubt until a poll decides (`poll.ts`).
+ */
+import { createHash } from 'node:crypto';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { conditionsOf } from '../../model/definitions/rule.ts';
+import { isCallback } from '../../model/jobs/callback.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { CallResult } from '../../model/jobs/outcome.ts';
+import { upstreamOfAccount } from '../credentials/upstream-of-account.ts';
+import { countedStatus, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
+import { findFollowRule } from '../outcome/rules.ts';
+import { type SettleContext, type Settlement, succeeded } from '../outcome/settle.ts';
+import { findAddress } from './address.ts';
+import { heldForOperation, nextPoll } from './pause.ts';
+
+/** null: no `follow` rule decides about this result. */
+export function decideAcceptance(
+  job: ClaimedJob,
+  upstream: Upstream,
+  result: CallResult,
+  context: SettleContext,
+): Settlement | null {
+  if (result.kind !== 'answered') return null;
+  const { answer } = result;
+  const at = findFollowRule(upstream.rules, answer, countedStatus(answer));
+  if (at === null || isCallback(job)) return null;
+  const rule = upstream.rules[at]!;
+  const { get } = rule.follow!;
+  const accepted = { ...succeeded(at, null), effect: 'in_doubt', outcomeUnknown: true } as const;
+  const address = findAddress(get, answer, job, upstreamOfAccount(upstream, job.account));
+  if ('problem' in address) {
+    const why = `the API has accepted the call, but ${address.problem}`;
+    return { ...accepted, outcome: 'unknown', next: heldForOperation, error: why, unmet: why };
+  }
+  return {
+    ...accepted,
+    next: nextPoll(rule.follow!, 0, requestedDelayMs(readRetryAfter(answer, upstream, context.nowWallMs))),
+    // The end of the operation says what the call has spent.
+    charge: 'none',
+    asksFirst: true,
+    operation: {
+      path: address.path,
+      base: baseDigestOf(job, upstream),
+      get,
+      when: conditionsOf(rule),
+      pack: job.pack?.id ?? null,
+    },
+  };
+}
+
+/** A digest, because `base_url` may have a key. */
+export function baseDigestOf({ account }: Pick<ClaimedJob, 'account'>, upstream: Upstream): string {
+  return createHash('sha256')
+    .update(account?.baseUrl ?? upstream.base_url)
+    .digest('base64url')
+    .slice(0, 16);
+}

@@ -1,0 +1,66 @@
+/**
+ * Finds the address of an operation in the response that has accepted a call.
+ *
+ * Invariant: the result is a path that an item could have. It is appended to `base_url`, so no response can lead a poll elsewhere.
+ */
+import { asKey, jsonAt } from '../../../system/json/json-spans.ts';
+import { pathProblem } from '../../../system/request/request-rules.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { isOnlyValue, valuePattern } from '../../model/definitions/follow.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
+import { targetUrl } from '../requests/target-url.ts';
+
+export type Address = { readonly path: string } | { readonly problem: string };
+type Caller = Pick<ClaimedJob, 'path' | 'account'>;
+
+/** Azure signs its addresses, which then have thousands of characters. */
+const longestAddress = 16_384;
+
+/** @param upstream as the job's account sees it */
+export function findAddress(get: string, answer: UpstreamAnswer, job: Caller, upstream: Upstream): Address {
+  const values = new Map([...get.matchAll(valuePattern)].map(([whole, name]) => [whole, valueIn(answer, name!)]));
+  const missing = [...values.keys()].find((name) => values.get(name) === null);
+  if (missing !== undefined) return { problem: `the response has no usable value for ${missing}` };
+  const path = isOnlyValue(get)
+    ? pathUnderBase(values.get(get)!, job, upstream)
+    : get.replace(valuePattern, (name) => values.get(name)!.split('/').map(encodeURIComponent).join('/'));
+  if (path === null) return { problem: `the address in ${get} does not lie under base_url` };
+  const problem = pathProblem(path);
+  return problem === null ? { path } : { problem: `the path of the operation ${problem}` };
+}
+
+function valueIn(answer: UpstreamAnswer, name: string): string | null {
+  const value = name.startsWith('/') ? valueInBody(answer, name) : valueOfHeader(answer, name.slice('header:'.length));
+  // Only dots or slashes would name a list of operations.
+  return value === null || value.length > longestAddress || /^[\s./]*$|\p{Surrogate}/u.test(value) ? null : value;
+}
+
+/** A number keeps its digits. */
+function valueInBody(answer: UpstreamAnswer, pointer: string): string | null {
+  const body = answerUtf8(answer.uncut ?? answer.body, contentTypeOf(answer));
+  return body && asKey(jsonAt(body, [pointer])?.[0]);
+}
+
+function valueOfHeader({ headers }: UpstreamAnswer, name: string): string | null {
+  const [value, other] = new Set([headers[name.toLowerCase()]].flat());
+  return typeof value === 'string' && other === undefined ? value : null;
+}
+
+function pathUnderBase(reference: string, { path, account }: Caller, upstream: Upstream): string | null {
+  const call = targetUrl(upstream, account?.baseUrl, path).href;
+  if (!URL.canParse(reference, call)) return null;
+  const url = new URL(reference, call);
+  const base = targetUrl(upstream, account?.baseUrl, '/');
+  // By the text, which also rules out a user name and other schemes.
+  if (!url.href.startsWith(base.origin + base.pathname)) return null;
+  // Each call gets the query of `base_url` anyway.
+  const own = base.search.slice(1).split('&');
+  const query = url.search
+    .slice(1)
+    .split('&')
+    .filter((part) => !own.includes(part))
+    .join('&');
+  return url.pathname.slice(base.pathname.length - 1) + (query && `?${query}`);
+}

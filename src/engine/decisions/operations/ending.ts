@@ -1,0 +1,67 @@
+/** Decides what the end of an operation means for its jobs, as if their call had got the deciding response. */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { Ending } from '../../model/definitions/follow.ts';
+import { type ClaimedJob, type ClaimedPack, jobsOfCall } from '../../model/jobs/job.ts';
+import type { CallResult } from '../../model/jobs/outcome.ts';
+import { withRules } from '../outcome/rules.ts';
+import { decideSettlement, laterOrNow, type SettleContext, type Settlement, succeeded } from '../outcome/settle.ts';
+import { decidePack, type JobDecision, type PackDecision } from '../packs/decide-pack.ts';
+import { onlyElementOf } from '../packs/pack-element.ts';
+
+export interface EndOfOperation {
+  readonly ending: Ending;
+  readonly result: Extract<CallResult, { kind: 'answered' }>;
+}
+
+/** What each ending counts as in the table of packs. */
+const statuses = { success: 200, fail: 422, hold: 422 } as const;
+
+export function decideEnding(
+  job: ClaimedJob,
+  upstream: Upstream,
+  { ending, result }: EndOfOperation,
+  context: SettleContext,
+): Settlement {
+  return decideSettlement(beforeCall(job), withRules(upstream, [{ then: ending }]), result, context);
+}
+
+/** The decision is made for the pack as it was sent, so that a job that has left keeps its position and its part of the blame. */
+export function decidePackEnding(
+  leader: ClaimedJob,
+  { entry, members }: ClaimedPack,
+  upstream: Upstream,
+  { ending, result }: EndOfOperation,
+  context: SettleContext,
+): PackDecision {
+  const present = new Map(jobsOfCall(leader).map((job) => [job.jobId, job]));
+  const jobs = members!.map(({ jobId, body }) => beforeCall(present.get(jobId) ?? { ...leader, jobId, body }));
+  const elements = jobs.map(({ body }) => onlyElementOf(Buffer.from(body ?? ''), entry) ?? Buffer.from('null'));
+  const pack = {
+    jobs,
+    elements,
+    entry: { ...entry, statuses: [statuses.success] },
+    isSealed: false,
+    isRepeatable: entry.repeatable || leader.supersede === true,
+  };
+  const judge = { ...withRules(upstream, ending === 'success' ? [] : [{ then: ending }]), success_statuses: null };
+  const counted = { ...result, answer: { ...result.answer, status: statuses[ending] } };
+  const decided = decidePack(pack, judge, counted, context).jobs;
+  const byJob = new Map(jobs.map(({ jobId }, at) => [jobId, decided[at]!]));
+  return { call: succeeded(null, null), jobs: [...present.keys()].map((jobId) => withoutSeal(byJob.get(jobId)!)) };
+}
+
+function beforeCall(job: ClaimedJob): ClaimedJob {
+  const { failingAgeMs } = job.operation!;
+  return { ...job, calls: job.calls - 1, failingAgeMs, outcomeUnknown: false, firstSentAgeMs: null, asksFirst: false };
+}
+
+/** A repeat under the pack's key would only name the same operation. A throttled element waits by itself. */
+function withoutSeal(decided: JobDecision): JobDecision {
+  const { inPack, next, throttle } = decided;
+  return {
+    ...decided,
+    next: next.kind === 'ready' ? laterOrNow(throttle?.delayMs ?? null) : next,
+    inPack: { ...inPack, isSealed: false },
+    isExplained: true,
+  };
+}

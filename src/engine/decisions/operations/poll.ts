@@ -1,0 +1,96 @@
+/**
+ * Decides what a poll says about an operation. A poll is a question (`requests/question.ts`).
+ *
+ * Invariants:
+ * - Only a rule of `follow` ends an operation. Until then, the job is polled or held, and never sent or failed.
+ * - The deciding response counts as the response to the job's call, and goes through the usual decisions.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { Ending, Follow } from '../../model/definitions/follow.ts';
+import { conditionsOf } from '../../model/definitions/rule.ts';
+import type { ClaimedJob, Operation } from '../../model/jobs/job.ts';
+import { type CallResult, isWithdrawn } from '../../model/jobs/outcome.ts';
+import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
+import { findRuling } from '../outcome/rules.ts';
+import {
+  type SettleContext,
+  type SettledCall,
+  type SettledJob,
+  type Settlement,
+  spendNothing,
+  throttleOf,
+} from '../outcome/settle.ts';
+import { baseDigestOf } from './accept.ts';
+import { heldForOperation, nextPoll } from './pause.ts';
+
+/** The rule that has begun the operation, as it is now. It may have moved, and its conditions or its `get` may have changed. */
+function followOf({ get, when }: Operation, { rules }: Upstream): Follow | undefined {
+  const alike = rules.filter((rule) => rule.follow !== undefined && isDeepStrictEqual(conditionsOf(rule), when));
+  return (alike[0] ?? rules.find(({ follow }) => follow?.get === get))?.follow;
+}
+
+/** Holds a job whose operation cannot be followed any more. null: the poll may leave. */
+export function refusePoll(job: ClaimedJob, operation: Operation, upstream: Upstream): Settlement | null {
+  if (operation.base !== baseDigestOf(job, upstream)) {
+    return { ...spendNothing(job, null), next: { kind: 'held', reason: 'upstream_changed' } };
+  }
+  if (followOf(operation, upstream) === undefined) return withoutRule(job);
+  return operation.pack !== null && !job.pack ? withoutRule(job, 'entry of packs') : null;
+}
+
+function withoutRule(job: SettledJob, what = 'follow rule'): Settlement {
+  return { ...unclear(job, `the ${what} of its operation is gone`), next: heldForOperation };
+}
+
+/** null: the response does not say that the operation has ended. */
+export function findEnding(operation: Operation, upstream: Upstream, result: CallResult): Ending | null {
+  if (result.kind !== 'answered' || result.bodyError !== undefined) return null;
+  const { answer } = result;
+  const rules = followOf(operation, upstream)!.rules.map((rule) => ({ ...rule, status: rule.status ?? '2xx' }));
+  const ending = rules[findRuling(rules, answer)?.rule ?? -1];
+  if (ending === undefined) return null;
+  // A class such as "4xx" also matches the refusal of the poll itself, which says nothing about the operation.
+  const { meaning } = readAnswer(answer, upstream, 0);
+  const isRefused = meaning === 'throttle' || meaning === 'stop' || meaning === 'unavailable';
+  const isMeant = ending.body !== undefined || [ending.status].flat().includes(answer.status);
+  return isRefused && !isMeant ? null : ending.then;
+}
+
+/** For a poll that has not ended the operation. */
+export function decidePoll(
+  job: SettledJob,
+  upstream: Upstream,
+  result: SettledCall,
+  { nowWallMs }: SettleContext,
+): Settlement {
+  const operation = job.operation!;
+  const follow = followOf(operation, upstream);
+  if (follow === undefined) return withoutRule(job);
+  if (result.kind !== 'answered') {
+    const error = 'error' in result ? result.error : 'the worker lost its lease';
+    if (result.kind !== 'lease_expired' && isWithdrawn(result)) return spendNothing(job, null);
+    // A crash or a shutdown says nothing about the API, so it holds no job.
+    const isOurs = result.kind === 'lease_expired' || (result.kind === 'no_answer' && result.reason === 'aborted');
+    return { ...unclear(job, error), next: nextPoll(follow, isOurs ? 0 : operation.ageMs, null) };
+  }
+  const { answer, bodyError } = result;
+  const { meaning, status, retryAfter } = readAnswer(answer, upstream, nowWallMs);
+  const askedMs = requestedDelayMs(retryAfter) ?? requestedDelayMs(readRetryAfter(answer, upstream, nowWallMs));
+  const next = nextPoll(follow, operation.ageMs, askedMs);
+  const failed = { ...unclear(job, bodyError ?? `the poll was answered ${status}`), next };
+  if (meaning === 'throttle') {
+    return { ...failed, reconciliation: 'throttled', lookup: 'refused', throttle: throttleOf(retryAfter, upstream) };
+  }
+  if (meaning === 'unavailable') return { ...failed, code: 'unavailable' };
+  const answered = { ...failed, answeredWithoutThrottle: true };
+  if (meaning === 'stop') return { ...answered, lookup: 'refused' };
+  if (status >= 500 || bodyError !== undefined) return answered;
+  if (status > 299) return { ...answered, lookup: 'answered' };
+  const error = next === heldForOperation ? 'no rule of follow has matched a poll within its for_s' : null;
+  return { ...answered, reconciliation: 'working', lookup: 'answered', error };
+}
+
+function unclear(job: SettledJob, error: string | null): Settlement {
+  return { ...spendNothing(job, error), reconciliation: 'unclear', lookup: 'failed' };
+}

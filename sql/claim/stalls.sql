@@ -85,8 +85,12 @@ begin
   m.gate := fn.both(m.gate, fn.judge_group(m, fn.at_us(now_us), is_live));
   gate := fn.both(fn.both(m.gate, fn.judge_windows(own, now_us, 0)), fn.judge_lane(m, l, is_live, fn.at_us(now_us), 0));
   if m.is_paced then gate := fn.both(gate, fn.judge_pace(m, '', fn.at_us(now_us), 0)); end if;
-  -- The probe after a cooldown is not the next job, and may need more room.
-  if gate.probe_excludes is not null and 'window' in (l.closed_by, (m.lane_group).closed_by) then return false; end if;
+  -- A probe, or a job that passes an outage, is not the next job, and may need more room.
+  if (gate.probe_excludes is not null or gate.passing_seq is not null)
+     and 'window' in (l.closed_by, (m.lane_group).closed_by)
+  then
+    return false;
+  end if;
   costs := fn.next_costs(l.id, own);
   return not gate.busy and gate.opens_at is null and costs is not null
      and ((fn.wait_for_room(own, costs, now_us)).gate).opens_at is null;

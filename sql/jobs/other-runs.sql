@@ -12,7 +12,7 @@ declare
   scheduled int;
   ready fn.waiting_job[];
 begin
-  update sluice.parked_jobs x set due_at = x.due_at + fn.postponement()
+  update sluice.parked_jobs x set due_at = x.due_at + fn.postponement(), budget_id = null
    where x.job_id = any (array(select p.job_id from sluice.parked_jobs p
                                 where p.due_at < v_now + fn.postponement() / 2
                                   and (select j.batch_id from sluice.jobs j where j.id = p.job_id) <> p_batch limit p_max));

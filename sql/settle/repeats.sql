@@ -2,13 +2,15 @@
 -- Each rate window has a token bucket for the calls of jobs that have spent their attempts. While it has tokens, such a
 -- job keeps its usual pause. Otherwise, it waits for its turn.
 --
--- A budget only moves the time at which a job is due. The claim knows nothing of it.
+-- A budget only moves the time at which a job is due. The claim reads no budget.
 
 -- The budgets of the windows that a call was charged to. `cost`: how long the budget needs to earn such a call.
 -- `savings`: how much of that time it can save. A budget earns a sixth of its limit, and saves a tenth.
+-- A limit of another size has another budget, because a debt in time means nothing at another rate.
 create function fn.budgets_of(p_lane bigint, p_charges text)
 returns table (id bigint, is_shared boolean, cost interval, savings interval) language sql stable as $$
-  select hashtextextended(concat(c.name, '/', case when c.of_partition then l.partition_key end), 0),
+  select hashtextextended(
+           concat_ws('/', c.name, r."limit", r.per_seconds, case when c.of_partition then l.partition_key end), 0),
          not c.of_partition,
          make_interval(secs => 6.0 * r.per_seconds * least(c.cost, r."limit") / r."limit"),
          make_interval(secs => 0.6 * r.per_seconds)
@@ -19,7 +21,7 @@ returns table (id bigint, is_shared boolean, cost interval, savings interval) la
    where r."limit" > 0 and c.cost > 0
 $$;
 
--- Gives each call of jobs without attempts its turn. A settle waits for no other lock after those of the budgets.
+-- Gives each call of jobs without attempts its turn. A settle waits for no lock after it has locked a budget.
 create function fn.take_turns(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   x record;
@@ -45,11 +47,13 @@ end $$;
 
 -- Books one more call, and returns when the budget has earned it.
 create function fn.spend_budget(p_budget bigint, p_cost interval, p_savings interval, p_now timestamptz)
-returns timestamptz language plpgsql as $$
+returns timestamptz language plpgsql set sluice.plan = 'no_sorts' as $$
 declare
   -- A job cannot always wait for its turn, and jobs get cancelled. The debt that this leaves must not last for days.
+  -- With max(), a plan that was made for a small table reads the index of all scheduled jobs.
   v_latest timestamptz := p_savings + greatest(
-    p_now + p_savings, (select max(p.due_at) from sluice.parked_jobs p where p.budget_id = p_budget));
+    p_now + p_savings,
+    (select p.due_at from sluice.parked_jobs p where p.budget_id = p_budget order by 1 desc limit 1));
   v_full timestamptz;
 begin
   insert into sluice.repeat_budgets as b (id, full_at) values (p_budget, p_now + p_cost)
@@ -60,7 +64,8 @@ end $$;
 
 -- A job has succeeded after it had been failing, so the cause may be gone. Each such job ends the wait of a few others,
 -- in its lane and under its limits, and so their number grows for as long as they succeed. false: none waits.
-create function fn.end_turns(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql as $$
+create function fn.end_turns(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql
+set sluice.plan = 'no_sorts' as $$
 declare
   -- The end of an outage has many such successes, and a bad job must not answer each with a call.
   k_rest constant interval := '1 minute';
@@ -72,8 +77,7 @@ begin
     update sluice.parked_jobs p
        set budget_id = null, due_at = greatest(least(p.due_at, p_now), fn.due_out_of_turn(p, k_rest))
      where p.job_id = any (
-       array(select y.job_id from sluice.parked_jobs y where y.lane_id = e.lane_id and y.budget_id is not null
-              order by y.due_at limit 4 for no key update skip locked)
+       array(select unnest(fn.lock_next_turns(e.lane_id)))
        || array(select y.job_id
                   from fn.budgets_of(e.lane_id, e.charges) b
                  cross join lateral (select z.job_id from sluice.parked_jobs z where z.budget_id = b.id
@@ -81,6 +85,29 @@ begin
     has_found := has_found or found;
   end loop;
   return has_found;
+end $$;
+
+-- A person may have removed the cause, so a few jobs of each lane try at once. p_partition null: all partitions.
+create function fn.resume_turns(p_upstream text, p_partition text) returns void language plpgsql
+set sluice.plan = 'lookups' as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_lanes bigint[] := case when p_partition is not null then fn.lanes_of_account(p_upstream, p_partition) else array(
+    select l.id
+      from fn.lanes_by_id(array(select distinct p.lane_id from sluice.parked_jobs p where p.budget_id is not null)) l
+      join sluice.lane_groups g on g.id = l.group_id
+     where g.upstream = p_upstream) end;
+begin
+  update sluice.parked_jobs p
+     set budget_id = null, due_at = greatest(least(p.due_at, v_now), fn.due_out_of_turn(p, '0'))
+   where p.job_id = any (array(select unnest(fn.lock_next_turns(l.id)) from unnest(v_lanes) l (id)));
+end $$;
+
+-- The few jobs of a lane whose turns come first.
+create function fn.lock_next_turns(p_lane bigint) returns uuid[] language plpgsql set sluice.plan = 'no_sorts' as $$
+begin
+  return array(select p.job_id from sluice.parked_jobs p where p.lane_id = p_lane and p.budget_id is not null
+                order by p.due_at limit 4 for no key update skip locked);
 end $$;
 
 -- When a job is due that rests only for this time. A Retry-After still holds.

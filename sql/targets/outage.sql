@@ -27,6 +27,20 @@ begin
    limit 1;
 end $$;
 
+-- No job of such a lane passes a small outage, because the stop chooses which job may try.
+create function fn.has_stop(p_lane bigint) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.stops s where s.lane_id = p_lane);
+end $$;
+
+-- How many calls may be in flight in a small outage: few if a failed call can hold its job. null: any number.
+create function fn.calls_in_small_outage(p_upstream text) returns int language plpgsql stable as $$
+begin
+  return (select 3 from sluice.upstreams u
+           where u.name = p_upstream collate "C"
+             and coalesce(u.definition ->> 'on_unknown' = 'hold', u.definition ->> 'idempotency_header' is null));
+end $$;
+
 -- Bad jobs can look like an outage. So a job that is accepted in one of these lanes is the next probe, and need not wait.
 create function fn.invite_probes(p_lanes bigint[]) returns void language plpgsql as $$
 declare
@@ -42,7 +56,8 @@ begin
   for v_found in
     select l.id as lane_id, t.*, coalesce((t.memory #>> '{invited,count}')::int, 0) as probes, (t.memory #>> '{invited,atMs}')::float8 as last_ms
       from unnest(p_lanes[:k_max_lanes]) l (id) cross join lateral fn.targets_over(array[l.id]) t
-     where t.kind = 'upstream' and t.reason = 'outage' and t.ramp = 1 and not fn.is_small_outage(t)
+     where t.kind = 'upstream' and t.reason = 'outage' and t.ramp = 1
+       and (not fn.is_small_outage(t) or fn.has_stop(l.id))
   loop
     -- The last such probe has not failed yet.
     continue when v_found.probes >= k_max_probes or v_found.last_ms >= fn.ms_of(v_found.at);

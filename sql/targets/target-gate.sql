@@ -17,7 +17,7 @@ begin
      cross join lateral fn.target(k.kind, k.name, k.partition_key) x
   loop
     passes_at := null;
-    if p_lane is not null and fn.is_small_outage(v_target) then
+    if p_lane is not null and fn.is_small_outage(v_target) and not fn.has_stop(p_lane) then
       select * into v_rank, v_seq, passes_at from fn.next_to_pass(v_target, p_lane, p_group.fifo);
     end if;
     -- A limit has no outages. Its reason can be any words of an operator.
@@ -30,7 +30,10 @@ begin
       gate.asks_each_lane := p_lane is null;
       gate.passing_rank := v_rank;
       gate.passing_seq := v_seq;
-      v_target.ramp := null;
+      -- fn.calls_left counts the calls since `until`.
+      v_target.until := coalesce(v_target.outage_since, v_target.at);
+      v_target.ramp := fn.calls_in_small_outage(p_group.upstream);
+      gate.risks_one_job := gate.risks_one_job or v_target.ramp is not null;
     elsif v_target.until > p_now then
       -- New jobs and live calls wake nothing that a `cooldown` has closed (wake.sql).
       gate := fn.both(gate, fn.closed_gate(

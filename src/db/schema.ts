@@ -1079,7 +1079,7 @@ export const parkedJobs = sluice.table(
 
 /** What jobs without attempts have spent of a rate window (sql/settle/repeats.sql). A full budget needs no row. */
 export const repeatBudgets = sluice.table('repeat_budgets', {
-  /** A hash of the limit and the partition key. */
+  /** A hash of the limit, its size and the partition key. */
   id: bigint('id', { mode: 'bigint' }).primaryKey(),
   fullAt: instant('full_at').notNull(),
 });

@@ -91,6 +91,7 @@ export interface WaitFacts {
   /** Only for a scheduled job. */
   readonly dueAtUs: number | null;
   readonly hasInheritedBackoff?: boolean | null;
+  readonly waitsForTurn?: boolean;
   /** Only for a running job. */
   readonly lease: { readonly workerId: string; readonly expiresAtUs: number | null } | null;
   /** Ready jobs before it in its lane, and what they cost together. */
@@ -197,7 +198,9 @@ function scheduledWaits(facts: WaitFacts): Wait[] {
   return [wait('scheduled', null, { untilUs: dueAtUs, detail: whyLater(facts) }), ...laneWaits(facts).filter(outlasts)];
 }
 
-function whyLater({ calls, reason, hasInheritedBackoff, doubt }: WaitFacts): string {
+function whyLater({ calls, reason, hasInheritedBackoff, waitsForTurn, doubt }: WaitFacts): string {
+  if (waitsForTurn)
+    return 'it has spent its attempts and waits for its turn, because such jobs share about a fifth of each rate limit';
   if (hasInheritedBackoff) return 'it has inherited the backoff of the job that it superseded';
   if (reason !== null) return `${reason}: it waits for its next try`;
   if (doubt?.search)

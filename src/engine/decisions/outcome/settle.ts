@@ -444,7 +444,9 @@ function inTurn(
 ): Next {
   if (delayMs === null || !isOnlyTimeLeft(job, upstream)) return laterOrNow(delayMs);
   const ageMs = (job.failingAgeMs ?? 0) + tookMs;
-  const leftMs = Math.min(tryForMs(job, upstream) - ageMs, keyLeftMs(job, upstream) - tookMs);
+  // A search makes the repeat safe, however old the key is.
+  const keyMs = upstream.reconcile === null && findLookup(job, upstream) === null ? keyLeftMs(job, upstream) : Infinity;
+  const leftMs = Math.min(tryForMs(job, upstream) - ageMs, keyMs - tookMs);
   // Chance parts the jobs that have failed together, so that one of them finds a recovery early.
   const longestMs = Math.round(Math.min(ageMs * (1 - random01 / 3), leftMs - delayMs / 2));
   return { kind: 'scheduled', delayMs, reason: null, longestMs };

@@ -1,0 +1,106 @@
+/** The rules of docs/reference/following.md, on responses that have the shapes which their providers document. */
+import t from 'tap';
+import { decideAcceptance } from '../../../src/engine/decisions/operations/accept.ts';
+import { decidePackEnding } from '../../../src/engine/decisions/operations/ending.ts';
+import { findEnding } from '../../../src/engine/decisions/operations/poll.ts';
+import { readAnswer } from '../../../src/engine/decisions/outcome/meaning.ts';
+import { claimedJob, upstream } from '../../support/claimed-job.ts';
+import { fences, readDocument, section } from '../../support/documents.ts';
+import { response } from '../../support/packed-jobs.ts';
+
+const page = readDocument('docs/reference/following.md');
+const context = { random01: 0, nowWallMs: 0 };
+
+function setup(provider, accepting) {
+  const definition = JSON.parse(fences(section(page, `### ${provider}`))[0].text);
+  const api = upstream({ ...definition, idempotency_header: null });
+  const accept = (result) => decideAcceptance(claimedJob(), api, result, context);
+  const { operation } = accept(accepting);
+  return {
+    api,
+    operation,
+    address: definition.base_url + operation.path,
+    call: (result) => (accept(result) ? 'follow' : readAnswer(result.answer, api, 0).meaning),
+    poll: (status, body) => findEnding(operation, api, response(status, body)),
+  };
+}
+
+const azure = 'https://management.azure.com/subscriptions/s1/providers/Microsoft.Storage';
+const location = `${azure}/operationResults/7?monitor=true&api-version=2024-01-01`;
+
+t.test('Azure: the body at Azure-AsyncOperation decides, also if there is a Location', async (t) => {
+  const url = `${azure}/operations/7?api-version=2024-01-01`;
+  for (const accepting of [201, 202]) {
+    const { address, poll } = setup('Azure', response(accepting, '', { location, 'azure-asyncoperation': url }));
+    t.equal(address, url);
+    t.strictSame(
+      ['InProgress', 'Succeeded', 'Failed', 'Canceled'].map((status) => poll(200, { status })),
+      [null, 'success', 'fail', 'fail'],
+    );
+  }
+});
+
+t.test('Azure: the status at Location decides', async (t) => {
+  const { address, call, poll } = setup('Azure', response(202, '', { location }));
+  t.equal(address, location);
+  t.strictSame([poll(202, ''), poll(200, { name: 'store' }), poll(204, '')], [null, 'success', 'success']);
+  t.strictSame(
+    [400, 409, 401, 404, 429, 500].map((status) => poll(status, { error: { code: 'Refused', message: 'no' } })),
+    ['fail', 'fail', null, null, null, null],
+  );
+  t.equal(call(response(201, { name: 'store' }, { location })), 'success');
+});
+
+t.test('Google: done and error decide, in a poll or in the first response', async (t) => {
+  const name = 'projects/shop/locations/us-east1/operations/7';
+  const { address, call, poll } = setup('Google', response(200, { name }));
+  t.equal(address, `https://run.googleapis.com/v2/${name}`);
+  for (const [fields, ending] of [
+    [{}, null],
+    [{ done: false }, null],
+    [{ done: true, response: {} }, 'success'],
+    [{ done: true, error: { code: 9, message: 'no image' } }, 'fail'],
+  ]) {
+    t.equal(poll(200, { name, ...fields }), ending);
+    t.equal(call(response(200, { name, ...fields })), ending ?? 'follow');
+  }
+  t.equal(poll(404, { error: { code: 404 } }), null);
+  t.equal(call(response(429, { error: { code: 429 } })), 'throttle');
+});
+
+t.test('Replicate: each final status ends the prediction', async (t) => {
+  const get = 'https://api.replicate.com/v1/predictions/p7';
+  const prediction = (status) => ({ id: 'p7', status, error: null, urls: { get, cancel: `${get}/cancel` } });
+  const { address, call, poll } = setup('Replicate', response(201, prediction('starting')));
+  t.equal(address, get);
+  t.strictSame(
+    ['starting', 'processing', 'succeeded', 'failed', 'canceled', 'aborted'].map((each) => poll(200, prediction(each))),
+    [null, null, 'success', 'fail', 'fail', 'fail'],
+  );
+  t.equal(call(response(200, { results: [prediction('failed')] })), 'success');
+});
+
+t.test('Zendesk: each ticket gets the result with its index, and a failed operation holds its pack', async (t) => {
+  const url = 'https://example.zendesk.com/api/v2/job_statuses/7.json';
+  const report = (status, results = null) => ({ job_status: { id: '7', url, status, results } });
+  const { api, operation, address, call, poll } = setup('Zendesk', response(200, report('queued')));
+  t.equal(address, url);
+  t.strictSame([poll(200, report('queued')), poll(200, report('working'))], [null, null]);
+  t.equal(call(response(201, { ticket: { id: 1 } })), 'success');
+
+  const members = [...'abc'].map((jobId) => claimedJob({ jobId, operation, calls: 1, body: '{"tickets":[{}]}' }));
+  const pack = { entry: api.packs[0], members, riders: members.slice(1) };
+  function statesAfter(body) {
+    const end = { ending: poll(200, body), result: response(200, body) };
+    return decidePackEnding({ ...members[0], pack }, pack, api, end, context).jobs.map(
+      ({ next }) => next.state ?? next.kind,
+    );
+  }
+  const results = [
+    { index: 1, error: 'TicketCreateFailed', details: 'no subject' },
+    { index: 0, id: 31 },
+    { index: 2 },
+  ];
+  t.strictSame(statesAfter(report('completed', results)), ['succeeded', 'failed', 'held']);
+  t.strictSame(statesAfter(report('failed')), ['held', 'held', 'held']);
+});

@@ -64,7 +64,7 @@ export async function openService(t: Pick<Test, 'teardown'>, store: Claims) {
     if (response.statusCode > 299) throw new Error(`${method} ${url}: ${response.body}`);
     return response.json();
   }
-  return { store, send };
+  return { store, app, send };
 }
 
 export async function play(service: Service, story: Story, api: SimulatedApi, person: Person): Promise<Played> {

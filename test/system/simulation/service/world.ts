@@ -1,5 +1,5 @@
 /**
- * The real claims, attempts, settles and sweeps of one worker, for the upstream `api`. Only the sender and the clock are replaced.
+ * The real claims, attempts, settles and sweeps of one worker. Only the sender and the clock are replaced.
  * Each simulation brings its own API, users and judge. A run may span a day, so it makes as few claims as it can.
  */
 import type { Database } from '../../../../src/db/database.ts';
@@ -171,9 +171,10 @@ export class ServiceWorld {
     claimsSinceVacuum += 1;
     const claimedMs = this.#nowMs;
     const claim = await this.#worker.claim(this.#database, this.#nowUs);
-    const upstream = this.#upstreams.read(claim.upstreams).get('api')!;
+    const upstreams = this.#upstreams.read(claim.upstreams);
     if (claim.wantsToken) await this.#fetchTokens();
     for (const job of claim.jobs) {
+      const upstream = upstreams.get(job.upstream)!;
       const startsMs = job.startsAtMs === null ? claimedMs : job.startsAtMs - this.beginMs;
       this.#at(startsMs, () => this.#call(job, upstream, targetOf(job, claim.partitioned), claimedMs));
     }

@@ -61,6 +61,15 @@ tests:
         exp_samples:
           [{ labels: 'ALERTS{alertname="SluiceNoCallEnds", alertstate="firing", severity="page"}', value: 1 }]
 
+  - name: the API works on many operations, so that only polls run
+    interval: 1m
+    input_series:
+      - { series: 'sluice_jobs{state="running"}', values: 3x60 }
+      - { series: 'sluice_attempts_total{upstream="api", outcome="success"}', values: 45x60 }
+      - { series: sluice_polls_total, values: 0+9x60 }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="SluiceNoCallEnds"}', eval_time: 30m, exp_samples: [] }
+
   - name: one job times out after ten minutes again and again, with pauses of 15 minutes, and is then cancelled
     interval: 1m
     input_series:

@@ -42,7 +42,9 @@ groups:
 
       # Jobs must run all the time, because a failing job pauses for 15 minutes between its calls.
       - alert: SluiceNoCallEnds
-        expr: max(min_over_time(sluice_jobs{state="running"}[15m])) > 0 and sum(increase(sluice_attempts_total[15m])) == 0
+        expr: >-
+          max(min_over_time(sluice_jobs{state="running"}[15m])) > 0 and sum(increase(sluice_attempts_total[15m])) == 0
+          unless sum(increase(sluice_polls_total[15m])) > 0
         for: 5m
         labels: { severity: page }
         annotations:

@@ -92,7 +92,7 @@ end $$;
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int)
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
                message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int,
-               "isOvertaken" boolean)
+               "isOvertaken" boolean, "retryPolls" boolean)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 begin
   return query
@@ -109,13 +109,15 @@ begin
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id,
            case when f.state = 'held' and j.pack_cap = 1 and a.pack_size > 1 and a.status / 100 = 4
                 then 'its whole pack was refused (explain the job to see whether split_on helps): ' else '' end
-             || coalesce(a.question_message, a.seal_message, a.message, a.error),
-           a.status is not null and a.rule is null and fn.has_success_near(g.first_id, j.upstream),
+             || coalesce(fn.operation_message(j.id, j.operation, f.reason),
+                         a.question_message, a.seal_message, a.message, a.error),
+           a.status is not null and a.rule is null and a.accepted_status is null
+             and fn.has_success_near(g.first_id, j.upstream),
            (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = g.first_id)) is true, a.code,
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u
              where u.name = j.upstream collate "C" and j.max_attempts is null
                and (u.definition #>> '{retry,max_attempts}' is distinct from '1' or a.effect = 'none')),
-           g.is_overtaken
+           g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f
@@ -136,7 +138,7 @@ returns table ("jobId" uuid, cause text) language sql stable as $$
    where (select j.tenant from sluice.jobs j where j.id = asked.id) = p_tenant
 $$;
 
--- The kinds of call among the cancelled jobs of a batch whose outcome is unknown.
+-- The kinds of call among the cancelled jobs of a batch whose outcome is unknown, and whose retry is no poll.
 create function fn.cancelled_in_doubt(p_batch uuid) returns table (upstream text, method text, supersede boolean)
 language plpgsql stable set sluice.plan = 'indexes' as $$
 declare
@@ -152,6 +154,6 @@ begin
     select distinct j.upstream::text, j.method::text, j.supersede
       from ended d
      cross join lateral (select * from sluice.jobs x where x.id = d.job_id offset 0) j
-     where d.state = 'cancelled' and d.outcome_unknown and d.dismissed_at is null
+     where d.state = 'cancelled' and d.outcome_unknown and d.dismissed_at is null and j.operation is null
        and (d.is_duplicate or j.batch_id = p_batch);
 end $$;

@@ -29,14 +29,16 @@ begin
   return (select ref from fn.ref_of(g, null, p_partition_key, p_tenant, null) ref);
 end $$;
 
--- The lanes in which these jobs wait. state: `due` if one of the jobs is, else `scheduled`; null: none waits.
+-- The lanes in which these jobs wait. state: `due` if one of the jobs is, else `following` or `scheduled`;
+-- null: none waits.
 create function fn.lanes_of_jobs(p_jobs uuid[], out lanes fn.lane_ref[], out state text) language sql stable as $$
   select fn.lane_refs(array_agg(x.lane_id), array_agg(x.job_id)), min(x.state) from (
     select j.lane_id, (array_agg(j.id order by j.seq))[1] as job_id, min(s.state) as state
       from unnest(p_jobs) i (id) cross join lateral (select * from sluice.jobs y where y.id = i.id offset 0) j
      cross join lateral (
        select 'due' from sluice.ready_jobs r where r.lane_id = j.lane_id and r.rank = j.rank and r.seq = j.seq and r.job_id = j.id
-       union all select case p.state when 'ready' then 'due' else p.state end from sluice.parked_jobs p
+       union all select case when p.state = 'ready' then 'due' when p.reason = 'following' then p.reason else p.state end
+                   from sluice.parked_jobs p
                   where p.job_id = j.id and p.state <> 'held' limit 1) s (state)
      group by j.lane_id) x
 $$;

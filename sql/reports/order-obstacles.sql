@@ -17,6 +17,7 @@ begin
   return (
     with head as materialized (
       select j.id, j.batch_id, j.tenant, j.queue, j.partition_key, j.lane_id, k.id as order_id, p.parked_at, p.due_at,
+             p.reason,
              case when (select true from sluice.done_jobs d where d.job_id = j.id) then 'ended'
                   when (select true from sluice.running_jobs r where r.job_id = j.id) then 'running'
                   else coalesce(p.state, 'ready') end as state
@@ -46,7 +47,7 @@ begin
                order by row_number() over (partition by x.queue order by x.has_stop desc, x.id), x.id
                limit k_max_lanes) b
       union all
-      (select b.id, b.state, null from blocker b
+      (select b.id, case b.reason when 'following' then b.reason else b.state end, null from blocker b
         where b.state in ('scheduled', 'ended')
           and not exists (select from head h where h.state in ('ready', 'running'))
           and not exists (
@@ -57,7 +58,7 @@ begin
         order by b.due_at nulls first, b.id limit 1))
     select coalesce(jsonb_agg(jsonb_build_object(
              'is', 'order', 'kind', 'queue', 'name', h.queue, 'partitions', 1, 'partition_keys', array[h.partition_key],
-             'since', h.parked_at, 'until', h.due_at, 'job_id', h.id,
+             'since', h.parked_at, 'until', case when f.head <> 'following' then h.due_at end, 'job_id', h.id,
              'head', f.head, 'obstacles', coalesce(f.obstacles, '[]')) order by h.id), '[]')
       from found f join head h on h.id = f.id where f.obstacles is distinct from '[]');
 end $$;

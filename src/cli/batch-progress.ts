@@ -39,7 +39,7 @@ export function progressIn(view: ProgressView, clock: Clock = systemClock): Show
   const samples: Array<{ readonly atMs: number; readonly ended: number }> = [];
   const sayCause = causesIn(view);
   return (batch) => {
-    const { jobs, status, eta, condition } = batch;
+    const { jobs, status, eta, condition, following = 0 } = batch;
     const total = Object.values(jobs).reduce((sum, count) => sum + count, 0);
     const ended = endedStates.reduce((sum, state) => sum + jobs[state], 0);
     const atMs = clock.monotonicMs();
@@ -56,7 +56,7 @@ export function progressIn(view: ProgressView, clock: Clock = systemClock): Show
     const parts = [
       flow === 'usual' ? '' : condition.state,
       perSecond > 0 ? rateWords(perSecond) : '',
-      waiting > 0 && (eta !== null || perSecond > 0) ? `${timeWords(seconds)} left${limit}` : '',
+      waiting > following && (eta !== null || perSecond > 0) ? `${timeWords(seconds)} left${limit}` : '',
       stateWords(batch, ['running', 'ready', 'scheduled', 'held']),
       stateWords(batch, ['failed', 'cancelled', 'expired']),
       batch.suspects > 0 ? `${batch.suspects} suspect` : '',
@@ -96,10 +96,20 @@ function causesIn(view: ProgressView): (condition: BatchProgress['condition'], f
 }
 
 /** `5 succeeded, 1 failed`. */
-export function stateWords({ jobs }: BatchProgress, states: readonly JobState[] = Object.keys(jobs) as JobState[]) {
+export function stateWords(
+  { jobs, following = 0 }: BatchProgress,
+  states: readonly JobState[] = Object.keys(jobs) as JobState[],
+) {
+  // The polls move following jobs through three states, so those say little.
+  const rest = jobs.scheduled + jobs.ready + jobs.running - following;
+  const merged: Partial<Record<JobState, readonly [number, string]>> =
+    following === 0
+      ? {}
+      : { running: [following, 'that the API is working on'], ready: [rest, 'to send'], scheduled: [0, ''] };
   return states
-    .filter((state) => jobs[state] > 0)
-    .map((state) => `${jobs[state]} ${state}`)
+    .map((state) => merged[state] ?? ([jobs[state], state] as const))
+    .filter(([count]) => count > 0)
+    .map((words) => words.join(' '))
     .join(', ');
 }
 

@@ -54,6 +54,12 @@ export function areHeldOvertaken(groups: readonly FailureGroup[]): boolean {
   return held.length > 0 && held.every(({ overtaken }) => overtaken);
 }
 
+/** Whether a retry of the held jobs would only poll their operations. */
+export function areHeldForPolls(groups: readonly FailureGroup[]): boolean {
+  const held = groups.filter(({ state }) => state === 'held');
+  return held.length > 0 && held.every(({ retry_polls }) => retry_polls);
+}
+
 const endedStates = ['failed', 'expired', 'cancelled'] as const;
 
 /** One command for each state that occurs. Held jobs get none, because their calls may have taken effect. */
@@ -63,7 +69,7 @@ export function retryLines(batch: string, occurs: (state: (typeof endedStates)[n
     .map((state) => `To retry the ${state} jobs: sluice retry ${batch} --state ${state}`);
 }
 
-const afterACall = ['outcome_unknown', 'replaced_outcome_unknown', 'upstream_changed'];
+const afterACall = ['outcome_unknown', 'operation_unknown', 'replaced_outcome_unknown', 'upstream_changed'];
 
 /** Whether the call of a held job may have taken effect. @param groups the failures of the batch */
 export function heldInDoubt(groups: readonly FailureGroup[], { jobs }: BatchProgress): 'none' | 'some' | 'all' {

@@ -10,7 +10,7 @@ import { credentialsRequest } from '../engine/decisions/credentials/credentials-
 import { batchArguments } from './batch-arguments.ts';
 import type { NamedBatch } from './batch-command.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
-import { areHeldOvertaken, failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';
+import { areHeldForPolls, areHeldOvertaken, failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';
 import type { ProgressView } from './progress-view.ts';
 import { exitCodes } from './run-client-command.ts';
 
@@ -132,7 +132,7 @@ async function resultOf(client: SluiceClient, batch: BatchProgress, signal: Abor
   const groups = await client.batchFailures(batch_id, { signal });
   if (areHeldOvertaken(groups)) return [line, 'The remaining jobs are held and overtaken, so they cannot be retried.'];
   const inDoubt = heldInDoubt(groups, batch);
-  if (inDoubt === 'none') {
+  if (inDoubt === 'none' || areHeldForPolls(groups)) {
     return [
       line,
       `The remaining jobs are held. Correct each cause, then run: sluice retry ${batchArguments(batch_id, client)} --state held`,

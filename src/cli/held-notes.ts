@@ -1,7 +1,8 @@
 /** What a person must know before held jobs are sent again: their calls may have taken effect, and that can be recorded. */
-import { countInDoubt } from '../client/held-jobs.ts';
+import { countInDoubt, retryPollsNote } from '../client/held-jobs.ts';
 import type { FailureOptions, SluiceClient } from '../client/index.ts';
 import { batchArguments } from './batch-arguments.ts';
+import { areHeldForPolls } from './failure-lines.ts';
 
 interface Retry {
   readonly filter: NonNullable<FailureOptions['filter']>;
@@ -21,6 +22,7 @@ export async function beforeRetry(
     async (filter) => (await client.retryBatch(batchId, { filter, dryRun: true, signal })).retried,
   );
   if (jobs === 0) return [];
+  if (areHeldForPolls(await client.batchFailures(batchId, { signal }))) return [retryPollsNote];
   const calls = `${jobs} held ${jobs === 1 ? 'call' : 'calls'}`;
   return [
     `${calls} may have taken effect already. A retry can repeat the effect.`,

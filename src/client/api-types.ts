@@ -875,6 +875,11 @@ export interface BatchProgress {
    */
   suspects: number;
   /**
+   * How many of the scheduled, ready and running jobs the API has accepted and is working on. Absent: none
+   * @min 0
+   */
+  following?: number;
+  /**
    * How many of the cancelled jobs were superseded, which is no failure. Absent: none
    * @min 0
    */
@@ -1525,8 +1530,10 @@ export interface DismissedJob {
     | "held"
     | "cancelled"
     | "expired";
-  /** Why it failed or is held */
+  /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
   reason: string | null;
+  /** Its retry polls its operation again, and does not repeat its call. Absent: false */
+  retry_polls?: boolean;
   /** Higher first within a lane */
   priority: number;
   /** Units that the job uses from each rate limit that covers it */
@@ -2011,6 +2018,8 @@ export interface FailureGroup {
   label: string | null;
   /** The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken */
   overtaken: boolean;
+  /** The jobs are held, and their retry only polls their operations again. Absent: false */
+  retry_polls?: boolean;
   /** Some of the jobs were cancelled after a call that may have taken effect, and a retry can apply them twice. Absent: false */
   cancelled_in_doubt?: boolean;
   /** Many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that */
@@ -2292,8 +2301,10 @@ export interface Job {
     | "held"
     | "cancelled"
     | "expired";
-  /** Why it failed or is held */
+  /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
   reason: string | null;
+  /** Its retry polls its operation again, and does not repeat its call. Absent: false */
+  retry_polls?: boolean;
   /** Higher first within a lane */
   priority: number;
   /** Units that the job uses from each rate limit that covers it */
@@ -2477,8 +2488,10 @@ export interface JobSummary {
     | "held"
     | "cancelled"
     | "expired";
-  /** Why it failed or is held */
+  /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
   reason: string | null;
+  /** Its retry polls its operation again, and does not repeat its call. Absent: false */
+  retry_polls?: boolean;
   /** Higher first within a lane */
   priority: number;
   /** Units that the job uses from each rate limit that covers it */

@@ -11,6 +11,9 @@ export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
 export const cancelledInDoubtNote =
   'Some cancelled calls may have taken effect, so a retry can apply them twice. Look in the records of the API first.';
 
+export const retryPollsNote =
+  'The API has accepted these calls. A retry polls for their results again, and repeats no call.';
+
 interface Selection {
   readonly state?: string;
   readonly reason?: string;

@@ -1,6 +1,6 @@
 /** States as a shape and a word, so that they read without colour. Red and amber only where a person may have to act. */
 
-import type { Condition } from '../client/api-types.ts';
+import type { Condition, JobSummary } from '../client/api-types.ts';
 import { words } from './format.ts';
 import { Left, Sentence } from './time.tsx';
 
@@ -72,6 +72,10 @@ export function State({ is, word = words(is) }: { readonly is: StateName; readon
       {word}
     </span>
   );
+}
+
+export function JobState({ job: { state, reason } }: { readonly job: Pick<JobSummary, 'state' | 'reason'> }) {
+  return reason === 'following' ? <State is="running" word="the API is working" /> : <State is={state} />;
 }
 
 /** `brief` leaves out the cause, for a page that tells it elsewhere. */

@@ -19,6 +19,7 @@ export const counters = {
   sluice_batch_items_total: { help: 'Submitted items, by verdict', labels: ['verdict'] },
   sluice_jobs_terminal_total: { help: 'Jobs that have ended', labels: ['state', 'reason'] },
   sluice_jobs_reconciled_total: { help: 'Jobs that ended because the upstream confirmed an earlier call' },
+  sluice_polls_total: { help: 'Requests for the state of an operation' },
   sluice_lease_expirations_total: { help: 'Jobs taken back from workers whose lease ran out' },
   sluice_scheduler_stalls_total: { help: 'Lanes and groups that were closed although a job could start' },
   sluice_token_fetches_total: { help: 'Fetches of OAuth tokens, by outcome', labels: ['upstream', 'outcome'] },

@@ -90,6 +90,7 @@ function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProp
     return { job, text, answer: readAnswer(text) };
   });
   const examples = new Map(jobs.map(({ upstream, job_id }) => [upstream, job_id]));
+  const polled = jobs.filter(({ retry_polls }) => retry_polls).length;
   const download = () => {
     const answers = Object.fromEntries(rows.map(({ job, text }) => [job.job_id, text]));
     save(new Blob([listAsCsv(jobs, answers)], { type: 'text/csv' }), 'held-calls.csv');
@@ -99,6 +100,12 @@ function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProp
       {[...examples].map(([upstream, id]) => (
         <PackNote key={upstream} id={id} />
       ))}
+      {polled > 0 && (
+        <p class="lead">
+          <strong>The API has accepted {count(polled)} of these calls, and has named their operations.</strong> Their
+          retry only polls again. To repeat such a call, cancel its job and submit it under a new key.
+        </p>
+      )}
       <section class="held">
         <div class="heading">
           <h2>1. Find the calls that went through</h2>

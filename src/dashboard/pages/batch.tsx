@@ -137,7 +137,7 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
         {states.map((state) => (
           <div key={state}>
             <dt>
-              <State is={state} />
+              <State is={state} word={state === 'scheduled' && batch.following ? 'scheduled, or at the API' : state} />
             </dt>
             <dd>
               <a href={link('batches', batch_id, { state })}>{count(jobs[state as keyof typeof jobs])}</a>

@@ -8,7 +8,7 @@ import { count, counted, percent, shortId } from '../format.ts';
 import { List } from '../list.tsx';
 import { ProgressBar, sharesOf } from '../progress.tsx';
 import { link } from '../route.ts';
-import { type Detail, State, StateOf } from '../state.tsx';
+import { type Detail, JobState, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, Until } from '../time.tsx';
 import { LastCall } from './job-columns.tsx';
@@ -55,7 +55,7 @@ export function batchColumns(detail: Detail): Column<BatchSummary>[] {
       'State',
       ({ condition, counts, eta, has_suspects, job, name }) =>
         name === null && job?.ended_at && !has_suspects ? (
-          <State is={job.state} />
+          <JobState job={job} />
         ) : (
           <>
             <StateOf

@@ -78,7 +78,9 @@ function Plan({ verb, jobs, byState }: PlanProps) {
     const length = byState === undefined ? jobs.filter((job) => job.state === state).length : byState[state];
     return length ? counted(length, `${state} job`) : [];
   });
-  const inDoubt = jobs.filter(({ state, reason }) => state === 'held' && mayHaveTakenEffect(reason)).length;
+  const inDoubt = jobs.filter(
+    ({ state, reason, retry_polls }) => state === 'held' && !retry_polls && mayHaveTakenEffect(reason),
+  ).length;
   return (
     <>
       <p>

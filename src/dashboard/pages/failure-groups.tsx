@@ -4,7 +4,7 @@
  */
 
 import type { FailureGroup, FailureGroups as Groups } from '../../client/api-types.ts';
-import { cancelledInDoubtNote, countInDoubt, mayHaveTakenEffect } from '../../client/held-jobs.ts';
+import { cancelledInDoubtNote, countInDoubt, mayHaveTakenEffect, retryPollsNote } from '../../client/held-jobs.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
@@ -83,12 +83,13 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
               Decide these calls
             </a>
           )}
-          {mayChange && !overtaken && (!isInDoubt || jobs > maxJobs) && (
+          {mayChange && !overtaken && (!isInDoubt || group.retry_polls || jobs > maxJobs) && (
             <GroupAction
               label="Retry"
               path={retryPath}
               filter={{ ...filter, state: group.state }}
               note={group.cancelled_in_doubt ? cancelledInDoubtNote : undefined}
+              onlyPolls={group.retry_polls}
             />
           )}
           {mayChange && (
@@ -113,6 +114,7 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
           If they create records, <code>lookups</code> of the upstream lets Sluice decide later ones by itself.
         </p>
       )}
+      {group.retry_polls && <p>{retryPollsNote}</p>}
       {group.cancelled_in_doubt && <p>{cancelledInDoubtNote}</p>}
       {overtaken && (
         <p>
@@ -151,6 +153,7 @@ interface GroupActionProps {
   readonly filter: Readonly<Record<string, unknown>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly main?: boolean;
+  readonly onlyPolls?: boolean | undefined;
   /** A further effect, for the dialog. */
   readonly note?: string | undefined;
 }
@@ -169,7 +172,7 @@ export function overtakenNote(jobs: number): string {
 }
 
 /** Retries or dismisses all jobs that match. */
-export function GroupAction({ label, path, filter, headers = {}, note, main = false }: GroupActionProps) {
+export function GroupAction({ label, path, filter, headers = {}, note, onlyPolls, main = false }: GroupActionProps) {
   const send = async (dryRun: boolean, selected = filter) => {
     const answer = await call<Changed>('POST', path, { headers, body: { filter: selected, dry_run: dryRun } });
     const changed = answer.redriven ?? answer.retried ?? answer.dismissed ?? 0;
@@ -177,10 +180,8 @@ export function GroupAction({ label, path, filter, headers = {}, note, main = fa
     return { changed, jobs: counted(changed, 'job'), skipped: skipped - overtaken, overtaken };
   };
   const keys = filter.pack_id === undefined ? 'the same idempotency keys' : 'the key of their pack if it can be kept';
-  const done =
-    label === 'Retry'
-      ? `will run again, with ${keys}`
-      : 'will no longer be listed as failures, and will not be sent again';
+  const again = onlyPolls ? 'will be polled again' : `will run again, with ${keys}`;
+  const done = label === 'Retry' ? again : 'will no longer be listed as failures, and will not be sent again';
   return (
     <Action
       main={main}
@@ -189,7 +190,9 @@ export function GroupAction({ label, path, filter, headers = {}, note, main = fa
         if (changed === 0)
           throw new Error(overtaken > 0 ? overtakenNote(overtaken) : 'None of these jobs can be changed now.');
         const inDoubt =
-          label === 'Retry' ? await countInDoubt(filter, async (held) => (await send(true, held)).changed) : 0;
+          label === 'Retry' && !onlyPolls
+            ? await countInDoubt(filter, async (held) => (await send(true, held)).changed)
+            : 0;
         return (
           <>
             <p>

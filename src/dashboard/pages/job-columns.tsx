@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import type { JobSummary } from '../../client/api-types.ts';
 import { duration, shortId, words } from '../format.ts';
 import { link } from '../route.ts';
-import { State } from '../state.tsx';
+import { JobState } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { At } from '../time.tsx';
 import { callOf } from './label.tsx';
@@ -57,9 +57,9 @@ export function jobColumns(checkbox?: (job: JobSummary) => ComponentChildren): C
       'State',
       ({ state, reason, dismissed_at, failing_since, overtaken, overtaken_by }) => (
         <>
-          <State is={state} />
+          <JobState job={{ state, reason }} />
           {dismissed_at !== null && <span class="under">dismissed</span>}
-          {reason !== null && !overtaken && <span class="under">{words(reason)}</span>}
+          {reason !== null && reason !== 'following' && !overtaken && <span class="under">{words(reason)}</span>}
           {overtaken && (
             <span class="under">
               overtaken

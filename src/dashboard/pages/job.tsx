@@ -8,7 +8,7 @@ import { indentJson, shortId, words } from '../format.ts';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
-import { State, StateOf, unsuccessful } from '../state.tsx';
+import { JobState, State, StateOf, unsuccessful } from '../state.tsx';
 import { At, Sentence, Until } from '../time.tsx';
 import { Callbacks } from './callbacks.tsx';
 import { MayRepeat, WentThrough } from './held-calls.tsx';
@@ -105,7 +105,7 @@ function AdjacentJob({ id }: { readonly id: string }) {
   if (job === undefined) return <a href={link('jobs', id)}>{shortId(id)}</a>;
   return (
     <>
-      <a href={link('jobs', id)}>{nameOf(job)}</a> <State is={job.state} />
+      <a href={link('jobs', id)}>{nameOf(job)}</a> <JobState job={job} />
       <span class="under">
         {callOf(job)}, <At time={job.created_at} />
       </span>
@@ -119,8 +119,8 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
   return (
     <div class="lead">
       <p>
-        <State is={state} />
-        {reason !== null && `: ${words(reason)}`}
+        <JobState job={job} />
+        {reason !== null && reason !== 'following' && `: ${words(reason)}`}
         {dismissed_at !== null && ' (dismissed)'}
         {response?.message != null && state === 'failed' && `, “${response.message}”`}
       </p>
@@ -130,6 +130,9 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
         {job.ordering_key !== null && `, record ${job.ordering_key}`}
       </p>
       <WhyNoRetry job={job} />
+      {state === 'cancelled' && job.retry_polls && (
+        <p>The API has accepted its call, so the work may go on. A retry polls again.</p>
+      )}
       {suspect != null && (
         <p>
           <State is="unknown" word="suspect" />: the answer looks like an error, “{suspect.message}”.{' '}
@@ -144,7 +147,8 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
       )}
       {data?.waiting_on.map(({ kind, name, partition_key, detail, until }) => (
         <p key={`${kind} ${name}`}>
-          {reasons[kind]} {partition_key ?? name}
+          {kind === 'scheduled' && reason === 'following' ? 'Waits for its next poll' : reasons[kind]}{' '}
+          {partition_key ?? name}
           {until !== null && (
             <>
               {' '}
@@ -233,7 +237,8 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
   const pack_id = packOf(job);
   const isInDoubt = state === 'held' && mayHaveTakenEffect(reason);
   const { data: cancelled } = usePolled<Explanation>(state === 'cancelled' ? `${path}/explain` : undefined);
-  const mayRepeat = isInDoubt || (state === 'cancelled' && cancelled?.cancelled_in_doubt === true);
+  const mayRepeat =
+    (isInDoubt && !job.retry_polls) || (state === 'cancelled' && cancelled?.cancelled_in_doubt === true);
   const act = (verb: string, done: string) => async () => {
     await call('POST', `${path}/${verb}`);
     return done;
@@ -244,7 +249,12 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
         <Action
           main={!mayRepeat}
           ask={mayRepeat ? async () => <RetryInDoubt state={state} isOfPack={pack_id !== null} /> : undefined}
-          run={act('retry', `The job will run again${pack_id === null ? ', with the same idempotency key' : ''}.`)}
+          run={act(
+            'retry',
+            job.retry_polls
+              ? 'Sluice polls again.'
+              : `The job will run again${pack_id === null ? ', with the same idempotency key' : ''}.`,
+          )}
         >
           Retry
         </Action>

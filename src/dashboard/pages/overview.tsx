@@ -118,7 +118,7 @@ function Figures({ jobs, workers }: OverviewData) {
   const figures = [
     ['Waiting', 'ready', 'due now'],
     ['Running', 'running', `in ${counted(workers.slots, 'worker slot')}`],
-    ['Scheduled', 'scheduled', 'due later'],
+    ['Scheduled', 'scheduled', 'due later, or at the API'],
     ['Held', 'held', 'for your decision'],
   ] as const;
   return (

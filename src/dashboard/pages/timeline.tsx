@@ -27,7 +27,7 @@ export function Timeline({ job }: { readonly job: Job }) {
         </details>
       )}
       <ol class="timeline">{stepsOf(job).slice(-callsShown)}</ol>
-      <Searches searches={job.reconciliations} />
+      <Searches job={job} />
     </>
   );
 }
@@ -37,18 +37,33 @@ const findings: Record<Job['reconciliations'][number]['verdict'], string> = {
   ended: 'the operation has ended',
   applied: 'the API has the record',
   absent: 'the API did not have the record',
-  throttled: 'the search was throttled',
+  throttled: 'it was throttled',
   unclear: 'the result was unclear',
 };
 
-function Searches({ searches }: { readonly searches: Job['reconciliations'] }) {
+/** The API has accepted the last call, and no poll has decided. */
+function hasOperation({ reason, retry_polls }: Job): boolean {
+  return reason === 'following' || retry_polls === true;
+}
+
+function Searches({ job }: { readonly job: Job }) {
+  const searches = job.reconciliations;
   const last = searches.at(-1);
   if (last === undefined) return null;
+  const finding = last.error ?? findings[last.verdict];
+  // A job of a pack has only some of its polls, so they are not counted.
+  if (hasOperation(job) || searches.some(({ verdict }) => verdict === 'working' || verdict === 'ended')) {
+    return (
+      <p>
+        Last poll of its operation, <At time={last.at} />: {finding}
+      </p>
+    );
+  }
   return (
     <p>
       Sluice has searched for its record {counted(searches.length, 'time')}.
       <span class="under">
-        Last search, <At time={last.at} />: {last.error ?? findings[last.verdict]}
+        Last search, <At time={last.at} />: {finding}
       </span>
     </p>
   );
@@ -62,13 +77,25 @@ function EarlierCalls({ jobId, calls }: { readonly jobId: string; readonly calls
   );
 }
 
-function stepsOf({ attempts, created_at }: Job) {
+function stepsOf(job: Job) {
+  const { attempts, created_at } = job;
   return attempts.map((attempt, n) => (
-    <Step key={attempt.number} attempt={attempt} since={attempts[n - 1]?.ended_at ?? created_at} />
+    <Step
+      key={attempt.number}
+      attempt={attempt}
+      since={attempts[n - 1]?.ended_at ?? created_at}
+      isAccepted={n === attempts.length - 1 && hasOperation(job)}
+    />
   ));
 }
 
-function Step({ attempt, since }: { readonly attempt: Attempt; readonly since: string }) {
+interface StepProps {
+  readonly attempt: Attempt;
+  readonly since: string;
+  readonly isAccepted: boolean;
+}
+
+function Step({ attempt, since, isAccepted }: StepProps) {
   const { started_at, ended_at, outcome, status, message, error, retry_after_ms: retryAfterMs, late } = attempt;
   const { pack_id, pack_size } = attempt;
   const waitedMs = Date.parse(started_at) - Date.parse(since);
@@ -76,9 +103,9 @@ function Step({ attempt, since }: { readonly attempt: Attempt; readonly since: s
     <>
       {waitedMs >= shortestWaitMs && <li class="wait">waited {duration(waitedMs)}</li>}
       <li>
-        <State is={outcome} word="" />
+        <State is={isAccepted ? 'waiting' : outcome} word="" />
         <span>
-          {words(outcome)}
+          {isAccepted ? 'accepted' : words(outcome)}
           {status !== null && ` ${status}`}{' '}
           <span class="soft">after {duration(Date.parse(ended_at) - Date.parse(started_at))}</span>
           {pack_id !== null && (

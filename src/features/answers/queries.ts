@@ -6,7 +6,7 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { jobRows, reasonOfRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import { unpackBody } from '../../engine/io/settle/packed-body.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import { endOfTurn } from '../../system/clock.ts';
@@ -67,12 +67,14 @@ interface Row extends Omit<StoredAnswer, 'body' | 'contentType'> {
 }
 
 const columns = `
-  ${stateOfRows} as state, coalesce(done.reason, parked.reason) as reason, done.status, job.metadata,
+  ${stateOfRows} as state, ${reasonOfRows} as reason, done.status, job.metadata,
   attempt.content_type as "contentType", attempt.number, long.bytes as "packedBytes", attempt.lacks_answer as "lacksElement",
   coalesce(attempt.headers, '{}')::json as headers, done.suspect - 'rule' - 'pageRule' as suspect,
   case when parked.state = 'held' and parked.reason = 'outcome_unknown'
        then (select coalesce(${fn}.question_message(x), ${fn}.seal_message(x), x.message) from sluice.attempts x
               where x.job_id = parked.job_id and x.number = parked.calls)
+       when parked.reason = 'operation_unknown' or done.state = 'cancelled' and done.replaced_by is null
+       then ${fn}.operation_message(job.id, job.operation, coalesce(done.reason, parked.reason))
        else attempt.message end as message,
   case when done.evidence = 'receipt' then receipt.excerpt
        when long.bytes is null and not attempt.lacks_answer then attempt.excerpt end as excerpt,

@@ -69,6 +69,15 @@ export async function countSupersededJobs(database: Database, batchId: string): 
   return row!.jobs;
 }
 
+export async function countFollowingJobs(database: Database, batchId: string): Promise<number> {
+  const [row] = await database.query<{ jobs: number }>(
+    `select ${fn}.count_following_jobs($1::uuid) as jobs`,
+    [batchId],
+    'count-following-jobs',
+  );
+  return row!.jobs;
+}
+
 /** The failed and expired jobs of these batches, in the same order, up to 1,000 each. */
 export async function countFailedJobs(database: Database, batchIds: readonly string[]): Promise<number[]> {
   const rows = await database.query<{ failed: number }>(

@@ -10,7 +10,13 @@ import { readBlownFuse } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type CountedBatch, withCounts } from './batch-status.ts';
-import { countBatchJobs, countJobsOfBatches, countRepeatedJobs, countSupersededJobs } from './count-batch-jobs.ts';
+import {
+  countBatchJobs,
+  countFollowingJobs,
+  countJobsOfBatches,
+  countRepeatedJobs,
+  countSupersededJobs,
+} from './count-batch-jobs.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { type Callbacks, readCallbacks } from './read-callbacks.ts';
@@ -30,6 +36,8 @@ export interface BatchProgress extends CountedBatch {
   readonly repeated: number;
   /** Cancelled jobs that a newer job has superseded. */
   readonly superseded: number;
+  /** Jobs that wait for an operation of the API. */
+  readonly following: number;
   /** When the batch is expected to end; null: it has ended, or the time is unknown. */
   readonly eta: Eta | null;
 }
@@ -48,16 +56,19 @@ export async function getBatch(
   const { obstacles, now } =
     jobs.scheduled + jobs.ready > 0 ? await readBatchObstacles(database, batchId) : noObstacles;
   const heldBy = heldByOf(obstacles) ?? (jobs.held > 0 ? await readBlownFuse(database, batchId) : null);
-  // A held job waits for a person, so the end is unknown.
-  const canEstimate = jobs.held === 0 && hasEta(obstacles) && jobs.scheduled + jobs.ready + jobs.running > 0;
+  const active = jobs.scheduled + jobs.ready + jobs.running;
+  const following = active === 0 ? 0 : Math.min(active, await countFollowingJobs(database, batchId));
+  // A held job waits for a person, and a following one for the API, so the end is unknown.
+  const canEstimate = jobs.held + following === 0 && hasEta(obstacles) && active > 0;
   return {
     ...counted,
     condition:
       status === 'completed' || status === 'cancelled'
         ? endedCondition(status, jobs.failed + jobs.expired)
-        : unfinishedCondition(status, jobs, obstacles, now),
+        : unfinishedCondition(status, { ...jobs, following }, obstacles, now),
     obstacles,
     heldBy,
+    following,
     callbacks: await readCallbacks(database, tenant, batch.batchId),
     repeated: await countRepeatedJobs(database, batchId),
     superseded: jobs.cancelled === 0 ? 0 : Math.min(jobs.cancelled, await countSupersededJobs(database, batchId)),

@@ -68,8 +68,8 @@ export async function listBatches(
     }
     if (isLate && !hasEnded) {
       const { obstacles, now, sampled } = await readBatchObstacles(deps.database, batch.batchId, { isBrief: true });
-      // Otherwise, only a count can tell whether its jobs are held, running or still to come.
-      if (sampled !== null) {
+      // Otherwise, only a count can tell whether its jobs are held, running, following or still to come.
+      if (sampled === 'due' || sampled === 'scheduled') {
         const condition = sampledCondition(status, sampled === 'due', obstacles, now);
         summaries.push({ ...batch, condition, heldBy: heldByOf(obstacles), progress: null });
         continue;

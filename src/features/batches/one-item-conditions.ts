@@ -43,7 +43,8 @@ export async function readOneItemConditions(
     }
     const ofLane = (job.state === 'running' ? null : shared.get(key)) ?? noObstacles;
     const obstacles = [...ofLane.obstacles.filter(({ is }) => is !== 'failing'), ...failing];
-    const condition = unfinishedCondition('processing', { ...noJobs, [job.state]: 1 }, obstacles, now);
+    const jobs = { ...noJobs, [job.state]: 1, following: Number(job.reason === 'following') };
+    const condition = unfinishedCondition('processing', jobs, obstacles, now);
     conditions.set(batchId, { condition, heldBy: heldByOf(obstacles) });
   }
   return conditions;

@@ -157,6 +157,11 @@ export const batchProgressSchema = z
       })
       .describe('Responses that ended its jobs'),
     suspects: count.describe('Succeeded jobs whose response looks like an error. `/failures` lists them in groups'),
+    following: count
+      .optional()
+      .describe(
+        'How many of the scheduled, ready and running jobs the API has accepted and is working on. Absent: none',
+      ),
     superseded: count
       .optional()
       .describe('How many of the cancelled jobs were superseded, which is no failure. Absent: none'),

@@ -17,6 +17,7 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
     answers: batch.answers,
     suspects: batch.suspects,
     repeated: batch.repeated,
+    ...(batch.following > 0 && { following: batch.following }),
     ...(batch.superseded > 0 && { superseded: batch.superseded }),
     ...(batch.callbackOf !== null && { callback_of: batch.callbackOf }),
     ...batch.callbacks,

@@ -30,6 +30,8 @@ export interface FailureGroup {
   readonly forSeconds: number | null;
   /** Later jobs of their ordering keys have overtaken all its jobs. Otherwise none of them is overtaken. */
   readonly isOvertaken: boolean;
+  /** They are held because no poll has decided. Jobs without an address have another cause. */
+  readonly retryPolls?: boolean | null;
   /** See `cancelled-doubts.ts`. */
   readonly isCancelledInDoubt?: boolean;
 }

@@ -69,6 +69,10 @@ const failureGroupSchema = z
       .describe(
         'The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken',
       ),
+    retry_polls: z
+      .boolean()
+      .optional()
+      .describe('The jobs are held, and their retry only polls their operations again. Absent: false'),
     cancelled_in_doubt: z
       .boolean()
       .optional()
@@ -141,6 +145,7 @@ export function showGroups({ failures, suspects }: Groups): z.output<typeof fail
       label: group.label,
       overtaken: group.isOvertaken,
       ...(group.isCancelledInDoubt && { cancelled_in_doubt: true }),
+      ...(group.retryPolls && { retry_polls: true }),
       rule: throttleRuleFor(group),
       retry: longerRetryFor(group),
     })),

@@ -12,11 +12,12 @@ export interface SentJob extends JobRequest, AskingJob {
   readonly seen: string | null;
   /** For a held job: neither a seal nor a new address keeps its retry from making a lookup. */
   readonly mayLookUp: boolean;
+  readonly hasOperation?: boolean;
 }
 
 export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp'> {
   /** What Sluice sends in place of the job's next call. */
-  readonly search: 'lookup' | 'reconcile call' | null;
+  readonly search: 'lookup' | 'reconcile call' | 'poll' | null;
   readonly hasLookup: boolean;
   readonly risk: RepeatRisk | null;
   /** If the job has ended, a retry can apply it twice. The claim would only hold it for an expired key. */
@@ -25,6 +26,10 @@ export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp'> {
 
 /** null: no call of the job is in doubt. */
 export function findDoubt(job: SentJob, reason: string | null, upstream: Upstream): Doubt | null {
+  if (job.hasOperation && reason !== 'upstream_changed') {
+    const { method, seen } = job;
+    return { method, seen, search: 'poll', hasLookup: false, mayLookUp: false, risk: null, isRetryUnsafe: false };
+  }
   const asks = asksFirst(job, upstream);
   if (!asks && !job.outcomeUnknown && reason !== 'outcome_unknown') return null;
   const hasLookup = findLookup(job, upstream) !== null;
@@ -55,12 +60,21 @@ const risks: Readonly<Record<RepeatRisk, string>> = {
 export function heldAdvice(reason: string | null, doubt: Doubt | null = null): string {
   const correction = corrections[reason ?? ''];
   if (correction !== undefined && !doubt?.risk) return `a person decides: ${correction} and retry it, or cancel it`;
+  if (reason === 'operation_unknown') return operationAdvice(doubt);
   return [
     `a person decides: an earlier call may have taken effect${doubt?.risk ? `, and ${risks[doubt.risk]}` : ''}`,
     "Look in the API's records first. If the call went through, put a receipt; otherwise retry or cancel the job",
     ...(correction === undefined ? [] : [`Before a retry, ${correction}`]),
     ...(reason === 'outcome_unknown' && doubt !== null ? aboutLookups(doubt) : []),
   ].join('. ');
+}
+
+function operationAdvice(doubt: Doubt | null): string {
+  const accepted = 'a person decides: the API has accepted the call, but';
+  if (doubt?.search !== 'poll') {
+    return `${accepted} has named no operation that Sluice may poll. A retry sends the call again, which can apply it twice. Look in the API's records first, and put a receipt if the work is done`;
+  }
+  return `${accepted} its result is unknown${doubt.seen === null ? '' : `: ${doubt.seen}`}. A retry polls again with the current rules, and does not repeat the call. If the API has forgotten the operation, look in its records. Then put a receipt, or cancel the job and submit the call under a new key`;
 }
 
 function aboutLookups({ method, seen, hasLookup, mayLookUp }: Doubt): string[] {

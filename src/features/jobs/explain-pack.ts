@@ -29,7 +29,7 @@ export interface PackFacts {
 
 /** null: no pack affects the job. */
 export function explainPack(state: JobState, reason: string | null, pack: PackFacts | null = null): string | null {
-  if (pack === null) return null;
+  if (pack === null || reason === 'following') return null;
   if (state === 'held')
     return reason === 'outcome_unknown' ? `${whyHeld(pack)} ${adviceFor(pack)}${cureFor(pack)}` : null;
   if (state !== 'ready' && state !== 'scheduled' && state !== 'running') return null;

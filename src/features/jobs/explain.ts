@@ -101,7 +101,7 @@ export interface WaitFacts {
     /** Unfinished jobs before it in its lane. */
     readonly before: number;
     /** The job that is first in the lane; null: this one is. */
-    readonly holder: { readonly jobId: string; readonly state: JobState; readonly dueAtUs: number | null } | null;
+    readonly holder: LaneHolder | null;
   } | null;
   /** The other job of its ordering key whose turn it is. */
   readonly blocker?: Blocker | undefined;
@@ -110,6 +110,10 @@ export interface WaitFacts {
   readonly failing?: ObstacleOf<'failing'> | undefined;
   readonly pack?: PackFacts | null;
   readonly doubt?: Doubt | null;
+}
+
+export interface LaneHolder extends Omit<Blocker, 'waitingOn'> {
+  readonly isFollowing?: boolean;
 }
 
 interface Blocker {
@@ -201,6 +205,10 @@ function scheduledWaits(facts: WaitFacts): Wait[] {
 function whyLater({ calls, reason, hasInheritedBackoff, waitsForTurn, doubt }: WaitFacts): string {
   if (waitsForTurn)
     return 'it has spent its attempts and waits for its turn, because such jobs share about a fifth of each rate limit';
+  if (reason === 'following') {
+    const seen = doubt?.seen ? `; its last poll: ${doubt.seen}` : '';
+    return `the API has accepted its call and is working on it; Sluice polls for the result${seen}`;
+  }
   if (hasInheritedBackoff) return 'it has inherited the backoff of the job that it superseded';
   if (reason !== null) return `${reason}: it waits for its next try`;
   if (doubt?.search)
@@ -377,8 +385,9 @@ function answerOf({ status }: { readonly status: number | null }): string {
 
 function fifoWait({ fifo, queue }: WaitFacts): Wait | null {
   if (fifo === null || fifo.holder === null) return null;
-  const { jobId, state, dueAtUs } = fifo.holder;
-  return wait('fifo', queue, { untilUs: dueAtUs, detail: `job ${jobId} comes before it in its lane, and is ${state}` });
+  const { jobId, state, dueAtUs, isFollowing } = fifo.holder;
+  const what = isFollowing ? 'the API is working on it' : `is ${state}`;
+  return wait('fifo', queue, { untilUs: dueAtUs, detail: `job ${jobId} comes before it in its lane, and ${what}` });
 }
 
 /** When the window lets the job through. null: it has room for the job and all jobs before it. */

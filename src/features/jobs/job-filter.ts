@@ -1,6 +1,6 @@
 /** Which jobs a list or an action selects, as conditions over `jobRows`. */
 import { fn } from '../../db/functions.ts';
-import { stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { reasonOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { Period } from './id-range.ts';
 import { lastAttempt } from './job-summary.ts';
@@ -72,7 +72,7 @@ export function conditionsOf(filter: JobFilter, values: Values): string {
   add(filter.acceptedByUs, (us) => `job.created_at <= ${fn}.at_us(${us})`);
   add(filter.restingSinceUs, (us) => `(coalesce(done.ended_at, parked.parked_at) > ${fn}.at_us(${us})) is not true`);
   add(filter.batchId, (id) => `(job.batch_id = ${id} ${filter.withDuplicates ? `or ${isDuplicateIn(id)}` : ''})`);
-  equal('coalesce(done.reason, parked.reason)', filter.reason);
+  equal(filter.reason === 'following' ? reasonOfRows : 'coalesce(done.reason, parked.reason)', filter.reason);
   equal('right(candidate.id::text, 8)', filter.shortId);
   equal(lastStatus, filter.status);
   equal(statusOfLastCall, filter.lastCallStatus);

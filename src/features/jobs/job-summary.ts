@@ -5,7 +5,7 @@
 
 import { fn } from '../../db/functions.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
-import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { jobRows, reasonOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import type { Costs } from '../../engine/model/definitions/costs.ts';
 import type { JobState, KeySource, Ledger, Method } from '../../engine/model/jobs/job.ts';
 
@@ -24,6 +24,7 @@ export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   readonly path: string;
   readonly state: JobState;
   readonly reason: string | null;
+  readonly retryPolls: boolean;
   readonly rank: number;
   readonly cost: number;
   /** Costs that differ from `cost`, by rate limit; null: none. */
@@ -91,7 +92,9 @@ export const summaryColumns = `
   job.label, job.upstream, nullif(job.partition_key, '') as "partitionKey", job.method, job.path, job.rank, job.cost, job.costs,
   job.payload_version as "payloadVersion", job.correlation_id as "correlationId", job.run_at as "runAt", job.metadata,
   job.expires_at as "expiresAt", job.max_attempts as "maxAttempts", job.created_at as "createdAt", ${stateOfRows} as state,
-  coalesce(done.reason, parked.reason) as reason, done.evidence, done.status, done.ended_at as "endedAt",
+  ${reasonOfRows} as reason, done.evidence, done.status, done.ended_at as "endedAt",
+  job.operation is not null and (done.state = 'cancelled' and done.replaced_by is null
+                                 or parked.state = 'held' and parked.reason <> 'upstream_changed') is true as "retryPolls",
   done.suspect - 'rule' as suspect, job.ordering_key as "orderingKey", job.supersede, job.erased_at as "erasedAt",
   coalesce(done.dismissed_at, parked.dismissed_at) as "dismissedAt", done.replaced_by as "replacedBy",
   coalesce(done.attempts_used, running.attempts_used, parked.attempts_used, ready.attempts_used) as "attemptsUsed",

@@ -12,12 +12,11 @@ import { orm } from '../../db/orm.ts';
 import { readyJobs } from '../../db/schema.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import type { JobDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
-import { jobRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { jobRows, reasonOfRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import { readLaneObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { type WindowSize, windowSizeJson } from '../../engine/io/windows/account-sizes.ts';
 import { windowStateJson } from '../../engine/io/windows/read-rate-windows.ts';
-import type { JobState } from '../../engine/model/jobs/job.ts';
-import type { WaitFacts, WindowFacts } from './explain.ts';
+import type { LaneHolder, WaitFacts, WindowFacts } from './explain.ts';
 import { findDoubt, type SentJob } from './explain-doubt.ts';
 import { failingSinceOfRows } from './job-summary.ts';
 
@@ -56,7 +55,7 @@ interface JobPosition extends Omit<WaitFacts, 'obstacles' | 'ahead' | 'fifo' | '
 async function readPosition(client: TransactionClient, tenant: string, jobId: string): Promise<JobPosition | null> {
   const [row] = await client.query<Omit<JobPosition, 'state'> & { readonly state: StoredState }>(
     `select ${fn}.clock_us() as "nowUs", job.batch_id as "batchId", ${stateOfRows} as state,
-            coalesce(done.reason, parked.reason) as reason, job.queue, job.upstream, nullif(job.partition_key, '') as "partitionKey",
+            ${reasonOfRows} as reason, job.queue, job.upstream, nullif(job.partition_key, '') as "partitionKey",
             job.cost, coalesce(job.costs, '{}') as costs, coalesce(${fn}.cost_factors(job.lane_id), '{}') as "costFactors",
             coalesce(done.calls, running.calls, parked.calls, ready.calls) as calls, ${fn}.us_of(parked.due_at)::float8 as "dueAtUs",
             job.supersede and parked.calls = 0 and parked.due_at is distinct from job.run_at as "hasInheritedBackoff",
@@ -77,6 +76,7 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
 async function readSentJob(client: TransactionClient, jobId: string): Promise<SentJob> {
   const [job] = await client.query<SentJob>(
     `select job.method, job.path, job.body, job.body_is_text as "bodyIsText", job.supersede, job.asks_first as "asksFirst",
+            job.operation is not null as "hasOperation",
             job.key_source as "keySource", job.idempotency_key as "idempotencyKey",
             coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown) as "outcomeUnknown",
             ${fn}.age_ms(
@@ -107,7 +107,7 @@ async function readOrder(
   jobId: string,
   { laneId, groupId, rank, seq }: JobPosition,
 ): Promise<WaitFacts['fifo']> {
-  const [row] = await client.query<{ before: number; jobId: string | null; state: JobState; dueAtUs: number | null }>(
+  const [row] = await client.query<Omit<LaneHolder, 'jobId'> & { before: number; jobId: string | null }>(
     `with before as materialized (
        select r.job_id, 'running' as state, null::timestamptz as due_at, r.seq from sluice.running_jobs r
         where r.counted and r.group_id = $2 and r.lane_id = $1 and r.job_id <> $5
@@ -116,7 +116,8 @@ async function readOrder(
        union all
        select r.job_id, 'ready', null, r.seq from sluice.ready_jobs r
         where r.lane_id = $1 and (r.rank, r.seq) < ($3::int, $4::bigint))
-     select (select count(*) from before) as before, b.job_id as "jobId", b.state, ${fn}.us_of(b.due_at)::float8 as "dueAtUs"
+     select (select count(*) from before) as before, b.job_id as "jobId", b.state, ${fn}.us_of(b.due_at)::float8 as "dueAtUs",
+            ${fn}.is_following(b.job_id) as "isFollowing"
        from (select 1) one
        left join (select * from before x order by x.state = 'running' desc, x.seq limit 1) b on true`,
     [laneId, groupId, rank, seq, jobId],

@@ -177,7 +177,14 @@ export const jobSchema = z
     body_text: z.string().optional().describe('The body, where it was given as text'),
     body_base64: z.string().optional().describe('The body, where it was given as base64'),
     state: jobState.describe('Its state'),
-    reason: z.string().nullable().describe('Why it failed or is held'),
+    reason: z
+      .string()
+      .nullable()
+      .describe('Why it failed or is held. `following`: the API has accepted its call, and is working on it'),
+    retry_polls: z
+      .boolean()
+      .optional()
+      .describe('Its retry polls its operation again, and does not repeat its call. Absent: false'),
     priority: z.number().int().describe('Higher first within a lane'),
     cost: z.number().int().describe('Units that the job uses from each rate limit that covers it'),
     costs: z

@@ -7,7 +7,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { keyRow } from '../../db/key-row.ts';
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
-import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { jobRows, reasonOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import { packedExcerptBytes, unpackExcerpt } from '../../engine/io/settle/packed-body.ts';
 import type { Receipt } from './schemas.ts';
 
@@ -28,7 +28,7 @@ export async function readReceipts(
 ): Promise<(StoredReceipt | null)[]> {
   const rows = await database.query<Row | { readonly state: null }>(
     `select u.key as idempotency_key, k.job_id, coalesce(${stateOfRows}, receipt.state) as state,
-            coalesce(done.reason, parked.reason, receipt.reason) as reason,
+            coalesce(${reasonOfRows}, receipt.reason) as reason,
             coalesce(done.calls, running.calls, parked.calls, ready.calls, receipt.attempts) as attempts,
             coalesce(receipt.status, done.status) as status, coalesce(receipt.excerpt, attempt.excerpt) as excerpt,
             coalesce(receipt.truncated, attempt.truncated, false) as truncated,

@@ -19,7 +19,9 @@ export function explainResult(answer: ResultAnswer): { message?: string; status?
   if (state === 'succeeded' || status !== null) return {};
   const call = lastCall?.message ?? (lastCall?.status == null ? null : `the API answered ${lastCall.status}`);
   const cause = causeOf(answer);
-  const message = cause !== null && call !== null ? `${cause}; its last call: ${call}` : (cause ?? call);
+  const isOfOperation = answer.reason === 'operation_unknown' || answer.reason === 'cancelled';
+  const usual = cause !== null && call !== null ? `${cause}; its last call: ${call}` : (cause ?? call);
+  const message = (isOfOperation ? answer.message : null) ?? usual;
   return { ...(message !== null && { message }), ...(state === 'held' && { status: lastCall?.status ?? null }) };
 }
 

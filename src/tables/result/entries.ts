@@ -38,8 +38,8 @@ export async function* entriesOf(
   for await (const line of client.answerLines(batchId, options)) {
     for (; next < line.answer.index; next += 1) yield await refusalAt(next);
     next += 1;
-    const { state, message } = line.answer;
-    const waits = message === null && (state === 'ready' || state === 'scheduled');
+    const { state, reason, message } = line.answer;
+    const waits = message === null && reason !== 'following' && (state === 'ready' || state === 'scheduled');
     // An earlier release has no condition.
     if (waits && cause === undefined) cause = (await client.getBatch(batchId, options)).condition?.cause ?? null;
     yield waits && cause ? withMessage(line, `${waitsToBeSent}. ${cause}`) : line;
@@ -100,6 +100,7 @@ const waitsToBeSent = 'waits to be sent';
 const ownWords: Readonly<Record<string, string>> = {
   outcome_unknown: 'the call was sent and may have taken effect, but no answer confirms it',
   replaced_outcome_unknown: 'not sent, because the call before the edit may have taken effect',
+  following: 'the API has accepted the call, and is working on it',
   ready: waitsToBeSent,
   scheduled: waitsToBeSent,
   running: 'the call was sent, and its answer has not arrived yet',

@@ -33,7 +33,8 @@ export interface StoredCall
   readonly name?: { readonly jobId: string; readonly key: string } | undefined;
 }
 
-export function stateOf(state: ListedCall['state']): StoredCall['state'] {
+export function stateOf(state: ListedCall['state'], reason: string | null): StoredCall['state'] {
+  if (reason === 'following') return 'running';
   if (state === 'scheduled' || state === 'ready') return 'waiting';
   return state === 'cancelled' || state === 'expired' ? 'failed' : state;
 }

@@ -267,7 +267,7 @@ export class KnownCalls {
 
 function storedCall(listed: ListedCall, key: RowKey | undefined): StoredCall {
   return {
-    state: stateOf(listed.state),
+    state: stateOf(listed.state, listed.reason),
     match: 'edited',
     attempts: listed.attempts,
     repeat: key?.repeat ?? 0,
@@ -286,13 +286,13 @@ function storedCall(listed: ListedCall, key: RowKey | undefined): StoredCall {
 }
 
 function callOfReceipt(
-  { state, attempts, job_id, idempotency_key, first_sent_at }: Receipt,
+  { state, reason, attempts, job_id, idempotency_key, first_sent_at }: Receipt,
   repeat: number,
 ): StoredCall {
   const name = { jobId: job_id, key: idempotency_key };
   const startedMs = first_sent_at === null ? 0 : Date.parse(first_sent_at);
   return {
-    state: stateOf(state),
+    state: stateOf(state, reason),
     match: 'same',
     attempts,
     repeat,

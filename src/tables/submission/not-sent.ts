@@ -22,7 +22,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
     state: 'rejected',
     isEdit: true,
     cause: 'the call before the edit is in flight',
-    remedy: 'Run the table again when that call has ended',
+    remedy: 'Run the table again when that call has ended. Without a service, run it once without the edit',
   },
   held: { state: 'held', cause: 'the call before the edit may have taken effect', remedy: check },
   reshaped: {

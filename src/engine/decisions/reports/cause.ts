@@ -71,6 +71,7 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
         held: 'is held, and needs your decision',
         obstructed: 'cannot start',
         scheduled: `is scheduled for ${until === null ? 'later' : timeOfDay(until, now)}`,
+        following: 'waits for the API, which is working on it',
         ended: 'has a receipt, but its call is still running',
       }[obstacle.head];
       return `The earlier job ${obstacle.job_id} with the same ordering key ${state}.`;

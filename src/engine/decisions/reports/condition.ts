@@ -164,13 +164,17 @@ export function endedCondition(status: 'completed' | 'cancelled', failed: number
 /** The condition of an unfinished batch. @param obstacles of the lanes in which its jobs wait */
 export function unfinishedCondition(
   status: 'incomplete' | 'processing',
-  { scheduled, ready, running, held }: Readonly<Record<JobState, number>>,
+  { scheduled, ready, running, held, following = 0 }: Readonly<Record<JobState, number> & { following?: number }>,
   obstacles: readonly Obstacle[],
   now: Date,
 ): Condition {
   const inTheWay = scheduled + ready > 0 ? obstacleOfBatch(obstacles, now) : null;
   if (inTheWay !== null) return inTheWay;
   if (held > 0) return condition(scheduled + ready + running > 0 ? status : 'held', heldCause(held));
+  if (following > 0) {
+    const failing = failingCondition(status, true, obstacles, now);
+    return failing ?? condition(status, `The API is working on ${numberOfJobs(following)}.`);
+  }
   return (
     (running === 0 ? blockedCondition(status, obstacles, now) : null) ??
     (ready > 0 ? limitedCondition(status, obstacles, now) : null) ??
@@ -201,7 +205,9 @@ function blockedCondition(
   obstacles: readonly Obstacle[],
   now: Date,
 ): Condition | null {
-  const order = obstacles.find((each) => each.is === 'order' && (each.head === 'scheduled' || each.head === 'ended'));
+  const order = obstacles.find(
+    (each) => each.is === 'order' && ['scheduled', 'following', 'ended'].includes(each.head ?? ''),
+  );
   return order === undefined || status === 'incomplete' ? null : condition('waiting', causeOf(order, now), order.until);
 }
 

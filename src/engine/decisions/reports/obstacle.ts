@@ -108,7 +108,7 @@ interface Details {
   /** An earlier job of a FIFO lane is unfinished. With `head`, only for a batch: `job_id` blocks an ordering key instead. */
   order: {
     /** `obstructed`: its lane has `obstacles`. `scheduled`: until `until`. `ended`: by a receipt, but its call still runs. */
-    readonly head?: 'held' | 'obstructed' | 'scheduled' | 'ended';
+    readonly head?: 'held' | 'obstructed' | 'scheduled' | 'following' | 'ended';
     readonly obstacles?: readonly Obstacle[];
   };
   /** Jobs whose calls keep failing (sql/reports/failing-jobs.sql). The details are of the oldest, and of its last failed call. */
@@ -176,7 +176,9 @@ export function traitsOf(obstacle: Obstacle): Traits {
 
 /** Whether the end of work behind these obstacles can be estimated. */
 export function hasEta(obstacles: readonly Obstacle[]): boolean {
-  return obstacles.every((each) => traitsOf(each).ends === 'itself');
+  return obstacles.every(
+    (each) => traitsOf(each).ends === 'itself' && !(each.is === 'order' && each.head === 'following'),
+  );
 }
 
 /** An obstacle of the service that a process has noticed by itself. */

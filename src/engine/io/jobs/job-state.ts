@@ -27,5 +27,9 @@ export const stateOfRows = `
        when parked.job_id is not null then parked.state
        when ready.job_id is not null then 'ready' end`;
 
+/** The reason by the same rows. A job is `following` also while its poll is due or running. */
+export const reasonOfRows = `
+  coalesce(done.reason, parked.reason, case when done.job_id is null and job.operation is not null then 'following' end)`;
+
 /** Type of `stateOfRows`. */
 export type StoredState = JobState | null;

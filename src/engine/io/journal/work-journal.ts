@@ -129,6 +129,7 @@ export class WorkJournal {
 
   callEnded(job: ClaimedJob, row: SettleRow): void {
     const { metrics } = this.#options;
+    if (job.operation && !row.permitUnused) metrics.count('sluice_polls_total');
     if (row.outcome !== null) {
       this.#countAttempt(row.upstream, row.outcome);
       if (job.pack) {

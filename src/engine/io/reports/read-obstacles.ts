@@ -17,7 +17,7 @@ export interface Obstacles {
 
 export interface BatchObstacles extends Obstacles {
   /** `due`: a job of the sample is due. `scheduled`: only such jobs of the sample wait. null: none waits. */
-  readonly sampled: 'due' | 'scheduled' | null;
+  readonly sampled: 'due' | 'following' | 'scheduled' | null;
 }
 
 type Reader = Pick<Database, 'query'>;

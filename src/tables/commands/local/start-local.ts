@@ -14,6 +14,7 @@ import type { Chores } from '../../../engine/worker/maintenance.ts';
 import type { DefinitionDependencies } from '../../../features/definitions/manage-definitions.ts';
 import { type Judged, judgeJobs } from '../../../features/failures/judge-jobs.ts';
 import { defaultTenant } from '../../../system/access.ts';
+import { systemClock } from '../../../system/clock.ts';
 import { createLogger, type Logger } from '../../../system/logger.ts';
 import { applyPlan } from './apply-plan.ts';
 import { changedSecretsWarning } from './changed-secrets.ts';
@@ -66,8 +67,8 @@ export async function startLocal(
   const config = configOf(plan);
   const database = await (onlyReads ? openToRead : openLocalDatabase)(config, plainLogger('warn', say));
   try {
-    const valve = new FirstCalls(keepGoing);
     let deps!: DefinitionDependencies;
+    const valve = new FirstCalls({ keepGoing, clock: systemClock, notifyWorkers: () => deps.notifyWorkers?.() });
     let secretsWarning: string | undefined;
     let windows: StoredWindow[] = [];
     const windowNames = [...plan.rateLimits.keys()].map((limit) => ({ limit, partitionKey: '' }));
@@ -105,6 +106,7 @@ export async function startLocal(
       },
       halt: service.drainWorker,
       stop() {
+        valve.end();
         stopped ??= service.stop().finally(() => database.stop());
         return stopped;
       },

@@ -1,6 +1,12 @@
 /** What the user of a table can do about its failed and held rows. Advice must neither repeat an effect nor repeat a refusal. */
 
-import { areAllOvertaken, areHeldOvertaken, heldInDoubt, isUnsafeToRetry } from '../../../cli/failure-lines.ts';
+import {
+  areAllOvertaken,
+  areHeldForPolls,
+  areHeldOvertaken,
+  heldInDoubt,
+  isUnsafeToRetry,
+} from '../../../cli/failure-lines.ts';
 import type { FailureGroup } from '../../../client/index.ts';
 import { hasRows } from '../../submission/submission.ts';
 import { errorAdvice } from '../local/error-advice.ts';
@@ -43,11 +49,13 @@ export function nextSteps(
     batch.jobs.cancelled -
     (batch.superseded ?? 0);
   // An edited row is held without a job of its own.
-  const isInDoubt = held.length > 0 && (rows.count('held') > batch.jobs.held || heldInDoubt(groups, batch) !== 'none');
+  const mayRepeat =
+    rows.count('held') > batch.jobs.held || (heldInDoubt(groups, batch) !== 'none' && !areHeldForPolls(groups));
+  const isInDoubt = held.length > 0 && mayRepeat;
   const isOvertaken = rows.count('held') <= batch.jobs.held && areHeldOvertaken(groups);
   const heldAdvice = isInDoubt
     ? 'A held call may have taken effect. Check that at the API; --retry-held sends it again.'
-    : 'Correct the cause, and then add --retry-held.';
+    : `Correct the cause, and then add --retry-held${areHeldForPolls(groups) ? ', which only polls again' : ''}.`;
   const correct = `Correct ${listOf(refused)} and run again. The API refused ${refused.length === 1 ? 'it' : 'them'}, and ${options.out} says why.`;
   const decide = `Add --held-done if the held calls took effect, or --retry-held if they did not. Both take a list of ${calls.unit}s, like 20,47 or 3-9.`;
   const causes = local ? [...groups, local.gaveUp.reason as FirstFailures | undefined] : [];

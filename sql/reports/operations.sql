@@ -1,0 +1,34 @@
+-- What reports say about jobs whose call the API has accepted (sql/jobs/operations.sql).
+
+-- The jobs of a batch that wait for their operations, including those behind its duplicates. It reads every job of the
+-- batch, so it counts only if an upstream of the batch has a follow rule.
+create function fn.count_following_jobs(p_batch uuid) returns int language plpgsql stable
+set sluice.plan = 'lookups' as $$
+begin
+  if not exists (select from sluice.batches b join sluice.upstreams u on u.name = any (b.upstreams collate "C")
+                  where b.id = p_batch and u.definition -> 'rules' @> '[{"then": "follow"}]') then
+    return 0;
+  end if;
+  return (select count(*) filter (where fn.is_following(x.id)) from (
+    select j.id from sluice.jobs j where j.batch_id = p_batch and j.operation is not null
+    union
+    select d.job_id from fn.duplicated_jobs(p_batch) d
+     where (select j.operation from sluice.jobs j where j.id = d.job_id) is not null) x);
+end $$;
+
+-- For a job that was held or cancelled before its operation had ended: what is known, and what a retry does.
+-- null for any other job.
+create function fn.operation_message(p_job uuid, p_operation jsonb, p_reason text) returns text
+language plpgsql stable as $$
+declare
+  last sluice.attempts;
+begin
+  if p_reason = 'cancelled' and p_operation is not null then
+    return 'it was cancelled after the API had accepted its call, so the work may go on. A retry polls again';
+  end if;
+  if p_reason is distinct from 'operation_unknown' then return null; end if;
+  select * into last from sluice.attempts a where a.job_id = p_job order by a.number desc limit 1;
+  if p_operation is null then return last.error || '. A retry sends the call again, which can apply it twice'; end if;
+  return concat('the API has accepted the call, but its result is unknown', ': ' || fn.question_message(last),
+                '. A retry polls again');
+end $$;

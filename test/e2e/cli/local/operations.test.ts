@@ -1,0 +1,56 @@
+/** `sluice run` without a service, at an API that answers 202 and works later. */
+import { EventEmitter, once } from 'node:events';
+import t from 'tap';
+import { builtFile } from '../../../support/built.ts';
+import { following } from '../../../support/operations.ts';
+import { containing, strictly } from '../../../support/patterns.ts';
+import { tableRun } from '../../../support/table-run.ts';
+
+const rule = (fields = {}) => ['--rule', JSON.stringify(following({ every_s: 0.1, ...fields }).rules)];
+const done = (id) => ({ status: 'done', id: `new-${id}` });
+const failed = () => ({ status: 'failed', error: { message: 'no such city' } });
+
+async function setup(t, rows, task) {
+  const api = { task, sent: 0 };
+  const run = await tableRun(t, builtFile('main.js'), (id, response, { url }) => {
+    if (url.startsWith('/tasks/')) return response.end(JSON.stringify(api.task(id)));
+    api.sent += 1;
+    response.writeHead(202).end(JSON.stringify({ id }));
+  });
+  run.writeRows(1, rows);
+  return { run, api };
+}
+
+t.test('ten failed operations stop the run, and later ones fail only their rows', async (t) => {
+  const { run, api } = await setup(t, 40, failed);
+  t.match(await run.start(rule()).ended, strictly({ code: 5, stdout: /the first 10 calls all failed.*no such city/ }));
+  t.equal(api.sent, 10);
+
+  api.task = (id) => (id === 30 ? failed() : done(id));
+  t.match(
+    await run.start([...rule(), '--expect', '/status']).ended,
+    strictly({ code: 1, stdout: /11 × .*no such city/ }),
+  );
+  t.equal(api.sent, 40);
+  t.equal(run.result()[39], '40,Customer 40,succeeded,200,,new-40');
+});
+
+t.test('after an interrupt or a hold, the run polls again and sends nothing twice', async (t) => {
+  const polled = new EventEmitter();
+  const { run, api } = await setup(t, 3, (id) => {
+    if (id === 3) polled.emit('last');
+    return { status: 'busy' };
+  });
+  const first = run.start(rule());
+  await once(polled, 'last');
+  first.child.kill('SIGINT');
+  await first.ended;
+  t.match(run.result()[0], /is working on it/);
+
+  const held = await run.start(rule({ for_s: 0.001 })).ended;
+  t.match(held, strictly({ code: 5, stdout: containing('--retry-held, which only polls again') }));
+  t.match(held.stderr, containing('3 unchanged, 0 changed, 0 new; 0 calls'));
+  api.task = done;
+  t.match(await run.start([...rule(), '--retry-held']).ended, strictly({ code: 0, stderr: /repeats no call/ }));
+  t.equal(api.sent, 3);
+});

@@ -6,17 +6,24 @@ create function fn.is_small_outage(t sluice.targets) returns boolean language sq
   select t.reason = 'outage' and t.ramp is not null and t.memory ? 'isSmall' is true
 $$;
 
--- The next job of a lane that may pass a small outage, and when. A job that has not failed may pass at once. If a
--- scarce quota makes the probes rare, any other may when it has waited for as long as it had been failing. Otherwise,
--- a good job with one failure would queue behind the bad ones for hours.
+create function fn.is_patient(u sluice.upstreams) returns boolean language sql immutable as $$
+  select (u.definition #>> '{retry,for_s}')::float8 > 0
+$$;
+
+-- Whether a scarce quota has made the pause longer than any backoff.
+create function fn.has_rare_probes(t sluice.targets) returns boolean language sql immutable as $$
+  select t.until - t.at > interval '90 seconds'
+$$;
+
+-- The next job of a lane that may pass a small outage, and when. A job that has not failed may pass at once. If the
+-- probes are rare, it gets three repeats too, whose pauses grow tenfold. Otherwise, a good job with one failure would
+-- queue behind the bad ones for hours.
 create function fn.next_to_pass(t sluice.targets, p_lane bigint, p_is_fifo boolean, out rank int, out seq bigint,
   out at timestamptz) language plpgsql stable as $$
-declare
-  k_longest_backoff constant interval := '90 seconds';
 begin
   select j.rank, j.seq,
          case when j.failing_since is null then '-infinity'
-              when t.until - t.at > k_longest_backoff then j.eligible_at + (j.eligible_at - j.failing_since) end
+              when fn.has_rare_probes(t) and j.calls < 4 then j.eligible_at + 9 * (j.eligible_at - j.failing_since) end
     into rank, seq, at
     from ((select * from sluice.ready_jobs r where r.lane_id = p_lane
             order by r.rank, r.seq limit case when p_is_fifo then 1 else 500 end)
@@ -60,8 +67,13 @@ begin
        and (not fn.is_small_outage(t) or fn.has_stop(l.id))
   loop
     -- The last such probe has not failed yet.
-    continue when v_found.probes >= k_max_probes or v_found.last_ms >= fn.ms_of(v_found.at);
+    continue when v_found.last_ms >= fn.ms_of(v_found.at);
     v_at := greatest(v_now, least(v_found.until, to_timestamp((coalesce(v_found.last_ms, 0) + k_spacing_ms) / 1000)));
+    if v_found.probes >= k_max_probes then
+      -- Under `for_s`, bad jobs stay and pile up. So a new job is still the next probe, but that comes no sooner.
+      continue when (select fn.is_patient(u) from sluice.upstreams u where u.name = v_found.name) is not true;
+      v_at := greatest(v_now, v_found.until);
+    end if;
     update sluice.targets t
        set version = txid_current(), until = v_at,
            memory = t.memory || jsonb_build_object('invited', jsonb_build_object(

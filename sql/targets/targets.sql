@@ -161,7 +161,7 @@ begin
     select json_build_object(
              'id', l.id, 'upstream', g.upstream, 'scope', r.scope, 'host', r.host, 'isFifo', g.fifo, 'paceMode', fn.pace_mode(u),
              'maxAttempts', coalesce((u.definition #>> '{retry,max_attempts}')::int, 5),
-             'isPatient', (u.definition #>> '{retry,for_s}')::float8 > 0,
+             'isPatient', fn.is_patient(u),
              'limits', array(select json_build_object('kind', 'limit', 'name', x.name, 'partition_key', k,
                                                       'sharesCooldown', x.shares_cooldown and x.by_partition = (k <> ''))
                                from sluice.rate_limits x, unnest(array['', fn.partition_scope(l.partition_key)]) k

@@ -61,7 +61,7 @@ for (const by_partition of [false, true]) {
       await send('ab');
       await after(5, 502);
       t.equal((await database.query('select from sluice.targets where outage_since is not null')).length, 1);
-      for (const name of 'cdefghij') t.equal(await send(name), name);
+      for (const name of '12345678') t.equal(await send(name), name);
       t.equal(await send('k'), 'k', 'it is invited to probe');
       t.equal(await send('l'), '');
     },

@@ -85,6 +85,14 @@ t.test('dead endpoints leave a part of a quota that a probe each 15 minutes woul
   t.equal(countJobs(await run({ ...cases.dyingEndpoints, limit: daily(300), outages: [], events }), 'succeeded'), 24);
 });
 
+t.test('after 25 bad records in a row, a good job is the next probe', async (t) => {
+  const events = inOrder(
+    every(1800, 2),
+    every(60, 25, (account) => ({ account, bad: { status: 500 } })),
+  );
+  t.equal(countJobs(await run({ ...cases.sixBadRecords, events, untilS: 1900 }), 'succeeded'), 2);
+});
+
 t.test('after 22 hours of 503 under 1,000 calls a day, all jobs end within 20 minutes', async (t) => {
   const result = await run(cases.longOutageUnderQuota);
   t.strictSame(findComplaints(result), []);

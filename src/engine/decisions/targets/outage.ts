@@ -79,8 +79,8 @@ function budgetPauseMs({ outage_since }: Target, { lane, nowMs, probeBudgets }: 
   if (!lane.isPatient || !probeBudgets) return 0;
   const ageMs = nowMs - (outage_since ?? nowMs);
   const pauses = probeBudgets.map(({ costMs, savingsMs, targets }) => {
-    // Many dead accounts would use up a shared limit even at the longest pause. They get three budgets: half the limit.
-    const longestMs = Math.max(longestPauseMs, targets * Math.min(longestPauseMs, costMs / 3));
+    // Many dead accounts would use up a shared limit even at the longest pause. They get two budgets: a third of the limit.
+    const longestMs = Math.max(longestPauseMs, targets * Math.min(longestPauseMs, costMs / 2));
     return Math.min(probes * targets * costMs - savingsMs - ageMs, longestMs);
   });
   return Math.min(Math.max(...pauses), ageMs / 2);

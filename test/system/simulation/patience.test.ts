@@ -93,6 +93,17 @@ t.test('after 25 bad records in a row, a good job is the next probe', async (t) 
   t.equal(countJobs(await run({ ...cases.sixBadRecords, events, untilS: 1900 }), 'succeeded'), 2);
 });
 
+t.test('twelve jobs of a broken path leave most of a small limit to the good ones', async (t) => {
+  const events = inOrder(
+    every(4, 75),
+    every(0, 12, () => ({ atS: 1, path: '/invoices', bad: { status: 502 } })),
+  );
+  const { jobs } = await run({ ...cases.brokenPath, limit: { limit: 10, per: 10 }, events, untilS: 320 });
+  // The bad jobs first spend their 60 attempts.
+  const late = jobs.filter(({ bad, atS, endedS }) => !bad && atS > 200 && (endedS ?? Infinity) > atS + 10);
+  t.equal(late.length, 0);
+});
+
 t.test('after 22 hours of 503 under 1,000 calls a day, all jobs end within 20 minutes', async (t) => {
   const result = await run(cases.longOutageUnderQuota);
   t.strictSame(findComplaints(result), []);

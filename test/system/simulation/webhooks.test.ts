@@ -47,6 +47,17 @@ t.test('two events that always get a 500 delay no other event', async (t) => {
   t.equal(findLate(await run(endpoints, 210, { queue: { ordering: 'fifo' } }), endpoints, 1).length, 5, 'the control');
 });
 
+t.test('an endpoint that is listed between its successes is not disabled', async (t) => {
+  const eventsAtS = times(75, hourS).flatMap((atS) => [atS, atS + 1700]);
+  // Each second event is refused twice before the hourly check, and succeeds after it.
+  const upstream = { retry: { for_s: dayS, max_attempts: 2 } };
+  const reply = (atS) =>
+    atS % hourS > 1000 ? { status: 404, retryAfterS: atS % hourS < 1710 ? 20 : 1900 } : undefined;
+  const { checks } = await run({ shop: { eventsAtS, reply } }, 75 * hourS, { upstream });
+  t.ok(checks.every(({ listed }) => listed.length === 1));
+  t.strictSame(checks.at(-1).disabled, []);
+});
+
 t.test('two endpoints that hang with a backlog delay no other endpoint', async (t) => {
   const hanging = { eventsAtS: times(40), reply: () => ({ status: 'timeout' }) };
   const healthy = { eventsAtS: [3] };

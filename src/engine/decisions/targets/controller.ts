@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { forgetBlame, grow, throttle } from './cooldown.ts';
-import { excuse, fail, haveCallsFailed, notePathProbe, succeed } from './outage.ts';
+import { excuse, fail, haveCallsFailed, notePathProbe, spendsInOutage, succeed } from './outage.ts';
 import { adjustPace } from './pace.ts';
 import { noteQuota } from './quota.ts';
 import {
@@ -106,7 +106,8 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
   for (const call of current) {
     noteQuota(targets.ofLane(call.lane), targets.hostOf(call.lane), call, state.slots);
     const isInOutage = excused.has(call.jobId) || down.has(targets.ofLane(call.lane));
-    if (isInOutage && refusalKindOf(call.row) === 'failure') excuse(call);
+    if (isInOutage && refusalKindOf(call.row) === 'failure' && !spendsInOutage(targets.ofLane(call.lane), call))
+      excuse(call);
   }
   return {
     targets: targets.changes(),

@@ -152,12 +152,20 @@ function isOnlyCall(call: Call, { inPack, effect }: Call['row'] = call.row): boo
   return ((inPack ?? call).maxAttempts ?? call.lane.maxAttempts) === 1 && effect !== 'none';
 }
 
-function failureOf({ memory }: Target, call: Call, blame: Blame): Failure {
+/** A job that is to blame, and that `for_s` keeps alive, gets no attempt back. Otherwise, it would never take turns. */
+export function spendsInOutage(target: Target, call: Call): boolean {
+  const hasTime = call.lane.isPatient === true && call.maxAttempts === null && call.row.next.kind !== 'done';
+  return hasTime && blameForFailure(target, call) === 'sure';
+}
+
+function failureOf(target: Target, call: Call, blame: Blame): Failure {
+  const { memory } = target;
   const { jobId, laneId, lane, nowMs, row } = call;
   const first = call.firstRefusals?.failure ?? refusalOf(call);
   // A job that is to blame gets back only what it has spent since the last success.
   const sinceSuccess = memory.failures?.find((each) => each.jobId === jobId)?.firstCall ?? call.calls + 1;
-  const firstCall = isOnlyCall(call) ? null : blame === 'sure' ? sinceSuccess : first.number;
+  const firstCall =
+    isOnlyCall(call) || spendsInOutage(target, call) ? null : blame === 'sure' ? sinceSuccess : first.number;
   const { next, isOfRun } = row;
   return {
     jobId,

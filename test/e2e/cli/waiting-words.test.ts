@@ -12,6 +12,7 @@ import { ownNames } from '../../../src/tables/commands/run/own-names.ts';
 import { runFile } from '../../../src/tables/commands/run.ts';
 import { newWorker, settleRow, throttledFor } from '../../support/claims.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
+import { accepted, task, useOperations } from '../../support/operations.ts';
 import { strictly } from '../../support/patterns.ts';
 
 t.test('when a daily quota is spent, run says so on stderr and in the waiting rows', async (t) => {
@@ -43,6 +44,32 @@ t.test('when a daily quota is spent, run says so on stderr and in the waiting ro
   const words = /api is cooling until .*429.*Daily quota exceeded/;
   t.equal(said.filter((line) => words.test(line)).length, 1);
   t.match((await readFile(out, 'utf8')).split('\n')[2], strictly(words));
+});
+
+t.test('run says that the API is working, waits for it, and ends with its message', async (t) => {
+  const { app, work, database } = await useOperations(t);
+  const url = await app.app.listen({ port: 0, host: '127.0.0.1' });
+  t.teardown(() => app.app.server.closeAllConnections());
+  const folder = t.testdir({ 'rows.csv': 'id\n1\n2\n' });
+  const shown = new EventTarget();
+  const view = {
+    show: (_done, _total, words) => shown.dispatchEvent(new Event(words.split(' · ').at(-1))),
+    end() {},
+    say() {},
+  };
+  const [stored, working] = ['2 ready', '2 that the API is working on'].map((words) => once(shown, words));
+  const over = new AbortController();
+  t.teardown(() => over.abort());
+  const options = { ...defaults, url, out: join(folder, 'out.csv') };
+  const running = runFile(join(folder, 'rows.csv'), options, view, over.signal);
+  await stored;
+  await work(accepted);
+  await working;
+  await database.query('update sluice.parked_jobs set due_at = now()');
+  await work(task('failed', { error: { message: 'bad id' } }));
+  const { exitCode, result } = await running;
+  t.equal(exitCode, 1);
+  t.match(result.join('\n'), /2 × api answered 200, for example: bad id/);
 });
 
 function setup() {

@@ -5,6 +5,7 @@ import t, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { expectError } from '../../support/log.ts';
+import { following } from '../../support/operations.ts';
 import { containing, strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
@@ -24,6 +25,8 @@ const api = await useUpstream(thisFile, {
     { path: '/refused', answer: { status: 401, body: JSON.stringify({ message: `Wrong token ${markup}` }) } },
     { path: '/busy', answer: { status: 429, headers: [['Retry-After', '600']] } },
     { path: '/orders', answer: { status: 502 } },
+    { path: '/documents', answer: { status: 202, body: '{"id":0}' } },
+    { path: '/tasks/0', answer: { status: 200, body: '{"status":"busy"}' } },
     { path: '/me', answer: { status: 200, body: JSON.stringify({ user: markup }) } },
   ],
 });
@@ -360,6 +363,30 @@ t.test('a saved upstream keeps its lookups, and the page of a job shows its doub
   await press('Retry…');
   await sees(/1 cancelled call may have taken effect/);
   await page.keyboard.press('Escape');
+});
+
+t.test('a saved upstream keeps its follow rule, and the page of a job says that the API is working', async (t) => {
+  const path = '/admin/upstreams/later';
+  const { rules } = following({ every_s: 0.5, for_s: 7200 });
+  await ask('PUT', path, { base_url: api.url, allow_private_addresses: true, rules });
+  await page.goto(`${url}/#/upstreams/later?edit`);
+  await page.getByRole('heading', { name: 'later' }).waitFor();
+  await page.getByText('More settings').click();
+  const others = field('Other fields, as JSON');
+  const shown = JSON.parse(await others.inputValue());
+  const added = { status: 409, then: 'success' };
+  await others.fill(JSON.stringify({ ...shown, rules: [...shown.rules, added] }));
+  await field('Address').press('Enter');
+  await sees('Saved later.');
+  t.same((await ask('GET', path)).rules, [...rules, added]);
+
+  const item = { idempotency_key: 'document-1', upstream: 'later', path: '/documents', body: {} };
+  const { items } = await ask('POST', '/v1/batches', { items: [item] });
+  await page.goto(`${url}/#/jobs/${items[0].job_id}`);
+  await sees(/accepted 202/);
+  await sees(/Last poll of its operation, .*the API is working/);
+  await ask('POST', '/v1/jobs/cancel', { filter: { upstream: 'later' } });
+  await sees(/the work may go on/);
 });
 
 t.test(

@@ -7,6 +7,20 @@ begin
   return fn.end_jobs(waiting, 'cancelled', 'cancelled', p_now);
 end $$;
 
+-- As fn.cancel_jobs, for the cancel of a batch. p_unaccepted: the jobs that had no operation when the caller
+-- looked. If one has got an operation since, it polls instead.
+create function fn.cancel_unless_accepted(p_jobs uuid[], p_unaccepted uuid[]) returns uuid[] language plpgsql
+set sluice.plan = 'lookups' as $$
+declare
+  waiting fn.waiting_job[] := fn.take_waiting(p_jobs);
+  accepted uuid[] := array(select j.id from sluice.jobs j where j.id = any (p_unaccepted) and j.operation is not null);
+begin
+  perform fn.make_ready(array_agg(w)) from unnest(waiting) w where w.job_id = any (accepted);
+  perform fn.wake_lanes_of(waiting);
+  return fn.end_jobs(array(select w from unnest(waiting) w where w.job_id <> all (accepted)),
+                     'cancelled', 'cancelled', fn.at_us(fn.clock_us()));
+end $$;
+
 -- Marks the running ones of these jobs, so that their settle cancels them instead of returning them. It waits for no
 -- lock, and returns the jobs that are neither marked nor ended.
 create function fn.cancel_after_calls(p_jobs uuid[]) returns uuid[] language plpgsql set sluice.plan = 'lookups' as $$

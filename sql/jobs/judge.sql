@@ -46,7 +46,8 @@ begin
      cross join lateral (select * from sluice.jobs x where x.id = asked.id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from sluice.attempts x where x.job_id = asked.id and x.number = s.calls offset 0) a
       left join lateral (select * from sluice.answers x where x.job_id = asked.id and x.number = s.calls offset 0) b on true
-     where a.status is not null and a.is_erased is null and a.accepted_status is null;
+     where a.status is not null and a.is_erased is null and a.accepted_status is null
+       and a.code is distinct from 'accepted';
 end $$;
 
 -- Locks the jobs of these verdicts, and returns those that have not changed since they were read. A job can be held only while its

@@ -40,7 +40,8 @@ declare
 begin
   with job as materialized (
     select o.*, r.calls, r.failing_since, r.pack_id, j.operation as stored, j.retried_at, j.expires_at,
-           o.concludes is not null and o.next in ('ready', 'scheduled') as returns, j.batch_id
+           o.concludes is not null and o.next in ('ready', 'scheduled') as returns, j.batch_id,
+           r.outcome_unknown and j.sealed_pack is null as had_doubt
       from unnest(own) o
       join sluice.running_jobs r on r.job_id = any (array[o.job_id])
       join sluice.jobs j on j.id = any (array[o.job_id])),
@@ -55,7 +56,8 @@ begin
       from job x where r.job_id = any (array[x.job_id])),
   operation as (
     update sluice.jobs j
-       set operation = x.operation || jsonb_build_object('acceptedAt', p_now, 'failingSince', x.failing_since)
+       set operation = x.operation || jsonb_build_object(
+             'acceptedAt', p_now, 'failingSince', x.failing_since, 'hadDoubt', x.had_doubt)
       from job x where j.id = any (array[x.job_id])),
   attempt as (
     update sluice.attempts a

@@ -7,14 +7,15 @@ language plpgsql as $$
 begin
   perform fn.unblock_after_calls(p_worker, array(select o.job_id from unnest(p_outcomes) o));
   update sluice.attempts a
-     set late_outcome = o.outcome, late_status = o.status, late_at = fn.at_us(fn.clock_us()),
+     set late_outcome = case when o.code = 'accepted' then 'unknown' else o.outcome end,
+         late_status = o.status, late_at = fn.at_us(fn.clock_us()),
          sent_at = coalesce(a.sent_at, a.started_at + o.sent_after_ms * interval '1 millisecond'),
          excerpt = o.excerpt, truncated = coalesce(o.truncated, false), sha256 = decode(o.sha256, 'hex'),
          content_type = o.content_type, headers = o.headers, pack_list = o.pack_list
     from unnest(p_outcomes) o
    where a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.outcome = 'unknown' and a.worker_id = p_worker
      and o.outcome is not null and (o.outcome <> 'unknown' or a.sent_at is null) and a.late_at is null
-     and o.job_id <> all (p_settled);
+     and a.accepted_status is null and o.job_id <> all (p_settled);
   return array(
     select a.job_id from unnest(p_outcomes) o
       join sluice.attempts a

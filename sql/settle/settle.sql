@@ -100,7 +100,8 @@ begin
     select 1 from sluice.workers w where w.id = p_worker and w.lease_expires_at > fn.at_us(fn.clock_us()));
 end $$;
 
--- Stores the bodies that are too long for the rows of their attempts, including the bodies of late responses.
+-- Stores the bodies that are too long for the rows of their attempts, including the bodies of late responses. If a
+-- settle is written again, the end of an operation or an erasure may have removed its body on purpose.
 create function fn.store_bodies(p_worker uuid, p_outcomes fn.outcome[], p_bodies bytea[]) returns void
 language plpgsql as $$
 begin
@@ -109,14 +110,15 @@ begin
     from unnest(p_bodies) with ordinality b (body, nth)
     join unnest(p_outcomes) o on o.body = b.nth
     join sluice.attempts a on a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.worker_id = p_worker
+   where a.accepted_status is null
   union all
-  select q.job_id,
-         case when o.concludes is null then fn.number_of_question()
-              else (select max(a.number) from sluice.attempts a where a.job_id = q.job_id and a.epoch < q.epoch) end,
-         p_bodies[o.body]
+  select q.job_id, coalesce(accepted.number, fn.number_of_question()), p_bodies[o.body]
     from unnest(p_outcomes) o
     join sluice.reconciliations q on q.job_id = any (array[o.job_id]) and q.epoch = o.epoch and q.verdict = o.verdict
-   where o.body is not null and o.verdict is not null
+    left join lateral (select a.number, a.is_erased from sluice.attempts a
+                        where o.concludes is not null and a.job_id = q.job_id and a.epoch < q.epoch
+                        order by a.number desc limit 1 for no key update) accepted on true
+   where o.body is not null and o.verdict is not null and accepted.is_erased is null
       on conflict (job_id, number) do nothing;
 end $$;
 

@@ -28,7 +28,7 @@ export function decideAcceptance(
   if (at === null || isCallback(job)) return null;
   const rule = upstream.rules[at]!;
   const { get } = rule.follow!;
-  const accepted = { ...succeeded(at, null), effect: 'in_doubt', outcomeUnknown: true } as const;
+  const accepted = { ...succeeded(at, null), effect: 'in_doubt', outcomeUnknown: true, code: 'accepted' } as const;
   const address = findAddress(get, answer, job, upstreamOfAccount(upstream, job.account));
   if ('problem' in address) {
     const why = `the API has accepted the call, but ${address.problem}`;

@@ -51,8 +51,15 @@ export function decidePackEnding(
 }
 
 function beforeCall(job: ClaimedJob): ClaimedJob {
-  const { failingAgeMs } = job.operation!;
-  return { ...job, calls: job.calls - 1, failingAgeMs, outcomeUnknown: false, firstSentAgeMs: null, asksFirst: false };
+  const { failingAgeMs, hadDoubt = false } = job.operation!;
+  return {
+    ...job,
+    calls: job.calls - 1,
+    failingAgeMs,
+    outcomeUnknown: hadDoubt,
+    firstSentAgeMs: null,
+    asksFirst: false,
+  };
 }
 
 /** A repeat under the pack's key would only name the same operation. A throttled element waits by itself. */

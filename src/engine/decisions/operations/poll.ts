@@ -10,7 +10,8 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Ending, Follow } from '../../model/definitions/follow.ts';
 import { conditionsOf } from '../../model/definitions/rule.ts';
 import type { ClaimedJob, Operation } from '../../model/jobs/job.ts';
-import { type CallResult, isWithdrawn } from '../../model/jobs/outcome.ts';
+import { type CallResult, isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { matchesLongBody } from '../outcome/long-body.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
 import { findRuling } from '../outcome/rules.ts';
 import {
@@ -47,14 +48,23 @@ function withoutRule(job: SettledJob, what = 'follow rule'): Settlement {
 export function findEnding(operation: Operation, upstream: Upstream, result: CallResult): Ending | null {
   if (result.kind !== 'answered' || result.bodyError !== undefined) return null;
   const { answer } = result;
-  const rules = followOf(operation, upstream)!.rules.map((rule) => ({ ...rule, status: rule.status ?? '2xx' }));
-  const ending = rules[findRuling(rules, answer)?.rule ?? -1];
-  if (ending === undefined) return null;
-  // A class such as "4xx" also matches the refusal of the poll itself, which says nothing about the operation.
-  const { meaning } = readAnswer(answer, upstream, 0);
+  for (const rule of followOf(operation, upstream)!.rules) {
+    if (findRuling([{ ...rule, status: rule.status ?? '2xx', body: undefined }], answer) === null) continue;
+    const matches = rule.body === undefined || matchesLongBody(rule.body, answer);
+    // No later rule decides in place of one that may match.
+    if (matches !== false) return matches && isAboutOperation(rule, answer, upstream) ? rule.then : null;
+  }
+  return null;
+}
+
+/** A broad rule also matches the refusal of the poll itself, which says nothing about the operation. */
+function isAboutOperation(ending: Follow['rules'][number], answer: UpstreamAnswer, upstream: Upstream): boolean {
+  const { meaning, rule } = readAnswer(answer, upstream, 0);
   const isRefused = meaning === 'throttle' || meaning === 'stop' || meaning === 'unavailable';
-  const isMeant = ending.body !== undefined || [ending.status].flat().includes(answer.status);
-  return isRefused && !isMeant ? null : ending.then;
+  if (answer.status > 299) return !isRefused || [ending.status].flat().includes(answer.status);
+  const isContradicted = ending.then === 'success' && rule !== null && meaning !== 'success';
+  const namesValue = Object.values(ending.body ?? {}).some((value) => typeof value !== 'object');
+  return namesValue || !(isRefused || isContradicted);
 }
 
 /** For a poll that has not ended the operation. */

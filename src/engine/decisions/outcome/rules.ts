@@ -10,6 +10,7 @@ import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
 import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
 import { durationMs } from './duration.ts';
+import { matchesLongBody } from './long-body.ts';
 import { msAsRetryAfter, plainNumber } from './retry-after.ts';
 
 /** The wait is stored with the cooldown. A date or a useful number has fewer characters. */
@@ -55,7 +56,10 @@ function matches(rule: Rule, at: number, answer: Judged, countsAs: number): bool
     (matchesStatus(status, answer.status) || matchesStatus(status, countsAs)) &&
     matchesHeaders(rule.header, answer.headers) &&
     matchesContains(rule.contains, answer) &&
-    (rule.body === undefined || matchesBody(rule.body, jsonFor(answer, at)))
+    (rule.body === undefined ||
+      (rule.follow && !answer.events
+        ? matchesLongBody(rule.body, answer) === true
+        : matchesBody(rule.body, jsonFor(answer, at))))
   );
 }
 

@@ -73,8 +73,9 @@ export type ReconcileVerdict = 'applied' | 'absent' | 'throttled' | 'unclear' | 
  * `judged_refusal`: a new judgement says that the API refused the call, although it holds the job.
  * `not_applied`: the response to a pack says that the API has not applied the job's element.
  * `unlisted`: the lists in the response to a pack have no element for the job, so the job has no answer.
+ * `accepted`: a `follow` rule has matched, so the response does not say what became of the work.
  */
-export type AttemptCode = 'stop_probe' | 'unavailable' | 'judged_refusal' | 'not_applied' | 'unlisted';
+export type AttemptCode = 'stop_probe' | 'unavailable' | 'judged_refusal' | 'not_applied' | 'unlisted' | 'accepted';
 
 export interface Settlement {
   readonly next: Next;
@@ -244,7 +245,7 @@ function decideAnswer(
   const { rule, retryAfter, status, unmet } = reading;
   // The API has accepted the call, so it may have taken effect.
   const meaning = unmet !== undefined && isUnsafeMethod(job.method) ? 'hold' : reading.meaning;
-  const brokeOff = bodyTimedOut === true || (bodyError !== undefined && upstream.answers.keep === 'full');
+  const brokeOff = bodyTimedOut === true || (bodyError !== undefined && needsBody(upstream));
   if (meaning === 'success' && !brokeOff) return succeeded(rule, error);
   const answered = {
     answeredWithoutThrottle: true,
@@ -298,6 +299,11 @@ function decideAnswer(
       return { ...withoutAnswer(job, 'rejected', null), ...answered, ...refused, next };
     }
   }
+}
+
+/** The body is the job's answer, or may say that the work has only begun. */
+function needsBody({ answers, rules }: Upstream): boolean {
+  return answers.keep === 'full' || rules.some(({ follow, body, contains }) => follow && (body ?? contains));
 }
 
 /** @param rule null: a plain 401 */

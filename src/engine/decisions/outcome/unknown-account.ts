@@ -25,5 +25,7 @@ export function refuseUnknownAccount(job: ClaimedJob, upstream: Upstream): Settl
 }
 
 function hold(job: ClaimedJob, error: string): Settlement {
-  return { ...spendNothing(job, error), outcome: 'not_sent', next: { kind: 'held', reason: 'unknown_account' } };
+  // The last attempt of a job with an operation must stay the accepted call.
+  const record = job.operation ? ({ reconciliation: 'unclear' } as const) : ({ outcome: 'not_sent' } as const);
+  return { ...spendNothing(job, error), ...record, next: { kind: 'held', reason: 'unknown_account' } };
 }

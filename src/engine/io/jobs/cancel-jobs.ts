@@ -63,16 +63,18 @@ export async function cancelInBatch(database: Database, jobIds: readonly string[
   const cancelled: string[] = [];
   // The second look finds a job that a claim has parked during the first.
   for (let looks = 0; looks < 2 && cancelled.length < jobIds.length; looks++) {
-    const idle = await database.query<{ id: string }>(
-      `select j.id from sluice.jobs j where j.id = any ($1::uuid[]) and (j.operation is null or not ${fn}.is_following(j.id))`,
+    const idle = await database.query<{ id: string; isUnaccepted: boolean }>(
+      `select j.id, j.operation is null as "isUnaccepted" from sluice.jobs j
+        where j.id = any ($1::uuid[]) and (j.operation is null or not ${fn}.is_following(j.id))`,
       [jobIds],
     );
-    cancelled.push(
-      ...(await cancelJobs(
-        database,
-        idle.map(({ id }) => id),
-      )),
-    );
+    const ids = idle.map(({ id }) => id);
+    const unaccepted = idle.filter(({ isUnaccepted }) => isUnaccepted).map(({ id }) => id);
+    const [row] = await inDecision(database, async (client) => {
+      await lockOrdersOf(client, ids);
+      return client.query<{ ids: string[] }>(`select ${fn}.cancel_unless_accepted($1, $2) as ids`, [ids, unaccepted]);
+    });
+    cancelled.push(...row!.ids);
   }
   return cancelled;
 }

@@ -75,6 +75,8 @@ export interface Operation extends NewOperation {
   readonly ageMs: number;
   /** What the job's `failingAgeMs` is if the operation fails. */
   readonly failingAgeMs: number;
+  /** An earlier call has left a doubt, which the failure of this operation does not end. */
+  readonly hadDoubt?: boolean;
 }
 
 /** The last call of a job that the API may have handled. */

@@ -88,7 +88,7 @@ export class RecordApi implements SimulatedApi {
 }
 
 /** An error has an empty list too, which must not count as an absence. */
-function resultOf({ reply }: Fault): CallResult {
+export function resultOf({ reply }: Fault): CallResult {
   if (typeof reply === 'number') return response(reply, { data: [] }, reply === 429 ? { 'retry-after': '20' } : {});
   if (reply === 'page')
     return response(200, '<html><title>Down for maintenance</title></html>', { 'content-type': 'text/html' });

@@ -19,6 +19,13 @@ export interface StoryJob {
   readonly item: Readonly<Record<string, unknown>> & { readonly label: string };
 }
 
+export interface StoryAct {
+  readonly atS: number;
+  readonly what: string;
+  /** true: the user repeats it a second later. */
+  run(): Promise<boolean>;
+}
+
 export interface Story {
   readonly seed: number;
   /** The body of each PUT, by its path below `/admin/`. The jobs go to `upstreams/api`. */
@@ -28,19 +35,22 @@ export interface Story {
   readonly lostLeases?: readonly { readonly request: number; readonly frozenS?: number }[];
   /** When the person cancels the scheduled jobs by mistake, and retries them. */
   readonly cancelsAtS?: readonly number[];
+  readonly acts?: readonly StoryAct[];
+  /** By then, the API has finished each call. Default: 300. */
+  readonly personComesAfterS?: number;
 }
 
 export interface Played {
   /** The results that the application has read for each label, oldest first. */
   readonly results: ReadonlyMap<string, readonly Result[]>;
   readonly trace: readonly string[];
+  /** Sluice's time at second 0. */
+  readonly beginMs: number;
 }
 
 export type Service = Awaited<ReturnType<typeof openService>>;
 
 const untilS = 30 * 86_400;
-/** By then, an API has finished each call. */
-const personComesAfterS = 300;
 const maxVisits = 20;
 
 let nowMs = 0;
@@ -68,22 +78,27 @@ export async function openService(t: Pick<Test, 'teardown'>, store: Claims) {
 }
 
 export async function play(service: Service, story: Story, api: SimulatedApi, person: Person): Promise<Played> {
-  const { jobs, cancelsAtS = [] } = story;
+  const { jobs, cancelsAtS = [], acts = [], personComesAfterS = 300 } = story;
   const definitions = { 'queues/default': {}, ...story.definitions };
   const tenants = [...new Set(jobs.map(({ tenant }) => tenant))];
   const world = await openWorld(service.store, story, api);
   for (const [path, body] of Object.entries(definitions)) await service.send(null, 'PUT', `/admin/${path}`, body);
+  // By the id of the job, because an erased job has no label.
+  const labels = new Map<string, string>();
   for (const tenant of tenants) {
     const own = jobs.filter((job) => job.tenant === tenant);
     for (const atS of new Set(own.map((job) => job.atS))) {
       const items = own
         .filter((job) => job.atS === atS)
         .map(({ item }) => ({ ...item, metadata: { label: item.label } }));
-      world.actAt(atS, `submitted: ${items.map(({ label }) => label)}`, () => submit(service, tenant, items));
+      world.actAt(atS, `submitted: ${items.map(({ label }) => label)}`, async () => {
+        for (const { job_id, index } of await submit(service, tenant, items)) labels.set(job_id, items[index]!.label);
+      });
     }
     for (const atS of cancelsAtS)
       world.actAt(atS, `${tenant} cancels and retries`, () => cancelAndRetry(service, tenant));
   }
+  for (const act of acts) plan(world, act);
   const results = new Map(jobs.map(({ item }) => [item.label, [] as Result[]]));
   const readers = tenants.map((tenant) => feedReader(service, tenant));
   let comesAgain = false;
@@ -91,13 +106,19 @@ export async function play(service: Service, story: Story, api: SimulatedApi, pe
     await world.run(untilS);
     const news: Result[] = [];
     for (const read of readers) news.push(...(await read()));
-    for (const result of news) results.get(result.metadata!.label as string)!.push(result);
+    for (const result of news) results.get(labels.get(result.job_id)!)!.push(result);
     if (!comesAgain && !news.some(({ state }) => state === 'held' || state === 'failed')) break;
     world.actAt(world.nowS + personComesAfterS, 'a person comes', async () => {
       comesAgain = (await person((text) => world.note(text))) === true;
     });
   }
-  return { results, trace: world.trace };
+  return { results, trace: world.trace, beginMs: world.beginMs };
+}
+
+function plan(world: ServiceWorld, act: StoryAct): void {
+  world.actAt(act.atS, act.what, async () => {
+    if (await act.run()) plan(world, { ...act, atS: act.atS + 1 });
+  });
 }
 
 async function openWorld(store: Claims, { seed, lostLeases = [] }: Story, api: SimulatedApi): Promise<ServiceWorld> {
@@ -115,9 +136,10 @@ async function openWorld(store: Claims, { seed, lostLeases = [] }: Story, api: S
   return world;
 }
 
-async function submit({ send }: Service, tenant: string, items: readonly object[]): Promise<void> {
+async function submit({ send }: Service, tenant: string, items: readonly object[]) {
   const batch = await send(tenant, 'POST', '/v1/batches', { defaults: { upstream: 'api' }, items });
   if (batch.counts.accepted !== items.length) throw new Error(`not all were accepted: ${JSON.stringify(batch.items)}`);
+  return batch.items;
 }
 
 function feedReader({ send }: Service, tenant: string): () => Promise<Result[] | 'gone'> {

@@ -223,7 +223,7 @@ export class ServiceWorld {
   }
 
   async #fetchTokens(): Promise<void> {
-    const { leases } = await leaseTokens(this.#database, { max: 1, ofOneUpstream: 1, busy: {} });
+    const { leases } = await leaseTokens(this.#database, { max: slots, ofOneUpstream: slots, busy: {} });
     for (const lease of leases) {
       const deps = this.#depsOfCall();
       const upstream = this.#upstreams.read([lease.upstream]).get('api')!;

@@ -14,6 +14,7 @@ import { isEventStream } from '../../engine/decisions/outcome/event-stream.ts';
 import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/excerpt.ts';
 import { type Reading, readAnswer } from '../../engine/decisions/outcome/meaning.ts';
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
+import { findFollowRule } from '../../engine/decisions/outcome/rules.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settle.ts';
 import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import { messageOfAnswer } from '../../engine/decisions/outcome/upstream-message.ts';
@@ -90,6 +91,8 @@ export async function judgeAnswer(
   if (from !== 'succeeded') {
     // No rule can repair that.
     if (brokeOff(stored)) return 'unchanged';
+    // The API had only accepted the call.
+    if (findFollowRule(rules, answer, status) !== null) return 'unchanged';
     if (rule === null && mayHideErrorEvent(answer, missing)) return 'unclear';
   }
   const isExplained = rule !== null && rule < explainingRules;

@@ -146,3 +146,37 @@ t.test('the cancel of a batch leaves a job whose call is accepted meanwhile', as
   t.same(await cancelInBatch(racing, [store.ids.get('a')]), []);
   t.equal(await store.after(2, task('done')), 'GET a');
 });
+
+t.test('a new follow rule does not let a job succeed that was held for its 202', async (t) => {
+  const { begin, define, job, send } = await useOperations(t, { rules: [{ status: 202, then: 'hold' }] });
+  await begin(document('a'));
+  await define(following());
+  await send(`/v1/batches/${(await job('a')).batch_id}/judge`);
+  t.equal((await job('a')).state, 'held');
+});
+
+t.test('an acceptance that is too long for its condition is no success', async (t) => {
+  const { add, after, job } = await useOperations(t, { rules: [{ body: { '/*': 'queued' }, then: 'follow', follow }] });
+  await add(document('a'));
+  await after(0, response(200, { id: 1, status: 'queued', input: text.repeat(40) }));
+  t.equal((await job('a')).reason, 'following');
+});
+
+t.test('within retry.for_s, a poll that is refused or fails holds no job', async (t) => {
+  const { begin, after, states } = await useOperations(t, { retry: { for_s: 86_400 } });
+  await begin(document('a'));
+  for (const reply of [response(429), response(401), response(502), lost]) t.equal(await after(4000, reply), 'GET a');
+  t.same(await states(), { scheduled: 'a' });
+  await after(400, task('busy'));
+  t.same(await states(), { held: 'a' });
+});
+
+t.test('a job whose acceptance had no address makes its lookup first, also after a cancel', async (t) => {
+  const lookups = [{ method: 'POST', path: '/documents', key: '/name', get: '/documents/{key}' }];
+  const { add, after, act } = await useOperations(t, { lookups });
+  await add(document('a'));
+  await after(0, response(202));
+  await act('a', 'cancel');
+  await act('a', 'retry');
+  t.equal(await after(0, response(404)), 'GET a');
+});

@@ -28,7 +28,13 @@ export function decideAcceptance(
   if (at === null || isCallback(job)) return null;
   const rule = upstream.rules[at]!;
   const { get } = rule.follow!;
-  const accepted = { ...succeeded(at, null), effect: 'in_doubt', outcomeUnknown: true, code: 'accepted' } as const;
+  const accepted = {
+    ...succeeded(at, null),
+    effect: 'in_doubt',
+    outcomeUnknown: true,
+    asksFirst: true,
+    code: 'accepted',
+  } as const;
   const address = findAddress(get, answer, job, upstreamOfAccount(upstream, job.account));
   if ('problem' in address) {
     const why = `the API has accepted the call, but ${address.problem}`;
@@ -39,7 +45,6 @@ export function decideAcceptance(
     next: nextPoll(rule.follow!, 0, requestedDelayMs(readRetryAfter(answer, upstream, context.nowWallMs))),
     // The end of the operation says what the call has spent.
     charge: 'none',
-    asksFirst: true,
     operation: {
       path: address.path,
       base: baseDigestOf(job, upstream),

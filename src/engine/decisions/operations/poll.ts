@@ -11,6 +11,7 @@ import type { Ending, Follow } from '../../model/definitions/follow.ts';
 import { conditionsOf } from '../../model/definitions/rule.ts';
 import type { ClaimedJob, Operation } from '../../model/jobs/job.ts';
 import { type CallResult, isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { tryForMs } from '../outcome/give-up.ts';
 import { matchesLongBody } from '../outcome/long-body.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
 import { findRuling } from '../outcome/rules.ts';
@@ -77,18 +78,22 @@ export function decidePoll(
   const operation = job.operation!;
   const follow = followOf(operation, upstream);
   if (follow === undefined) return withoutRule(job);
+  // A poll that is refused or fails has not seen the operation, so it outlasts an outage as a call does.
+  const patient = { ...follow, for_s: Math.max(follow.for_s, tryForMs(job, upstream) / 1000) };
   if (result.kind !== 'answered') {
     const error = 'error' in result ? result.error : 'the worker lost its lease';
     if (result.kind !== 'lease_expired' && isWithdrawn(result)) return spendNothing(job, null);
     // A crash or a shutdown says nothing about the API, so it holds no job.
     const isOurs = result.kind === 'lease_expired' || (result.kind === 'no_answer' && result.reason === 'aborted');
-    return { ...unclear(job, error), next: nextPoll(follow, isOurs ? 0 : operation.ageMs, null) };
+    return { ...unclear(job, error), next: nextPoll(patient, isOurs ? 0 : operation.ageMs, null) };
   }
   const { answer, bodyError } = result;
   const { meaning, status, retryAfter } = readAnswer(answer, upstream, nowWallMs);
   const askedMs = requestedDelayMs(retryAfter) ?? requestedDelayMs(readRetryAfter(answer, upstream, nowWallMs));
-  const next = nextPoll(follow, operation.ageMs, askedMs);
-  const failed = { ...unclear(job, bodyError ?? `the poll was answered ${status}`), next };
+  const failed = {
+    ...unclear(job, bodyError ?? `the poll was answered ${status}`),
+    next: nextPoll(patient, operation.ageMs, askedMs),
+  };
   if (meaning === 'throttle') {
     return { ...failed, reconciliation: 'throttled', lookup: 'refused', throttle: throttleOf(retryAfter, upstream) };
   }
@@ -96,9 +101,10 @@ export function decidePoll(
   const answered = { ...failed, answeredWithoutThrottle: true };
   if (meaning === 'stop') return { ...answered, lookup: 'refused' };
   if (status >= 500 || bodyError !== undefined) return answered;
-  if (status > 299) return { ...answered, lookup: 'answered' };
+  const next = nextPoll(follow, operation.ageMs, askedMs);
+  if (status > 299) return { ...answered, next, lookup: 'answered' };
   const error = next === heldForOperation ? 'no rule of follow has matched a poll within its for_s' : null;
-  return { ...answered, reconciliation: 'working', lookup: 'answered', error };
+  return { ...answered, next, reconciliation: 'working', lookup: 'answered', error };
 }
 
 function unclear(job: SettledJob, error: string | null): Settlement {

@@ -58,7 +58,8 @@ function matches(rule: Rule, at: number, answer: Judged, countsAs: number): bool
     matchesContains(rule.contains, answer) &&
     (rule.body === undefined ||
       (rule.follow && !answer.events
-        ? matchesLongBody(rule.body, answer) === true
+        ? // A response that may be an acceptance is no success.
+          matchesLongBody(rule.body, answer) !== false
         : matchesBody(rule.body, jsonFor(answer, at))))
   );
 }

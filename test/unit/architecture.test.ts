@@ -81,7 +81,7 @@ t.test('imports go down only', async (t) => {
 /** The folders of the engine, from the bottom. */
 const engineOrder = Object.entries({
   model: 'windows definitions jobs',
-  decisions: 'credentials outcome requests packs items targets definitions reports',
+  decisions: 'credentials outcome requests packs operations items targets definitions reports',
   io: 'definitions windows credentials accounts jobs claim settle reports outbound tokens journal attempt live duties',
 })
   .flatMap(([floor, folders]) => folders.split(' ').map((folder) => `${floor}/${folder}`))

@@ -9,7 +9,6 @@ import { splitQuery } from '../../../system/request/request-rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { NotSent } from '../credentials/fill-secrets.ts';
-import { decidePoll } from '../operations/poll.ts';
 import { maxParsedBytes } from '../outcome/answer-json.ts';
 import { findLookup } from '../outcome/lookup.ts';
 import { decidePathProbe } from '../outcome/path-probe.ts';
@@ -28,13 +27,12 @@ export interface Question {
   readonly keepBytes?: number;
 }
 
-/** null: the job makes its own call. */
+/** For a job that makes no poll. null: it makes its own call. */
 export function questionOf(job: ClaimedJob, upstream: Upstream, sources: RequestSources): Question | null {
   if (job.probesPath) {
     const path = upstream.outage?.probe_path ?? invalidPath('the upstream has no probe_path any more');
     return { path, decide: decidePathProbe };
   }
-  if (job.operation) return { path: job.operation.path, decide: decidePoll };
   if (job.pack || !asksFirst(job, upstream)) return null;
   const lookup = findLookup(job, upstream);
   if (lookup !== null) {

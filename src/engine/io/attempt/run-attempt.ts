@@ -10,7 +10,7 @@ import type { Logger } from '../../../system/logger.ts';
 import type { NotSent } from '../../decisions/credentials/fill-secrets.ts';
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
 import { decideAcceptance } from '../../decisions/operations/accept.ts';
-import { refusePoll } from '../../decisions/operations/poll.ts';
+import { decidePoll, refusePoll } from '../../decisions/operations/poll.ts';
 import { keptBytesOf } from '../../decisions/outcome/answer-body.ts';
 import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import { isEventStream } from '../../decisions/outcome/event-stream.ts';
@@ -138,7 +138,7 @@ async function makeAttempt(
   };
   try {
     const ofAccount = upstreamOfAccount(upstream, job.account);
-    question = questionOf(job, ofAccount, deps);
+    question = operation ? { path: operation.path, decide: decidePoll } : questionOf(job, ofAccount, deps);
     const refused =
       refuseUnknownAccount(job, upstream) ??
       (operation && refusePoll(job, operation, upstream)) ??

@@ -44,11 +44,13 @@ t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
       // A slow machine can only make these two waits longer.
       const waitedMs = probe.arrivedMs - throttled.arrivedMs;
       t.ok(waitedMs >= retryAfterMs, `the next call came ${Math.round(waitedMs)} ms after the 429`);
-      const [first, second] = await database.database.query<{ started_at: Date }>(
-        `select a.* from sluice.attempts a join sluice.jobs j on j.id = a.job_id where j.upstream = $1 order by a.started_at offset 1`,
+      const [refused, first, second] = await database.database.query<{ started_at: Date }>(
+        `select a.* from sluice.attempts a join sluice.jobs j on j.id = a.job_id where j.upstream = $1 order by a.started_at`,
         [name],
       );
-      const aloneUntilMs = first!.started_at.getTime() + answersAfterMs;
+      // After 500 ms, a probe makes room for more calls. If its replica has stalled, it returns unsent and leaves no attempt.
+      const widensAtMs = refused!.started_at.getTime() + retryAfterMs + 500;
+      const aloneUntilMs = Math.min(first!.started_at.getTime() + answersAfterMs, widensAtMs);
       t.ok(second!.started_at.getTime() >= aloneUntilMs, 'no call was admitted before the probe could be answered');
     });
   }

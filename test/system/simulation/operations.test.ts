@@ -4,6 +4,7 @@ import { useClaims } from '../../support/claims.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { drawOperations } from './evidence/operations/draw.ts';
 import { findComplaints, judgeOperations } from './evidence/operations/judge.ts';
+import { bulkEndpoints } from './evidence/operations/scenario.ts';
 import { kindsOfResults } from './service/judge-stories.ts';
 import { openService } from './service/story.ts';
 
@@ -35,6 +36,19 @@ t.test('a pack that takes an hour costs under 50 polls, also if its token expire
   t.strictSame(run.complaints, []);
   t.ok(polls.length < 50, `${polls.length} polls`);
   t.match(findComplaints({ ...run, log: [...run.log, ...polls] }).join(), /^an operation costs \d+ polls in an hour$/);
+});
+
+for (const endpoint of bulkEndpoints) {
+  t.test(`${endpoint}: the erasure of a good or a bad job gives its pack no false result`, async (t) => {
+    const invalid = { flaw: 'invalid' };
+    t.strictSame(await complaintsOf(creates([erased, {}, invalid], { endpoint })), []);
+    t.strictSame(await complaintsOf(creates([{ ...erased, ...invalid }, {}], { endpoint })), []);
+  });
+}
+
+t.test('with lookups, a cancel and a retry do not double a call whose 202 had no address', async (t) => {
+  const job = { faults: [{ reply: 202, isAccepted: true }], act: { kind: 'cancel', afterS: 1, retriesAfterS: 0 } };
+  t.strictSame(await complaintsOf(creates([job], { recovery: 'lookups' })), []);
 });
 
 t.test(`in ${seeds} seeds, the results agree with the API's operations`, async (t) => {

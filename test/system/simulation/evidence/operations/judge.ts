@@ -32,11 +32,20 @@ export function findComplaints(run: Run): string[] {
 function* checkEffect(run: Run, job: number) {
   const { state, at } = resultsOf(run, job).at(-1) ?? {};
   const own = run.operations.filter(({ applied }) => applied.includes(job));
-  if (state === 'failed' && own.length > 0) yield 'has failed, but exists';
-  if (run.scenario.writes === 'create' && own.length > 1) yield `exists ${own.length} times`;
+  const counted = own.filter((operation) => !isOverruled(run, job, operation));
+  if (state === 'failed' && counted.length > 0) yield 'has failed, but exists';
+  if (run.scenario.writes === 'create' && counted.length > 1) yield `exists ${own.length} times`;
   if (state !== 'succeeded') return;
   if (own.length === 0) yield 'has succeeded without its effect';
   else if (own.every(({ endS }) => secondsOf(run, at!) < endS)) yield 'has succeeded before its effect';
+}
+
+/** Without an address, a key or a lookup, a user's retry of an ordinary call is that user's word that it had no effect. */
+function isOverruled(run: Run, job: number, operation: Operation): boolean {
+  const { jobs, endpoint, recovery } = run.scenario;
+  const { atS, act } = jobs[job]!;
+  const isRetried = act?.kind === 'cancel' && operation.atS <= atS + act.afterS;
+  return isRetried && endpoint === 'single' && recovery === 'person' && !isKnown(run, operation);
 }
 
 /** Also for a value, and under an idempotency key, where the records would not show the repeat. */
@@ -76,13 +85,18 @@ function* checkEnd(run: Run, job: number) {
 
 /** Whether the API and the definition have left the job's effect open at this time. */
 function mayNeedPerson(run: Run, job: number, atS: number): boolean {
-  const { jobs, endpoint, recovery, follow, lostLeases } = run.scenario;
+  const { jobs, endpoint, recovery, follow, upstream, lostLeases } = run.scenario;
   const call = callsOf(run, job).findLast((each) => each.atS <= atS);
   const operation = operationsOf(run, job).findLast((each) => each.atS <= atS);
   if (call?.fault?.reply === 202) return true;
   const poll = operation && run.log.findLast((each) => isPollOf(operation, each) && each.atS <= atS);
   if (poll && poll.atS > call!.atS) {
-    if (poll.fault || poll.atS < operation.endS || !operation.report) return atS > operation.atS + (follow?.for_s ?? 0);
+    const isRefused = poll.fault && ![403, 404, 'page'].includes(poll.fault.reply);
+    const forS = Math.max(follow!.for_s, isRefused ? (upstream.retry.for_s ?? 0) : 0);
+    if (poll.fault || poll.atS < operation.endS || !operation.report) return atS > operation.atS + forS;
+    // The key of an erased job is gone, so its error could belong to any job.
+    const isErasedError = (each: number) => jobs[each]!.act?.kind === 'erase' && !operation.applied.includes(each);
+    if (endpoint === 'lists errors by key' && operation.jobs.some(isErasedError)) return true;
     const hasFailed = operation.applied.length === 0 && operation.jobs.length > 1;
     if (hasFailed && endpoint === 'all or nothing, undeclared') return true;
     if (!lostLeases) return false;

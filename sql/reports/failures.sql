@@ -92,7 +92,7 @@ end $$;
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int)
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
                message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int,
-               "isOvertaken" boolean, "retryPolls" boolean)
+               "isOvertaken" boolean, "retryPolls" boolean, "operationEnded" boolean)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 begin
   return query
@@ -117,7 +117,7 @@ begin
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u
              where u.name = j.upstream collate "C" and j.max_attempts is null
                and (u.definition #>> '{retry,max_attempts}' is distinct from '1' or a.effect = 'none')),
-           g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null
+           g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f

@@ -16,6 +16,19 @@ begin
      where (select j.operation from sluice.jobs j where j.id = d.job_id) is not null) x);
 end $$;
 
+create function fn.has_follow_rules() returns boolean language sql stable as $$
+  select exists (select from sluice.upstreams u where u.definition -> 'rules' @> '[{"then": "follow"}]')
+$$;
+
+-- Whether a running job, or one of the next 10,000 scheduled jobs, waits for its operation.
+create function fn.has_following_jobs() returns boolean language plpgsql stable set sluice.plan = 'lookups' as $$
+begin
+  if not fn.has_follow_rules() then return false; end if;
+  return 'following' in (select coalesce(p.reason, '') from sluice.parked_jobs p
+                          where p.due_at is not null order by p.due_at limit 10000)
+      or exists (select from sluice.running_jobs r where fn.is_following(r.job_id));
+end $$;
+
 -- For a job that was held or cancelled before its operation had ended: what is known, and what a retry does.
 -- null for any other job.
 create function fn.operation_message(p_job uuid, p_operation jsonb, p_reason text) returns text

@@ -83,6 +83,7 @@ begin
   return jsonb_build_object(
     'jobs', coalesce(v_same->'jobs', fn.count_ended_and_parked(p_sample->'states')),
     'failures', coalesce(v_failures, (select jsonb_agg(f) from fn.recent_failures(p_now) f), '[]'),
+    'has_following', fn.has_following_jobs(),
     'held', coalesce(v_same->'held', (select jsonb_agg(h) from fn.held_work() h), '[]'),
     'blocking', coalesce(v_same->'blocking', (select jsonb_agg(b) from fn.blocking_work() b), '[]'));
 end $$;

@@ -2,16 +2,22 @@
 -- Each function reads at most 10,000 parked jobs.
 
 -- `outdated` counts the jobs that are no problem, because a later job has set a newer value.
+-- `all_accepted`: the API has accepted the call of each job, so no response was lost.
 create function fn.held_work()
-returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, outdated bigint)
+returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, outdated bigint, all_accepted boolean)
 language sql stable set sluice.plan = 'indexes' as $$
   with held as materialized (
-    select x.job_id, x.lane_id from sluice.parked_jobs x where x.state = 'held' and x.dismissed_at is null
+    select x.job_id, x.lane_id, x.reason, x.calls from sluice.parked_jobs x
+     where x.state = 'held' and x.dismissed_at is null
      order by x.job_id desc limit 10000),
   overtaken as materialized (select * from fn.overtaken(array(select p.job_id from held p)))
-  select l.tenant::text, g.upstream::text, h.is_overtaken, sum(h.jobs)::bigint, sum(h.outdated)::bigint
+  select l.tenant::text, g.upstream::text, h.is_overtaken, sum(h.jobs)::bigint, sum(h.outdated)::bigint,
+         bool_and(h.all_accepted)
     from (select p.lane_id, p.job_id in (select o.job_id from overtaken o) as is_overtaken, count(*) as jobs,
-                 count(*) filter (where p.job_id in (select o.job_id from overtaken o where o.is_outdated)) as outdated
+                 count(*) filter (where p.job_id in (select o.job_id from overtaken o where o.is_outdated)) as outdated,
+                 bool_and(p.reason is not distinct from 'operation_unknown' or (select fn.has_follow_rules()) and (
+                   select a.accepted_status from sluice.attempts a
+                    where a.job_id = p.job_id and a.number = p.calls) is not null) as all_accepted
             from held p group by 1, 2) h
    cross join lateral (select x.tenant, x.group_id from sluice.lanes x where x.id = h.lane_id offset 0) l
    cross join lateral (select x.upstream from sluice.lane_groups x where x.id = l.group_id offset 0) g

@@ -62,13 +62,12 @@ export function explanationLines(job: Job, { waiting_on, failing, pack, cancelle
   ];
   const last = attempts.at(-1);
   if (last !== undefined) {
+    const outcome = reason === 'following' || job.retry_polls ? 'accepted' : last.outcome;
     const text = last.message ?? last.error;
     const said = [text?.startsWith(`${last.status} `) ? null : last.status, text]
       .filter((part) => part != null)
       .join(' ');
-    lines.push(
-      `call ${last.number} at ${last.started_at}: ${last.outcome}${said === '' ? '' : `, ${shortMessage(said)}`}`,
-    );
+    lines.push(`call ${last.number} at ${last.started_at}: ${outcome}${said === '' ? '' : `, ${shortMessage(said)}`}`);
     if (last.pack_id) lines.push(`pack ${last.pack_id}, size ${last.pack_size}`);
   }
   // An earlier release has no such fields.
@@ -76,6 +75,8 @@ export function explanationLines(job: Job, { waiting_on, failing, pack, cancelle
   if (pack) lines.push(pack);
   if (cancelled_in_doubt)
     lines.push(`Its call may have taken effect${job.erased_at ? '' : ', so a retry can apply it twice'}.`);
+  if (state === 'cancelled' && job.retry_polls)
+    lines.push('The API had accepted its call, so the work may go on. A retry polls again.');
   if (failing) lines.push(failing.replace(/\s+/g, ' '));
   if (job.replaced_by !== null) lines.push(`replaced by job ${job.replaced_by}`);
   else if (job.superseded_by) lines.push(`superseded by job ${job.superseded_by}`);

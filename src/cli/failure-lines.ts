@@ -91,18 +91,25 @@ export function isUnsafeToRetry(group: FailureGroup): boolean {
 
 /** `30 × stripe answered 422, for example: VAT id BAD3 is not valid (job 01a2…) [row 17: Ada]`, the most frequent cause first. */
 export function failureLines(groups: readonly FailureGroup[], max = groups.length): string[] {
-  const lines = groups.slice(0, max).map(({ jobs, upstream, reason, status, message, job_id, label, overtaken }) => {
-    const call = status === null ? upstream : `${upstream} answered ${status}`;
+  const lines = groups.slice(0, max).map((group) => {
+    const { jobs, reason, message, job_id, label, overtaken } = group;
     // For a refusal, the message of the upstream is enough.
     const why = [
       reason === 'rejected_by_upstream' && message !== null ? null : reason,
       message && shortMessage(message),
     ];
     const example = jobs > 1 ? ', for example' : '';
-    return `${jobs} × ${overtaken ? 'overtaken, ' : ''}${call}${example}: ${why.filter((part) => part !== null).join(': ')} (job ${job_id})${labelNote(label)}`;
+    return `${jobs} × ${overtaken ? 'overtaken, ' : ''}${whatHappened(group)}${example}: ${why.filter((part) => part !== null).join(': ')} (job ${job_id})${labelNote(label)}`;
   });
   const rest = groups.slice(max).reduce((sum, { jobs }) => sum + jobs, 0);
   return rest === 0 ? lines : [...lines, `${rest} for other reasons`];
+}
+
+function whatHappened({ upstream, state, status, operation_ended }: FailureGroup): string {
+  if (status === null) return upstream;
+  if (!operation_ended) return `${upstream} answered ${status}`;
+  const end = state === 'failed' ? 'but the work failed' : 'and the work ended';
+  return `${upstream} accepted the call, ${end}${status > 299 ? ` with ${status}` : ''}`;
 }
 
 /** What follows the id of a job. A service of an earlier release gives no label. */

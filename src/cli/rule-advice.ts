@@ -76,8 +76,11 @@ export function longerRetryAdvice({ retry, upstream }: FailureGroup, { isLocal }
 }
 
 /** For jobs that are held for an unknown outcome. A run without a service has no lookups. */
-export function lookupAdvice({ state, reason, upstream }: FailureGroup, { isLocal }: AdviceContext): string[] {
-  if (state !== 'held' || reason !== 'outcome_unknown' || isLocal) return [];
+export function lookupAdvice(
+  { state, reason, upstream, operation_ended }: FailureGroup,
+  { isLocal }: AdviceContext,
+): string[] {
+  if (state !== 'held' || reason !== 'outcome_unknown' || operation_ended || isLocal) return [];
   return [
     `If the held calls create records, "lookups" in the definition of ${upstream} lets Sluice decide later ones by itself.`,
   ];

@@ -2020,6 +2020,8 @@ export interface FailureGroup {
   overtaken: boolean;
   /** The jobs are held, and their retry only polls their operations again. Absent: false */
   retry_polls?: boolean;
+  /** The API accepted the call of `job_id`, and `status` is that of the deciding poll. Absent: false */
+  operation_ended?: boolean;
   /** Some of the jobs were cancelled after a call that may have taken effect, and a retry can apply them twice. Absent: false */
   cancelled_in_doubt?: boolean;
   /** Many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that */
@@ -2945,6 +2947,8 @@ export interface ListedCall {
   pack_id?: string | null;
   /** The job has not succeeded, but an attempt may have taken effect */
   outcome_unknown: boolean;
+  /** A retry only polls its operation again. Absent: false */
+  retry_polls?: boolean;
   /** A person has dismissed the job */
   dismissed: boolean;
   /** Another job was submitted in its place */

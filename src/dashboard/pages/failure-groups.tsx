@@ -109,7 +109,7 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
         <Example of={group} />
       </p>
       {isInDoubt && <p>The API may have applied these calls, so they are held until you decide.</p>}
-      {isInDoubt && reason === 'outcome_unknown' && (
+      {isInDoubt && reason === 'outcome_unknown' && !group.operation_ended && (
         <p class="under">
           If they create records, <code>lookups</code> of the upstream lets Sluice decide later ones by itself.
         </p>

@@ -6,7 +6,7 @@
 import type { Database } from '../../db/database.ts';
 import { jobsKind } from '../../db/jobs-kind.ts';
 import { keyRow } from '../../db/key-row.ts';
-import { jobRows, reasonOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { jobRows, reasonOfRows, retryPollsOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import type { CallFilter, ListedCall, Position } from './schemas.ts';
 
 export interface CallDependencies {
@@ -77,8 +77,9 @@ async function lookAt(
   const { candidates, last, matches } = rows[0]!;
   const end = found.at(-1);
   return {
-    items: found.map(({ sort_key, matches, fits, candidates, last, started_at, called_at, ...call }) => ({
+    items: found.map(({ sort_key, matches, fits, candidates, last, started_at, called_at, retry_polls, ...call }) => ({
       ...call,
+      ...(retry_polls && { retry_polls }),
       started_at: started_at.toISOString(),
       called_at: called_at?.toISOString() ?? null,
     })),
@@ -127,7 +128,7 @@ function lookText(isOthers: boolean): string {
                                and (select b.name from sluice.batches b where b.id = i.batch_id) = $10 limit 1), false) as in_named_batch,
              case when job.method in ('POST', 'PATCH') and not job.body_is_text then job.body end as body_json,
              job.headers is not null as has_headers, coalesce(${stateOfRows}, receipt.state) as state,
-             coalesce(${reasonOfRows}, receipt.reason) as reason, ${calls} as attempts,
+             coalesce(${reasonOfRows}, receipt.reason) as reason, ${calls} as attempts, ${retryPollsOfRows} as retry_polls,
              -- A refusal says that the call had no effect.
              coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown, false)
                and done.reason is distinct from 'rejected_by_upstream' and done.state is distinct from 'succeeded' as outcome_unknown,

@@ -32,6 +32,8 @@ export interface FailureGroup {
   readonly isOvertaken: boolean;
   /** They are held because no poll has decided. Jobs without an address have another cause. */
   readonly retryPolls?: boolean | null;
+  /** A poll has decided the last call of `jobId`. */
+  readonly operationEnded?: boolean;
   /** See `cancelled-doubts.ts`. */
   readonly isCancelledInDoubt?: boolean;
 }

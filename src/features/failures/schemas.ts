@@ -73,6 +73,10 @@ const failureGroupSchema = z
       .boolean()
       .optional()
       .describe('The jobs are held, and their retry only polls their operations again. Absent: false'),
+    operation_ended: z
+      .boolean()
+      .optional()
+      .describe('The API accepted the call of `job_id`, and `status` is that of the deciding poll. Absent: false'),
     cancelled_in_doubt: z
       .boolean()
       .optional()
@@ -146,6 +150,7 @@ export function showGroups({ failures, suspects }: Groups): z.output<typeof fail
       overtaken: group.isOvertaken,
       ...(group.isCancelledInDoubt && { cancelled_in_doubt: true }),
       ...(group.retryPolls && { retry_polls: true }),
+      ...(group.operationEnded && { operation_ended: true }),
       rule: throttleRuleFor(group),
       retry: longerRetryFor(group),
     })),

@@ -13,9 +13,11 @@ export interface SentJob extends JobRequest, AskingJob {
   /** For a held job: neither a seal nor a new address keeps its retry from making a lookup. */
   readonly mayLookUp: boolean;
   readonly hasOperation?: boolean;
+  /** A poll has decided its last call, so no response was lost. */
+  readonly operationEnded?: boolean | null | undefined;
 }
 
-export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp'> {
+export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp' | 'operationEnded'> {
   /** What Sluice sends in place of the job's next call. */
   readonly search: 'lookup' | 'reconcile call' | 'poll' | null;
   readonly hasLookup: boolean;
@@ -40,6 +42,7 @@ export function findDoubt(job: SentJob, reason: string | null, upstream: Upstrea
     search: asks ? search : null,
     hasLookup,
     mayLookUp: job.mayLookUp,
+    operationEnded: job.operationEnded,
     risk: repeatRisk(job, upstream),
     isRetryUnsafe: job.outcomeUnknown && isNeverRepeated(job, upstream),
   };
@@ -77,7 +80,8 @@ function operationAdvice(doubt: Doubt | null): string {
   return `${accepted} its result is unknown${doubt.seen === null ? '' : `: ${doubt.seen}`}. A retry polls again with the current rules, and does not repeat the call. If the API has forgotten the operation, look in its records. Then put a receipt, or cancel the job and submit the call under a new key`;
 }
 
-function aboutLookups({ method, seen, hasLookup, mayLookUp }: Doubt): string[] {
+function aboutLookups({ method, seen, hasLookup, mayLookUp, operationEnded }: Doubt): string[] {
+  if (operationEnded && !hasLookup) return ['Its operation has ended, so a retry sends the call again'];
   const saw = seen === null ? [] : [`Its last search: ${seen}`];
   if (hasLookup && !mayLookUp) return saw;
   if (hasLookup) return [...saw, 'A retry makes its lookup first, but sends the call if that proves nothing'];

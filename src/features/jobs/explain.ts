@@ -149,7 +149,11 @@ export function explainWait(facts: WaitFacts): Explanation {
     default: {
       const detail =
         facts.reason === null ? `it has ${facts.state}` : `it has ended as ${facts.state}: ${facts.reason}`;
-      return { runnable: false, position: null, waitingOn: [wait('ended', facts.state, { detail })] };
+      const note =
+        facts.reason === 'cancelled' && facts.doubt?.search === 'poll'
+          ? '. The API had accepted its call, so the work may go on'
+          : '';
+      return { runnable: false, position: null, waitingOn: [wait('ended', facts.state, { detail: detail + note })] };
     }
   }
 }

@@ -77,6 +77,8 @@ async function readSentJob(client: TransactionClient, jobId: string): Promise<Se
   const [job] = await client.query<SentJob>(
     `select job.method, job.path, job.body, job.body_is_text as "bodyIsText", job.supersede, job.asks_first as "asksFirst",
             job.operation is not null as "hasOperation",
+            (select a.accepted_status is not null from sluice.attempts a
+              where a.job_id = job.id order by a.number desc limit 1) as "operationEnded",
             job.key_source as "keySource", job.idempotency_key as "idempotencyKey",
             coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown) as "outcomeUnknown",
             ${fn}.age_ms(

@@ -58,7 +58,7 @@ export async function overviewPlugin(app: FastifyInstance, deps: ProblemDependen
       return {
         at: snapshot.takenAt.toISOString(),
         status: statusOf(problems),
-        summary: summarize(problems, isFresh && !commitsHang ? jobs.ready : null),
+        summary: summarize(problems, isFresh && !commitsHang ? jobs.ready : null, snapshot.has_following),
         problems: shown.map((each) => (each.tenant === null ? { ...each, job_id: hideId(each.job_id) } : each)),
         more_problems: Math.max(0, problems.length - skip - maxProblems),
         jobs,

@@ -76,12 +76,11 @@ export function statusOf(problems: readonly Problem[]): 'action' | 'notice' | 'o
 }
 
 /** @param waiting the number of ready jobs; null: it is not known */
-export function summarize(problems: readonly Problem[], waiting: number | null): string {
+export function summarize(problems: readonly Problem[], waiting: number | null, hasFollowing = false): string {
   const worst = problems.find((each) => each.needs_action) ?? problems[0];
+  const noneReady = hasFollowing ? 'An API is working on accepted calls.' : 'No job is waiting.';
   const queue =
-    waiting === 0
-      ? 'No job is waiting.'
-      : waiting && `${numberOfJobs(waiting)} ${waiting === 1 ? 'is' : 'are'} waiting.`;
+    waiting === 0 ? noneReady : waiting && `${numberOfJobs(waiting)} ${waiting === 1 ? 'is' : 'are'} waiting.`;
   return [worst?.title ?? 'All is well.', queue, worst?.advice].filter(Boolean).join(' ');
 }
 
@@ -191,7 +190,7 @@ function callbackFailing({ first_at: since, status, message, ...group }: EndedJo
 function held(snapshot: Snapshot): Problem[] {
   // Above 1 if there are more held jobs than the snapshot reads.
   const scale = snapshot.jobs.held / snapshot.held.reduce((sum, { jobs }) => sum + jobs, 0);
-  return snapshot.held.flatMap(({ tenant, upstream, is_overtaken, jobs: counted, outdated }) => {
+  return snapshot.held.flatMap(({ tenant, upstream, is_overtaken, jobs: counted, outdated, all_accepted }) => {
     if (counted === outdated) return [];
     const jobs = Math.round((counted - outdated) * scale);
     const title = is_overtaken
@@ -199,7 +198,7 @@ function held(snapshot: Snapshot): Problem[] {
       : `${numberOfJobs(jobs)} for ${upstream} ${jobs === 1 ? 'needs' : 'need'} your decision.`;
     const advice = is_overtaken
       ? `${overtakenAdvice} Until then, they block their keys.`
-      : `${heldAdvice} For creates, "lookups" of the upstream can do that for you.`;
+      : `${heldAdvice}${all_accepted ? '' : ' For creates, "lookups" of the upstream can do that for you.'}`;
     return problem({ kind: 'held', needs_action: true, title, advice, jobs, tenant, upstream, cure: showHeld });
   });
 }

@@ -51,12 +51,15 @@ export interface Snapshot {
   /** Since when jobs lack worker slots, across short cooldowns. Only a stored snapshot has it. */
   readonly slot_waits?: ReadonlyArray<{ queue: string; upstream: string; since: string }>;
   readonly running: ReadonlyArray<Jobs & { readonly calls: number }>;
+  /** See `fn.has_following_jobs`. */
+  readonly has_following: boolean;
   readonly workers: { readonly live: number; readonly slots: number };
   /** Of the last hour. */
   readonly failures: ReadonlyArray<EndedJobs & MaybeOvertaken & { readonly reason: string | null }>;
   /** For these three, see sql/reports/stuck-jobs.sql. */
   readonly held: ReadonlyArray<
-    Pick<JobGroup, 'tenant' | 'upstream' | 'jobs'> & MaybeOvertaken & { readonly outdated: number }
+    Pick<JobGroup, 'tenant' | 'upstream' | 'jobs'> &
+      MaybeOvertaken & { readonly outdated: number; readonly all_accepted: boolean }
   >;
   readonly blocking: ReadonlyArray<JobGroup & MaybeOvertaken & { readonly partition_keys: readonly string[] }>;
   readonly callbacks: readonly EndedJobs[];

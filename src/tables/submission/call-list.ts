@@ -10,6 +10,7 @@ const flags = [
   'isOutcomeUnknown',
   'isHeldForEarlier',
   'isDismissed',
+  'retryPolls',
   'isDeleted',
   // Its key is the key of the row, with the suffix of `repeat`.
   'hasOwnKey',

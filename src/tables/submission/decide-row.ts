@@ -25,6 +25,8 @@ export interface KnownCall {
   /** It was never sent. It is held because the call that it replaced may have taken effect. */
   readonly isHeldForEarlier?: boolean;
   readonly isDismissed?: boolean;
+  /** The API has accepted it, so a retry only polls its operation. */
+  readonly retryPolls?: boolean;
 }
 
 export interface RowFacts {

@@ -278,6 +278,7 @@ function storedCall(listed: ListedCall, key: RowKey | undefined): StoredCall {
     isOutcomeUnknown: listed.outcome_unknown,
     isHeldForEarlier: listed.reason === 'replaced_outcome_unknown',
     isDismissed: listed.dismissed,
+    retryPolls: listed.retry_polls === true,
     isDeleted: listed.method === null,
     isKeyExpiring: listed.key_state === 'expiring',
     isKeyForgotten: listed.key_state === 'forgotten',

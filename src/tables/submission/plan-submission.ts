@@ -16,7 +16,7 @@ import { type Decision, decideRow, mayHaveActed, type RowFacts, type Wishes } fr
 import { keyIn, keyNotSent, rowKeyOf, withKey } from './item-keys.ts';
 import { type GatherOptions, KnownCalls } from './known-calls.ts';
 import { OldAnswers } from './old-answers.ts';
-import { countRow, emptySummary, isSent, type PlanSummary, planNotes, rowWords } from './plan-summary.ts';
+import { countRow, emptySummary, isOnlyPolled, isSent, type PlanSummary, planNotes, rowWords } from './plan-summary.ts';
 import { type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } from './submission.ts';
 
 export interface PlanOptions extends GatherOptions {
@@ -92,7 +92,7 @@ export async function planSubmission(
     countRow(summary, { index, number: calls.numberOf(index), isFirst, call, decision });
     if (isFirst && call !== undefined) addSteps(steps, index, call, decision);
     repeats[index] = repeat;
-    sent[index] = Number(isSent(decision));
+    sent[index] = Number(isSent(decision) && !isOnlyPolled(decision));
     const keepsJob = 'call' in decision;
     isPlain &&= repeat === 0 && (keepsJob ? isNamedByKey(call!) : decision.action === 'send');
     if (!keepsJob) continue;

@@ -21,6 +21,8 @@ export interface PlanSummary {
   /** Unchanged rows that are sent: their call still waits, or an option sends them again. */
   readonly waiting: RowCount;
   readonly resent: RowCount;
+  /** Unchanged rows whose retry makes no call. */
+  readonly polled: RowCount;
   /** Unchanged rows that stay failed, and rows that stay held. */
   readonly failed: RowCount;
   readonly held: RowCount;
@@ -39,7 +41,21 @@ const [maxRows, maxExamples] = [10, 5];
 export function emptySummary(unit: Calls['unit']): PlanSummary {
   const kinds = { unchanged: noRows(), changed: noRows(), new: noRows() };
   const [waiting, resent, failed, held, done, kept] = [noRows(), noRows(), noRows(), noRows(), noRows(), noRows()];
-  return { unit, rows: 0, calls: 0, kinds, waiting, resent, failed, held, done, kept, notSent: {}, firstSent: [] };
+  return {
+    unit,
+    rows: 0,
+    calls: 0,
+    kinds,
+    waiting,
+    resent,
+    polled: noRows(),
+    failed,
+    held,
+    done,
+    kept,
+    notSent: {},
+    firstSent: [],
+  };
 }
 
 export function noRows(): RowCount {
@@ -52,6 +68,10 @@ export function addRow(group: RowCount, number: number): void {
 
 export function isSent({ action }: Decision): boolean {
   return action !== 'answer' && action !== 'keep' && action !== 'report';
+}
+
+export function isOnlyPolled(decision: Decision): boolean {
+  return decision.action === 'retry' && decision.call.retryPolls === true;
 }
 
 interface CountedRow {
@@ -83,6 +103,10 @@ export function countRow(summary: PlanSummary, { index, number, isFirst, call, d
     }
     default:
       decision.action satisfies 'send' | 'replace' | 'continue' | 'retry';
+      if (isOnlyPolled(decision)) {
+        addRow(summary.polled, number);
+        break;
+      }
       if (decision.kind === 'unchanged') addRow(call?.state === 'waiting' ? summary.waiting : summary.resent, number);
       if (isFirst && summary.calls++ < maxExamples) summary.firstSent.push(index);
   }
@@ -112,6 +136,7 @@ export function planNotes(summary: PlanSummary): Sentence[] {
   return [
     ...line(summary.waiting, 'still waits', 'still wait', ' to be sent'),
     ...line(summary.resent, 'is', 'are', ' sent again'),
+    ...line(summary.polled, 'is', 'are', ' only polled again'),
     ...line(summary.done, 'is', 'are', ' recorded as having taken effect'),
     ...line(
       summary.kept,

@@ -31,5 +31,10 @@ export const stateOfRows = `
 export const reasonOfRows = `
   coalesce(done.reason, parked.reason, case when done.job_id is null and job.operation is not null then 'following' end)`;
 
+/** Whether a retry of the job only polls its operation, by the same rows. */
+export const retryPollsOfRows = `
+  job.operation is not null and (done.state = 'cancelled' and done.replaced_by is null
+                                 or parked.state = 'held' and parked.reason <> 'upstream_changed') is true`;
+
 /** Type of `stateOfRows`. */
 export type StoredState = JobState | null;

@@ -70,11 +70,28 @@ export function nextSteps(
       others > 0 && !groups.some(isUnsafeToRetry) && !areAllOvertaken(groups)
         ? ['To send the failed rows again, add --retry.']
         : [],
-    held: held.length > 0 ? [`Held: ${listOf(held)}. ${isOvertaken ? overtakenHeld : heldAdvice}`] : [],
+    held:
+      held.length > 0
+        ? [`Held: ${listOf(held)}. ${isOvertaken ? overtakenHeld : heldAdvice}`, ...vanishedAdvice(groups)]
+        : [],
   };
 }
 
-function isRefusal({ status, reason, rule }: FailureGroup): boolean {
+/** Further polls of a forgotten operation would only hold its row again. */
+function vanishedAdvice(groups: readonly FailureGroup[]): string[] {
+  const [status] = groups
+    .filter(({ retry_polls, overtaken }) => retry_polls && !overtaken)
+    .flatMap(({ message }) => message?.match(/the poll was answered (404|410)/)?.[1] ?? []);
+  if (status === undefined) return [];
+  return [
+    `A poll got a ${status}, so check follow.get. If it is right, the API has forgotten the operation. Add --held-done if the work was done.`,
+    `If a second call does no harm, add {"status":${status},"then":"fail"} to follow.rules. Then --retry-held fails the row, and a run with --retry sends it again.`,
+  ];
+}
+
+function isRefusal({ status, reason, rule, operation_ended }: FailureGroup): boolean {
+  // Such a poll has not found the operation, which says nothing about the row.
+  if (operation_ended && (status === 404 || status === 410)) return false;
   const isAboutTheRow = status !== null && status >= 400 && status < 500 && !notAboutTheRow.includes(status);
   return isAboutTheRow && reason === 'rejected_by_upstream' && rule == null;
 }

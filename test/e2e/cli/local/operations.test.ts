@@ -2,7 +2,7 @@
 import { EventEmitter, once } from 'node:events';
 import t from 'tap';
 import { builtFile } from '../../../support/built.ts';
-import { following } from '../../../support/operations.ts';
+import { follow, following } from '../../../support/operations.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { tableRun } from '../../../support/table-run.ts';
 
@@ -13,6 +13,7 @@ const failed = () => ({ status: 'failed', error: { message: 'no such city' } });
 async function setup(t, rows, task) {
   const api = { task, sent: 0 };
   const run = await tableRun(t, builtFile('main.js'), (id, response, { url }) => {
+    if (url.startsWith('/tasks/') && api.task === null) return response.writeHead(404).end();
     if (url.startsWith('/tasks/')) return response.end(JSON.stringify(api.task(id)));
     api.sent += 1;
     response.writeHead(202).end(JSON.stringify({ id }));
@@ -53,4 +54,19 @@ t.test('after an interrupt or a hold, the run polls again and sends nothing twic
   api.task = done;
   t.match(await run.start([...rule(), '--retry-held']).ended, strictly({ code: 0, stderr: /repeats no call/ }));
   t.equal(api.sent, 3);
+});
+
+t.test('the advice for a vanished operation leads out of the hold', async (t) => {
+  const { run, api } = await setup(t, 1, null);
+  const held = await run.start(rule({ for_s: 0.001 })).ended;
+  const [, advised] = held.stdout.match(/add (\{.*\}) to follow\.rules.*--retry-held.*--retry /);
+  const rules = rule({ rules: [...follow.rules, JSON.parse(advised)] });
+  const polled = await run.start([...rules, '--retry-held']).ended;
+  t.match(polled.stderr, containing('0 new; 0 calls'));
+  t.match(polled.stderr, containing('row 2 is only polled again'));
+  t.match(polled.stdout, containing('add --retry.'));
+  t.equal(api.sent, 1);
+  api.task = done;
+  t.match(await run.start([...rules, '--retry']).ended, strictly({ code: 0, stderr: /row 2 is sent again/ }));
+  t.equal(api.sent, 2);
 });

@@ -1,5 +1,8 @@
 /** What the reports say about a job whose call the API has accepted. */
 import t from 'tap';
+import { explanationLines } from '../../../../src/cli/explain.ts';
+import { failureLines } from '../../../../src/cli/failure-lines.ts';
+import { lookupAdvice } from '../../../../src/cli/rule-advice.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { document, following, task, useOperations } from '../../../support/operations.ts';
@@ -65,8 +68,12 @@ t.test('a held or cancelled job says whether its retry polls or calls again', as
     for (const each of [group, result]) t.match(each.message, containing(message));
     t.same([retry_polls, group.retry_polls ?? false], [name !== 'b', name === 'a']);
     t.notOk(group.cancelled_in_doubt || (await explain(name)).cancelled_in_doubt);
-    if (name !== 'c') t.match((await explain(name)).waiting_on[0].detail, containing(message));
+    t.match((await explain(name)).waiting_on[0].detail, containing(name === 'c' ? 'the work may go on' : message));
+    const lines = explanationLines(await job(name), await explain(name)).join('\n');
+    t.match(lines, containing(message));
+    t.match(lines, containing(name === 'b' ? ': unknown, 202' : ': accepted, 202'));
   }
+  t.match((await read('/admin/overview')).summary, /No job is waiting.*cancel the others\.$/);
 });
 
 t.test('the status of a deciding poll is not taken for a throttle', async (t) => {
@@ -78,4 +85,16 @@ t.test('the status of a deciding poll is not taken for a throttle', async (t) =>
   await begin(...[...'abcdefg'].map((name) => document(name)));
   await after(2, ({ names }) => response(names === 'a' ? 200 : 403));
   t.hasStrict((await batch('a', '/failures')).items, [{ jobs: 6, status: 403, rule: null }]);
+  t.match(failureLines((await batch('a', '/failures')).items)[0], /the work failed with 403/);
+});
+
+t.test('no report proposes lookups for a job that a rule of follow holds', async (t) => {
+  const { begin, after, batch, explain, read, job } = await setup(t);
+  await begin(document('a'), document('b'));
+  await after(2, ({ names }) => task(names === 'a' ? 'odd' : 'busy'));
+  const lines = explanationLines(await job('a'), await explain('a')).join('\n');
+  t.match(lines, /a person decides/);
+  t.notMatch(lines, /lookups|success/);
+  t.same(lookupAdvice((await batch('a', '/failures')).items[0], {}), []);
+  t.match((await read('/admin/overview')).summary, /An API is working on accepted calls.*cancel the others\.$/);
 });

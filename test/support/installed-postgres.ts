@@ -55,7 +55,7 @@ export async function createInstalledPostgres(t: Scope, options: InstalledOption
   const env = { PATH: process.env.PATH, PGHOST: '127.0.0.1', PGPORT: port, PGUSER: 'postgres', PGPASSWORD: password };
   const how = { ...account.ids, cwd: home, env: { ...env, PGDATA: data } };
   const run = async (program: string, ...args: string[]) =>
-    (await promisify(execFile)(join(bin, program), args, how)).stdout;
+    (await promisify(execFile)(join(bin, program), args, { ...how, maxBuffer: 2 ** 28 })).stdout;
 
   const remove = () => {
     process.off('exit', remove);

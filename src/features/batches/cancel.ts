@@ -42,8 +42,9 @@ const cancelOfBatch: JobAction = {
 };
 
 /**
- * Cancels the waiting jobs that the batch created, in steps. Calls and operations in progress end by themselves. Repeating the request is
- * safe and continues an interrupted one. Throws ProblemError `not_found`, or `conflict` if the whole batch has ended.
+ * Cancels the waiting jobs that the batch created, in steps. Calls and operations in progress end by themselves.
+ * Repeating the request is safe and continues an interrupted one.
+ * Throws ProblemError `not_found`, or `conflict` if the whole batch has ended.
  */
 export async function cancelBatch(
   { database, notifyWorkers }: BatchDependencies,

@@ -85,8 +85,10 @@ interface Details {
   no_token: { readonly failures: number; readonly error: string | null };
   /** The newest call that could not be sent. */
   unsent: { readonly error: string };
-  /** `until`: the next probe. `error`: of a call without a response. `room`: the probes that may start now. */
-  /** `has_failing_jobs`, only in the overview: Sluice still tries jobs there, though their next calls may be hours ahead. */
+  /**
+   * `until`: the next probe. `error`: of a call without a response. `room`: the probes that may start now.
+   * `has_failing_jobs`, only in the overview: Sluice still tries jobs there, though their next calls may be hours ahead.
+   */
   outage: Evidence & { readonly error: string | null; readonly room: number; readonly has_failing_jobs?: true };
   cooldown: Evidence;
   /** After a cooldown, or near the end of a reported quota, only `room` more calls may start. `busy`: jobs are due or running. */

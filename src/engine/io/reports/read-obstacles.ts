@@ -16,7 +16,7 @@ export interface Obstacles {
 }
 
 export interface BatchObstacles extends Obstacles {
-  /** `due`: a job of the sample is due. `scheduled`: only such jobs of the sample wait. null: none waits. */
+  /** `due`: a job of the sample is due. Otherwise, one is `following`, or all that wait are `scheduled`. null: none waits. */
   readonly sampled: 'due' | 'following' | 'scheduled' | null;
 }
 

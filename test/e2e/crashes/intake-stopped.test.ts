@@ -69,13 +69,13 @@ async function lockTable(t: Test, { connectionString }: Intake, table: string): 
   };
 }
 
-/** Until so many submissions wait for a lock. A service also reads the tables now and then, for its overview. */
+/** Until so many submissions wait for a lock. The duties of a service can wait too, but they write no keys. */
 function waitForWaiters({ database }: Intake, count: number): Promise<boolean> {
   return eventually(`${count} sessions wait for the table`, async () => {
     const rows = await database.query(
-      `select 1 from pg_stat_activity
-        where datname = current_database() and application_name in ('sluice', 'test') and wait_event_type = 'Lock'
-            and query not like '%refresh_snapshot%'`,
+      `select from pg_stat_activity a join pg_locks l using (pid)
+        where a.datname = current_database() and a.wait_event_type = 'Lock'
+          and l.relation = 'sluice.idempotency_keys'::regclass and l.mode = 'RowExclusiveLock'`,
     );
     return rows.length === count;
   });

@@ -25,6 +25,9 @@ t.test('every metric changes in a scripted run', async (t) => {
     rules: [
       { path: '/busy/*', answer: { status: 429, headers: [['Retry-After', '600']] } },
       { path: '/broken/*', answer: { status: 500 } },
+      { path: '/refuses/*', answer: { status: 401 } },
+      { path: '/later/task', answer: { status: 200 } },
+      { path: '/later/*', answer: { status: 202, headers: [['Location', '/later/task']] } },
       { path: '/slow/*', answer: { gate: 'slow' } },
     ],
   });
@@ -127,6 +130,24 @@ t.test('every metric changes in a scripted run', async (t) => {
   await client.putUpstream('packed', upstream.url, { packs });
   await client.submit('packed', [{ idempotency_key: 'packed', path: '/bulk', body: [1] }]);
   await shows('pack_size_count{upstream="packed"}', 1);
+
+  const follow = { get: '{header:location}', rules: [{ status: 200, then: 'success' }] };
+  await client.putUpstream('later', `${upstream.url}/later`, { rules: [{ status: 202, then: 'follow', follow }] });
+  await submit('later');
+  await shows('polls_total', 1, Infinity);
+
+  t.comment('one of two accounts is refused');
+  await client.putUpstream('shops', `${upstream.url}/refuses`);
+  for (const shop of ['a', 'b'])
+    await client.admin.accounts.put('shops', shop, {
+      base_url: `${upstream.url}/refuses/${shop}`,
+      credentials: { type: 'bearer', token: shop.repeat(20) },
+    });
+  await client.submit(
+    'shops',
+    numberedItems('shop', 5).map((item) => ({ ...item, partition_key: 'a' })),
+  );
+  await shows('account_problems{kind="stopped"}', 1);
 
   await client.admin.upstreams.pause('slow');
   await shows('paused{kind="upstream",name="slow"}', 1);

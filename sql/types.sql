@@ -118,6 +118,16 @@ create type fn.offer as (id int, starts int, weight float8, may_prefetch boolean
 -- A position in the order of a lane.
 create type fn.position as (rank int, seq bigint);
 
+-- The positions from one to another, including both (spans.sql).
+create type fn.span as (first fn.position, last fn.position);
+
+create type fn.mark as (
+  spans fn.span[],
+  unseen xid8[],          -- transactions that were in progress
+  unseen_from xid8,       -- this transaction and all later ones had not ended either
+  server_start timestamptz
+);
+
 -- A ready job that a claim may take.
 create type fn.candidate as (
   at tid, rank int, seq bigint, job_id uuid, cost int, bytes int, costs jsonb, expires_at timestamptz, sealed_pack uuid,
@@ -154,8 +164,6 @@ create type fn.search as (
   has_all boolean,        -- the lane has no other job, and the turn may take all of these
   has_seal boolean,       -- it has read a job of a sealed pack
   sealed fn.pack,         -- for which its only job stands (sealed-packs.sql)
-  after fn.position,      -- where the search began
-  entries_before bigint,  -- fn.entries_read before the search
   retry_at timestamptz    -- it has left jobs that may be able to start then
 );
 
@@ -163,7 +171,7 @@ create type fn.search as (
 -- settle_from: JSON pointers by rate limit, to where the response says what the call has cost. null: it does not say
 -- it.
 create type fn.picked_job as (
-  at tid, rank int, seq bigint, permit_ms float8, charges text, settle_from jsonb, starts_at timestamptz,
+  at tid, permit_ms float8, charges text, settle_from jsonb, starts_at timestamptz,
   probes_path boolean,
   pack fn.pack,           -- that it leads
   pack_id uuid, pack_size int, rides boolean  -- as in running_jobs; fn.with_riding_picks sets them
@@ -416,8 +424,8 @@ declare
 begin
   foreach v_type in array array[
     'fn.booking', 'fn.candidate', 'fn.contest', 'fn.done_job', 'fn.ended', 'fn.flow', 'fn.flow_result', 'fn.gate',
-    'fn.held_window', 'fn.lane_result', 'fn.leased', 'fn.pack', 'fn.picked_job', 'fn.position', 'fn.room',
-    'fn.search', 'fn.slot_shares', 'fn.turn', 'fn.visit', 'fn.waiting_job']::regtype[]
+    'fn.held_window', 'fn.lane_result', 'fn.leased', 'fn.mark', 'fn.pack', 'fn.picked_job', 'fn.position', 'fn.room',
+    'fn.slot_shares', 'fn.turn', 'fn.visit', 'fn.waiting_job']::regtype[]
   loop
     execute (
       select format(

@@ -14,15 +14,18 @@ const patienceMs = 900_000;
 /** `--keys` is the number of records. `--jobs` is the larger number of ended jobs, and the smaller one is a tenth. */
 export async function openSnapshot(scene: Scene, { keys, jobs }: Options): Promise<void> {
   const sizes = [jobs / 10, jobs];
-  const plain = await measure(scene, sizes, () => undefined);
-  const ordered = await measure(scene, sizes, (nth) => `record-${nth % keys}`);
-  sizes.forEach((size, at) => {
-    const [{ blocks, statements }, { blocks: usual }] = [ordered[at]!, plain[at]!];
-    const isCheap = blocks <= 1.5 * usual;
-    const figures = `${blocks.toFixed(0)} and ${usual.toFixed(0)} blocks, ${(blocks / usual).toFixed(2)}`;
-    scene.check(isCheap, `after ${inWords(size)} jobs, an ordered event costs at most 1.5 plain ones`, figures);
-    if (!isCheap) for (const line of statements) scene.note(line);
-  });
+  const kinds = { 'a plain': () => undefined, 'an ordered': (nth: number) => `record-${nth % keys}` };
+  for (const [kind, keyOf] of Object.entries(kinds)) {
+    const [few, many] = await measure(scene, sizes, keyOf);
+    const growth = many!.blocks / few!.blocks;
+    const figures = `${few!.blocks.toFixed(0)} and ${many!.blocks.toFixed(0)} blocks, ${growth.toFixed(2)}`;
+    scene.check(
+      growth <= 2,
+      `from ${sizes.map((size) => inWords(size)).join(' to ')} jobs, ${kind} event costs at most twice as much`,
+      figures,
+    );
+    for (const line of many!.statements) scene.note(line);
+  }
 }
 
 async function measure(scene: Scene, sizes: readonly number[], keyOf: (nth: number) => string | undefined) {

@@ -23,8 +23,6 @@ begin
     taken := fn.nothing_taken(p_shared);
   else
     if visit.windows <> '{}' then visit := fn.yield_to_siblings(visit, t.flow, p_lane); end if;
-    -- The first job of a FIFO lane can return to a position before the mark (search.sql), and so can a ticket.
-    if (t.member).lane_group.fifo or (t.flow).is_live then p_lane.from_until := null; end if;
     taken := fn.take(p_lane, visit.gate, p_shared || visit.windows, p_allowance, t.now_us);
     if (visit.gate).starts_at is not null and taken.picks <> '{}' then
       perform fn.charge_paces(

@@ -13,7 +13,7 @@ declare
 begin
   for x in
     select l.id from sluice.lanes l where l.id = any (lanes) and l.closed_by is not null and l.opens_at > v_soon
-       and exists (select from sluice.ready_jobs r where r.lane_id = l.id)
+       and exists (select from fn.first_jobs(l.id, 1))
   loop
     stalls := stalls + fn.wake_stalled_lane(x.id, v_soon)::int;
   end loop;

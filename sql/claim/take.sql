@@ -66,7 +66,7 @@ begin
       room.windows := fn.charge(room.windows, booking.start_us, price.costs, 1);
     end if;
     picks := picks || fn.new_picked_job(
-      at => job.at, rank => job.rank, seq => job.seq, charges => marks, settle_from => room.settle_from,
+      at => job.at, charges => marks, settle_from => room.settle_from,
       starts_at => fn.at_us(booking.start_us), permit_ms => coalesce(booking.permit_ms, p_gate.permit_ms),
       probes_path => p_gate.probes_path, pack => pack);
     virtual_cost := virtual_cost + price.virtual_cost;
@@ -76,7 +76,6 @@ begin
   if not is_booking then room.windows := fn.charge_starts_now(room.windows, costs, cardinality(picks)); end if;
   -- The memory of the claim is used up. Otherwise this job would be the first of the next turn.
   if fits is not true and bytes > 0 and bytes + job.bytes > p_allowance.bytes then bytes := p_allowance.bytes; end if;
-  if fn.mark_is_due(p_lane, search, p_now_us) then perform fn.move_mark(p_lane, search, picks, p_now_us); end if;
   return fn.new_lane_result(
     picks => picks, costs => costs, windows => room.windows, virtual_cost => virtual_cost, bytes => bytes,
     next_costs => case when fits is not true then price.costs end, can_book => booking.is_for_next_turn,

@@ -143,7 +143,9 @@ declare
 begin
   -- A separate statement, so that it sees jobs that were committed before the lock.
   update sluice.lanes l set opens_at = 'infinity', closed_by = 'empty', closed_name = null, emptied_at = p_now
-   where l.id = any (free) and not exists (select 1 from sluice.ready_jobs r where r.lane_id = l.id);
+   where l.id = any (free) and not exists (
+     select from unnest(fn.spans_by_mark(l.id, l.mark)) s
+      cross join lateral (select from sluice.ready_jobs r where fn.is_between(r, l.id, s.first, s.last) limit 1) r);
   get diagnostics closed = row_count;
   return closed;
 end $$;

@@ -106,7 +106,7 @@ begin
   if limits = '{}' then return null; end if;
   return (
     with next as materialized (
-      (select r.job_id, r.cost from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank, r.seq limit k_max)
+      (select r.job_id, r.cost from fn.first_jobs(p_lane, k_max) r)
       union all
       (select p.job_id, p.cost from sluice.parked_jobs p where p.lane_id = p_lane order by p.seq limit k_max)),
     job as materialized (
@@ -132,7 +132,7 @@ begin
   if n < p_max then return; end if;
   v_last := p_seq;
   if v_last is null then
-    select r.seq into v_last from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank desc, r.seq desc limit 1;
+    select r.seq into v_last from fn.last_job(p_lane) r;
   end if;
   if v_last > v_seen and v_seen > v_first then
     cost := (cost * ((v_last - v_first)::float8 / (v_seen - v_first)))::bigint;

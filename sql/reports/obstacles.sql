@@ -274,5 +274,5 @@ begin
             or exists (select from ((select x.id from sluice.lanes x where x.group_id = g.id and x.closed_by is null limit 100)
                                     union all
                                     (select x.id from sluice.lanes x where x.group_id = g.id and x.closed_by <> 'empty' limit 100)) l
-                        cross join lateral (select from sluice.ready_jobs r where r.lane_id = l.id limit 1) r)));
+                        cross join lateral fn.first_jobs(l.id, 1) r)));
 end $$;

@@ -178,7 +178,8 @@ returns table (queue text, upstream text, seen bigint, eligible_since timestampt
 language plpgsql stable set sluice.plan = 'lookups' as $$
 declare
   k_overdue constant interval := '1 second';
-  v_workers fn.claim_state[] := fn.worker_states(p_now);
+  v_workers fn.claim_state[] := (
+    select fn.worker_states(p_now) from sluice.lane_groups g where g.process_limits <> '{}' limit 1);
   v_drained int[] := array(
     select g.id from sluice.lane_groups g cross join lateral (select x.id from fn.waiting_lanes(g.id, p_now) x limit 1) l
      where g.process_limits <> '{}' and exists (select from fn.worker_findings(v_workers, g, l.id, p_now) f where f."is" = 'process_limit'));
@@ -193,10 +194,10 @@ begin
          (select x.id from sluice.lanes x where x.group_id = g.id and x.closed_by <> 'empty' and x.opens_at < 'infinity'
            order by x.opens_at limit 20)) l
        cross join lateral (
-         (select x.job_id, x.eligible_at from sluice.ready_jobs x where x.lane_id = l.id order by x.rank, x.seq limit 10)
+         select x.job_id, x.eligible_at from fn.first_jobs(l.id, 10) x
          union all
          -- Jobs with a higher priority may be keeping this one waiting.
-         (select x.job_id, x.eligible_at from sluice.ready_jobs x where x.lane_id = l.id order by x.rank desc limit 1)) r
+         select x.job_id, x.eligible_at from fn.last_job(l.id) x) r
       union all
       -- Claims make these jobs ready. Without claims, they are still here.
       (select p.lane_id, p.job_id, p.due_at from sluice.parked_jobs p where p.due_at <= p_now order by p.due_at limit 100)),

@@ -62,7 +62,7 @@ language sql stable set sluice.plan = 'indexes' as $$
             union
             select p.job_id, p.attempts_used from fn.sample_scheduled() p where (select count(*) from parked) = 5000
             union
-            select r.job_id, r.attempts_used from sluice.running_jobs r) w
+            select r.job_id, r.attempts_used from sluice.running_jobs r where r.attempts_used >= 10) w
      cross join lateral (select * from sluice.jobs x where x.id = w.job_id offset 0) j
      where w.attempts_used >= 10 and fn.is_callback(j.key_source, j.idempotency_key) group by 1, 2) c
     left join lateral (select * from sluice.attempts x where x.job_id = c.job_id order by x.number desc limit 1) a on true

@@ -14,7 +14,7 @@ begin
   if v_entries is null then return 1; end if;
   return coalesce((
     select (fn.pack_entry_of(j, v_entries) ->> 'max_items')::int from sluice.jobs j
-     where j.id = (select r.job_id from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank, r.seq limit 1)
+     where j.id = (select r.job_id from fn.first_jobs(p_lane, 1) r)
   ), 1);
 end $$;
 

@@ -28,7 +28,7 @@ create function fn.waiting_lanes(p_group int, p_now timestamptz) returns setof s
   select l.* from ((select * from sluice.lanes x where x.group_id = p_group and x.closed_by is null limit 1000)
                    union all
                    (select * from sluice.lanes x where x.group_id = p_group and x.closed_by <> 'empty' and x.opens_at <= p_now limit 1000)) l
-   cross join lateral (select from sluice.ready_jobs r where r.lane_id = l.id limit 1) r where not fn.is_live(l.tenant)
+   cross join lateral fn.first_jobs(l.id, 1) r where not fn.is_live(l.tenant)
   union all
   select l.* from fn.lanes_by_id(array(select p.lane_id from sluice.parked_jobs p where p.due_at <= p_now order by p.due_at limit 100)) l
    where l.group_id = p_group
@@ -151,7 +151,7 @@ end $$;
 create function fn.recent_call_s(l sluice.lanes) returns float8 language plpgsql stable as $$
 declare
   k_max constant int := 100;
-  v_head uuid := (select r.job_id from sluice.ready_jobs r where r.lane_id = l.id order by r.rank, r.seq limit 1);
+  v_head uuid := (select r.job_id from fn.first_jobs(l.id, 1) r);
   v_jobs uuid[] := array(
     select d.job_id from (select x.job_id, x.state from sluice.done_jobs x where x.job_id < v_head order by x.job_id desc limit k_max) d
      where d.state = 'succeeded'

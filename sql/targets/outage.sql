@@ -25,11 +25,9 @@ begin
          case when j.failing_since is null then '-infinity'
               when fn.has_rare_probes(t) and j.calls < 4 then j.eligible_at + 9 * (j.eligible_at - j.failing_since) end
     into rank, seq, at
-    from ((select * from sluice.ready_jobs r where r.lane_id = p_lane
-            order by r.rank, r.seq limit case when p_is_fifo then 1 else 500 end)
+    from (select * from fn.first_jobs(p_lane, case when p_is_fifo then 1 else 500 end)
           union all
-          (select * from sluice.ready_jobs r where r.lane_id = p_lane and not p_is_fifo
-            order by r.rank desc, r.seq desc limit 1)) j
+          select * from fn.last_job(p_lane) where not p_is_fifo) j
    order by 3, 1, 2
    limit 1;
 end $$;

@@ -97,8 +97,7 @@ begin
            where t.partition_key <> '' and x.group_id = g.id and x.partition_key = btrim(t.partition_key)
              and coalesce(x.closed_by, 'probing') = 'probing' limit k_max_lanes)) l
        cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
-       cross join lateral (select y.job_id, row_number() over (order by y.rank, y.seq) as nth from sluice.ready_jobs y
-                            where y.lane_id = l.id order by y.rank, y.seq limit k_max_jobs) j
+       cross join lateral (select y.job_id, row_number() over () as nth from fn.first_jobs(l.id, k_max_jobs) y) j
        where g.upstream = t.name and coalesce(g.closed_by, '') not like '%paused' and r.scope = t.partition_key
          and not fn.lacks_room_until(g, l.tenant, l.partition_key, p_reset))
     select n, coalesce((select max(x.cost) from next x where x.nth <= n), 1) from generate_series(1, k_max_jobs) n;

@@ -70,7 +70,7 @@ begin
     return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key);
   end if;
   if t.upstream is null or was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
-  select r.job_id into v_job from sluice.ready_jobs r where r.lane_id = l.id order by r.rank, r.seq limit 1;
+  select r.job_id into v_job from fn.first_jobs(l.id, 1) r;
   if not found then return fn.open_gate(); end if;
   select * into t from sluice.tokens x where x.upstream = t.upstream and x.partition_key = t.partition_key for no key update skip locked;
   if not found then return case when was_usable then fn.open_gate() else fn.busy_gate() end; end if;

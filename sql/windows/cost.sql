@@ -32,8 +32,7 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   j fn.candidate;
 begin
-  select x.job_id, x.cost into j.job_id, j.cost
-    from sluice.ready_jobs x where x.lane_id = p_lane and (x.expires_at is null or x.expires_at > v_now) order by x.rank, x.seq limit 1;
+  select x.job_id, x.cost into j.job_id, j.cost from fn.first_jobs(p_lane, 1, v_now) x;
   select y.costs, y.asks_first into j.costs, j.asks_first from sluice.jobs y where y.id = j.job_id;
   return case when found then fn.costs_of(j, p_windows) end;
 end $$;

@@ -74,10 +74,8 @@ declare
   k_max_packed_jobs constant int := 10000;
   pack_size int := fn.next_pack_size(p_group, p_lane.id);
 begin
-  calls := (select ceil(count(*)::float8 / pack_size) from (
-              select from sluice.ready_jobs r where r.lane_id = p_lane.id order by r.rank, r.seq
-               limit least(p_max_calls::bigint * pack_size,
-                           case when p_group.fifo then 1 when pack_size > 1 then k_max_packed_jobs end)) x);
+  calls := (select ceil(count(*)::float8 / pack_size) from fn.first_jobs(p_lane.id, least(
+    p_max_calls::bigint * pack_size, case when p_group.fifo then 1 when pack_size > 1 then k_max_packed_jobs end)));
   foreach rule in array fn.rules_of(fn.obeyed_limits(fn.is_live(p_lane.tenant), p_group.shared_limits || p_group.partition_limits)) loop
     calls := least(calls, rule.max_in_flight);
     select * into state from sluice.rate_windows w

@@ -33,6 +33,7 @@ export const sluice = pgSchema('sluice');
 
 const bytea = customType<{ data: Buffer }>({ dataType: () => 'bytea' });
 const xid = customType<{ data: string }>({ dataType: () => 'xid' });
+const xid8 = customType<{ data: string }>({ dataType: () => 'xid8' });
 const oid = customType<{ data: number }>({ dataType: () => 'oid' });
 /** Text compared code point by code point, whatever the database's locale. */
 const exactText = customType<{ data: string }>({ dataType: () => 'text COLLATE "C"' });
@@ -392,7 +393,9 @@ export const lanes = sluice.table(
     closedName: text('closed_name'),
     /** Since when the lane has no due jobs. Written by the claim that found it empty. */
     emptiedAt: instant('emptied_at'),
-    /** Until `fromUntil`, claims begin after this job: everything before it was taken. See sql/claim/search.sql. */
+    /** Where its ready jobs are, while dead entries make searches long (sql/claim/spans.sql). */
+    mark: jsonb('mark'),
+    /** Only version 1.1.0 uses these three. */
     fromRank: integer('from_rank'),
     fromSeq: bigint('from_seq', { mode: 'number' }),
     fromUntil: instant('from_until'),
@@ -972,9 +975,13 @@ export const readyJobs = sluice.table(
     ...ledger(),
     reconcileFailures: reconcileFailures(),
     failingSince: failingSince(),
+    /** The transaction that made it ready (sql/claim/spans.sql). As a default, older versions fill it too. */
+    writtenBy: xid8('written_by').default(sql`pg_current_xact_id()`),
   },
   (t) => [
     primaryKey({ name: 'ready_jobs_pkey', columns: [t.laneId, t.rank, t.seq] }),
+    // The condition keeps the planner from using this index for other searches in a lane.
+    index('ready_jobs_written').on(t.laneId, t.writtenBy).where(sql`${t.writtenBy} is not null`),
     index('ready_jobs_expiry').on(t.expiresAt).where(sql`${t.expiresAt} is not null`),
     index('ready_jobs_failing_since').on(t.failingSince).where(sql`${t.failingSince} is not null`),
   ],
@@ -1015,7 +1022,13 @@ export const runningJobs = sluice.table(
     reconcileFailures: reconcileFailures(),
     failingSince: failingSince(),
   },
-  (t) => [index('running_jobs_counted').on(t.groupId, t.laneId).where(sql`${t.counted}`)],
+  (t) => [
+    index('running_jobs_counted').on(t.groupId, t.laneId).where(sql`${t.counted}`),
+    // For `fn.failing_work` and `fn.failing_callbacks`. While a snapshot is open, the table has many dead rows.
+    index('running_jobs_failing')
+      .on(t.failingSince)
+      .where(sql`${t.failingSince} is not null or ${t.attemptsUsed} >= 10`),
+  ],
 );
 
 /**

@@ -17,7 +17,7 @@ export interface Release {
 }
 
 export const release1_1: Release = { name: '1.1.0', programVersion: 62 };
-export const release1_2: Release = { name: '1.2.0', programVersion: 71 };
+export const release1_2: Release = { name: '1.2.0', programVersion: 72 };
 
 interface OlderWorker {
   readonly id: string;

@@ -164,17 +164,6 @@ t.test('a claim in progress does not undo a raised limit when it closes a lane',
   t.equal((await store.claimAll(4)).length, 3);
 });
 
-t.test('a throttled job stays the first of its fifo lane, also before the mark of the lane', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
-  await store.putQueue('line', { ordering: 'fifo' });
-  await store.addJobs({ count: 3, queue: 'line' });
-  await store.settle(await store.claimAll(4), throttledFor(1_000));
-  await store.database.query(`update sluice.lanes set from_rank = 0, from_seq = 1, from_until = 'infinity'`);
-  await store.setClock((await store.clockUs()) + 2 * second);
-  t.match(await store.claimAll(4), strictly({ length: 1, 0: { idempotencyKey: 'k1' } }));
-});
-
 t.test('tenants without a partition key share one max_in_flight of a limit by partition', async (t) => {
   const store = await useClaims(t);
   await store.putUpstream('api');

@@ -69,7 +69,7 @@ const kept = {
     history_writers: 'writer',
     jobs: 'key_source method costs',
     lane_groups: 'shared_limits partition_limits process_limits last_tenant closed_by closed_name',
-    lanes: 'closed_by closed_name',
+    lanes: 'closed_by closed_name mark',
     ordered_jobs: 'refusals',
     paces: 'control',
     packs: 'costs',
@@ -89,7 +89,8 @@ const kept = {
 const keptInEveryTable = ['tenant', 'upstream', 'queue', 'partition_key'];
 
 /** A type that is not listed here counts as text. */
-const withoutText = /^(boolean|smallint|integer|bigint|double precision|uuid|xid|oid|timestamp with time zone)(\[\])?$/;
+const withoutText =
+  /^(boolean|smallint|integer|bigint|double precision|uuid|xid8?|oid|timestamp with time zone)(\[\])?$/;
 
 t.test('each column that can hold text is either erased or kept', async (t) => {
   const tables = Object.values(schema).filter((each) => each instanceof PgTable);

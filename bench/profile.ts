@@ -21,8 +21,9 @@ const values = new Command('bench/profile.ts')
   .option('--jobs <number>', 'jobs of one run', wholeNumber(1_000), 40_000)
   .option('--slots <number>', 'calls at once', wholeNumber(1), 64)
   .option('--window', 'under a rate limit far above the speed')
+  .option('--in-flight', 'under a `max_in_flight` as high as the slots')
   .parse()
-  .opts<{ jobs: number; slots: number; window?: true }>();
+  .opts<{ jobs: number; slots: number; window?: true; inFlight?: true }>();
 const { jobs } = values;
 const warmUpJobs = 10_000;
 const longestMinutes = 8;
@@ -59,6 +60,9 @@ async function drain(stage: Stage, name: string, { profile, statements }: { prof
   await declareUpstream(intake.url, 'api', upstream.url);
   if (values.window) {
     await declareRateLimit(intake.url, 'far-above', { limit: 1_000_000, per: 1, upstreams: ['api'] });
+  }
+  if (values.inFlight) {
+    await declareRateLimit(intake.url, 'in-flight', { limit: null, max_in_flight: values.slots, upstreams: ['api'] });
   }
   const drained = { target, service: intake.url, servicePid: worker.pid, upstream, name: 'api' };
   await drainOnce({ ...drained, label: 'warm', count: warmUpJobs });

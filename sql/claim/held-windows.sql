@@ -93,17 +93,27 @@ declare
   gate fn.gate := fn.open_gate();
   r sluice.rate_limits;
   w sluice.rate_windows;
+  v_wanted_ms float8;
 begin
   for i in 1 .. cardinality(p_held) loop
     r := p_held[i].rule;
     w := p_held[i].state;
     continue when r.scope = 'process';
     if fn.is_window_paused(w, r) then return fn.closed_gate('infinity', 'window', r.name); end if;
-    gate.permit_ms := least(gate.permit_ms, fn.window_permit_ms(w, r, p_now_us, p_wanted_ms));
+    v_wanted_ms := greatest(p_wanted_ms, fn.bulk_permit_ms(w, r, p_now_us));
+    gate.permit_ms := least(gate.permit_ms, fn.window_permit_ms(w, r, p_now_us, v_wanted_ms));
     if r."limit" is not null then gate.ends_us := least(gate.ends_us, fn.window_ends_us(w, r, p_now_us)); end if;
   end loop;
   return gate;
 end $$;
+
+-- Long permits let a worker make few, large claims. They leave quota unused only in a window that fills, so a busy
+-- sliding window gives them while it is far from full. null: it does not.
+create function fn.bulk_permit_ms(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint) returns float8
+language sql stable as $$
+  select case when r.algorithm = 'sliding_window' and r."limit" >= 10000 and w.used between 256 and r."limit" / 2
+               and not fn.returns_margins(w, fn.at_us(p_now_us)) then 250::float8 end
+$$;
 
 -- When the window has room for this cost; infinity: never.
 create function fn.opens_at(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint, p_cost bigint)

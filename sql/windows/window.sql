@@ -145,7 +145,8 @@ declare
   v_charged_us bigint := fn.window_charged_us(r, now_us, permit_ms);
 begin
   if r."limit" is null then return w; end if;
-  w.permit_ms := ceil(permit_ms);
+  -- While a sliding window has a later charge, an earlier permit can outlast this one.
+  w.permit_ms := greatest(ceil(permit_ms), case when (w.head + 1) * w.width_us > v_charged_us then w.permit_ms end);
   return fn.window_add(w, r, v_charged_us, cost);
 end $$;
 

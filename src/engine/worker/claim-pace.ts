@@ -21,7 +21,7 @@ const extraWait = { msPerThousand: 15, longestMs: 80 };
 /** The speed of calls is measured over enough calls, so that two slow calls that end together do not look like fast ones. */
 const sample = { calls: 16, shortestMs: 10, longestMs: 500 };
 
-/** What it costs to prefetch a job. `holds_quota`: it has a permit. `unsafe`: see `unsafe-to-repeat.ts`. */
+/** What it costs to prefetch a job. `holds_quota`: it has a short permit. `unsafe`: see `unsafe-to-repeat.ts`. */
 export type PrefetchCost = 'cheap' | 'holds_quota' | 'unsafe';
 
 /** The calls of a group of lanes. */
@@ -92,6 +92,21 @@ export class ClaimPace {
   /** How long a job without a rate limit may wait for its slot. It holds no quota, so it gets twice the time. */
   unlimitedMs(groupId: number): number {
     return 2 * (this.permitMs + extraWaitMs(this.#groups.get(groupId)));
+  }
+
+  /** Whether a job with this permit can wait for its slot about as long as a job without one. */
+  isLong(permitMs: number): boolean {
+    return permitMs >= this.permitMs + extraWait.longestMs + marginMs;
+  }
+
+  /**
+   * How long an outcome that frees a place under `max_in_flight` should wait for the other calls of its group. Each write and
+   * its claim delay the next ones, so it waits if those calls end within the time of both.
+   */
+  gatherMs(groupId: number): number {
+    const { calls, speed } = this.#activity(groupId);
+    const ms = Math.min(marginMs, 2 * this.#claimMs);
+    return calls > 0 && calls <= speed * ms ? ms : 0;
   }
 
   /** The groups that had calls lately. While a distant database works on a claim, they may have no job. */

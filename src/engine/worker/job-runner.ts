@@ -114,7 +114,8 @@ export class JobRunner {
   /** The speed of calls counts from here, so a booked wait does not make them look slow. */
   #begin(call: ClaimedCall): void {
     call.phase = 'calling';
-    this.#parts.pace.started(call.job.groupId, prefetchCostOf(call));
+    const { pace } = this.#parts;
+    pace.started(call.job.groupId, prefetchCostOf(call, pace));
   }
 
   #isReleased(release: Promise<boolean>): Promise<boolean> {
@@ -125,7 +126,7 @@ export class JobRunner {
   }
 }
 
-function prefetchCostOf({ job, isUnsafe }: ClaimedCall): PrefetchCost {
+function prefetchCostOf({ job, isUnsafe }: ClaimedCall, pace: ClaimPace): PrefetchCost {
   if (isUnsafe) return 'unsafe';
-  return job.permitMs === null ? 'cheap' : 'holds_quota';
+  return job.permitMs === null || pace.isLong(job.permitMs) ? 'cheap' : 'holds_quota';
 }

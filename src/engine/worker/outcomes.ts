@@ -72,8 +72,8 @@ export class Outcomes {
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
     const keepsSlot = call.isUnsafe || stopsOthers(row);
     const isUrgent = keepsSlot || job.counted || job.isOrdered === true;
-    const waitMs = isUrgent ? 0 : this.#mayWaitMs(call, row);
-    if (waitMs > 0) settler.defer(row, waitMs);
+    const waitMs = this.#mayWaitMs(call, row, isUrgent);
+    if (waitMs > 0) settler.defer(row, waitMs, isUrgent);
     else settler.add(row, isUrgent);
     if (logger.isLevelEnabled('debug')) this.#logAttempt(call, row);
     if (keepsSlot) calls.keepUntilWritten(call);
@@ -122,10 +122,12 @@ export class Outcomes {
   }
 
   /** Outcomes are written together if more will follow soon, unless other calls may depend on them. */
-  #mayWaitMs({ kind, permit }: ClaimedCall, { next, costs, outage }: SettleRow): number {
-    const { valve, calls, settler } = this.#parts;
+  #mayWaitMs({ kind, job, permit }: ClaimedCall, row: SettleRow, isUrgent: boolean): number {
+    const { valve, calls, pace, settler } = this.#parts;
+    const { next, costs, outage } = row;
     const isOpen = (valve?.maxJobs ?? Infinity) === Infinity;
     if (kind !== 'job' || next.kind !== 'done' || costs !== null || outage !== null || !isOpen) return 0;
+    if (isUrgent) return job.counted && !stopsOthers(row) ? pace.gatherMs(job.groupId) : 0;
     if (permit.isBooked) return beatMs;
     const gatherMs = calls.unfinished >= gather.calls ? gather.ms : 0;
     return settler.unwritten < manyRows ? Math.max(gatherMs, fewWritesMs - settler.sinceWriteMs) : gatherMs;

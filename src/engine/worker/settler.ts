@@ -132,7 +132,8 @@ export class Settler {
   }
 
   /** Keeps an outcome for the next write, but no longer than `maxMs`. */
-  defer(row: SettleRow, maxMs: number): void {
+  defer(row: SettleRow, maxMs: number, urgent = false): void {
+    if (urgent) this.#hurry.set();
     this.#keep(row, this.#options.clock.monotonicMs() + maxMs);
   }
 

@@ -115,3 +115,22 @@ t.test('calls that were never made do not make a group look fast', async (t) => 
   for (let call = 0; call < 32; call += 1) pace.ended(groupId, false);
   t.equal(pace.prefetch(groupId), 0);
 });
+
+t.test('an outcome waits for the other calls of its group only if they are about to end', async (t) => {
+  const gatherMs = (callMs, othersInFlight) => {
+    const time = { nowMs: 0 };
+    const pace = new ClaimPace({ ...systemClock, monotonicMs: () => time.nowMs });
+    pace.claimed(4);
+    for (let round = 0; round < 20; round += 1) {
+      for (let call = 0; call < 32; call += 1) pace.started(groupId, 'cheap');
+      time.nowMs += callMs;
+      for (let call = 0; call < 32; call += 1) pace.ended(groupId);
+      pace.prefetch(groupId);
+    }
+    for (let call = 0; call < othersInFlight; call += 1) pace.started(groupId, 'cheap');
+    return pace.gatherMs(groupId);
+  };
+  t.equal(gatherMs(5, 31), 8);
+  t.equal(gatherMs(5, 0), 0, 'the last outcome');
+  t.equal(gatherMs(250, 4), 0, 'slow calls');
+});

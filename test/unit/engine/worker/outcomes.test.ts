@@ -5,7 +5,14 @@ import { systemClock } from '../../../../src/system/clock.ts';
 import { settleRow } from '../../../support/claims.ts';
 
 /** The milliseconds that the settler may keep the outcome of one call. */
-function waitOf({ sinceWriteMs = 30, unwritten = 0, job = {}, isUnsafe = false, row = {} }): number | undefined {
+function waitOf({
+  sinceWriteMs = 30,
+  unwritten = 0,
+  job = {},
+  isUnsafe = false,
+  row = {},
+  gatherMs = 0,
+}): number | undefined {
   let waitMs: number | undefined;
   const nothing = () => undefined;
   const outcomes = new Outcomes({
@@ -13,6 +20,7 @@ function waitOf({ sinceWriteMs = 30, unwritten = 0, job = {}, isUnsafe = false, 
     logger: { isLevelEnabled: () => false },
     journal: { callEnded: nothing },
     calls: { unfinished: 1, remove: nothing, keepUntilWritten: nothing },
+    pace: { gatherMs: () => gatherMs },
     settler: {
       sinceWriteMs,
       unwritten,
@@ -40,4 +48,9 @@ t.test('an outcome on which another call depends, or whose repeat is unsafe, is 
   t.equal(waitOf({ job: { counted: true } }), 0);
   t.equal(waitOf({ isUnsafe: true }), 0);
   t.equal(waitOf({ row: { next: { kind: 'ready' } } }), 0);
+});
+
+t.test('under a limit on calls in flight, only an ended job waits for calls that are about to end', async (t) => {
+  t.equal(waitOf({ job: { counted: true }, gatherMs: 8 }), 8);
+  t.equal(waitOf({ job: { counted: true }, gatherMs: 8, row: { next: { kind: 'ready' } } }), 0);
 });

@@ -123,6 +123,7 @@ create type fn.span as (first fn.position, last fn.position);
 
 create type fn.mark as (
   spans fn.span[],
+  rest_from int,          -- from this rank on, jobs can be anywhere; null: the spans hold all that it saw
   unseen xid8[],          -- transactions that were in progress
   unseen_from xid8,       -- this transaction and all later ones had not ended either
   server_start timestamptz

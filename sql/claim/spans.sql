@@ -7,12 +7,20 @@
 --
 -- The functions that read are stable, so that the spans and the jobs come from one snapshot.
 
+-- Only a claim renews a mark, so a closed lane can have any number of jobs that its mark has not seen. From so many on,
+-- other readers ignore the mark.
+create function fn.max_unseen() returns int language sql immutable as $$
+  select 2000
+$$;
+
 -- The first jobs of a lane, in their order. p_now: leaves out the jobs that have expired by then.
-create function fn.first_jobs(p_lane bigint, p_max bigint, p_now timestamptz default null)
-returns setof sluice.ready_jobs language plpgsql stable rows 10 set sluice.plan = 'indexes generic no_bitmaps' as $$
+create function fn.first_jobs(
+  p_lane bigint, p_max bigint, p_now timestamptz default null, p_max_unseen int default fn.max_unseen()
+) returns setof sluice.ready_jobs language plpgsql stable rows 10 set sluice.plan = 'indexes generic no_bitmaps' as $$
 begin
   return query
-    select r.* from unnest((select fn.spans_by_mark(l.id, l.mark) from sluice.lanes l where l.id = p_lane)) s
+    select r.*
+      from unnest((select fn.spans_by_mark(l.id, l.mark, p_max_unseen) from sluice.lanes l where l.id = p_lane)) s
      cross join lateral (select * from sluice.ready_jobs x
                           where fn.is_between(x, p_lane, s.first, s.last) and (x.expires_at <= p_now) is not true
                           order by x.rank, x.seq limit p_max) r
@@ -23,47 +31,61 @@ create function fn.last_job(p_lane bigint)
 returns setof sluice.ready_jobs language plpgsql stable rows 1 set sluice.plan = 'indexes generic no_bitmaps' as $$
 begin
   return query
-    select r.* from unnest((select fn.spans_by_mark(l.id, l.mark) from sluice.lanes l where l.id = p_lane)) s
+    select r.*
+      from unnest((select fn.spans_by_mark(l.id, l.mark, fn.max_unseen()) from sluice.lanes l where l.id = p_lane)) s
      cross join lateral (select * from sluice.ready_jobs x where fn.is_between(x, p_lane, s.first, s.last)
                           order by x.rank desc, x.seq desc limit 1) r
      order by r.rank desc limit 1;
 end $$;
 
--- PostgreSQL inlines this function and the next.
+-- PostgreSQL inlines this function and the next two.
 create function fn.is_between(r sluice.ready_jobs, p_lane bigint, p_first fn.position, p_last fn.position)
 returns boolean language sql immutable as $$
   select r.lane_id = p_lane
      and (r.rank, r.seq) >= (p_first.rank, p_first.seq) and (r.rank, r.seq) <= (p_last.rank, p_last.seq)
 $$;
 
+create function fn.span_from(p_rank int default -2147483648) returns fn.span language sql immutable as $$
+  select row(row(p_rank, 0), row(2147483647, 0))::fn.span
+$$;
+
 -- In their order. No two have a rank in common. The numbers of transactions mean nothing to another server, so a mark
 -- holds only until a restart.
-create function fn.spans_by_mark(p_lane bigint, p_mark jsonb) returns fn.span[] language sql stable as $$
+create function fn.spans_by_mark(p_lane bigint, p_mark jsonb, p_max_unseen int default null) returns fn.span[]
+language sql stable as $$
   select case when (p_mark ->> 'server_start')::timestamptz = pg_postmaster_start_time()
-              then fn.with_unseen_jobs(p_lane, p_mark)
-              else array[row(row(-2147483648, 0), row(2147483647, 0))::fn.span] end
+              then fn.with_unseen_jobs(p_lane, p_mark, p_max_unseen)
+              else array[fn.span_from()] end
 $$;
 
 -- The spans of a mark, widened to hold the jobs that were written since.
-create function fn.with_unseen_jobs(p_lane bigint, p_mark jsonb) returns fn.span[] language plpgsql stable
-set sluice.plan = 'lookups generic no_bitmaps no_sorts' as $$
+create function fn.with_unseen_jobs(p_lane bigint, p_mark jsonb, p_max_unseen int) returns fn.span[]
+language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps no_sorts' as $$
 declare
   m fn.mark := jsonb_populate_record(null::fn.mark, p_mark);
   -- A higher number comes from the dump of another server, so the mark has seen its job.
   v_newest xid8 := greatest(pg_snapshot_xmax(pg_current_snapshot()), pg_current_xact_id_if_assigned());
+  v_spans fn.span[];
+  v_unseen bigint;
 begin
-  return array(
-    select row(row(p.rank, min(p.seq)), row(p.rank, max(p.seq)))::fn.span
-      from (select (s.first).* from unnest(m.spans) s
-            union all
-            select (s.last).* from unnest(m.spans) s
-            union all
-            select r.rank, r.seq
-              from unnest(m.unseen || m.unseen_from, m.unseen || v_newest) writers (first, last)
-             cross join lateral (select x.rank, x.seq from sluice.ready_jobs x
-                                  where x.lane_id = p_lane and x.written_by between writers.first and writers.last
-                                  order by x.written_by offset 0) r) p
-     group by p.rank order by p.rank);
+  select coalesce(array_agg(g.span) filter (where (g.rank >= m.rest_from) is not true), '{}'),
+         sum(g.positions) - 2 * cardinality(m.spans)
+    into v_spans, v_unseen
+    from (
+      select p.rank, row(row(p.rank, min(p.seq)), row(p.rank, max(p.seq)))::fn.span as span, count(*) as positions
+        from (select (s.first).* from unnest(m.spans) s
+              union all
+              select (s.last).* from unnest(m.spans) s
+              union all
+              (select r.rank, r.seq
+                 from unnest(m.unseen || m.unseen_from, m.unseen || v_newest) writers (first, last)
+                cross join lateral (select x.rank, x.seq from sluice.ready_jobs x
+                                     where x.lane_id = p_lane and x.written_by between writers.first and writers.last
+                                     order by x.written_by offset 0) r
+                limit p_max_unseen)) p
+       group by p.rank order by p.rank) g;
+  if v_unseen >= p_max_unseen then return array[fn.span_from()]; end if;
+  return case when m.rest_from is null then v_spans else v_spans || fn.span_from(m.rest_from) end;
 end $$;
 
 -- How many entries of the two indexes this transaction has read. Entries that are flagged as dead do not count.
@@ -82,7 +104,7 @@ $$;
 create function fn.renew_mark(l sluice.lanes, p_max int) returns void language plpgsql as $$
 declare
   v_before bigint := fn.entries_read();
-  v_jobs int := (select count(*) from fn.first_jobs(l.id, p_max));
+  v_jobs int := (select count(*) from fn.first_jobs(l.id, p_max, p_max_unseen => null));
 begin
   if fn.entries_read() - v_before > fn.max_entries(v_jobs) / 2 then
     update sluice.lanes x set mark = to_jsonb(fn.current_mark(l)) where x.id = l.id;
@@ -94,17 +116,25 @@ end $$;
 -- It has one span for each rank, so that an urgent job does not lead a search through the dead entries of other ranks.
 create function fn.current_mark(l sluice.lanes) returns fn.mark language plpgsql stable as $$
 declare
+  -- Each search reads all spans, and a lane can have thousands of ranks.
+  k_max_spans constant int := 32;
+  v_rest_from int;
   v_seen pg_snapshot := pg_current_snapshot();
   v_spans fn.span[] := '{}';
   rest fn.span;
   v_first fn.position;
   v_last fn.position;
 begin
+  <<ranks>>
   foreach rest in array fn.spans_by_mark(l.id, l.mark) loop
     loop
       select r.rank, r.seq into v_first from sluice.ready_jobs r
        where fn.is_between(r, l.id, rest.first, rest.last) order by r.rank, r.seq limit 1;
       exit when not found;
+      if cardinality(v_spans) = k_max_spans then
+        v_rest_from := v_first.rank;
+        exit ranks;
+      end if;
       rest.first := fn.new_position(rank => v_first.rank, seq => 9223372036854775807);
       v_last := least(rest.first, rest.last);
       select r.rank, r.seq into v_last from sluice.ready_jobs r
@@ -114,6 +144,6 @@ begin
   end loop;
   -- This transaction can still make jobs ready.
   return fn.new_mark(
-    spans => v_spans, unseen => array(select pg_snapshot_xip(v_seen)) || pg_current_xact_id(),
+    spans => v_spans, rest_from => v_rest_from, unseen => array(select pg_snapshot_xip(v_seen)) || pg_current_xact_id(),
     unseen_from => pg_snapshot_xmax(v_seen), server_start => pg_postmaster_start_time());
 end $$;

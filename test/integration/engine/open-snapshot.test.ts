@@ -88,3 +88,31 @@ t.test('the mark of another server hides no job', async (t) => {
   await store.database.query('update sluice.lanes set mark = $1', [JSON.stringify(mark)]);
   t.same(await work(4), ['k1502']);
 });
+
+t.test('a report does not read the whole backlog that a lane got since its last claim', async (t) => {
+  const { store, entriesRead } = await setup(t);
+  await store.addJobs({ count: 10_000 });
+  const before = await entriesRead();
+  const jobs = await store.database.query(
+    `select j.idempotency_key as key from sluice.lanes l, ${fn}.first_jobs(l.id, 1) r, sluice.jobs j where j.id = r.job_id`,
+  );
+  t.same(jobs, [{ key: 'k1502' }]);
+  const entries = (await entriesRead()) - before;
+  t.ok(entries < 5_000, `${entries} entries`);
+});
+
+t.test('many priorities keep their order, and do not make the mark large', async (t) => {
+  const { store, work } = await setup(t);
+  for (let rank = 0; rank < 100; rank++) await store.addJobs({ count: 3, priority: -rank });
+  const keys = await work(1);
+  const [{ spans }] = await store.database.query(
+    `select jsonb_array_length(mark -> 'spans') as spans from sluice.lanes`,
+  );
+  t.equal(spans, 32);
+  await store.addJobs({ count: 1, priority: -200 });
+  for (let claim = 0; claim < 30; claim++) keys.push(...(await work(10)));
+  t.same(
+    keys,
+    Array.from({ length: 301 }, (_, nth) => `k${1_502 + nth}`),
+  );
+});

@@ -7,7 +7,7 @@ import type { Replica } from '../../src/cli/demo/replica.ts';
 import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { TestClient } from '../../test/support/client.ts';
 import { startPgBouncer } from '../../test/system/real/pgbouncer.ts';
-import { inWords, mean, pairRatios, spreadInWords } from '../figures.ts';
+import { inWords, mean, pairRatios, spread, spreadInWords } from '../figures.ts';
 import type { BenchDatabase } from '../stage.ts';
 import type { Options, Scene } from './scene.ts';
 
@@ -44,7 +44,7 @@ export async function sideBySide(scene: Scene, setup: Setup, all: readonly Row[]
   const rows = setup.rows?.split(',').map((name) => findRow(all, name)) ?? all.filter((row) => !row.isOptional);
   const builds = setup.beside === undefined ? [scene.stage.dist] : [scene.stage.dist, setup.beside];
   const comparison = setup.beside === undefined ? [] : ['other build', 'ratio of means', 'median ratio of rounds'];
-  const header = ['row', 'rounds', 'mean (range) of', 'this build', ...comparison];
+  const header = ['row', 'rounds', 'median (range) of', 'this build', ...comparison];
   printCells(header);
   printCells(header.map(() => '---'));
   for (const isPooled of new Set(rows.map((row) => row.isPooled))) {
@@ -105,8 +105,7 @@ async function measureRow(row: Row, sides: readonly Side[], runs = row.runs): Pr
 }
 
 function describe(values: readonly number[]): string {
-  const range = values.length > 1 ? ` (${inWords(Math.min(...values))} to ${inWords(Math.max(...values))})` : '';
-  return inWords(mean(values)) + range;
+  return values.length > 1 ? spreadInWords(spread(values)) : inWords(values[0]!);
 }
 
 function ratios(own: readonly number[], other: readonly number[] | undefined): string[] {

@@ -112,7 +112,7 @@ end $$;
 create function fn.bulk_permit_ms(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint) returns float8
 language sql stable as $$
   select case when r.algorithm = 'sliding_window' and r."limit" >= 10000 and w.used between 256 and r."limit" / 2
-               and not fn.returns_margins(w, fn.at_us(p_now_us)) then 250::float8 end
+               and not fn.returns_margins(w, fn.at_us(p_now_us)) then 350::float8 end
 $$;
 
 -- When the window has room for this cost; infinity: never.

@@ -94,9 +94,9 @@ export class ClaimPace {
     return 2 * (this.permitMs + extraWaitMs(this.#groups.get(groupId)));
   }
 
-  /** Whether a job with this permit can wait for its slot about as long as a job without one. */
+  /** Whether a job with this permit can wait for its slot as long as a job without one. */
   isLong(permitMs: number): boolean {
-    return permitMs >= this.permitMs + extraWait.longestMs + marginMs;
+    return permitMs >= 2 * (this.permitMs + extraWait.longestMs);
   }
 
   /**

@@ -20,7 +20,7 @@ async function setup(t, limit = {}) {
 
 t.test('permits are long until the window is half full, and short after it was full', async (t) => {
   const { store, startUs, permits } = await setup(t);
-  t.same(await permits(6), [40, 250, 250, 40, 40]);
+  t.same(await permits(6), [40, 350, 350, 40, 40]);
   await store.setClock(startUs + 5_000_000);
   t.same(await permits(3), [40, 40, 40]);
 });
@@ -28,7 +28,7 @@ t.test('permits are long until the window is half full, and short after it was f
 t.test('the window remembers a long permit that outlasts a later one, so that a pause can wait for it', async (t) => {
   const { store, permits } = await setup(t);
   await permits(4);
-  t.same(await store.database.query('select permit_ms from sluice.rate_windows'), [{ permit_ms: 250 }]);
+  t.same(await store.database.query('select permit_ms from sluice.rate_windows'), [{ permit_ms: 350 }]);
 });
 
 t.test('a token bucket gives none, because its bound grows with the permit', async (t) => {

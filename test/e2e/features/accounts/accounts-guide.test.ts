@@ -32,7 +32,7 @@ t.test(
       SLUICE_CONFIG: join(folder, 'sluice.yaml'),
       SLUICE_ENCRYPTION_KEYS: Buffer.alloc(32, 1).toString('base64'),
     };
-    const { url, client } = await useComposedService(t, {}, env);
+    const { url, client } = await useComposedService(t, {}, env, { fresh: true });
     const variables = new Map([['SLUICE_ADMIN_KEY', adminKey]]);
     const commands = blocks('sh')
       .filter((block) => block.startsWith('curl'))
@@ -48,7 +48,7 @@ t.test(
       if (String(response.status) !== comment) throw new Error(`command ${at} got ${response.status} ${text}`);
       return JSON.parse(text || 'null');
     };
-    t.equal(commands.length, 12);
+    t.equal(commands.length, 9);
     const { key } = await run(0);
     variables.clear();
     variables.set('KEY', key);
@@ -74,27 +74,28 @@ t.test(
     await run(5);
     await sluice.waitForEnd(batch_id);
     t.match(await sluice.getJob(items[0].job_id), strictly({ state: 'succeeded' }));
-    t.match(shop.seen.at(-1), strictly({ url: '/api/products/7', body: /"price": ?12/ }));
+    t.match(shop.seen.at(-1), strictly({ url: '/api/orders', body: /buyer@example/ }));
     t.strictSame((await run(4)).items, []);
     t.match((await run(3)).items, strictly([{ partition_key: 'shop-1', state: 'succeeded' }]));
 
-    const order = await run(6);
-    await sluice.waitForEnd(order.batch_id);
+    const filter = { upstream: 'shops', partition_key: 'shop-1' };
+    const other = await sluice.submitBatch({
+      items: [{ ...filter, idempotency_key: 'other', path: '/orders', metadata: { buyer: 18 } }],
+    });
+    await sluice.waitForEnd(other.batch_id);
     const stored = async ({ job_id }: { job_id: string }) => JSON.stringify(await sluice.getJob(job_id));
-    t.strictSame(await run(7), JSON.parse(blocks('json')[1]!));
-    t.match(await stored(order.items[0]), /buyer@example/, 'a dry run erases nothing');
-    await run(8);
-    t.notMatch(await stored(order.items[0]), /buyer/);
-    t.match(await stored(items[0]), /price/, 'the other job of the shop keeps its request');
+    t.equal((await sluice.eraseJobs({ ...filter, metadata: { buyer: 18 } })).changed, 1);
+    t.match(await stored(items[0]), /buyer@example/, 'the order of another buyer keeps its request');
 
     await client.admin.upstreams.pause('shops');
     const waiting = { upstream: 'shops', partition_key: 'shop-1', idempotency_key: 'late', path: '/orders' };
     await sluice.submitBatch({ items: [waiting] });
-    await t.rejects(run(10), /got 409/);
-    t.equal((await run(9)).changed, 1);
-    await run(10);
-    t.match(await run(11), strictly({ changed: 2, skipped: 0, next_cursor: null }));
-    t.notMatch(await stored(items[0]), /price/);
+    await t.rejects(run(7), /got 409/);
+    t.strictSame(differences(parseShown(blocks('json')[1]!), await run(6), new Map()), []);
+    await run(7);
+    await t.rejects(run(7), /got 404/);
+    t.match(await run(8), strictly({ changed: 2, skipped: 0, next_cursor: null }));
+    t.notMatch(await stored(items[0]), /buyer/);
     await t.rejects(sluice.accounts.get('shops', 'shop-1'), { status: 404 });
   },
 );

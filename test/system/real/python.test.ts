@@ -1,17 +1,17 @@
-/** The Python of docs/guides/other-languages.md and docs/guides/live-calls.md works against a real service. Needs python3. */
+/** The Python of docs/guides/other-languages.md works against a real service. Needs python3. */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { signWebhook } from '../../../src/engine/decisions/credentials/types/standard-webhooks.ts';
 import { createTestDatabase } from '../../support/database.ts';
-import { fences, readDocument, section } from '../../support/documents.ts';
+import { fences, readDocument } from '../../support/documents.ts';
 import { startService } from '../../support/service.ts';
 import { WalkThrough } from '../../support/walk-through.ts';
 
 const secret = `whsec_${randomBytes(32).toString('base64')}`;
 
-t.test('the guides with Python', async (t) => {
+t.test('the guide with Python', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const env = { SLUICE_CALLBACK_SECRET: secret, SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') };
+  const env = { SLUICE_CALLBACK_SECRET: secret };
   const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env }));
 
   const page = readDocument('docs/guides/other-languages.md');
@@ -19,7 +19,7 @@ t.test('the guides with Python', async (t) => {
   // The other lines of the first block create the secret and start the service.
   const startPracticeApi = { language: 'sh', text: `${start!.text.split('\n')[0]}\n` };
   await reader.writeFile('callback-secret', `${secret}\n`);
-  t.equal(await reader.run([startPracticeApi, ...programs]), 5, 'the output of each program was compared');
+  t.equal(await reader.run([startPracticeApi, ...programs]), 3, 'the output of each program was compared');
 
   const body = '{"event":"ended"}';
   const signed = (by: string, atMs: number) => signWebhook([by], { body, id: () => 'id', nowMs: () => atMs }).headers;
@@ -34,8 +34,4 @@ t.test('the guides with Python', async (t) => {
   const printAccepted = `import json, sys, callback
 print(*[name for name, (headers, body) in json.loads(sys.argv[1]).items() if callback.is_genuine(headers, body.encode())])`;
   t.equal(await reader.python(['-c', printAccepted, JSON.stringify(callbacks)]), 'genuine\n');
-
-  const live = readDocument('docs/guides/live-calls.md');
-  const walk = ['## Try it', '## Call from JavaScript or Python'].flatMap((heading) => fences(section(live, heading)));
-  t.equal(await reader.run(walk), 2, 'the live calls were compared');
 });

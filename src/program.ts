@@ -13,6 +13,7 @@ import { migrateCommand } from './cli/migrate.ts';
 import { presetsCommand } from './cli/presets.ts';
 import { reencryptCommand } from './cli/reencrypt.ts';
 import { resumeCommand } from './cli/resume.ts';
+import { clientHelp } from './cli/run-client-command.ts';
 import { serveCommand } from './cli/serve.ts';
 import { watchCommand } from './cli/watch.ts';
 import { print } from './system/terminal.ts';
@@ -20,6 +21,17 @@ import { version } from './system/version.ts';
 import { answersCommand } from './tables/commands/answers.ts';
 import { runCommand } from './tables/commands/run.ts';
 import { submitCommand } from './tables/commands/submit.ts';
+
+const examples = `
+Examples:
+  sluice serve                 starts the service at http://127.0.0.1:3000
+  sluice submit calls.ndjson   sends a file of calls to the service
+  sluice explain order-17      says why the job with this key waits
+  sluice run customers.csv --to 'GET https://api.example.com/customers/{id}'
+                               makes a call for each row, without a service
+
+Commands that need a service take its address from --url or SLUICE_URL.
+`;
 
 export function createProgram(): Command {
   const program = new Command('sluice')
@@ -47,7 +59,8 @@ export function createProgram(): Command {
     .addCommand(cellsCommand())
     .addCommand(copyKeysCommand())
     .commandsGroup('Help:')
-    .helpCommand(true);
+    .helpCommand(true)
+    .addHelpText('after', examples + clientHelp);
   printErrorsAsText(program);
   return program;
 }

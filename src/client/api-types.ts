@@ -602,7 +602,7 @@ export interface BatchInput {
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     queue?: string;
-    /** A label for counting quota, such as an account */
+    /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart */
     partition_key?: string | null;
     /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
     ordering_key?: string | null;
@@ -670,7 +670,7 @@ export interface BatchInput {
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     queue?: string;
-    /** A label for counting quota, such as an account */
+    /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart */
     partition_key?: string | null;
     /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
     ordering_key?: string | null;
@@ -4410,7 +4410,7 @@ export interface StreamLineInput {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   queue?: string;
-  /** A label for counting quota, such as an account */
+  /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart */
   partition_key?: string | null;
   /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
   ordering_key?: string | null;
@@ -6644,28 +6644,40 @@ export interface ListUpstreamsData {
 }
 
 export interface GetUpstreamParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type GetUpstreamData = Upstream;
 
 export interface PutUpstreamParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type PutUpstreamData = Upstream;
 
 export interface DeleteUpstreamParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type DeleteUpstreamData = unknown;
 
 export interface PatchUpstreamParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
@@ -6691,21 +6703,30 @@ export interface ListRateLimitsData {
 }
 
 export interface GetRateLimitParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type GetRateLimitData = RateLimit;
 
 export interface PutRateLimitParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type PutRateLimitData = RateLimit;
 
 export interface DeleteRateLimitParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
@@ -6731,28 +6752,40 @@ export interface ListQueuesData {
 }
 
 export interface GetQueueParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type GetQueueData = Queue;
 
 export interface PutQueueParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type PutQueueData = Queue;
 
 export interface DeleteQueueParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
 export type DeleteQueueData = unknown;
 
 export interface PatchQueueParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
@@ -6764,7 +6797,10 @@ export type PauseUpstreamPayload = {
 } | null;
 
 export interface PauseUpstreamParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
@@ -6776,7 +6812,10 @@ export type PauseQueuePayload = {
 } | null;
 
 export interface PauseQueueParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
@@ -6789,7 +6828,10 @@ export interface CreateResumeData {
 }
 
 export interface ResumeQueueParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 
@@ -6801,7 +6843,10 @@ export type ResumeUpstreamPayload = {
 } | null;
 
 export interface ResumeUpstreamParams {
-  /** Name of the definition */
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
   name: string;
 }
 

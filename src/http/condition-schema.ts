@@ -24,7 +24,7 @@ export const conditionSchema = z
     examples: [
       {
         state: 'cooling',
-        cause: 'stripe is cooling until 00:05 UTC (429, Retry-After 300).',
+        cause: 'practice is cooling until 00:05 UTC (429, Retry-After 300).',
         until: '2026-12-01T00:05:00.000Z',
       },
     ],

@@ -2,13 +2,13 @@
 import { z } from 'zod';
 
 /** An integer as a query parameter. An empty text is no number (colinhacks/zod#5501), nor is `1e3`. */
-export function integerParameter(minimum: number, maximum: number) {
+export function integerParameter(minimum: number, maximum: number, advice = '') {
   return z
     .string()
     .transform((text, context) => {
       const value = /^-?\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
       if (value >= minimum && value <= maximum) return value;
-      context.addIssue({ code: 'custom', message: `must be an integer from ${minimum} to ${maximum}` });
+      context.addIssue({ code: 'custom', message: `must be an integer from ${minimum} to ${maximum}${advice}` });
       return z.NEVER;
     })
     .meta({ type: 'integer', minimum, maximum });

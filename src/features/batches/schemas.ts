@@ -48,7 +48,7 @@ export const etaSchema = z
     description:
       'An estimate from the rate limits and their usage, the jobs ahead, cooldowns, paces, ' +
       '`run_at` and the calls so far. It changes over time',
-    examples: [{ at: '2026-12-01T00:01:40.000Z', limited_by: 'stripe' }],
+    examples: [{ at: '2026-12-01T00:01:40.000Z', limited_by: 'practice' }],
   });
 
 const batchStatus = z
@@ -76,7 +76,7 @@ const heldBySchema = z
     examples: [
       {
         reason: 'stopped',
-        upstream: 'stripe',
+        upstream: 'practice',
         partition_key: 'acct_1',
         job_id: '01938f3a-2c4d-7e10-8f00-5a1b2c3d4e5f',
         status: 401,
@@ -96,7 +96,7 @@ const identity = {
 const summaryExample = {
   batch_id: sample.batchId,
   name: 'orders.csv',
-  upstreams: ['stripe'],
+  upstreams: ['practice'],
   status: 'processing',
   condition: sampleCondition('processing'),
   created_at: sample.at,
@@ -105,7 +105,7 @@ const summaryExample = {
   counts: { total: 5, accepted: 2, duplicate: 1, conflict: 1, rejected: 1 },
   progress: 0.5,
   held_by: null,
-  eta: { at: '2026-12-01T00:01:40.000Z', limited_by: 'stripe' },
+  eta: { at: '2026-12-01T00:01:40.000Z', limited_by: 'practice' },
 };
 
 export const batchSummarySchema = z

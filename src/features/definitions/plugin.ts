@@ -51,7 +51,9 @@ const kinds = {
 } as const satisfies Record<DefinitionKind, { path: string; one: string; many: string; id: string }>;
 
 /** Any text: a name that breaks the rule is an issue of the definition when it is put, and simply unknown otherwise. */
-const nameParameter = z.object({ name: z.string().describe('Name of the definition') });
+const nameParameter = z.object({
+  name: z.string().meta({ description: 'Name of the definition', example: 'practice' }),
+});
 const access = { scope: 'admin' } as const;
 
 export async function definitionsPlugin(app: FastifyInstance, deps: DefinitionDependencies): Promise<void> {

@@ -19,19 +19,17 @@ const putUpstreamSchema = upstreamSchema.extend({ credentials: putCredentialsSch
   description: 'A third-party API, or a group of its endpoints with a quota of its own',
   examples: [
     {
-      base_url: 'https://api.example.test',
-      headers: { authorization: 'Bearer ${API_KEY}' },
+      base_url: 'http://127.0.0.1:4000',
       idempotency_header: 'Idempotency-Key',
-      timeout_ms: 15_000,
-      retry: { max_attempts: 5 },
-      rules: [{ status: 429, body: { '/error/code': 'insufficient_quota' }, then: 'stop' }],
+      allow_private_addresses: true,
+      retry: { for_s: 86_400 },
     },
   ],
 });
 rateLimitSchema.register(z.globalRegistry, {
   id: 'RateLimitDefinition',
   description: 'How many starts per period, over which upstreams and queues',
-  examples: [{ limit: 100, per: 60, upstreams: ['stripe'] }],
+  examples: [{ limit: 100, per: 60, upstreams: ['practice'] }],
 });
 queueSchema.register(z.globalRegistry, {
   id: 'QueueDefinition',
@@ -178,7 +176,7 @@ export const storedSchemas = {
       description: 'A stored upstream with its cooldowns and paces',
       examples: [
         {
-          name: 'stripe',
+          name: 'practice',
           base_url: 'https://api.example.test',
           headers: { authorization: 'Bearer ${API_KEY}' },
           idempotency_header: 'Idempotency-Key',
@@ -223,7 +221,7 @@ export const storedSchemas = {
     description: 'A rate limit as it is stored',
     examples: [
       {
-        name: 'stripe',
+        name: 'practice',
         limit: 100,
         per: 60,
         algorithm: 'sliding_window',
@@ -236,7 +234,7 @@ export const storedSchemas = {
         cost_from: null,
         settle_from: null,
         live_reserve: 0,
-        upstreams: ['stripe'],
+        upstreams: ['practice'],
         queues: [],
         revision: 0,
         updated_at: sample.at,

@@ -47,7 +47,7 @@ export const dismissRequestSchema = z
   .meta({
     id: 'DismissDeadLetters',
     description: 'Which dead letters to dismiss: either `filter` or `job_ids`',
-    examples: [{ filter: { reason: 'rejected_by_upstream', upstream: 'stripe' } }],
+    examples: [{ filter: { reason: 'rejected_by_upstream', upstream: 'practice' } }],
   });
 
 export const redriveRequestSchema = z
@@ -62,7 +62,7 @@ export const redriveRequestSchema = z
   .meta({
     id: 'Redrive',
     description: 'Which dead letters to retry: either `filter` or `job_ids`',
-    examples: [{ filter: { state: 'failed', reason: 'attempts_exhausted', upstream: 'stripe' } }],
+    examples: [{ filter: { state: 'failed', reason: 'attempts_exhausted', upstream: 'practice' } }],
   });
 
 export type DeadLetterSelection = z.output<typeof dismissRequestSchema>;

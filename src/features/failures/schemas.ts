@@ -11,7 +11,7 @@ import type { Groups } from './failures.ts';
 import { longerRetryFor } from './longer-retry.ts';
 
 const groupExample = {
-  upstream: 'stripe',
+  upstream: 'practice',
   state: 'failed' as const,
   reason: 'rejected_by_upstream',
   status: 422,

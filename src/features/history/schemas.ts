@@ -64,7 +64,7 @@ export const historySchema = z
     examples: [
       {
         range: 'hour',
-        upstream: 'stripe',
+        upstream: 'practice',
         periods: [
           {
             from: '2026-12-01T00:00:00.000Z',
@@ -81,7 +81,7 @@ export const historySchema = z
           {
             result: 'upstream_unavailable',
             calls: 12,
-            reason: 'The upstream stripe is paused.',
+            reason: 'The upstream practice is paused.',
             last_at: '2026-12-01T00:00:41.000Z',
           },
         ],

@@ -74,10 +74,10 @@ export const explanationSchema = z
         waiting_on: [
           {
             kind: 'window',
-            name: 'stripe',
+            name: 'practice',
             partition_key: null,
             until: '2026-12-01T00:08:07.000Z',
-            detail: 'the rate limit stripe (100 per 60 s) has 0 left',
+            detail: 'the rate limit practice (100 per 60 s) has 0 left',
           },
         ],
       },

@@ -37,7 +37,9 @@ export const jobFilters = {
     .optional()
     .describe('Only jobs with this key. Several jobs match if the key expired and was used again'),
   correlation_id: storableTextSchema.optional().describe('Only jobs of batches with this correlation id'),
-  status: integerParameter(100, 599).optional().describe('Only jobs whose last call got this HTTP status'),
+  status: integerParameter(100, 599, ', an HTTP status. For the state of a job, use `state`, as in state=failed')
+    .optional()
+    .describe('Only jobs whose last call got this HTTP status'),
   partition_key: storableTextSchema.optional().describe('Only jobs with this partition key'),
   path_contains: storableTextSchema
     .min(1)

@@ -97,7 +97,7 @@ const jobSummaryExample = {
   label: 'row 2: ada@example.com',
   metadata: { order: 17 },
   queue: 'default',
-  upstream: 'stripe',
+  upstream: 'practice',
   partition_key: 'acct_1',
   ordering_key: null,
   supersede: false,

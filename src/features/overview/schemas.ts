@@ -168,23 +168,24 @@ export const overviewSchema = z
       {
         at: sample.at,
         status: 'notice',
-        summary: 'stripe is cooling until 00:05 UTC (429, Retry-After 300). 812 jobs are waiting. No action is needed.',
+        summary:
+          'practice is cooling until 00:05 UTC (429, Retry-After 300). 812 jobs are waiting. No action is needed.',
         problems: [
           {
             kind: 'cooling',
             needs_action: false,
-            title: 'stripe is cooling until 00:05 UTC (429, Retry-After 300).',
+            title: 'practice is cooling until 00:05 UTC (429, Retry-After 300).',
             advice: 'No action is needed.',
             since: sample.at,
             until: '2026-12-01T00:05:00.000Z',
             jobs: null,
             tenant: null,
-            upstream: 'stripe',
+            upstream: 'practice',
             queue: null,
             limit: null,
             partition_key: null,
             job_id: sample.jobId,
-            fix: { label: 'Resume', method: 'POST', path: '/admin/upstreams/stripe/resume', body: {} },
+            fix: { label: 'Resume', method: 'POST', path: '/admin/upstreams/practice/resume', body: {} },
             cure: { action: 'request', label: 'Resume', advice: 'No action is needed.' },
           },
         ],
@@ -202,12 +203,12 @@ export const overviewSchema = z
         ],
         upstreams: [
           {
-            upstream: 'stripe',
+            upstream: 'practice',
             state: 'cooling',
             stopped_accounts: 0,
             condition: {
               state: 'cooling',
-              cause: 'stripe is cooling until 00:05 UTC (429, Retry-After 300).',
+              cause: 'practice is cooling until 00:05 UTC (429, Retry-After 300).',
               until: '2026-12-01T00:05:00.000Z',
             },
             until: '2026-12-01T00:05:00.000Z',
@@ -218,7 +219,7 @@ export const overviewSchema = z
         ],
         windows: [
           {
-            limit: 'stripe',
+            limit: 'practice',
             state: 'open',
             condition: sampleCondition('open'),
             per: 60,

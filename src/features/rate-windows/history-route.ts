@@ -46,7 +46,7 @@ const historySchema = z
     description: 'What was sent under a limit, period by period',
     examples: [
       {
-        limit: 'stripe',
+        limit: 'practice',
         partition_key: null,
         per: 60,
         calendar: null,

@@ -59,7 +59,7 @@ export const rateWindowSchema = z
     description: 'Live state of a rate limit, or of one of its partitions',
     examples: [
       {
-        limit: 'stripe',
+        limit: 'practice',
         partition_key: null,
         state: 'open',
         condition: sampleCondition('open'),
@@ -104,7 +104,7 @@ export const rateWindowAuditSchema = z
     description: 'The most starts in any period, from the send times on record',
     examples: [
       {
-        limit: 'stripe',
+        limit: 'practice',
         partition_key: null,
         per: 60,
         max_starts: 100,

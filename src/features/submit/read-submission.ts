@@ -81,7 +81,9 @@ function readEnvelope(text: string) {
   refusePrototypes(value);
   const { value: envelope, issues } = checkEnvelope(value);
   if (issues !== undefined) {
-    throw new ProblemError('invalid_request', `the batch: ${issuesInWords(issues)}`, { errors: issues });
+    const lacksItems = issues.some(({ pointer }) => pointer === undefined || pointer === '/items');
+    const form = lacksItems ? '. Send the calls as {"items": […]}' : '';
+    throw new ProblemError('invalid_request', `the batch: ${issuesInWords(issues)}${form}`, { errors: issues });
   }
   const { queue = defaultQueue, derive_keys: deriveKeys = false, defaults = {}, items } = envelope;
   if (items.length === 0) throw new ProblemError('empty_batch', 'items is empty; a batch has at least one');

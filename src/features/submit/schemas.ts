@@ -94,7 +94,12 @@ export const itemSchema = z.strictObject({
     .optional()
     .describe('Instead of `body`: bytes in base64, sent with the `content-type` of `headers`'),
   queue: definitionName.optional().describe('Default: the queue of the batch'),
-  partition_key: name.nullable().optional().describe('A label for counting quota, such as an account'),
+  partition_key: name
+    .nullable()
+    .optional()
+    .describe(
+      'The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart',
+    ),
   ordering_key: name
     .nullable()
     .optional()
@@ -223,7 +228,7 @@ export const batchSchema = envelopeSchema
     examples: [
       {
         correlation_id: 'import-7',
-        defaults: { upstream: 'stripe', method: 'POST', path: '/v1/charges' },
+        defaults: { upstream: 'practice', method: 'POST', path: '/charges' },
         items: [
           { idempotency_key: 'ord-1', body: { amount: 5 }, partition_key: 'acct_1' },
           { idempotency_key: 'ord-2', body: { amount: 7 }, partition_key: 'acct_2', run_at: '2026-12-01T00:00:00Z' },
@@ -236,5 +241,5 @@ export const batchSchema = envelopeSchema
 export const streamLineSchema = itemSchema.meta({
   id: 'StreamLine',
   description: 'One item per line, each at most 16 MiB, any number of them; blank lines are ignored',
-  examples: [{ idempotency_key: 'ord-3', upstream: 'stripe', path: '/v1/charges', body: { amount: 9 } }],
+  examples: [{ idempotency_key: 'ord-3', upstream: 'practice', path: '/charges', body: { amount: 9 } }],
 });

@@ -18,13 +18,14 @@ const firstCalls = [
   '',
   '1. **Submit** the calls that you want made: `POST /v1/batches`. The response has the `batch_id`.',
   '   ```json',
-  '   {"items": [{"idempotency_key": "ord-1", "upstream": "my-api", "path": "/orders", "body": {"amount": 5}}]}',
+  '   {"items": [{"idempotency_key": "ord-1", "upstream": "practice", "path": "/charges", "body": {"amount": 5}}]}',
   '   ```',
   '2. **Follow** the batch until it has a `completed_at`: `GET /v1/batches/{batch_id}`.',
   '3. **Read** what the API answered: `GET /v1/batches/{batch_id}/answers`.',
   '',
-  '`my-api` is an upstream: the address of an API, and how to call it. A rate limit is a separate definition, which names the upstreams ' +
-    'that it covers. Define both once, in the dashboard or under **definitions** below.',
+  '`practice` is an upstream: the address of an API, and how to call it. A rate limit is a separate definition, which names the upstreams ' +
+    'that it covers. Define both once, in the dashboard or under **definitions** below. Their examples declare the practice API, ' +
+    'which `node dist/simulator/main.js \'{ "port": 4000 }\'` starts in a clone.',
 ].join('\n');
 
 const description =

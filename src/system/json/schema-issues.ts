@@ -3,9 +3,9 @@
  * code (`required`, `unknown_field`, `invalid`). Used for bodies, parameters and definitions alike, so that one mistake
  * has one name everywhere.
  */
-import { z } from 'zod';
+import type { z } from 'zod';
 import { type Issue, quoted } from '../errors.ts';
-import { didYouMean } from '../near-name.ts';
+import { fieldHint } from './field-hint.ts';
 import { namesOf } from './json-pointer.ts';
 
 type ZodIssue = z.core.$ZodIssue;
@@ -69,11 +69,10 @@ function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix:
   const pointer = jsonPointer(zodIssue.path, prefix);
   const form = zodIssue.message.startsWith(formStart) ? `; ${zodIssue.message}` : '';
   if (zodIssue.code === 'unrecognized_keys') {
-    const fields = fieldsAt(schema, zodIssue.path);
     return zodIssue.keys.slice(0, maxIssues).map((key, at) => ({
       pointer: jsonPointer([key], pointer),
       code: 'unknown_field',
-      message: `there is no field ${quoted(key)}${(at < maxSuggestions && didYouMean(key, fields)) || (at === 0 ? form : '')}`,
+      message: `there is no field ${quoted(key)}${(at < maxSuggestions && fieldHint(key, schema, zodIssue.path)) || ''}${at === 0 ? form : ''}`,
     }));
   }
   if (zodIssue.code === 'invalid_key') {
@@ -85,7 +84,7 @@ function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix:
   // A refinement knows why the field is required.
   const issue = absent
     ? { code: 'required', message: zodIssue.code === 'custom' && form === '' ? zodIssue.message : `is required${form}` }
-    : { code: 'invalid', message: form === '' ? messageOf(zodIssue) : `is not valid${form}` };
+    : { code: 'invalid', message: form === '' ? messageOf(zodIssue) + unitOf(zodIssue) : `is not valid${form}` };
   return [pointer === '' ? issue : { pointer, ...issue }];
 }
 
@@ -97,6 +96,14 @@ function messageOf(zodIssue: ZodIssue): string {
   return zodIssue.message.charAt(0).toLowerCase() + zodIssue.message.slice(1);
 }
 
+/** For a duration that was written as a text, such as "1m". */
+function unitOf(zodIssue: ZodIssue): string {
+  if (zodIssue.code !== 'invalid_type' || zodIssue.expected !== 'number') return '';
+  const name = String(zodIssue.path.at(-1));
+  if (name === 'per' || name.endsWith('_s')) return ' of seconds, such as 60 for a minute';
+  return name.endsWith('_ms') ? ' of milliseconds' : '';
+}
+
 function valueAt(input: unknown, path: readonly PropertyKey[]): unknown {
   let value = input;
   for (const part of path) {
@@ -104,18 +111,4 @@ function valueAt(input: unknown, path: readonly PropertyKey[]): unknown {
     value = (value as Record<PropertyKey, unknown>)[part];
   }
   return value;
-}
-
-/** Names of the fields that the schema has at a path; none where it is no object with fixed fields. */
-function fieldsAt(schema: z.ZodType, path: readonly PropertyKey[]): string[] {
-  let at: unknown = schema;
-  for (const part of [...path, undefined]) {
-    while (at instanceof z.ZodDefault || at instanceof z.ZodOptional || at instanceof z.ZodNullable) at = at.unwrap();
-    if (part === undefined) break;
-    if (at instanceof z.ZodObject) at = at.shape[String(part)];
-    else if (at instanceof z.ZodRecord) at = at.valueType;
-    else if (at instanceof z.ZodArray) at = at.element;
-    else return [];
-  }
-  return at instanceof z.ZodObject ? Object.keys(at.shape) : [];
 }

@@ -43,10 +43,10 @@ t.test('every field, every schema and every parameter says what it is', async (t
 
 t.test('every body has an example, and the service takes it', async (t) => {
   const intake = await useIntake(t);
-  await intake.putUpstream('stripe');
+  await intake.putUpstream('practice');
   await intake.putUpstream('shops', { accounts: 'required', account_origins: ['https://*.example.com'] });
-  await intake.putLimit('per-account', { limit: 5, per: 1, by_partition: true, upstreams: ['stripe'] });
-  const batch = await intake.post({ items: [{ upstream: 'stripe', path: '/x', idempotency_key: 'ord-0' }] });
+  await intake.putLimit('per-account', { limit: 5, per: 1, by_partition: true, upstreams: ['practice'] });
+  const batch = await intake.post({ items: [{ upstream: 'practice', path: '/x', idempotency_key: 'ord-0' }] });
   const jobId = batch.body.items[0]?.job_id as string;
   const { batch_id } = batch.body;
   const places: Record<string, string> = { name: 'made', limit: 'per-account', job_id: jobId, batch_id, key: 'ord-2' };

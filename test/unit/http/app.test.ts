@@ -282,7 +282,10 @@ t.test('a refusal says in words which field is at fault', async (t) => {
     await detailOf('POST', '/admin/api-keys', { scopes: ['submit'], tenant: 5 }),
     'the body: name is required; tenant must be a string',
   );
-  t.equal(await detailOf('POST', '/v1/batches', { queue: 5 }), 'the batch: queue must be a string; items is required');
+  t.equal(
+    await detailOf('POST', '/v1/batches', { queue: 5 }),
+    'the batch: queue must be a string; items is required. Send the calls as {"items": […]}',
+  );
 });
 
 t.test('a body that no route reads is refused, unless it is empty', async (t) => {

@@ -6,7 +6,7 @@ import { checkShape, issuesInWords } from '../../../../src/system/json/schema-is
 t.test('a line of faults names the fields', async (t) => {
   const lines: [pointer: string | undefined, code: string, message: string, line: string][] = [
     ['/query/key', 'required', 'is required', 'key is required'],
-    ['/retry/cap_ms', 'invalid', 'must be a number', 'cap_ms must be a number'],
+    ['/retry/cap_ms', 'invalid', 'must be a number of milliseconds', 'cap_ms must be a number of milliseconds'],
     ['/limit', 'invalid', 'too small: expected number to be >=1', 'limit: too small: expected number to be >=1'],
     ['/keys/3', 'invalid', 'must be a string', 'keys/3 must be a string'],
     ['/headers/a~1b~0', 'invalid', 'is given twice', 'a/b~ is given twice'],

@@ -31,7 +31,7 @@ export interface Loads {
   readonly throttled: number;
 }
 
-export const plainSluice: Contender = onEmptyDatabase('sluice', 'Sluice', async () => {});
+const plainSluice: Contender = onEmptyDatabase('sluice', 'Sluice', async () => {});
 
 export const windowSluice: Contender = {
   ...onEmptyDatabase('window', 'Sluice under a fleet window', declareFreeWindow),

@@ -17,8 +17,6 @@ export interface Options {
   /** Gives the root of a checkout of the previous version, built. */
   readonly previous: () => string;
   readonly keys: number;
-  readonly waiting: number;
-  readonly pinned: number;
   readonly runs: number | undefined;
   readonly beside: string | undefined;
   readonly rows: string | undefined;
@@ -26,7 +24,6 @@ export interface Options {
   readonly replicas: number | undefined;
   readonly slots: number | undefined;
   readonly jobs: number;
-  readonly minutes: number;
 }
 
 export interface FleetOptions {

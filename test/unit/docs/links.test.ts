@@ -59,3 +59,12 @@ for (const path of documents) {
     t.end();
   });
 }
+
+t.test('the index of the manual lists every page', async (t) => {
+  const index = readDocument('docs/README.md');
+  const pages = documents.filter((path) => /^docs\/.+\//.test(path));
+  t.same(
+    pages.filter((path) => !index.includes(`(${path.slice('docs/'.length)})`)),
+    [],
+  );
+});

@@ -1,4 +1,4 @@
-/** Finding a call, and the calls that belong to it. `npm run bench -- load job-search` measures the cost. */
+/** Finding a call, and the calls that belong to it. */
 import t from 'tap';
 import type { BatchProgress, BatchSummary, JobSummary } from '../../../../src/client/api-types.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';

@@ -20,6 +20,7 @@ import { all, openScene, useClient, useCommandLine } from '../../support/release
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
+import { startTroubledWork } from './troubled-work.ts';
 
 /** The latest release whose workers this version refuses. */
 const refusedVersion = 'ac26aa64';
@@ -41,9 +42,13 @@ for (const release of new Set([previousVersion, refusedVersion])) {
     if (oldScene) await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
     const work = await startWork(t, stage);
     const application = runsBeside ? await startApplication(t, stage) : undefined;
+    const troubled = runsBeside ? await startTroubledWork(t, stage) : undefined;
     const restart = async (replica: Member, build = {}) => {
-      await stage.stop(replica);
-      const next = await stage.add({ env: replica.env, ...build });
+      const replace = async () => {
+        await stage.stop(replica);
+        return stage.add({ env: replica.env, ...build });
+      };
+      const next = await (troubled?.across(replace) ?? replace());
       await work.raiseQuota();
       await application?.reaches(next);
       return next;
@@ -71,6 +76,7 @@ for (const release of new Set([previousVersion, refusedVersion])) {
       first = await restart(first);
     }
     for (const replica of others) await restart(replica);
+    troubled?.heal();
     await application?.stopCalls();
     await work.finish(isTakenOver);
     await application?.finish();

@@ -1,6 +1,11 @@
 /** What all lists have in common: `?cursor=&limit=`, and an answer of `{ items, next_cursor }`. */
 import { z } from 'zod';
 
+/** An HTTP status as a filter of jobs, which is easily mistaken for their state. */
+export function httpStatusParameter(maximum = 599) {
+  return integerParameter(100, maximum, ', an HTTP status. For the state of a job, use `state`, as in state=failed');
+}
+
 /** An integer as a query parameter. An empty text is no number (colinhacks/zod#5501), nor is `1e3`. */
 export function integerParameter(minimum: number, maximum: number, advice = '') {
   return z

@@ -16,6 +16,8 @@ export function nearRoute(path: string, urls: readonly string[]): string | undef
     return others.length === count && others.every((at) => nearName(given[at]!, [parts[at]!]) !== undefined);
   };
   const ofApi = urls.filter((url) => /^\/(v1|admin)\//.test(url));
+  // `/jobs/cancel` also fits `/v1/jobs/:job_id`, so routes with fewer parameters come first.
+  ofApi.sort((a, b) => a.split(':').length - b.split(':').length);
   const samePrefix = ofApi.filter((url) => url.split('/')[1] === path.split('/')[1]);
   const candidates = [...samePrefix, ...ofApi];
   return (candidates.find(differsIn(0)) ?? candidates.find(differsIn(1)))?.replaceAll(/:(\w+)/g, '{$1}');

@@ -1,7 +1,7 @@
 /** Answers as they come back: one line for each item. */
 
 import { z } from 'zod';
-import { integerParameter } from '../../http/list-schemas.ts';
+import { httpStatusParameter, integerParameter } from '../../http/list-schemas.ts';
 import { problemSchema } from '../../http/problem-details.ts';
 import { jobState, metadataSchema, suspectSchema } from '../../http/schemas.ts';
 
@@ -36,7 +36,7 @@ export const answerLineSchema = z
 
 export const answerFilters = {
   state: jobState.optional().describe('Only jobs in this state'),
-  status: integerParameter(100, 599).optional().describe('Only responses with this HTTP status'),
+  status: httpStatusParameter().optional().describe('Only responses with this HTTP status'),
   after: integerParameter(0, 2_147_483_647).optional().describe('Only items after the one with this `index`'),
 };
 

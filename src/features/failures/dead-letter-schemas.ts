@@ -1,6 +1,6 @@
 /** Schemas for filtering, redriving and dismissing dead letters. */
 import { z } from 'zod';
-import { integerParameter } from '../../http/list-schemas.ts';
+import { httpStatusParameter } from '../../http/list-schemas.ts';
 import { packIdFilter } from '../jobs/filter-schemas.ts';
 import { byStateSchema, likeJob, overtakenCountSchema } from './schemas.ts';
 
@@ -15,7 +15,7 @@ export const deadLetterFilters = {
 
 const byStatus = 'Only jobs whose last response had this HTTP status';
 
-export const statusParameter = integerParameter(100, 999).optional().describe(byStatus);
+export const statusParameter = httpStatusParameter(999).optional().describe(byStatus);
 
 const filterSchema = z.strictObject({
   ...deadLetterFilters,

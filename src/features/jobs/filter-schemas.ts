@@ -1,6 +1,6 @@
 /** The filters of jobs, as a list and an action take them. */
 import { z } from 'zod';
-import { integerParameter } from '../../http/list-schemas.ts';
+import { httpStatusParameter } from '../../http/list-schemas.ts';
 import { jobState } from '../../http/schemas.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
 import { storableTextSchema } from '../../system/storable-text.ts';
@@ -37,9 +37,7 @@ export const jobFilters = {
     .optional()
     .describe('Only jobs with this key. Several jobs match if the key expired and was used again'),
   correlation_id: storableTextSchema.optional().describe('Only jobs of batches with this correlation id'),
-  status: integerParameter(100, 599, ', an HTTP status. For the state of a job, use `state`, as in state=failed')
-    .optional()
-    .describe('Only jobs whose last call got this HTTP status'),
+  status: httpStatusParameter().optional().describe('Only jobs whose last call got this HTTP status'),
   partition_key: storableTextSchema.optional().describe('Only jobs with this partition key'),
   path_contains: storableTextSchema
     .min(1)

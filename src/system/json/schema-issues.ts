@@ -69,10 +69,11 @@ function issuesOf(zodIssue: ZodIssue, schema: z.ZodType, input: unknown, prefix:
   const pointer = jsonPointer(zodIssue.path, prefix);
   const form = zodIssue.message.startsWith(formStart) ? `; ${zodIssue.message}` : '';
   if (zodIssue.code === 'unrecognized_keys') {
+    const given = valueAt(input, zodIssue.path) ?? {};
     return zodIssue.keys.slice(0, maxIssues).map((key, at) => ({
       pointer: jsonPointer([key], pointer),
       code: 'unknown_field',
-      message: `there is no field ${quoted(key)}${(at < maxSuggestions && fieldHint(key, schema, zodIssue.path)) || ''}${at === 0 ? form : ''}`,
+      message: `there is no field ${quoted(key)}${(at < maxSuggestions && fieldHint(key, given, schema, zodIssue.path)) || ''}${at === 0 ? form : ''}`,
     }));
   }
   if (zodIssue.code === 'invalid_key') {

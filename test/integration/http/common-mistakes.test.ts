@@ -17,6 +17,12 @@ const mistakes = [
   ['PUT /admin/upstreams/b', { base_url, retry: { for_s: '1d' } }, 'a number of seconds'],
   ['PUT /admin/rate-limits/b', { limit: 5, per: '1m', upstreams: ['api'] }, 'a number of seconds, such as 60'],
   ['GET /v1/jobs?status=failed', undefined, 'state=failed'],
+  ['GET /admin/dead-letter?status=failed', undefined, 'state=failed'],
+  ['GET /v1/batches/01a229d4-e669-74ea-9104-965b77a9264f/answers?status=failed', undefined, 'state=failed'],
+  ['PUT /admin/rate-limits/b', { limit: 5, duration: 1000, upstreams: ['api'] }, '"per", in seconds?'],
+  ['POST /v1/batches', { path: '/x', items: [item] }, '(it belongs inside "defaults")'],
+  ['PUT /admin/upstreams/b', { base_url, tls: {}, cert: 'c' }, 'it belongs inside "tls"'],
+  ['POST /jobs/cancel', {}, 'did you mean /v1/jobs/cancel?'],
   ['GET /v1/batch/17', undefined, 'did you mean /v1/batches/{batch_id}?'],
   ['GET /batches', undefined, 'did you mean /v1/batches?'],
   ['GET /v1/rate_limits/b', undefined, 'did you mean /admin/rate-limits/{name}?'],
@@ -30,5 +36,19 @@ t.test('each refusal names the cure', async (t) => {
     const [method, url] = request.split(' ');
     const { body } = await intake.app.app.inject({ method, url, payload });
     t.match(body.replaceAll('\\"', '"'), containing(cure), `${request} ${JSON.stringify(payload)}`);
+  }
+});
+
+t.test('a refusal gives no hint that would mislead', async (t) => {
+  const intake = await useIntake(t);
+  for (const [request, payload] of [
+    ['GET /v1/jobs?id=17', undefined],
+    ['PUT /admin/upstreams/b', { base_url, path: '/x' }],
+    ['PUT /admin/upstreams/b', { base_url, rules: [{ status: 500, then: 'retry', for_s: 60 }] }],
+    ['POST /v1/batches', { items: [item], events: ['ended'] }],
+  ]) {
+    const [method, url] = request.split(' ');
+    const response = await intake.app.app.inject({ method, url, payload });
+    t.match(response.json().detail, /there is no field "\w+"$/);
   }
 });

@@ -8,8 +8,10 @@ import { DatabaseUnavailableError } from '../db/database.ts';
 import type { Clock } from '../system/clock.ts';
 import { deadlines } from '../system/deadlines.ts';
 import { type ProblemCode, ProblemError } from '../system/errors.ts';
+import { secondValue } from '../system/json/syntax-issue.ts';
 import type { Logger } from '../system/logger.ts';
 import { discardBody } from './discard-body.ts';
+import { linesAdvice } from './invalid-json.ts';
 import { errorHeader, problemDocument, problemMediaType, problems } from './problem-details.ts';
 
 /** PostgreSQL restarts and fails over in seconds; an earlier retry is pointless. */
@@ -21,7 +23,10 @@ const frameworkProblems: Readonly<Record<string, (error: FastifyError, limit: nu
     'payload_too_large',
     `the body is larger than the limit of ${limit} bytes${limit % 1_048_576 === 0 ? ` (${limit / 1_048_576} MiB)` : ''}`,
   ],
-  FST_ERR_CTP_INVALID_MEDIA_TYPE: () => ['unsupported_media_type', 'send the body as application/json'],
+  FST_ERR_CTP_INVALID_MEDIA_TYPE: () => [
+    'unsupported_media_type',
+    "send the body as application/json; with curl, add -H 'Content-Type: application/json'",
+  ],
   FST_ERR_CTP_EMPTY_JSON_BODY: () => [
     'malformed_json',
     'the body is empty, but the content type says application/json',
@@ -57,7 +62,13 @@ export function sendProblem(problem: ProblemError, request: FastifyRequest, repl
   reply.header(errorHeader, problem.code);
   if (problems[problem.code].forbidsRetry) reply.header('x-should-retry', 'false');
   if (problem.retryAfterSeconds !== undefined) reply.header('retry-after', String(problem.retryAfterSeconds));
-  const document = problemDocument(problem.code, problem.message, request.id, problem.errors, problem.state);
+  const document = problemDocument(
+    problem.code,
+    withAdvice(problem, request),
+    request.id,
+    problem.errors,
+    problem.state,
+  );
   const forSdks = request.routeOptions?.config?.isGateway && {
     error: { code: problem.code, message: problem.message },
   };
@@ -66,6 +77,15 @@ export function sendProblem(problem: ProblemError, request: FastifyRequest, repl
     .code(problems[problem.code].status)
     .type(problemMediaType)
     .send(Buffer.from(JSON.stringify({ ...document, ...forSdks })));
+}
+
+/** Adds the advice that only a caller of this route can use. The same messages also serve files and the command line. */
+function withAdvice({ code, message, errors }: ProblemError, request: FastifyRequest): string {
+  if (errors.some((issue) => issue.code === 'unknown_field')) return `${message}. /docs lists the fields`;
+  const body = request.routeOptions?.schema?.body as { content?: object } | undefined;
+  const takesLines = 'application/x-ndjson' in (body?.content ?? {});
+  const mayBeLines = code === 'unsupported_media_type' || (code === 'malformed_json' && message.endsWith(secondValue));
+  return takesLines && mayBeLines ? `${message}. ${linesAdvice}` : message;
 }
 
 /** @param bodyLimit in bytes, of the route */

@@ -2,6 +2,10 @@
 import { ProblemError } from '../system/errors.ts';
 import { syntaxIssueIn } from '../system/json/syntax-issue.ts';
 
+export const linesAdvice =
+  "Send one item per line with -H 'Content-Type: application/x-ndjson' and --data-binary @FILE, " +
+  'because curl -d @FILE removes the line breaks';
+
 /** null: the text is JSON. */
 export function invalidJsonProblem(text: string): ProblemError | null {
   const issue = syntaxIssueIn(text);

@@ -1,21 +1,7 @@
 /** Says what the writer of an unknown field may have meant: another word, another place or another spelling. */
 import { z } from 'zod';
-import { didYouMean } from '../near-name.ts';
-
-/** What other queues and HTTP clients call these fields. */
-const otherWords: Readonly<Record<string, readonly string[]>> = {
-  base_url: ['url', 'host'],
-  body: ['payload', 'data', 'json'],
-  // Not `id`: with a record's id as the key, its next update would be a duplicate or a conflict.
-  idempotency_key: ['key'],
-  items: ['jobs', 'calls', 'requests', 'events'],
-  max_in_flight: ['concurrency'],
-  partition_key: ['account'],
-  path: ['url', 'endpoint'],
-  per: ['period', 'interval', 'window', 'duration'],
-  state: ['status'],
-  status: ['state'],
-};
+import { nearName } from '../near-name.ts';
+import { cureFor, kindOf, otherWords, valueNotes } from './foreign-fields.ts';
 
 /** Objects that only group settings. Another object, such as `tls`, turns a feature on, so a stray `key` hardly belongs there. */
 const groups = new Set(['answers', 'defaults', 'filter', 'outage', 'retry']);
@@ -27,16 +13,24 @@ const groups = new Set(['answers', 'defaults', 'filter', 'outage', 'retry']);
  */
 export function fieldHint(name: string, given: object, schema: z.ZodType, path: readonly PropertyKey[]): string {
   const fields = fieldsAt(schema, path);
-  const meant = fields.find((field) => otherWords[field]?.includes(name) && !Object.hasOwn(given, field));
-  // Other limiters take milliseconds.
-  if (meant === 'per') return ' (did you mean "per", in seconds?)';
-  if (meant !== undefined) return ` (did you mean "${meant}"?)`;
+  const word = name.replaceAll(/(?<=[a-z])(?=[A-Z])|-/g, '_').toLowerCase();
+  const meant = fields.find((field) => otherWords[field]?.includes(word) && !Object.hasOwn(given, field));
+  if (meant !== undefined) return ` (did you mean "${meant}"${valueNotes[meant] ? `, ${valueNotes[meant]}` : ''}?)`;
+  const isOfParent = path.length > 0 && fieldsAt(schema, path.slice(0, -1)).includes(name);
+  const cure = isOfParent ? undefined : cureFor(word, fields);
+  if (cure !== undefined) return ` (${cure})`;
   const holders = fields
     .filter((field) => groups.has(field) || Object.hasOwn(given, field))
     .filter((field) => fieldsAt(schema, [...path, field]).includes(name));
   if (holders.length > 0) return ` (it belongs inside "${holders.join('" or "')}")`;
-  const isOfParent = path.length > 0 && fieldsAt(schema, path.slice(0, -1)).includes(name);
-  return didYouMean(name, fields) || (isOfParent ? ` (it belongs outside "${String(path.at(-1))}")` : '');
+  const near = nearName(name, fields);
+  // `timeout` stands for `timeout_ms`, but `max` is only the first word of `max_in_flight`.
+  if (near !== undefined && !(near.startsWith(`${word}_`) && near.slice(word.length + 1).includes('_'))) {
+    return ` (did you mean "${near}"?)`;
+  }
+  if (isOfParent) return ` (it belongs outside "${String(path.at(-1))}")`;
+  // A rejected item is in a 202, which has no `detail` that could say this.
+  return path.length === 0 && kindOf(fields) === 'item' ? ' (/docs lists the fields of an item)' : '';
 }
 
 /** Names of the fields that the schema has at a path; none where it is no object with fixed fields. */

@@ -312,7 +312,7 @@ t.test('a body that no route reads is refused, unless it is empty', async (t) =>
     t.match(
       refused.json(),
       strictly({
-        detail: 'the body: there is no field "x"',
+        detail: 'the body: there is no field "x". /docs lists the fields',
         errors: [{ pointer: '/x', code: 'unknown_field' }],
       }),
     );

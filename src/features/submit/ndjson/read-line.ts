@@ -7,10 +7,11 @@ import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { requestFingerprint } from '../../../engine/decisions/items/idempotency.ts';
 import { maxNesting, maxValues, type SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import { linesAdvice } from '../../../http/invalid-json.ts';
 import type { Issue } from '../../../system/errors.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../../system/json/json-reader.ts';
 import { exceededLimit } from '../../../system/json/json-source.ts';
-import { syntaxIssueIn } from '../../../system/json/syntax-issue.ts';
+import { secondValue, syntaxIssueIn } from '../../../system/json/syntax-issue.ts';
 import { itemWithoutLabel } from '../../../system/request/item-label.ts';
 import { writtenMetadata } from '../item-metadata.ts';
 import type { StreamLine } from '../line-chunks.ts';
@@ -58,7 +59,8 @@ export function readLine(raw: RawLine, index: number, context: LineContext): Str
   if (parsed === undefined) {
     const issue = syntaxIssueIn(text);
     const why = issue === null ? '' : `, at position ${issue.position} (column ${issue.column}): ${issue.cause}`;
-    return rejectedLine(asBytes(), 'malformed_json', `the line is not valid JSON${why}`);
+    const advice = issue?.cause === secondValue ? `. ${linesAdvice}` : '';
+    return rejectedLine(asBytes(), 'malformed_json', `the line is not valid JSON${why}${advice}`);
   }
   const body = writtenMember(new JsonReader(text), 'body', parsed.value);
   const metadata = writtenMetadata(text, parsed.value);

@@ -39,6 +39,20 @@ const headers = z.looseObject({
     .describe('`wait=30` works like the query parameter, which takes precedence. Unknown preferences are ignored'),
 });
 
+const description = [
+  'Poll until `status` is not `processing` or `waits_for_person` is true. With `?wait=30`, each request waits up to ' +
+    '30 seconds for the end. The status `completed` only means that no job is left, so read `condition`:',
+  '',
+  '- `condition.state` is `completed`: nothing has failed, and no item was refused.',
+  '- It is `completed_with_failures`: `GET /v1/batches/{batch_id}/failures` groups the failed jobs and the refused ' +
+    'items by cause. Submit a corrected call under a new key, with the old key in `replaces`. ' +
+    'A rejected item has no job, so it can keep its key.',
+  '- `waits_for_person` is true: `condition.cause` says why, and `/failures` lists the held jobs. ' +
+    '**The call of a held job may have taken effect.** Look for its record at the API before you retry it.',
+  '',
+  '`GET /v1/batches/{batch_id}/answers` returns what the API responded to each call.',
+].join('\n');
+
 export function getBatchRoute(app: FastifyInstance, { counts, watches, closing }: ProgressReaders): void {
   app.withTypeProvider<ZodTypeProvider>().get(
     '/v1/batches/:batch_id',
@@ -47,11 +61,7 @@ export function getBatchRoute(app: FastifyInstance, { counts, watches, closing }
       schema: {
         operationId: 'getBatch',
         summary: 'Read a batch',
-        description:
-          'Returns the progress and the expected end of the batch. With `wait` (or the header `Prefer: wait=30`, ' +
-          `RFC 7240, at most ${maxWaitSeconds}; the answer then has \`Preference-Applied\`) it answers when the ` +
-          'batch is done or the time is up, whichever is first. ' +
-          'The response is 200 in both cases, so check `status`.',
+        description,
         tags: ['batches'],
         params: batchParameter,
         headers,

@@ -50,6 +50,25 @@ const kinds = {
   queues: { path: '/admin/queues', one: 'a queue', many: 'queues', id: 'Queue' },
 } as const satisfies Record<DefinitionKind, { path: string; one: string; many: string; id: string }>;
 
+const putDescriptions: Record<DefinitionKind, string> = {
+  upstreams: [
+    'An upstream is an API that Sluice calls. Always state `idempotency_header`:',
+    '',
+    '- `"idempotency_header": "Idempotency-Key"`, or another name, only if the documentation of the API says that it ' +
+      'recognises repeats by this header. Sluice then repeats a call whose response was lost.',
+    '- `"idempotency_header": null` for every other API. If the response to a POST is lost, its job is then `held` ' +
+      'until you decide, or until one of `lookups` finds the record.',
+    '',
+    'A token goes into `"credentials": { "type": "bearer", "token": "…" }`. A local or private address needs ' +
+      '`allow_private_addresses`. `retry.for_s` says how long Sluice tries a failing call. The example declares the ' +
+      'practice API, which `node dist/simulator/main.js \'{ "port": 4000 }\'` starts in a clone.',
+  ].join('\n'),
+  rate_limits:
+    'Allows `limit` calls in `per` seconds, for all its `upstreams` together. ' +
+    '`max_in_flight` also limits the concurrent calls.',
+  queues: 'A queue is a named group of jobs. An item that names none goes to the queue `default`.',
+};
+
 /** Any text: a name that breaks the rule is an issue of the definition when it is put, and simply unknown otherwise. */
 const nameParameter = z.object({
   name: z.string().meta({ description: 'Name of the definition', example: 'practice' }),
@@ -123,8 +142,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
       schema: {
         operationId: `put${id}`,
         summary: `Create or replace ${one}`,
-        description:
-          'The change applies in every replica once this request returns. You may send back the response of a GET; read-only fields are ignored.',
+        description: putDescriptions[kind],
         tags,
         params: nameParameter,
         body: putSchemas[kind],

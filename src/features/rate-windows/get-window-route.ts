@@ -17,7 +17,9 @@ export function getWindowRoute(app: FastifyInstance, database: Database): void {
       schema: {
         operationId: 'getRateWindow',
         summary: 'Read the window of a limit',
-        description: 'For a partitioned limit, returns a list, or one window if you set `partition_key`.',
+        description:
+          '`used` and `remaining` say how much of the limit is spent, and `condition` says what calls wait for. ' +
+          'For a limit with `by_partition`, the response is a list, or one window if you set `partition_key`.',
         tags: ['rate windows'],
         params: limitParameter,
         querystring: z.strictObject({ ...listParameters, partition_key: partitionParameter }),

@@ -230,8 +230,8 @@ export const batchSchema = envelopeSchema
         correlation_id: 'import-7',
         defaults: { upstream: 'practice', method: 'POST', path: '/charges' },
         items: [
-          { idempotency_key: 'ord-1', body: { amount: 5 }, partition_key: 'acct_1' },
-          { idempotency_key: 'ord-2', body: { amount: 7 }, partition_key: 'acct_2', run_at: '2026-12-01T00:00:00Z' },
+          { idempotency_key: 'ord-1', body: { amount: 5 } },
+          { idempotency_key: 'ord-2', body: { amount: 7 } },
         ],
       },
     ],

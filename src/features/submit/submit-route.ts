@@ -18,24 +18,12 @@ import { headersSchema, querySchema } from './submit-request.ts';
 const maxJsonBytes = 16 * 1_048_576;
 
 const description = [
-  'Every item gets its own verdict, in input order. An invalid item does not affect the others. ' +
-    'Accepted items are durable before Sluice responds.',
-  '**JSON.** A JSON batch is stored completely or not at all. It can have up to 10,000 items and 16 MiB. If the ' +
-    'response is lost, send the batch again: stored items are then `duplicate`. With the same `Idempotency-Key`, the ' +
-    'first response is returned again.',
-  '**Stream.** With `application/x-ndjson`, the request has one item per line and any number of lines. Query ' +
-    'parameters take the place of `defaults` and `callback`. Each line is stored and answered with one line. ' +
-    '`Location` and `Sluice-Batch-Id` are sent at once. The client can read while it sends, or afterwards. A line ' +
-    'that is not an item or is longer than 16 MiB is `rejected`, and the stream continues. If the connection breaks, ' +
-    'the batch is `incomplete`. To resume it, send all lines again with the same `Idempotency-Key`. A line that ' +
-    'differs from the stored one ends the stream with `resume_mismatch`. A second stream with the same key gets a ' +
-    '409 `stream_in_progress`.',
-  '**Dry run.** With `dry_run=true`, the response has the expected verdicts and the expected end of a JSON batch. ' +
-    'Nothing is stored. An item has a `job_id` only if its job exists already.',
-  '**Equal requests.** The fingerprint of an item is the SHA-256 of the RFC 8785 form of `{upstream, method, path, ' +
-    'headers, body | body_text | body_base64}`, after `defaults` are applied. A number that would lose digits as a ' +
-    'double keeps them. Header names are in lower case, and missing members are left out. Missing headers equal ' +
-    'empty ones. A member named `__proto__` is refused, except inside a `body`.',
+  'Each item is one call, and its `idempotency_key` is your name for that call. If you submit an item again, it is a ' +
+    '`duplicate` and is not sent twice. So if the response is lost, repeat the request.',
+  '**Check `counts`:** the response is a 202 even if items are `rejected` or in `conflict`, and those are never sent. ' +
+    'Then poll `GET /v1/batches/{batch_id}`.',
+  'A batch can have 10,000 items and 16 MiB. Send more as a stream: `application/x-ndjson`, with one item per line. ' +
+    'A JSON batch needs no parameter. docs/reference/batches.md explains streams, dry runs and equal requests.',
 ].join('\n\n');
 
 export function submitRoute(app: FastifyInstance, deps: JsonHandlerDependencies & StreamHandlerDependencies): void {

@@ -13,32 +13,24 @@ import { problemSchema } from '../problem-details.ts';
 import { tenantHeader, tenantHeaderSchema } from '../tenant-header.ts';
 import { problemResponses } from './problem-responses.ts';
 
-const firstCalls = [
-  '## Start with three calls',
+/** The first screen of /docs, which must also have room for the five operations. */
+const description = [
+  'Sluice sends your API calls without exceeding the rate limit of the API. Open each of these five requests below:',
   '',
-  '1. **Submit** the calls that you want made: `POST /v1/batches`. The response has the `batch_id`.',
+  '1. **Declare an upstream**, the API to call: `PUT /admin/upstreams/{name}`. ' +
+    'If the API has no idempotency keys, write `"idempotency_header": null`.',
+  '2. **Declare a limit** for it: `PUT /admin/rate-limits/{name}`.',
+  '3. **Submit** the calls: `POST /v1/batches`.',
   '   ```json',
-  '   {"items": [{"idempotency_key": "ord-1", "upstream": "practice", "path": "/charges", "body": {"amount": 5}}]}',
+  '   { "defaults": { "upstream": "practice", "method": "POST", "path": "/charges" },',
+  '     "items": [ { "idempotency_key": "order-1", "body": { "amount": 5 } } ] }',
   '   ```',
-  '2. **Follow** the batch until it has a `completed_at`: `GET /v1/batches/{batch_id}`.',
-  '3. **Read** what the API answered: `GET /v1/batches/{batch_id}/answers`.',
+  '4. **Poll** `GET /v1/batches/{batch_id}` until `status` is not `processing` or `waits_for_person` is true. ' +
+    'Unless `condition.state` is `completed`, read `GET /v1/batches/{batch_id}/failures`.',
+  '5. **Inspect** how much of the limit is used: `GET /admin/rate-windows/{limit}`.',
   '',
-  '`practice` is an upstream: the address of an API, and how to call it. A rate limit is a separate definition, which names the upstreams ' +
-    'that it covers. Define both once, in the dashboard or under **definitions** below. Their examples declare the practice API, ' +
-    'which `node dist/simulator/main.js \'{ "port": 4000 }\'` starts in a clone.',
+  'Send bodies with `Content-Type: application/json`. If the service has API keys, send `Authorization: Bearer …`.',
 ].join('\n');
-
-const description =
-  `${firstCalls}\n\n## All operations\n\n` +
-  'Push a batch of calls at a rate-limited API: every item gets its own verdict, accepted items are durable, and all ' +
-  'replicas together never exceed the quota. Times are RFC 3339 in UTC with milliseconds. Errors are ' +
-  '`application/problem+json` (RFC 9457). Unknown query parameters and unknown fields are errors, and so is a body ' +
-  '(other than `{}`) if an operation takes none.\n\n' +
-  'A key is sent as `Authorization: Bearer …`; each operation names the scope that it needs. No key or an unknown one is a ' +
-  "401, a key without the scope a 403, and another tenant's resource a 404. If submissions are rate-limited, they answer " +
-  'with `RateLimit` and `RateLimit-Policy`, and a submission over the limit gets a 429 `too_many_requests` with Retry-After. A process that ' +
-  'is overloaded answers 503 `overloaded` with Retry-After to submissions, lists and exports, and also if too many ' +
-  'batches are read at once.';
 
 const tags = [
   { name: 'batches', description: 'Submit batches and follow them' },

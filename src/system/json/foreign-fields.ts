@@ -50,7 +50,7 @@ const cures: Readonly<Record<keyof typeof kinds, ReadonlyArray<readonly [name: R
     [/^(backoff|retry_delay)(_ms)?$/, 'write "retry": {"base_ms": 1000}'],
     [login, 'use "credentials", such as {"type": "bearer", "token": "…"}'],
     [
-      /^idempoten(t|cy|cy_keys?)$/,
+      /^(idempotent|idempotency(_keys?)?)$/,
       'set "idempotency_header" to the name of the header, or to null if the API has none',
     ],
   ],
@@ -83,7 +83,7 @@ const cures: Readonly<Record<keyof typeof kinds, ReadonlyArray<readonly [name: R
   ],
 };
 
-/** @param fields those of the object that has the unknown name */
+/** @param fields the fields of the object that has the unknown name */
 export function cureFor(name: string, fields: readonly string[]): string | undefined {
   const kind = kindOf(fields);
   return kind && cures[kind].find(([pattern]) => pattern.test(name))?.[1];

@@ -92,7 +92,7 @@ export function buildApp(deps: AppDependencies, describeRoutes?: (app: FastifyIn
 
   const shutdown = refuseWhenClosing(app);
   addRequestLog(app, deps);
-  addAuth(app, { adminKey: deps.adminKey, identify: createIdentify(deps), readPlaces: createPlaceReader(deps) });
+  addAuth(app, { ...deps, identify: createIdentify(deps), readPlaces: createPlaceReader(deps) });
   refuseUnknownParameters(app);
   refuseUnreadBodies(app);
   refuseOtherCharsets(app);

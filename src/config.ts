@@ -46,6 +46,8 @@ export interface Config {
   readonly roles: ReadonlySet<Role>;
   /** undefined: everything is open, on a loopback address only. */
   readonly adminKey: string | undefined;
+  /** Refuses or skips requests that could double a call, exceed a quota or open the service by mistake. */
+  readonly strict: boolean;
   readonly concurrency: number;
   /** Live calls that are open at once, waiting or in flight. */
   readonly liveCalls: number;
@@ -130,6 +132,7 @@ export function loadConfig(given: Environment = process.env): Config {
     signsCallbacks: found[callbackSecretName] !== undefined,
     roles: new Set(found.SLUICE_ROLES),
     adminKey: found.SLUICE_ADMIN_KEY,
+    strict: found.SLUICE_STRICT,
     concurrency: found.SLUICE_CONCURRENCY,
     liveCalls: found.SLUICE_LIVE_CALLS,
     liveBodyBytes: found.SLUICE_LIVE_BODY_MIB * 1_048_576,
@@ -149,6 +152,11 @@ export function loadConfig(given: Environment = process.env): Config {
     startedByNpm: env.npm_lifecycle_event !== undefined,
     warnings: [...new Set(warnings), ...unknown, ...shortKeyWarning(found.SLUICE_ADMIN_KEY)],
   };
+}
+
+/** Only a worker needs the values of secrets, so another process cannot tell whether one is missing. */
+export function secretsOfWorker({ roles, readSecret }: Config): Config['readSecret'] | undefined {
+  return roles.has('worker') ? readSecret : undefined;
 }
 
 /** The part of the environment that `check` needs, so that it works where the rest is not set up. */

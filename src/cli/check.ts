@@ -3,23 +3,17 @@
 import { Command } from 'commander';
 import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
-import { hasPlainReference, pathSecretsIn, plainTextWarning } from '../engine/decisions/credentials/path-secrets.ts';
-import {
-  checkConfigFile,
-  idempotencyHeaderWarning,
-  omitsPer,
-  omittedPerWarning,
-} from '../engine/decisions/definitions/check-definitions.ts';
+import { below, checkConfigFile, definitionKinds } from '../engine/decisions/definitions/check-definitions.ts';
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
 import { repeatRisk } from '../engine/decisions/outcome/effect.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
-import { packWarnings, starvedPacksWarning, starvesPacks } from '../engine/decisions/packs/pack-warnings.ts';
 import { retryPolicySchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
 import { membersOf, soundFields } from '../engine/model/definitions/sound-fields.ts';
+import { strictIssuesOfFile } from '../features/definitions/strict-mode.ts';
+import { findWarnings, type WarningOptions } from '../features/definitions/warnings.ts';
 import type { Issue } from '../system/errors.ts';
 import { methods } from '../system/job-values.ts';
-import { jsonPointer } from '../system/json/schema-issues.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
 
@@ -31,37 +25,23 @@ export function checkCommand(): Command {
     .description('check a configuration file; prints one line per error and exits with 1 if there are any')
     .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .option('--skip-secrets', 'do not read secrets, and accept variables that are not set, for example in CI')
+    .option('--strict', 'also report as errors the warnings that `sluice serve --strict` refuses')
     .addHelpText(
       'after',
       '\nEnvironment:\n  SLUICE_SECRETS  names of environment variables that definitions may use; each one used must be set',
     )
-    .action(async (file: string, { skipSecrets = false }: { skipSecrets?: boolean }) => {
+    .action(async (file: string, { skipSecrets = false, strict }: { skipSecrets?: boolean; strict?: boolean }) => {
       const { definitions, warnings, issueLines, lineAbout } = await openDefinitionsFile(file);
       const environment = loadSecrets();
       const issues = findIssues(definitions, environment, { skipSecrets });
+      if (strict) issues.push(...strictIssuesOfFile(definitions));
       if (issues.length > 0) throw new StartError(issueLines(issues));
       print(warnings, 'stderr');
-      const { upstreams = {}, rate_limits = {} } = definitions as { upstreams?: object; rate_limits?: object };
-      for (const [name, upstream] of Object.entries(upstreams)) {
-        const warn = (pointer: string, message: string) =>
-          print(lineAbout(`/upstreams/${name}${pointer}`, `warning: ${message}`), 'stderr');
-        const ofHeader = idempotencyHeaderWarning(upstream);
-        if (ofHeader !== null) warn('/idempotency_header', ofHeader);
-        for (const message of addressWarnings(upstream.base_url, skipSecrets ? null : environment))
-          warn('/base_url', message);
-        for (const { pointer, message } of packWarnings(upstream)) warn(pointer, message);
+      const expanded = expandVariables(definitions, environment).definitions;
+      for (const { pointer = '', message } of warningsOfFile(expanded, skipSecrets ? {} : environment)) {
+        print(lineAbout(pointer, `warning: ${message}`), 'stderr');
       }
-      for (const [name, limit] of Object.entries(rate_limits)) {
-        if (omitsPer(limit)) print(lineAbout(`/rate_limits/${name}/per`, `warning: ${omittedPerWarning}`), 'stderr');
-        if (starvesPacks(limit))
-          print(lineAbout(`/rate_limits/${name}/algorithm`, `warning: ${starvedPacksWarning}`), 'stderr');
-      }
-      for (const [name, accounts] of Object.entries(membersOf(membersOf(definitions).accounts))) {
-        for (const [key, account] of Object.entries(membersOf(accounts))) {
-          if (!hasPlainReference(String(membersOf(account).base_url), new Set())) continue;
-          print(lineAbout(jsonPointer(['accounts', name, key, 'base_url']), `warning: ${plainTextWarning}`), 'stderr');
-        }
-      }
+      const { upstreams = {} } = definitions as { upstreams?: object };
       // On stderr, because programs compare stdout.
       for (const [name, upstream] of Object.entries(upstreams)) {
         const notes = [describeTries(upstream.retry), ...describeKeyLife(upstream), ...describeDoubts(upstream)];
@@ -72,6 +52,19 @@ export function checkCommand(): Command {
       }
       print(`${file}: no faults`);
     });
+}
+
+function warningsOfFile(file: unknown, options: WarningOptions): Issue[] {
+  const entriesOf = (byName: unknown) => Object.entries(membersOf(byName));
+  const ofDefinitions = definitionKinds.flatMap((kind) =>
+    entriesOf(membersOf(file)[kind]).flatMap(([name, given]) =>
+      below([kind, name], findWarnings(kind, given, options)),
+    ),
+  );
+  const ofAccounts = entriesOf(membersOf(file).accounts).flatMap(([upstream, accounts]) =>
+    entriesOf(accounts).flatMap(([key, given]) => below(['accounts', upstream, key], findWarnings('accounts', given))),
+  );
+  return [...ofDefinitions, ...ofAccounts];
 }
 
 /** How long a single job is tried if each of its calls fails at once. */
@@ -116,20 +109,7 @@ export function describeDoubts(written: unknown): string[] {
     .map(
       ({ method, path }) => `holds ${method} ${path} if its lookup finds no record, because it has no absent_after_s`,
     );
-  if (reconcile) {
-    const calls = `every call of the upstream${lookups.length > 0 ? ' that has no lookup' : ''}`;
-    return [
-      ...notes,
-      `has "reconcile", which judges ${calls} by one search. A call for another kind of record can then take effect twice. Use "lookups" instead`,
-    ];
-  }
-  if (idempotency_header !== null) return notes;
-  if (on_unknown === 'resend') {
-    return [
-      'repeats a POST whose response is lost, so it can take effect twice. To search for its record first, use "lookups" without on_unknown',
-    ];
-  }
-  if (lookups.length > 0) return notes;
+  if (idempotency_header !== null || reconcile || lookups.length > 0 || on_unknown === 'resend') return notes;
   return [
     'holds a POST whose response is lost for a person. To let Sluice search for its record instead, add "lookups"',
   ];
@@ -155,14 +135,4 @@ export function findIssues(
       ({ code }) => secrets.size > 0 || code !== 'secret_not_allowed',
     ),
   ];
-}
-
-/** No errors, because release 1.0.0 accepts these addresses. @param environment null: every secret counts as listed and set */
-function addressWarnings(baseUrl: string, environment: ReturnType<typeof loadSecrets> | null): string[] {
-  const names = pathSecretsIn(baseUrl, environment?.secrets);
-  const unset = names.filter((name) => environment !== null && environment.readSecret(name) === undefined);
-  const warnings = unset.map((name) => `the environment variable ${name} is not set, so calls will wait for it`);
-  // A variable that is not set has its own error, unless --skip-secrets allows it.
-  const written = baseUrl.replace(/\$\{env:\w+\}/g, '');
-  return hasPlainReference(written, new Set(names)) ? [plainTextWarning, ...warnings] : warnings;
 }

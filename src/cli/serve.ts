@@ -28,6 +28,7 @@ Environment:
                              one encrypts (with the embedded PostgreSQL: a key in the data directory)
   SLUICE_ROLES               api, worker or both (api,worker)
   SLUICE_ADMIN_KEY           key with all scopes; required unless HOST is a loopback address
+  SLUICE_STRICT              true: the same as --strict (false)
   SLUICE_CALLBACK_SECRET     signs the callbacks of batches (whsec_…); required for callbacks
   SLUICE_CONCURRENCY         worker slots (32)
   SLUICE_LIVE_CALLS          live calls that are open at once; one tenant gets half of them (2048)
@@ -52,12 +53,22 @@ or SLUICE_CALLBACK_SECRET_FILE to its path. NAME_FILE also works for each name i
 export function serveCommand(): Command {
   return new Command('serve')
     .description('run the service: HTTP API, workers, or both')
+    .option('--strict', 'refuse definitions, and skip retries, that could double a call or exceed a quota by mistake')
     .addHelpText('after', environmentHelp)
-    .action(async () => {
-      const config = loadConfig();
+    .action(async ({ strict: hasFlag = false }: { strict?: boolean }) => {
+      const loaded = loadConfig();
+      const config = { ...loaded, strict: loaded.strict || hasFlag };
       const logger = createLogger(config.logLevel);
-      logger.info({ version, node: process.versions.node, roles: [...config.roles] }, 'starting');
+      logger.info(
+        { version, node: process.versions.node, roles: [...config.roles], strict: config.strict },
+        'starting',
+      );
       for (const warning of config.warnings) logger.warn(warning);
+      if (config.adminKey === undefined && config.roles.has('api')) {
+        logger.warn(
+          'this service has no API key, so everyone who reaches it has all scopes; set SLUICE_ADMIN_KEY before you put a proxy in front of it',
+        );
+      }
       await serve(config, logger);
     });
 }

@@ -21,6 +21,7 @@ import type {
   QueuePatchInput,
   RateLimit,
   RateLimitDefinitionInput,
+  RateLimitPatchInput,
   RateWindow,
   RateWindowAudit,
   RateWindowPeriods,
@@ -50,7 +51,7 @@ export class AdminClient {
   readonly upstreams: Definitions<Upstream, UpstreamDefinitionInput> &
     Pausable<Upstream, WindowOptions> &
     Patchable<Upstream, UpstreamPatchInput>;
-  readonly rateLimits: Definitions<RateLimit, RateLimitDefinitionInput>;
+  readonly rateLimits: Definitions<RateLimit, RateLimitDefinitionInput> & Patchable<RateLimit, RateLimitPatchInput>;
   readonly queues: Definitions<Queue, QueueDefinitionInput> & Pausable<Queue> & Patchable<Queue, QueuePatchInput>;
   readonly accounts: Accounts;
   readonly apiKeys: ApiKeys;
@@ -59,7 +60,10 @@ export class AdminClient {
   constructor(transport: Transport) {
     this.#transport = transport;
     this.upstreams = pausable<Upstream, UpstreamDefinitionInput, UpstreamPatchInput>(transport, '/admin/upstreams');
-    this.rateLimits = definitions<RateLimit, RateLimitDefinitionInput>(transport, '/admin/rate-limits');
+    this.rateLimits = definitions<RateLimit, RateLimitDefinitionInput, RateLimitPatchInput>(
+      transport,
+      '/admin/rate-limits',
+    );
     this.queues = pausable<Queue, QueueDefinitionInput, QueuePatchInput>(transport, '/admin/queues');
     this.accounts = accounts(transport, '/admin');
     this.apiKeys = apiKeys(transport);
@@ -216,12 +220,16 @@ function apiKeys(transport: Transport): ApiKeys {
   };
 }
 
-function definitions<Stored, Definition>(transport: Transport, path: string): Definitions<Stored, Definition> {
+function definitions<Stored, Definition, Patch>(
+  transport: Transport,
+  path: string,
+): Definitions<Stored, Definition> & Patchable<Stored, Patch> {
   const at = (name: string) => `${path}/${encodeURIComponent(name)}`;
   return {
     list: (options = {}) => itemsOf<Stored>(transport, path, {}, options),
     get: (name, options = {}) => transport.call<Stored>('GET', at(name), options),
     put: (name, definition, options = {}) => transport.call<Stored>('PUT', at(name), { ...options, body: definition }),
+    patch: (name, body, options = {}) => transport.call<Stored>('PATCH', at(name), { ...options, body }),
     delete: async (name, options = {}) => {
       await transport.call('DELETE', at(name), options);
     },
@@ -239,9 +247,7 @@ function pausable<Stored, Definition, Patch>(
     return transport.call<Stored>('POST', `${path}/${encodeURIComponent(name)}/${action}`, request);
   };
   return {
-    ...definitions<Stored, Definition>(transport, path),
-    patch: (name, body, options) =>
-      transport.call<Stored>('PATCH', `${path}/${encodeURIComponent(name)}`, { ...options, body }),
+    ...definitions<Stored, Definition, Patch>(transport, path),
     pause: (name, options = {}) => lever(name, 'pause', options),
     resume: (name, options = {}) => lever(name, 'resume', options),
   };

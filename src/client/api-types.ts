@@ -58,6 +58,8 @@ export interface Account {
    * @format date-time
    */
   updated_at: string;
+  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  warnings?: string[];
 }
 
 /** What differs for the jobs with one partition key at an upstream */
@@ -2887,6 +2889,8 @@ export interface ListedAccount {
    * @format date-time
    */
   updated_at: string;
+  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  warnings?: string[];
   /** Why the account cannot send; null: it can. Only with the parameter `trouble` or `order=troubled_first` */
   trouble?: {
     /** `refused`: the token endpoint has refused the grant or the credentials. `stopped`: the API refuses its calls. `no_token`: the token endpoint fails, and Sluice tries again while jobs wait. `outage`: the API is down for the account or its host, and no call has succeeded since. `blocked`: a held job blocks its FIFO lane. `failing`: a job has spent its attempts and is still tried, and no call of the account has succeeded since */
@@ -3455,7 +3459,7 @@ export interface Queue {
     /** As it was given; null: none was */
     reason: string | null;
   } | null;
-  /** For people. Only the response to a PUT or PATCH that has ended a pause has it */
+  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
   warnings?: string[];
 }
 
@@ -3617,6 +3621,8 @@ export interface RateLimit {
    * @format date-time
    */
   updated_at: string;
+  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  warnings?: string[];
 }
 
 /** How many starts per period, over which upstreams and queues */
@@ -3725,6 +3731,56 @@ export interface RateLimitDefinitionInput {
    * @default []
    */
   queues?: string[];
+}
+
+/** The members to change. null restores a default, but a `limit` of null sets no limit on starts */
+export interface RateLimitPatchInput {
+  /** Starts per period; 0 pauses; null: no start limit */
+  limit?: number | null;
+  /** Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1 */
+  per?: number | null;
+  /** How starts are counted. docs/reference/limits.md compares the algorithms */
+  algorithm?:
+    | "sliding_window"
+    | "fixed_window"
+    | "token_bucket"
+    | "calendar_window"
+    | null;
+  /** token_bucket: most tokens; 0: ceil(limit / per) */
+  burst?: number | null;
+  /** calendar_window: how long a window is; takes the place of `per` */
+  calendar?: "hour" | "day" | "month" | null;
+  /** calendar_window: the IANA time zone of the calendar; UTC if it is left out */
+  timezone?: string | null;
+  /** Safety margin for varying network delay between sending and arrival, in milliseconds */
+  slack_ms?: number | null;
+  /** Maximum number of calls in flight across all replicas */
+  max_in_flight?: number | null;
+  /** The share of `limit`, `burst` and `max_in_flight` that jobs leave to live calls */
+  live_reserve?: number | null;
+  /** Estimates the cost of items that name none for this limit; null: their `cost` applies */
+  cost_from?: {
+    /** The length of the body is divided by this */
+    bytes_per_unit?: number | null;
+    /** Each base64 file in the body counts this much, instead of its length */
+    per_file?: number | null;
+    /** JSON pointers to numbers in the body, which are added */
+    add?: string[] | null;
+  } | null;
+  /** JSON pointers into the response. The sum of these members is what the call has cost, and corrects the window */
+  settle_from?: string[] | null;
+  /** A pack costs the sum of its jobs. Default: as much as its most expensive job, unless `cost_from` is set */
+  per_item?: boolean | null;
+  /** One window per partition key */
+  by_partition?: boolean | null;
+  /** `fleet`: all replicas share the limit. `process`: each process keeps a token bucket of its own */
+  scope?: "fleet" | "process" | null;
+  /** A throttle under this limit closes everything under it */
+  shares_cooldown?: boolean | null;
+  /** It covers jobs of these upstreams */
+  upstreams?: string[] | null;
+  /** It covers jobs of these queues */
+  queues?: string[] | null;
 }
 
 /** Live state of a rate limit, or of one of its partitions */
@@ -5274,7 +5330,7 @@ export interface Upstream {
   cooldowns: Cooldown[];
   /** Current paces, for the whole upstream or for a partition, at most 1,000 */
   paces: Pace[];
-  /** For people. Only the response to a PUT or PATCH that has ended a pause has it */
+  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
   warnings?: string[];
 }
 
@@ -6731,6 +6787,16 @@ export interface DeleteRateLimitParams {
 }
 
 export type DeleteRateLimitData = unknown;
+
+export interface PatchRateLimitParams {
+  /**
+   * Name of the definition
+   * @example "practice"
+   */
+  name: string;
+}
+
+export type PatchRateLimitData = RateLimit;
 
 export interface ListQueuesParams {
   /** `next_cursor` of the page before */

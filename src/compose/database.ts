@@ -1,6 +1,6 @@
 /** The first step of the start: reaches and migrates the database, opens the pool, and applies the definitions. */
 
-import type { Config } from '../config.ts';
+import { type Config, secretsOfWorker } from '../config.ts';
 import { checkPrivileges, UnfitDatabaseError } from '../db/check-server.ts';
 import { type Database, DatabaseUnavailableError, openDatabase } from '../db/database.ts';
 import { isDatabaseOfRuns } from '../db/database-of-runs.ts';
@@ -143,7 +143,9 @@ export async function applyDefinitions(
   reachable: WaitOptions,
 ): Promise<void> {
   const { config, logger, clock, embedding } = context;
-  const deps = { database, clock, secrets: config.secrets, vault, notifyWorkers: notices.notifyWorkers, logger };
+  const { secrets, strict } = config;
+  const [readSecret, notifyWorkers] = [secretsOfWorker(config), notices.notifyWorkers];
+  const deps = { database, clock, secrets, readSecret, strict, vault, notifyWorkers, logger };
   if (embedding !== undefined) await embedding.prepare(deps);
   else await waitUntilReachable(reachable, () => applyDefinitionsFile(config, deps));
 }

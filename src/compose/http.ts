@@ -2,7 +2,7 @@
 
 import type { FastifyInstance } from 'fastify';
 import { buildApp } from '../app.ts';
-import type { Config } from '../config.ts';
+import { type Config, secretsOfWorker } from '../config.ts';
 import { shareOf } from '../db/database.ts';
 import { Snapshots } from '../features/overview/snapshots.ts';
 import type { Clock } from '../system/clock.ts';
@@ -40,6 +40,8 @@ export async function startHttp(
     onWork: (callback) => notices.onWork(callback, { claims: false }),
     memory,
     secrets: config.secrets,
+    readSecret: secretsOfWorker(config),
+    strict: config.strict,
     vault,
     signsCallbacks: config.signsCallbacks,
     keyRetentionDays: config.keyRetentionDays,

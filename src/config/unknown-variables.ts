@@ -8,7 +8,7 @@ const prefix = 'SLUICE_';
 const ofKubernetes = /^SLUICE_(SERVICE|PORT)(_|$)/;
 
 /** The first release started with names that resemble these, such as SLUICE_SHELL. */
-const addedLater = /^(CALLBACK_SECRET|CELL|DIRECT_URL|ENCRYPTION_KEYS|LIVE_\w+|RESTORED|\w+_FILE)$/;
+const addedLater = /^(CALLBACK_SECRET|CELL|DIRECT_URL|ENCRYPTION_KEYS|LIVE_\w+|RESTORED|STRICT|\w+_FILE)$/;
 
 /** Finds unknown `SLUICE_` variables. Misspelt names are errors; other names cause a warning. */
 export function strangers(env: Environment): { misspelt: string[]; unknown: string[] } {

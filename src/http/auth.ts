@@ -10,6 +10,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { defaultTenant, type Principal, type Scope, scopes } from '../system/access.ts';
 import { hashOfKey, idOfApiKey, isSameHash } from '../system/api-key.ts';
 import { ProblemError } from '../system/errors.ts';
+import { guardOpenService, type OpenServiceOptions } from './open-service.ts';
 import { allKeysOf, type KeyPlace, keysAt, type SentKey, usualPlaces } from './sdk-keys.ts';
 import { requestedTenant } from './tenant-header.ts';
 
@@ -32,7 +33,7 @@ const anonymous: Principal = { tenant: defaultTenant, scopes: new Set(), key: nu
 const anybody: Principal = { tenant: defaultTenant, scopes: new Set(scopes), key: null, name: null };
 const bootstrap: Principal = { ...anybody, key: 'bootstrap', name: 'SLUICE_ADMIN_KEY' };
 
-export interface AuthOptions {
+export interface AuthOptions extends OpenServiceOptions {
   /** The bootstrap key, with all scopes; it works without the database. Without one, requests need no key. */
   readonly adminKey: string | undefined;
   /** The owner of a stored key. null: the key is not known. */
@@ -48,7 +49,9 @@ export function isIdentified({ principal }: FastifyRequest): boolean {
 }
 
 /** Adds the check to all routes. */
-export function addAuth(app: FastifyInstance, { adminKey, identify, readPlaces }: AuthOptions): void {
+export function addAuth(app: FastifyInstance, options: AuthOptions): void {
+  const { adminKey, identify, readPlaces } = options;
+  const guard = adminKey === undefined ? guardOpenService(options) : undefined;
   app.addHook('onRoute', ({ method, url, config }) => {
     if (config?.scope === undefined) throw new Error(`${method} ${url} names no scope`);
   });
@@ -92,7 +95,7 @@ export function addAuth(app: FastifyInstance, { adminKey, identify, readPlaces }
     // A path that does not exist has no scope: it needs a key all the same, so that paths cannot be tried out.
     const { scope } = request.routeOptions.config;
     if (scope === 'open') return;
-    if (adminKey === undefined) refuseOtherSites(request);
+    guard?.(request);
     const principal = await principalOf(request, reply);
     Object.defineProperty(request, 'principal', { value: principal, writable: true });
     if (principal.key !== null) request.facts.key_id = principal.key;
@@ -120,37 +123,4 @@ function bearerKeys({ headers: { authorization = '' } }: FastifyRequest): SentKe
 /** Sets WWW-Authenticate, which is required for a 401 and optional for a 403 (RFC 6750, section 3). */
 function challenge(reply: FastifyReply, ...more: readonly string[]): void {
   reply.header('www-authenticate', `Bearer ${['realm="sluice"', ...more].join(', ')}`);
-}
-
-/**
- * Without keys, a web page that is open in a browser on this machine could change things by a form or a plain fetch. Browsers
- * mark such requests (`Sec-Fetch-Site`, `Origin`). If the page's own host name resolves to this machine (DNS rebinding), its
- * requests have no such mark, but they have that name in `Host`.
- */
-function refuseOtherSites({ method, headers, routeOptions }: FastifyRequest): void {
-  const { host, origin } = headers;
-  if (host !== undefined && !isLoopback(`http://${host}`)) {
-    throw new ProblemError(
-      'forbidden',
-      'without a key, call this service as 127.0.0.1 or localhost; or configure a key',
-    );
-  }
-  const site = headers['sec-fetch-site'] ?? 'none';
-  // At the gateway, a GET uses the upstream's credentials too, and another port of this machine is another site.
-  const isForeign = routeOptions.config.isGateway
-    ? (site !== 'none' && site !== 'same-origin') || (origin !== undefined && portOf(origin) !== portOf(host))
-    : site === 'cross-site' && method !== 'GET' && method !== 'HEAD';
-  if (isForeign || (origin !== undefined && !isLoopback(origin))) {
-    throw new ProblemError('forbidden', 'a page of another site may not use this service; configure a key');
-  }
-}
-
-function portOf(hostOrOrigin = ''): string | undefined {
-  return /:\d+$/.exec(hostOrOrigin)?.[0];
-}
-
-/** Whether a URL names this machine, whatever the port. */
-function isLoopback(url: string): boolean {
-  const hostname = URL.canParse(url) ? new URL(url).hostname : '';
-  return /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(hostname);
 }

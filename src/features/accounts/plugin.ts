@@ -13,9 +13,10 @@ import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
 import type { ProblemCode } from '../../system/errors.ts';
 import type { DefinitionDependencies } from '../definitions/change-definitions.ts';
+import { warnOfRisks } from '../definitions/change-definitions.ts';
 import { mergePatchType } from '../definitions/merge-patch.ts';
 import { withoutReadOnly } from '../definitions/read-only-members.ts';
-import { added } from '../definitions/schemas.ts';
+import { added, withWarnings } from '../definitions/schemas.ts';
 import { showCredentials } from '../definitions/shown-credentials.ts';
 import {
   deleteAccount,
@@ -69,7 +70,7 @@ const applications: Audience = {
   ownerOf: ({ principal }) => principal.tenant,
 };
 
-const readOnly = new Set([...Object.keys(added), 'trouble', 'written_by']);
+const readOnly = new Set([...Object.keys(added), 'trouble', 'written_by', 'warnings']);
 
 export async function accountsPlugin(app: FastifyInstance, deps: DefinitionDependencies): Promise<void> {
   for (const audience of [operators, applications]) addRoutes(app, deps, audience);
@@ -78,6 +79,10 @@ export async function accountsPlugin(app: FastifyInstance, deps: DefinitionDepen
 function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience: Audience): void {
   const { path, config, tags, noun, whose, writeErrors, ownerOf } = audience;
   const show = (accounts: readonly StoredAccount[]) => showAccounts(deps, accounts, audience);
+  const showPut = async (stored: StoredAccount) => {
+    const warnings = warnOfRisks(deps, 'accounts', stored.definition, { upstream: stored.upstream });
+    return withWarnings((await show([stored]))[0]!, warnings);
+  };
   const typed = app.withTypeProvider<ZodTypeProvider>();
 
   typed.get(
@@ -155,7 +160,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
         writableOf(body, params),
         ownerOf(request),
       );
-      return reply.code(created ? 201 : 200).send((await show([stored]))[0]!);
+      return reply.code(created ? 201 : 200).send(await showPut(stored));
     },
   );
 
@@ -183,7 +188,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
       async (request) => {
         const { params, body } = request;
         const stored = await patchAccount(deps, accountRefOf(params), writableOf(body, params), ownerOf(request));
-        return (await show([stored]))[0]!;
+        return showPut(stored);
       },
     );
   });

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { accountSchema } from '../../engine/model/definitions/account.ts';
 import { sample } from '../../http/schemas.ts';
 import { membersOfPatch, patchCredentialsSchema } from '../definitions/merge-patch.ts';
-import { added } from '../definitions/schemas.ts';
+import { added, warningsSchema } from '../definitions/schemas.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from '../definitions/shown-credentials.ts';
 
 export const upstreamParameter = z.object({ name: z.string().describe('Name of the upstream') });
@@ -67,6 +67,7 @@ export const storedAccountSchema = z
         "`application`: a key with the scope `accounts`. `both`: an operator has changed its values since. In both cases, `${…}` is plain text, and calls get none of the upstream's headers, credentials or client certificate. Absent: an operator",
       ),
     ...added,
+    warnings: warningsSchema,
   })
   .meta({
     id: 'Account',

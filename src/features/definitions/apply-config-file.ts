@@ -3,6 +3,7 @@
 import type { TransactionClient } from '../../db/transaction.ts';
 import { limitsNamedBy } from '../../engine/decisions/definitions/check-account.ts';
 import {
+  below,
   checkDefinitions,
   definitionKinds,
   type KnownNames,
@@ -28,6 +29,7 @@ import {
   change,
   type DefinitionDependencies,
   type GrowingReach,
+  namesInLog,
   parse,
   readCoveredNames,
   warnOfEndedPause,
@@ -37,6 +39,7 @@ import {
 } from './change-definitions.ts';
 import { type AppliedEntry, applyEntry, type Fate, type FileEntry } from './file-entry.ts';
 import { readLeftDefinitions } from './left-definitions.ts';
+import { strictIssues } from './strict-mode.ts';
 
 /** The changed and the unchanged definitions of a config file, as JSON pointers. */
 export type FileReport = Readonly<Record<Fate, string[]>>;
@@ -44,13 +47,24 @@ export type FileReport = Readonly<Record<Fate, string[]>>;
 type ByName<T = unknown> = Record<string, T>;
 type ConfigFile = { revision?: number; accounts?: ByName<ByName> } & Partial<Record<DefinitionKind, ByName>>;
 
+/** Where a definition stands in the file. */
+interface Place {
+  readonly path: readonly string[];
+  /** As the file has it. */
+  readonly given: unknown;
+  /** What log lines say about it. */
+  readonly names: object;
+}
+
 /** One application of a file. */
 interface Application {
   readonly deps: DefinitionDependencies;
   readonly client: TransactionClient;
   readonly file: ConfigFile;
   /** What has happened so far, with the path in the file. */
-  readonly applied: Array<AppliedEntry & { readonly path: readonly string[] }>;
+  readonly applied: Array<AppliedEntry & Place & Pick<FileEntry, 'kind'>>;
+  /** What strict mode refuses so far. */
+  readonly refused: Issue[];
 }
 
 const actor: Actor = { by: 'config file', reason: null };
@@ -62,19 +76,19 @@ const actor: Actor = { by: 'config file', reason: null };
 export async function applyConfigFile(deps: DefinitionDependencies, json: unknown): Promise<FileReport> {
   const { applied, accounts, left } = await change(deps, async (client, reach) => {
     refuseFile(checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets }));
-    const application: Application = { deps, client, file: json as ConfigFile, applied: [] };
+    const application: Application = { deps, client, file: json as ConfigFile, applied: [], refused: [] };
     const before = await readDefinitions(client, 'upstreams', Object.keys(application.file.upstreams ?? {}));
     for (const kind of definitionKinds) await applyKind(application, reach, kind);
+    refuseFile(application.refused);
     await guardPlainText(application, before);
     const accounts = await applyAccounts(application);
     return { applied: application.applied, accounts, left: await readLeftDefinitions(client) };
   });
   await publishAccounts(deps, accounts);
-  // Also for a definition that is unchanged, which an earlier release may have stored without this warning.
-  for (const [name, upstream] of Object.entries((json as ConfigFile).upstreams ?? {}))
-    warnOfRisks(deps, name, upstream);
   const report: FileReport = { created: [], overwritten: [], kept: [] };
-  for (const { path, fate, changed, difference } of applied) {
+  for (const { kind, path, given, names, fate, changed, difference } of applied) {
+    // Also for a definition that is unchanged, which an earlier release may have stored without these warnings.
+    warnOfRisks(deps, kind, given, names);
     const definition = jsonPointer(path);
     report[fate].push(definition);
     // The new definition may correct the cause of a stop.
@@ -107,7 +121,7 @@ async function guardPlainText({ deps, client, file }: Application, before: Map<s
     const scope = { database: client, vault: deps.vault, name, upstream };
     const isFiled = (partitionKey: string) => Object.hasOwn(file.accounts?.[name] ?? {}, partitionKey);
     const issues = await foreignSecretsOfUpstream(scope, earlier, isFiled);
-    refuseFile(issues.map((issue) => ({ ...issue, pointer: jsonPointer(['upstreams', name]) + issue.pointer })));
+    refuseFile(below(['upstreams', name], issues));
   }
 }
 
@@ -135,15 +149,18 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
   for (const [at, name] of names.entries()) {
     const [definition, stored, accountRef] = [file[kind]![name], allStored.get(name), accountRefOfUpstream(name)];
     const given = credentialsIn(definition);
-    await apply(application, [kind, name], {
+    const parsed = parse(kind, definition, stored);
+    const place = { path: [kind, name], given: definition, names: namesInLog(kind, name, parsed) };
+    await apply(application, place, {
       kind,
       name,
-      fields: asRead(kind, parse({}, kind, name, definition, stored)),
+      fields: asRead(kind, parsed),
       stored,
       filed: allFiled.get(name),
       credentials: kind === 'upstreams' ? { accountRef, given, stored: states[at]! } : undefined,
       async write(revision) {
-        const parsed = parse(deps, kind, name, definition, stored);
+        if (deps.strict)
+          application.refused.push(...below(place.path, strictIssues(kind, definition, stored?.definition)));
         await allowPathSecrets(client, parsed, deps.secrets);
         const written = await write(client, reach, kind, name, parsed, stored, revision, actor);
         await writeCredentials(deps, client, accountRef, given);
@@ -172,7 +189,8 @@ async function applyAccounts(application: Application): Promise<AccountChange[]>
     for (const [at, accountRef] of accountRefs.entries()) {
       const definition = accounts[accountRef.partitionKey];
       let written: AccountChange | undefined;
-      const { changed } = await apply(application, ['accounts', upstream, accountRef.partitionKey], {
+      const place = { path: ['accounts', upstream, accountRef.partitionKey], given: definition, names: { upstream } };
+      const { changed } = await apply(application, place, {
         kind: 'accounts',
         name: names[at]!,
         fields: fieldsOf('accounts', definition),
@@ -192,10 +210,10 @@ async function applyAccounts(application: Application): Promise<AccountChange[]>
 
 async function apply(
   { deps, client, file, applied }: Application,
-  path: string[],
+  place: Place,
   entry: FileEntry,
 ): Promise<AppliedEntry> {
   const result = await applyEntry(client, deps.vault, file.revision, entry);
-  applied.push({ ...result, path });
+  applied.push({ ...result, ...place, kind: entry.kind });
   return result;
 }

@@ -6,16 +6,10 @@
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import { hasPlainReference, plainTextWarning } from '../../engine/decisions/credentials/path-secrets.ts';
 import { type AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
-import {
-  idempotencyHeaderWarning,
-  omitsPer,
-  omittedPerWarning,
-  schemas,
-} from '../../engine/decisions/definitions/check-definitions.ts';
+import { schemas } from '../../engine/decisions/definitions/check-definitions.ts';
+import type { FiledKind } from '../../engine/decisions/definitions/difference.ts';
 import { type GivenCredentials, withoutCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
-import { packWarnings } from '../../engine/decisions/packs/pack-warnings.ts';
 import { storeCredentials } from '../../engine/io/credentials/store-credentials.ts';
 import { lockChanges, outlastClaims, publishChange, type Reach } from '../../engine/io/definitions/changes.ts';
 import { type Actor, recordPause } from '../../engine/io/definitions/pauses.ts';
@@ -28,12 +22,15 @@ import { type Issue, ProblemError } from '../../system/errors.ts';
 import { issuesInWords } from '../../system/json/schema-issues.ts';
 import type { Logger } from '../../system/logger.ts';
 import { moveUpstream } from './unfinished-jobs.ts';
+import { findWarnings, type WarningOptions } from './warnings.ts';
 
-export interface DefinitionDependencies extends WorkHints {
+export interface DefinitionDependencies extends WorkHints, WarningOptions {
   readonly database: Database;
   readonly clock: Clock;
   /** Environment variables that headers may use. */
   readonly secrets: ReadonlySet<string>;
+  /** Refuses the faults of `strict-mode.ts`. */
+  readonly strict?: boolean;
   /** Seals credentials; undefined: there is no key. */
   readonly vault?: Vault | undefined;
   /** Receives warnings about definitions. */
@@ -77,25 +74,34 @@ export function refuseIssues(subject: string, issues: Issue[]): void {
 
 /** Applies the defaults to a checked definition. A rate limit without `per` keeps the stored one. */
 export function parse<K extends DefinitionKind>(
-  { logger }: Pick<DefinitionDependencies, 'logger'>,
   kind: K,
-  name: string,
   definition: unknown,
   before: Stored<K> | undefined,
 ): DefinitionOf[K] {
   if (kind !== 'rate_limits') return schemas[kind].parse(withoutCredentials(definition)) as DefinitionOf[K];
   const { per } = (before?.definition ?? {}) as Partial<RateLimit>;
-  const limit = schemas.rate_limits.parse({ per, ...(definition as object) });
-  if (omitsPer(definition)) logger?.warn({ rate_limit: name, per: limit.per }, omittedPerWarning);
-  return limit as DefinitionOf[K];
+  return schemas.rate_limits.parse({ per, ...(definition as object) }) as DefinitionOf[K];
 }
 
-/** @param definition as it was given, without defaults */
-export function warnOfRisks({ logger, secrets }: DefinitionDependencies, upstream: string, definition: unknown): void {
-  const ofHeader = idempotencyHeaderWarning(definition);
-  if (ofHeader !== null) logger?.warn({ upstream }, ofHeader);
-  if (hasPlainReference(String(membersOf(definition).base_url), secrets)) logger?.warn({ upstream }, plainTextWarning);
-  for (const { pointer, message } of packWarnings(definition)) logger?.warn({ upstream, pointer }, message);
+/**
+ * Logs the warnings about a definition, and returns their messages for the response.
+ * @param definition as it was given, without defaults
+ * @param names what the log lines say about the definition
+ */
+export function warnOfRisks(
+  deps: DefinitionDependencies,
+  kind: FiledKind,
+  definition: unknown,
+  names: object,
+): string[] {
+  const warnings = findWarnings(kind, definition, deps);
+  for (const { pointer, message } of warnings) deps.logger?.warn({ ...names, pointer }, message);
+  return warnings.map(({ message }) => message);
+}
+
+/** How log lines name a definition. A rate limit may have kept its period, so they have that too. */
+export function namesInLog(kind: DefinitionKind, name: string, stored: object): object {
+  return kind === 'rate_limits' ? { rate_limit: name, per: (stored as RateLimit).per } : { [wordOfPause[kind]]: name };
 }
 
 /** A definition that omits `paused` ends a pause, and its author may not know that. Returns whether a pause has ended. */

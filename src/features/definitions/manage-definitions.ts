@@ -14,12 +14,14 @@ import { highestRevision, removeStored } from '../../engine/io/definitions/write
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
 import { readUpstreamPaces, type UpstreamPace } from '../../engine/io/windows/read-paces.ts';
 import { type DefinitionKind, type Upstream, kindWords as words } from '../../engine/model/definitions/definitions.ts';
+import { isObject } from '../../engine/model/definitions/sound-fields.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 import {
   accountRefOfUpstream,
   change,
   type DefinitionDependencies,
   extend,
+  namesInLog,
   type Pausable,
   parse,
   readCoveredNames,
@@ -30,8 +32,9 @@ import {
   write,
   writeCredentials,
 } from './change-definitions.ts';
-import { applyPatch, readCredentialsToPatch } from './merge-patch.ts';
+import { applyPatch, patchLimit, readCredentialsToPatch } from './merge-patch.ts';
 import { withoutShownCredentials } from './shown-credentials.ts';
+import { strictIssues } from './strict-mode.ts';
 import { isInUse } from './unfinished-jobs.ts';
 import { readUpstreamCooldowns, type UpstreamCooldown } from './upstream-cooldowns.ts';
 
@@ -89,6 +92,7 @@ export interface Put<K extends DefinitionKind> {
   readonly created: boolean;
   readonly stored: Stored<K>;
   readonly hasEndedPause: boolean;
+  readonly warnings: readonly string[];
 }
 
 /** Creates or replaces a definition. Throws ProblemError `invalid_definition` with every error and its JSON pointer. */
@@ -106,7 +110,7 @@ export function putDefinition<K extends DefinitionKind>(
  * Changes the members that a JSON merge patch names. Changes of definitions run one at a time, so concurrent ones lose nothing.
  * Throws ProblemError `not_found`, and as `putDefinition`.
  */
-export function patchDefinition<K extends 'upstreams' | 'queues'>(
+export function patchDefinition<K extends DefinitionKind>(
   deps: DefinitionDependencies,
   kind: K,
   name: string,
@@ -116,6 +120,7 @@ export function patchDefinition<K extends 'upstreams' | 'queues'>(
   return storeDefinition(deps, { kind, name, body, actor }, async (client, patch, before) => {
     const { definition } = found(before, kind);
     if (kind === 'queues') return { definition: applyPatch(schemas.queues, definition, undefined, patch) };
+    if (kind === 'rate_limits') return { definition: patchLimit(definition, patch) };
     const { credentials, explain } = await readCredentialsToPatch(client, deps, accountRefOfUpstream(name), patch);
     return { definition: applyPatch(schemas.upstreams, definition, credentials, patch), explain };
   });
@@ -141,8 +146,9 @@ async function storeDefinition<K extends DefinitionKind>(
     const known = await readCoveredNames(client, [definition]);
     const subject = `the ${words[kind]} ${quoted(name)}`;
     const issues = checkDefinition(kind, name, definition, known, { secrets: deps.secrets });
+    if (deps.strict && isObject(definition)) issues.push(...strictIssues(kind, definition, before?.definition));
     refuseIssues(subject, explain?.(issues) ?? issues);
-    const parsed = parse(deps, kind, name, definition, before);
+    const parsed = parse(kind, definition, before);
     await allowPathSecrets(client, parsed, deps.secrets);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
     await writeCredentials(deps, client, accountRef, credentialsIn(definition));
@@ -154,13 +160,13 @@ async function storeDefinition<K extends DefinitionKind>(
     return { definition, before, stored };
   });
   const hasEndedPause = warnOfEndedPause(deps, kind, before, stored, actor);
+  const warnings = warnOfRisks(deps, kind, definition, namesInLog(kind, name, stored.definition));
   if (kind === 'upstreams') {
-    warnOfRisks(deps, name, definition);
     // The new definition may correct the cause of the stop.
     await resumeLanesOfUpstream(deps.database, name);
     deps.notifyWorkers?.();
   }
-  return { created: before === undefined, stored, hasEndedPause };
+  return { created: before === undefined, stored, hasEndedPause, warnings };
 }
 
 /**

@@ -3,6 +3,7 @@
  * from the RFC in these points:
  * - Where null is a value of a field, such as `idempotency_header`, a patch stores it. The default would mean the opposite.
  * - A new `type` of credentials drops the stored members that this type lacks, because no response names them.
+ * - A new `algorithm` of a rate limit drops the stored fields that this algorithm refuses, such as `calendar`.
  * - null for an unknown field stays in the result, so that the check reports the typo.
  */
 import { z } from 'zod';
@@ -11,7 +12,9 @@ import { type Credentials, credentialsSchema } from '../../engine/decisions/cred
 import { type AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
 import { openCredentials } from '../../engine/io/credentials/store-credentials.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
+import { rateLimitSchema } from '../../engine/model/definitions/definitions.ts';
 import { isObject, membersOf } from '../../engine/model/definitions/sound-fields.ts';
+import { algorithmNames, foreignFieldsOf } from '../../engine/model/windows/rate-window.ts';
 import type { Issue } from '../../system/errors.ts';
 
 export const mergePatchType = 'application/merge-patch+json';
@@ -38,6 +41,13 @@ export function applyPatch(
     ...merged(definition, fields, removable),
     ...(credentials !== undefined && { credentials: patchedCredentials(stored, credentials) }),
   };
+}
+
+export function patchLimit(stored: object, patch: unknown): unknown {
+  const algorithm = algorithmNames.find((name) => name === membersOf(patch).algorithm);
+  const refused = algorithm === undefined ? [] : foreignFieldsOf(algorithm);
+  const kept = Object.entries(stored).filter(([field]) => !refused.includes(field));
+  return applyPatch(rateLimitSchema, Object.fromEntries(kept), undefined, patch);
 }
 
 function patchedCredentials(stored: Credentials | undefined, patch: unknown): unknown {

@@ -41,6 +41,7 @@ import {
   resumeUpstreamSchema,
   showPause,
   storedSchemas,
+  withWarnings,
 } from './schemas.ts';
 import { showCredentials } from './shown-credentials.ts';
 
@@ -83,6 +84,7 @@ export async function definitionsPlugin(app: FastifyInstance, deps: DefinitionDe
   app.register(async (scope) => {
     addJsonParser(scope, mergePatchType);
     addPatch(scope, deps, 'upstreams');
+    addPatch(scope, deps, 'rate_limits');
     addPatch(scope, deps, 'queues');
   });
   addControlRoutes(app, deps);
@@ -184,7 +186,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
   );
 }
 
-function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: keyof typeof patchSchemas): void {
+function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: DefinitionKind): void {
   const { path, one, id } = kinds[kind];
   const media = { schema: patchSchemas[kind] };
   app.withTypeProvider<ZodTypeProvider>().patch(
@@ -308,13 +310,12 @@ async function showPut(
   deps: DefinitionDependencies,
   kind: DefinitionKind,
   tenant: string,
-  { stored, hasEndedPause }: Put<DefinitionKind>,
+  { stored, hasEndedPause, warnings }: Put<DefinitionKind>,
 ): Promise<object> {
   const shown = await showOne(deps, kind, tenant, stored);
-  if (!hasEndedPause) return shown;
   const { name } = stored;
-  const message = `This request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause.`;
-  return { ...shown, warnings: [message] };
+  const ofPause = `This request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause.`;
+  return withWarnings(shown, hasEndedPause ? [ofPause, ...warnings] : warnings);
 }
 
 async function showOne(

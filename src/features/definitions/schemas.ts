@@ -47,6 +47,11 @@ export const patchSchemas = {
       'The members to change. Objects merge by member. null removes a member or restores its default, but turns `idempotency_header` and `outage` off',
     examples: [{ timeout_ms: 30_000, retry: { max_attempts: 8 } }],
   }),
+  rate_limits: z.strictObject(membersOfPatch(rateLimitSchema)).meta({
+    id: 'RateLimitPatch',
+    description: 'The members to change. null restores a default, but a `limit` of null sets no limit on starts',
+    examples: [{ limit: 20 }],
+  }),
   queues: z.strictObject(membersOfPatch(queueSchema)).meta({
     id: 'QueuePatch',
     description: 'The members to change. null restores a default',
@@ -54,10 +59,14 @@ export const patchSchemas = {
   }),
 } as const;
 
-const warnings = z
+export const warningsSchema = z
   .array(z.string())
   .optional()
-  .describe('For people. Only the response to a PUT or PATCH that has ended a pause has it');
+  .describe('For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH');
+
+export function withWarnings<Shown extends object>(shown: Shown, warnings: readonly string[]): Shown {
+  return warnings.length > 0 ? { ...shown, warnings } : shown;
+}
 
 const cooldownSchema = z
   .object({
@@ -169,7 +178,7 @@ export const storedSchemas = {
         .array(cooldownSchema)
         .describe('Current cooldowns after a 429 or 503, for the whole upstream or for a partition'),
       paces: z.array(paceSchema).describe('Current paces, for the whole upstream or for a partition, at most 1,000'),
-      warnings,
+      warnings: warningsSchema,
     })
     .meta({
       id: 'Upstream',
@@ -216,7 +225,7 @@ export const storedSchemas = {
         },
       ],
     }),
-  rate_limits: z.object({ name: definitionName, ...rateLimitSchema.shape, ...added }).meta({
+  rate_limits: z.object({ name: definitionName, ...rateLimitSchema.shape, ...added, warnings: warningsSchema }).meta({
     id: 'RateLimit',
     description: 'A rate limit as it is stored',
     examples: [
@@ -242,7 +251,7 @@ export const storedSchemas = {
     ],
   }),
   queues: z
-    .object({ name: definitionName, ...queueSchema.shape, ...added, pause: pauseSchema, warnings })
+    .object({ name: definitionName, ...queueSchema.shape, ...added, pause: pauseSchema, warnings: warningsSchema })
     .meta({ id: 'Queue', description: 'A queue as it is stored' }),
 } as const satisfies Record<DefinitionKind, z.ZodType>;
 

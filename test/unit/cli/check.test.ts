@@ -20,13 +20,11 @@ for (const [retry, words, advises] of [
   });
 }
 
-t.test('check names lookups where a lost response holds or can double a create', async (t) => {
+t.test('check names lookups where a lost response holds a create', async (t) => {
   const notes = (fields) => describeDoubts({ idempotency_header: null, ...fields }).join('\n');
   const lookup = { method: 'POST', path: '/orders', key: '/ref', get: '/orders/{key}' };
   const lookups = [{ ...lookup, absent_after_s: 60 }];
   t.match(notes({}), /^holds a POST .*"lookups"$/);
-  t.match(notes({ reconcile: { path: '/orders/{key}' } }), /judges every call of the upstream by .*"lookups"/);
-  t.match(notes({ on_unknown: 'resend', lookups }), /twice.*"lookups" without on_unknown$/);
   t.match(notes({ lookups: [lookup] }), /^holds POST \/orders .*absent_after_s$/);
   t.equal(notes({ lookups }), '');
   t.equal(notes({ idempotency_header: 'Idempotency-Key' }), '');

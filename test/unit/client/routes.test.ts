@@ -65,6 +65,7 @@ t.test('every route of the document has a method, and no method asks for another
     client.putReceipt('ID'),
     client.lookUpReceipts(['ID']),
     ...[upstreams, rateLimits, queues].flatMap((kind) => [kind.get('ID'), kind.put('ID', none), kind.delete('ID')]),
+    rateLimits.patch('ID', none),
     ...[upstreams, queues].flatMap((kind) => [kind.pause('ID'), kind.resume('ID'), kind.patch('ID', none)]),
     ...[accounts.get('ID', 'ID'), accounts.put('ID', 'ID', none), accounts.delete('ID', 'ID')],
     accounts.patch('ID', 'ID', none),

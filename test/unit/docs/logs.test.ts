@@ -1,4 +1,4 @@
-/** docs/reference/troubleshooting.md explains every warning and error of the service, and no line that the service does not write. */
+/** The manual explains every warning and error of the service, and no line that the service does not write. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,7 +12,8 @@ const source = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .join('\n');
 
 /** The first fixed part of each line in the tables of log lines. `…` stands for a part that varies. */
-const explained = [...readDocument('docs/reference/troubleshooting.md').matchAll(/^\| log line .*\n((?:\|.*\n)+)/gm)]
+const pages = ['troubleshooting', 'strict-mode'].map((name) => readDocument(`docs/reference/${name}.md`)).join('\n');
+const explained = [...pages.matchAll(/^\| log line .*\n((?:\|.*\n)+)/gm)]
   .flatMap(([, rows = '']) => rows.split('\n').map((row) => row.split('|')[1] ?? ''))
   .flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, line = '']) => line.split('…').find(Boolean) as string));
 

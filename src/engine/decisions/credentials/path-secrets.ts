@@ -29,9 +29,6 @@ export function fillPathSecrets(
   return typeof filled === 'string' ? `${origin}${filled}${query}` : filled;
 }
 
-export const plainTextWarning =
-  'base_url has a ${ that is sent as plain text. A secret ${NAME} works only in the path of an upstream, and SLUICE_SECRETS must list NAME';
-
 /** Whether `base_url` has a `${` that begins no secret. @param allowed empty for an account */
 export function hasPlainReference(baseUrl: string, allowed: ReadonlySet<string>): boolean {
   const { origin, path, query } = partsOf(baseUrl);

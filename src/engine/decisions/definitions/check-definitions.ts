@@ -97,27 +97,6 @@ export function checkConfigFile(json: unknown, options: CheckOptions): Issue[] {
   return checkDefinitions(json, { upstreams: new Set(), queues: new Set(['default']) }, options);
 }
 
-/** Whether a valid rate limit counts in a period that it does not name. That is allowed, but rarely meant. */
-export function omitsPer(definition: unknown): boolean {
-  const limit = rateLimitSchema.parse(definition);
-  return missingPeriod(definition as Record<string, unknown>, limit) === '/per';
-}
-
-export const omittedPerWarning = 'a rate limit has no "per": a stored limit keeps its period, and a new one gets 1 s';
-
-/** These are valid names of a header, but their author means that there is none. */
-const wordForNoHeader = /^(?:null|nil|none|false|off|no|undefined|disabled|[~0-])$/i;
-
-/** For a valid upstream that may get repeats under a key without its author's knowledge. null: it states its header, or has none. */
-export function idempotencyHeaderWarning(definition: unknown): string | null {
-  const header = membersOf(definition).idempotency_header;
-  if (header === undefined) {
-    return 'an upstream has no "idempotency_header": Sluice assumes that the API honours Idempotency-Key. If it does not, a repeated POST takes effect twice. Name the header, or set it to null';
-  }
-  if (typeof header !== 'string' || !wordForNoHeader.test(header)) return null;
-  return `"idempotency_header" is the text "${header}": Sluice sends a header of that name and repeats calls, so a POST can take effect twice. If the API has no idempotency keys, write null without quotes`;
-}
-
 /** A definition in the input takes the place of the stored one. */
 function accountsIssues(input: Record<string, unknown>, { ofAccounts }: KnownNames, options: CheckOptions): Issue[] {
   if (!isObject(input.accounts)) return [notByName('/accounts')];
@@ -144,7 +123,8 @@ function accountsIssues(input: Record<string, unknown>, { ofAccounts }: KnownNam
   });
 }
 
-function below(path: readonly string[], issues: readonly Issue[]): Issue[] {
+/** Makes the pointers of issues count from the file. */
+export function below(path: readonly string[], issues: readonly Issue[]): Issue[] {
   return issues.map((issue) => ({ ...issue, pointer: jsonPointer(path) + (issue.pointer ?? '') }));
 }
 
@@ -216,10 +196,10 @@ function withLimitCode(issue: Issue): Issue {
 }
 
 /** Returns the pointer of the period field if a limit on starts has none, else null. */
-function missingPeriod(definition: Record<string, unknown>, { limit, algorithm }: Partial<RateLimit>): string | null {
+export function missingPeriod(definition: unknown, { limit, algorithm }: Partial<RateLimit>): string | null {
   if (!limit || algorithm === undefined) return null;
   const field = periodFieldOf(algorithm);
-  return (definition[field] ?? null) === null ? `/${field}` : null;
+  return (membersOf(definition)[field] ?? null) === null ? `/${field}` : null;
 }
 
 /** Refuses fields of other algorithms, which would otherwise be ignored silently. */

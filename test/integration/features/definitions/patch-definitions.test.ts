@@ -110,7 +110,7 @@ t.test('a change that ends a pause says so', async (t) => {
   const { database, call, patch, service } = await setup(t);
   const isEnd = ({ msg }: { msg?: unknown }) => msg === 'a new definition has ended a pause';
   for (const [path, body] of [
-    [api, { base_url }],
+    [api, { base_url, idempotency_header: null }],
     ['/admin/queues/default', {}],
   ] as const) {
     await call('POST', `${path}/pause`);

@@ -1,6 +1,7 @@
 /** The warnings about valid entries of `packs`. */
 import t from 'tap';
-import { packWarnings, starvesPacks } from '../../../../src/engine/decisions/packs/pack-warnings.ts';
+import { packWarnings } from '../../../../src/engine/decisions/packs/pack-warnings.ts';
+import { findWarnings } from '../../../../src/features/definitions/warnings.ts';
 
 const entry = { method: 'POST', path: '/bulk', items: '', max_items: 50, unlisted: 'success' };
 const warnings = (idempotency_header: string | null | undefined, ...entries: object[]) =>
@@ -9,7 +10,7 @@ const warnings = (idempotency_header: string | null | undefined, ...entries: obj
 t.test('only a pack that cannot be sent again warns of held jobs', async (t) => {
   t.match(
     JSON.stringify(warnings(null, {})),
-    /^\[{"pointer":"\/packs\/0","message":"one lost response can hold 50 jobs/,
+    /^\[{"pointer":"\/packs\/0","code":"held_pack","message":"one lost response can hold 50 jobs/,
   );
   t.same(warnings(null, { repeatable: true }), []);
   t.same(warnings(null, { max_items: 1 }), []);
@@ -48,5 +49,8 @@ t.test('a success rule with conditions on the body warns, but only beside packs'
 
 t.test('only a token bucket that counts jobs starves packs', async (t) => {
   const limits = [{ per_item: true, algorithm: 'token_bucket' }, { per_item: true }, { algorithm: 'token_bucket' }];
-  t.same(limits.map(starvesPacks), [true, false, false]);
+  t.same(
+    limits.map((limit) => findWarnings('rate_limits', limit).length),
+    [1, 0, 0],
+  );
 });

@@ -1,0 +1,93 @@
+/**
+ * Guards a service without an API key. Such a service listens on loopback, and gives all scopes to every request that reaches it.
+ * A web page or a proxy on this machine can carry a stranger's request there.
+ */
+import { BlockList, isIPv6 } from 'node:net';
+import type { FastifyRequest } from 'fastify';
+import type { Clock } from '../system/clock.ts';
+import { ProblemError } from '../system/errors.ts';
+import type { Logger } from '../system/logger.ts';
+
+export interface OpenServiceOptions {
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly strict?: boolean;
+}
+
+const warnEveryMs = 60_000;
+
+/** Returns the check of a request. The check throws ProblemError `forbidden`. */
+export function guardOpenService({ logger, clock, strict }: OpenServiceOptions): (request: FastifyRequest) => void {
+  let warnedAtMs = Number.NEGATIVE_INFINITY;
+  return (request) => {
+    refuseOtherSites(request);
+    if (forwardedClients(request).every(isLoopbackClient)) return;
+    if (clock.monotonicMs() - warnedAtMs >= warnEveryMs) {
+      warnedAtMs = clock.monotonicMs();
+      logger.warn(
+        { refused: strict === true },
+        'a proxy forwards requests from other machines to a service without an API key; set SLUICE_ADMIN_KEY',
+      );
+    }
+    if (!strict) return;
+    throw new ProblemError(
+      'forbidden',
+      'a proxy has forwarded this request from another machine, and the service has no API key; start it with SLUICE_ADMIN_KEY',
+    );
+  };
+}
+
+/** Every client that a proxy names (RFC 7239, and the two older headers). A visitor can add names, but cannot remove the proxy's. */
+function forwardedClients({ headers }: FastifyRequest): string[] {
+  const listed = [headers['x-forwarded-for'] ?? [], headers['x-real-ip'] ?? []]
+    .flat()
+    .flatMap((list) => list.split(','));
+  const pairs = (headers.forwarded ?? '').split(/[,;]/).flatMap((pair) => /^\s*for\s*=(.*)$/i.exec(pair)?.[1] ?? []);
+  return [...listed, ...pairs].map((name) => name.replaceAll('"', '').trim()).filter((name) => name !== '');
+}
+
+const loopback = new BlockList();
+loopback.addSubnet('127.0.0.0', 8);
+loopback.addAddress('::1', 'ipv6');
+
+/** A name can have a port. A hidden name, such as `unknown`, can be any machine. */
+function isLoopbackClient(name: string): boolean {
+  const address = isIPv6(name) ? name : name.replace(/:[\w.-]+$/, '').replace(/^\[(.*)\]$/, '$1');
+  return /^localhost$/i.test(address) || loopback.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
+}
+
+/**
+ * A web page that is open in a browser on this machine could change things by a form or a plain fetch. Browsers
+ * mark such requests (`Sec-Fetch-Site`, `Origin`). If the page's own host name resolves to this machine (DNS rebinding), its
+ * requests have no such mark, but they have that name in `Host`.
+ */
+function refuseOtherSites({ method, headers, routeOptions }: FastifyRequest): void {
+  const { host, origin } = headers;
+  if (host !== undefined && !isLoopback(`http://${host}`)) {
+    throw new ProblemError(
+      'forbidden',
+      'without a key, call this service as 127.0.0.1 or localhost; or start it with SLUICE_ADMIN_KEY',
+    );
+  }
+  const site = headers['sec-fetch-site'] ?? 'none';
+  // At the gateway, a GET uses the upstream's credentials too, and another port of this machine is another site.
+  const isForeign = routeOptions.config.isGateway
+    ? (site !== 'none' && site !== 'same-origin') || (origin !== undefined && portOf(origin) !== portOf(host))
+    : site === 'cross-site' && method !== 'GET' && method !== 'HEAD';
+  if (isForeign || (origin !== undefined && !isLoopback(origin))) {
+    throw new ProblemError(
+      'forbidden',
+      'a page of another site may not use this service; start it with SLUICE_ADMIN_KEY',
+    );
+  }
+}
+
+function portOf(hostOrOrigin = ''): string | undefined {
+  return /:\d+$/.exec(hostOrOrigin)?.[0];
+}
+
+/** Whether a URL names this machine, whatever the port. */
+function isLoopback(url: string): boolean {
+  const hostname = URL.canParse(url) ? new URL(url).hostname : '';
+  return /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(hostname);
+}

@@ -35,6 +35,10 @@ export function isNotFound(error: unknown): boolean {
   return error instanceof SluiceError && error.status === 404;
 }
 
+export interface Saved {
+  readonly warnings?: readonly string[];
+}
+
 /**
  * Stores the differences between `shown` and `edited`. A PUT replaces the whole definition, so this reads the rest first.
  * A change by another user between that read and the PUT is lost.
@@ -45,7 +49,7 @@ export async function saveEdits(
   shown: Definition,
   edited: Definition,
   credentials: unknown,
-): Promise<void> {
+): Promise<Saved> {
   const merged = merge(shown, edited, await call('GET', path)) as Definition;
-  await call('PUT', path, { body: { ...merged, credentials } });
+  return call<Saved>('PUT', path, { body: { ...merged, credentials } });
 }

@@ -11,7 +11,7 @@ import { call } from '../api.ts';
 import { said } from '../notice.tsx';
 import { refresh } from '../poll.ts';
 import { CredentialFields, typedCredentials } from './credentials.tsx';
-import { checkName, exists, pathOf, saveEdits } from './definitions.ts';
+import { checkName, exists, pathOf, type Saved, saveEdits } from './definitions.ts';
 import { Field } from './field.tsx';
 import { Form, type FormState, forget, InvalidInput, otherMembers, useForm } from './form.tsx';
 import { type Member, memberOf, objectIn, textOf, valueAt, withValue } from './members.ts';
@@ -53,9 +53,9 @@ export function Create({ kind, initial }: { readonly kind: Kind; readonly initia
     if (await exists(path)) {
       throw new InvalidInput({ pointer, message: `The ${kind.word} “${name}” exists already.` });
     }
-    await call('PUT', path, { body });
+    const stored = await call<Saved>('PUT', path, { body });
     await open(kind.link(name));
-    said.value = { text: `Created ${name}.`, failed: false };
+    said.value = withWarnings(`Created ${name}.`, stored);
   };
   return (
     <Form form={form} submit="Create" run={run}>
@@ -75,14 +75,15 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
     const definition = edited(kind, shown.current, form);
     const credentials = typedCredentials(form, credentialsOf(shown.current));
     // Only a PUT replaces credentials whole: a patch would keep stored values that the page cannot see.
-    if (kind.canPatch && credentials?.type === undefined) {
-      const resets = membersOf(kind.resets ?? {}, (member) => definition[member] === undefined);
-      await call('PATCH', path, { body: { ...mergePatch(shown.current, definition), ...resets, credentials } });
-    } else {
-      await saveEdits(path, shown.current, definition, credentials);
-    }
+    const resets = membersOf(kind.resets ?? {}, (member) => definition[member] === undefined);
+    const saved =
+      kind.canPatch && credentials?.type === undefined
+        ? await call<Saved>('PATCH', path, {
+            body: { ...mergePatch(shown.current, definition), ...resets, credentials },
+          })
+        : await saveEdits(path, shown.current, definition, credentials);
     forget(form);
-    said.value = { text: `Saved ${name}.`, failed: false };
+    said.value = withWarnings(`Saved ${name}.`, saved);
     refresh();
   };
   return (
@@ -90,6 +91,10 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
       <Fields kind={kind} shown={shown.current} form={form} />
     </Form>
   );
+}
+
+function withWarnings(text: string, { warnings = [] }: Saved): typeof said.value {
+  return { text: [text, ...warnings.map((warning) => `Warning: ${warning}.`)].join(' '), failed: false };
 }
 
 interface DeleteProps {

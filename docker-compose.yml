@@ -1,6 +1,6 @@
 # PostgreSQL, three replicas of Sluice, Prometheus with the alerts, and Grafana with the dashboard.
 #
-#   POSTGRES_PASSWORD=… SLUICE_ADMIN_KEY=… GRAFANA_PASSWORD=… docker compose up --build
+#   SLUICE_STRICT=true POSTGRES_PASSWORD=… SLUICE_ADMIN_KEY=… GRAFANA_PASSWORD=… docker compose up --build
 #
 # Choose values of letters and digits, for example from `openssl rand -hex 32`. Everything listens on this machine only: Sluice on
 # the ports 3000 to 3002, Prometheus on 9090, Grafana on 3003.
@@ -28,6 +28,8 @@ services:
       SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:?choose a key; clients send it as Authorization Bearer}
       # Needed to store credentials (docs/reference/encryption.md). Without a value here, it is passed on only if it is set.
       SLUICE_ENCRYPTION_KEYS:
+      # Set it to true (docs/reference/strict-mode.md). Without a value here, it is passed on only if it is set.
+      SLUICE_STRICT:
       # Names of variables that headers of upstreams may use. Add these variables to this list, too.
       SLUICE_SECRETS: ${SLUICE_SECRETS:-}
       LOG_LEVEL: ${LOG_LEVEL:-info}

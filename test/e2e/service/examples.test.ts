@@ -7,7 +7,10 @@ import { WalkThrough } from '../../support/walk-through.ts';
 
 t.test('the examples', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString }));
+  const reader = await WalkThrough.start(
+    t,
+    await startService(t, { databaseUrl: connectionString, env: { SLUICE_STRICT: 'true' } }),
+  );
   // This comes first, because it shows the start of the feed.
   const declareCrm = `node dist/simulator/main.js '{ "port": 4000 }'
 curl -X PUT http://127.0.0.1:3000/admin/upstreams/crm -H 'Content-Type: application/json' \\

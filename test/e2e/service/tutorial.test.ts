@@ -8,7 +8,7 @@ import { WalkThrough } from '../../support/walk-through.ts';
 
 t.test('the guides', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const service = await startService(t, { databaseUrl: connectionString });
+  const service = await startService(t, { databaseUrl: connectionString, env: { SLUICE_STRICT: 'true' } });
 
   await t.test('batches', async (t) => {
     const reader = await WalkThrough.start(t, service);

@@ -1,12 +1,14 @@
 /** `sluice retry BATCH` and `sluice dismiss BATCH`: act on the failures of a batch, with the same filters. */
 
 import { Command, InvalidArgumentError, Option } from 'commander';
+import { doubtNotes } from '../client/held-jobs.ts';
 import type { BatchRetried, FailureOptions } from '../client/index.ts';
 import { print } from '../system/terminal.ts';
 import { batchArguments } from './batch-arguments.ts';
 import { batchCommand } from './batch-command.ts';
 import { overtakenAdvice } from './failure-lines.ts';
 import { beforeRetry } from './held-notes.ts';
+import { inDoubtOption } from './job-filter-options.ts';
 import { exitCodes } from './run-client-command.ts';
 import { fullJobId } from './short-ids.ts';
 
@@ -14,7 +16,8 @@ const actions = {
   retry: {
     done: 'retried',
     about: `Retries failed, held, expired and cancelled jobs, including jobs of duplicates. Succeeded and unfinished jobs do not change.
-A held job may already have taken effect. Check "sluice failures BATCH" first. --state failed retries only failed jobs.`,
+A held job may already have taken effect. Check "sluice failures BATCH" first. --state failed retries only failed jobs.
+A service in strict mode skips jobs in doubt, unless --state held, --pack or --in-doubt names them.`,
   },
   dismiss: {
     done: 'dismissed',
@@ -40,6 +43,7 @@ type Filter = NonNullable<FailureOptions['filter']>;
 interface ActionOptions extends Filter {
   readonly like?: string;
   readonly pack?: string;
+  readonly inDoubt?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -55,12 +59,17 @@ export function failureActionCommand(action: Action): Command {
     .option('--reason <reason>', 'only jobs with this reason')
     .option('--upstream <name>', 'only jobs of this upstream')
     .option('--pack <id>', 'only jobs of this pack; "sluice explain" names the pack of a job')
+    .addOption(inDoubtOption())
     .option('--dry-run', 'only print the number of jobs');
   return batchCommand(
     command,
     helpOf(action),
-    async ({ client, batchId, signal }, { dryRun = false, like, pack, ...plain }: ActionOptions) => {
-      const others = pack === undefined ? plain : { ...plain, pack_id: pack };
+    async ({ client, batchId, signal }, { dryRun = false, like, pack, inDoubt, ...plain }: ActionOptions) => {
+      const others = {
+        ...plain,
+        ...(pack !== undefined && { pack_id: pack }),
+        ...(inDoubt !== undefined && { in_doubt: inDoubt }),
+      };
       const filter = like === undefined ? others : { ...others, like_job: await fullJobId(client, like, signal) };
       if (action === 'retry') print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
       const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal });
@@ -70,6 +79,7 @@ export function failureActionCommand(action: Action): Command {
       const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
       print(`${jobs} ${jobs === 1 ? 'job' : 'jobs'} ${dryRun ? `to ${action}` : done}${left}`);
       if ('retried' in result && result.overtaken) print(`Overtaken: ${result.overtaken}. ${overtakenAdvice}`);
+      if ('retried' in result) print(doubtNotes(result), 'stderr');
       if (action === 'retry' && jobs > 0 && !dryRun)
         print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
       return skipped === 0 ? exitCodes.ok : exitCodes.notAll;

@@ -4,7 +4,7 @@ import type { JobsFilter } from '../client/index.ts';
 import { integerOption } from './integer-option.ts';
 
 /** The name of each value, and the help. The service checks the values. */
-const filters: Readonly<Record<keyof JobsFilter, readonly [value: string, help: string]>> = {
+const filters: Readonly<Record<Exclude<keyof JobsFilter, 'in_doubt'>, readonly [value: string, help: string]>> = {
   upstream: ['name', 'jobs of this upstream'],
   partition_key: ['key', 'jobs of this account'],
   metadata: ['json', 'jobs whose metadata has all members of this object, such as {"customer":17}'],
@@ -24,17 +24,26 @@ const filters: Readonly<Record<keyof JobsFilter, readonly [value: string, help: 
 };
 
 export function filterOptions(): Option[] {
-  return Object.entries(filters).map(([name, [value, help]]) =>
-    new Option(`--${name.replaceAll('_', '-')} <${value}>`, help)
-      .helpGroup('Filters (a job must pass them all):')
-      .argParser((text, previous: unknown) => {
-        if (text.trim() === '') throw new InvalidArgumentError('It must not be empty.');
-        // An unset variable without quotes would swallow the next flag, which may be --dry-run.
-        if (/^--[a-z]/.test(text)) throw new InvalidArgumentError('Its value is missing.');
-        if (previous !== undefined) throw new InvalidArgumentError('Give each filter only once.');
-        return name === 'status' ? integerOption(100, 599)(text) : text;
-      }),
+  const options = Object.entries(filters).map(([name, [value, help]]) =>
+    new Option(`--${name.replaceAll('_', '-')} <${value}>`, help).argParser((text, previous: unknown) => {
+      if (text.trim() === '') throw new InvalidArgumentError('It must not be empty.');
+      // An unset variable without quotes would swallow the next flag, which may be --dry-run.
+      if (/^--[a-z]/.test(text)) throw new InvalidArgumentError('Its value is missing.');
+      if (previous !== undefined) throw new InvalidArgumentError('Give each filter only once.');
+      return name === 'status' ? integerOption(100, 599)(text) : text;
+    }),
   );
+  return [...options, inDoubtOption()].map((option) => option.helpGroup('Filters (a job must pass them all):'));
+}
+
+export function inDoubtOption(): Option {
+  return new Option('--in-doubt [true|false]', 'only jobs whose call may have taken effect; false: only the others')
+    .preset('true')
+    .argParser((text, previous: unknown) => {
+      if (previous !== undefined) throw new InvalidArgumentError('Give each filter only once.');
+      if (text !== 'true' && text !== 'false') throw new InvalidArgumentError('It must be true or false.');
+      return text === 'true';
+    });
 }
 
 /** Picks the filters from the parsed options. `metadata` stays text, so that its numbers keep their digits. */

@@ -1,7 +1,7 @@
 /** `sluice jobs cancel`, `retry`, `dismiss` and `erase`: act on the jobs that the filters select, in all batches of a tenant. */
 import { createInterface } from 'node:readline';
 import { Command } from 'commander';
-import { repeatWarning } from '../client/held-jobs.ts';
+import { doubtNotes, repeatWarning } from '../client/held-jobs.ts';
 import type { JobsFilter, JobsRetryInput, JobsTotal, SluiceClient } from '../client/index.ts';
 import { counted } from '../system/counted.ts';
 import { print } from '../system/terminal.ts';
@@ -88,6 +88,7 @@ async function runAction(action: Action, options: ActionOptions, signal: AbortSi
   const selection = await readSelection(action, options, signal);
   const report = async (total: JobsTotal) => {
     print(resultLines(action, total, dryRun));
+    print(doubtNotes(total), 'stderr');
     if (total.changed + total.skipped === 0) print(await tenantAdvice(selection.client, signal), 'stderr');
     return total.skipped === 0 ? exitCodes.ok : exitCodes.notAll;
   };

@@ -955,6 +955,10 @@ export interface BatchRetried {
   skipped: number;
   /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
   overtaken?: number;
+  /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
+  in_doubt?: number;
+  /** For people: what to do about `in_doubt`. Left out without it */
+  warnings?: string[];
   /** The jobs that run again, by their state before the retry. States without a job are left out */
   by_state: {
     /** Jobs that were failed */
@@ -1448,6 +1452,8 @@ export interface DismissDeadLettersInput {
      * @max 999
      */
     status?: number;
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    in_doubt?: boolean;
     /**
      * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
      * @format uuid
@@ -1534,6 +1540,8 @@ export interface DismissedJob {
     | "expired";
   /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
   reason: string | null;
+  /** A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt */
+  in_doubt: boolean;
   /** Its retry polls its operation again, and does not repeat its call. Absent: false */
   retry_polls?: boolean;
   /** Higher first within a lane */
@@ -2307,6 +2315,8 @@ export interface Job {
     | "expired";
   /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
   reason: string | null;
+  /** A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt */
+  in_doubt: boolean;
   /** Its retry polls its operation again, and does not repeat its call. Absent: false */
   retry_polls?: boolean;
   /** Higher first within a lane */
@@ -2494,6 +2504,8 @@ export interface JobSummary {
     | "expired";
   /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
   reason: string | null;
+  /** A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt */
+  in_doubt: boolean;
   /** Its retry polls its operation again, and does not repeat its call. Absent: false */
   retry_polls?: boolean;
   /** Higher first within a lane */
@@ -2595,6 +2607,8 @@ export interface JobsActionInput {
       | "expired";
     /** Only jobs with this `reason`, such as `attempts_exhausted` */
     reason?: string;
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    in_doubt?: boolean;
     /** Only jobs of this queue */
     queue?: string;
     /** Only jobs of this upstream */
@@ -2677,6 +2691,10 @@ export interface JobsChanged {
   };
   /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
   overtaken?: number;
+  /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
+  in_doubt?: number;
+  /** For people: what to do about `in_doubt`. Left out without it */
+  warnings?: string[];
   /** Sealed packs that a retry has skipped, because the filter selects only some of their held jobs. Left out if there is none */
   partial_packs?: {
     /**
@@ -2710,6 +2728,8 @@ export interface JobsErasureInput {
       | "expired";
     /** Only jobs with this `reason`, such as `attempts_exhausted` */
     reason?: string;
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    in_doubt?: boolean;
     /** Only jobs of this queue */
     queue?: string;
     /** Only jobs of this upstream */
@@ -2778,6 +2798,8 @@ export interface JobsRetryInput {
     state: "failed" | "cancelled" | "expired" | "held";
     /** Only jobs with this `reason`, such as `attempts_exhausted` */
     reason?: string;
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    in_doubt?: boolean;
     /** Only jobs of this queue */
     queue?: string;
     /** Only jobs of this upstream */
@@ -4020,6 +4042,8 @@ export interface RedriveInput {
      * @max 999
      */
     status?: number;
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    in_doubt?: boolean;
     /**
      * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
      * @format uuid
@@ -4057,6 +4081,10 @@ export interface Redriven {
   skipped: number;
   /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
   overtaken?: number;
+  /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
+  in_doubt?: number;
+  /** For people: what to do about `in_doubt`. Left out without it */
+  warnings?: string[];
   /** The jobs that run again, by their state before the retry. States without a job are left out */
   by_state: {
     /** Jobs that were failed */
@@ -4119,6 +4147,8 @@ export interface Result {
   partition_key: string | null;
   /** The record that the call changes; null: none */
   ordering_key: string | null;
+  /** A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt */
+  in_doubt: boolean;
   /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
   /** When the request and the answers of the job were erased; null: they were not */
@@ -7576,6 +7606,8 @@ export interface ListDeadLettersParams {
    * @max 999
    */
   status?: number;
+  /** Only jobs with this `in_doubt`: a call may have taken effect, and nothing has decided it */
+  in_doubt?: boolean;
 }
 
 /** A page of jobs */
@@ -7627,6 +7659,8 @@ export type RetryBatchPayload = {
      * @format uuid
      */
     pack_id?: string;
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    in_doubt?: boolean;
   };
   /**
    * Only count
@@ -7670,6 +7704,8 @@ export type DismissBatchPayload = {
      * @format uuid
      */
     pack_id?: string;
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    in_doubt?: boolean;
   };
   /**
    * Only count
@@ -7814,6 +7850,8 @@ export interface ListJobsParams {
     | "expired";
   /** Only jobs with this `reason`, such as `attempts_exhausted` */
   reason?: string;
+  /** Only jobs with this `in_doubt`: a call may have taken effect, and nothing has decided it */
+  in_doubt?: boolean;
   /** Only jobs of this queue */
   queue?: string;
   /** Only jobs of this upstream */

@@ -1,4 +1,5 @@
 /** Which jobs a retry could apply twice. The command line and the dashboard say so before they send one again. */
+import type { BatchRetried } from './api-types.ts';
 
 /** These reasons hold a job before its call. */
 const beforeTheCall = ['unknown_account', 'missing_secret'];
@@ -11,17 +12,28 @@ export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
 export const cancelledInDoubtNote =
   'Some cancelled calls may have taken effect, so a retry can apply them twice. Look in the records of the API first.';
 
+export const inDoubtNote =
+  'A call that is in doubt may have taken effect, so a retry can apply it twice. Look in the records of the API first.';
+
 export const retryPollsNote =
   'The API has accepted these calls. A retry polls for their results again, and repeats no call.';
+
+/** What the response to a retry of many jobs says about jobs in doubt. Empty: nothing. */
+export function doubtNotes({ in_doubt = 0, warnings = [] }: Pick<BatchRetried, 'in_doubt' | 'warnings'>): string[] {
+  return in_doubt === 0 ? [] : [`In doubt: ${in_doubt}. ${warnings.join(' ')}`];
+}
 
 interface Selection {
   readonly state?: string;
   readonly reason?: string;
+  readonly in_doubt?: boolean | string;
 }
 
 /** The warning before a retry of all jobs that a filter selects; undefined: it needs none. */
-export function repeatWarning({ state, reason }: Selection): string | undefined {
+export function repeatWarning({ state, reason, in_doubt }: Selection): string | undefined {
+  if (String(in_doubt) === 'false') return undefined;
   if (state === 'cancelled') return cancelledInDoubtNote;
+  if (state !== 'held' && in_doubt !== undefined) return inDoubtNote;
   if (state !== 'held' || !mayHaveTakenEffect(reason)) return undefined;
   return 'Held calls may have taken effect, so a retry can apply them twice. Look in the records of the API first.';
 }
@@ -34,7 +46,7 @@ export async function countInDoubt<F extends Selection>(
   filter: F,
   count: (filter: F) => Promise<number>,
 ): Promise<number> {
-  if ((filter.state ?? 'held') !== 'held' || !mayHaveTakenEffect(filter.reason)) return 0;
+  if ((filter.state ?? 'held') !== 'held' || !mayHaveTakenEffect(filter.reason) || filter.in_doubt === false) return 0;
   let jobs = await count({ ...filter, state: 'held' });
   for (const reason of filter.reason === undefined ? beforeTheCall : []) {
     if (jobs > 0) jobs -= await count({ ...filter, state: 'held', reason });

@@ -16,7 +16,15 @@ export interface JobActionOptions extends CallOptions {
   readonly onProgress?: ((total: JobsTotal) => void) | undefined;
 }
 
-const nothing = (): JobsTotal => ({ changed: 0, skipped: 0, overtaken: 0, by_state: {}, partial_packs: [] });
+const nothing = (): JobsTotal => ({
+  changed: 0,
+  skipped: 0,
+  overtaken: 0,
+  in_doubt: 0,
+  by_state: {},
+  partial_packs: [],
+  warnings: [],
+});
 
 /** Most calls end within a second, but some take minutes. */
 const erasePauses = { firstMs: 250, maxMs: 5_000 };
@@ -69,7 +77,7 @@ function refuseUndefined(filter: JobsFilter): void {
 
 function sumOf(
   total: JobsTotal,
-  { changed, skipped, overtaken = 0, by_state, partial_packs = [] }: JobsChanged,
+  { changed, skipped, overtaken = 0, in_doubt = 0, by_state, partial_packs = [], warnings = [] }: JobsChanged,
 ): JobsTotal {
   const states: Record<string, number> = { ...total.by_state };
   for (const [state, jobs] of Object.entries(by_state)) states[state] = (states[state] ?? 0) + jobs;
@@ -78,7 +86,9 @@ function sumOf(
     changed: total.changed + changed,
     skipped: total.skipped + skipped,
     overtaken: total.overtaken + overtaken,
+    in_doubt: total.in_doubt + in_doubt,
     by_state: states,
     partial_packs: [...packs.values()],
+    warnings: [...new Set([...total.warnings, ...warnings])],
   };
 }

@@ -1126,6 +1126,9 @@ export const doneJobs = sluice.table(
     // Most jobs succeed, and need no entry in this index.
     index('done_jobs_unsuccessful').on(t.state, t.jobId).where(sql`${t.state} <> 'succeeded'`),
     index('done_jobs_suspect').on(t.jobId).where(sql`${t.suspect} is not null`),
+    index('done_jobs_replaced')
+      .on(t.replacedBy)
+      .where(sql`${t.replacedBy} is not null and ${t.reason} <> 'superseded'`),
   ],
 );
 

@@ -2,7 +2,7 @@
 import { useRef } from 'preact/hooks';
 import type { JobSummary, Redriven } from '../../client/api-types.ts';
 import { SluiceError } from '../../client/errors.ts';
-import { mayHaveTakenEffect } from '../../client/held-jobs.ts';
+import { inDoubtNote, mayHaveTakenEffect } from '../../client/held-jobs.ts';
 import { may, shownTenant } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, needsKey } from '../api.ts';
@@ -81,12 +81,18 @@ function Plan({ verb, jobs, byState }: PlanProps) {
   const inDoubt = jobs.filter(
     ({ state, reason, retry_polls }) => state === 'held' && !retry_polls && mayHaveTakenEffect(reason),
   ).length;
+  const endedInDoubt = jobs.filter((job) => job.state !== 'held' && job.in_doubt && !job.retry_polls).length;
   return (
     <>
       <p>
         {counts.join(' and ')} {verbs[verb].effect}. Keep this tab open until it shows the result.
       </p>
       {hasSeveralTenants.value && <p>This applies only to the tenant {shownTenant.value}.</p>}
+      {verb === 'retry' && endedInDoubt > 0 && (
+        <p>
+          <strong>{counted(endedInDoubt, 'job')} ended in doubt.</strong> {inDoubtNote}
+        </p>
+      )}
       {verb === 'retry' && inDoubt > 0 && <MayRepeat jobs={inDoubt} />}
       {verb === 'retry' && inDoubt > 0 && (
         <p>

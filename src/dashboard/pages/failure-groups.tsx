@@ -3,8 +3,14 @@
  * dry run has counted its jobs. Suspect successes follow them. Used for one batch and for all dead letters.
  */
 
-import type { FailureGroup, FailureGroups as Groups } from '../../client/api-types.ts';
-import { cancelledInDoubtNote, countInDoubt, mayHaveTakenEffect, retryPollsNote } from '../../client/held-jobs.ts';
+import type { BatchRetried, FailureGroup, FailureGroups as Groups } from '../../client/api-types.ts';
+import {
+  cancelledInDoubtNote,
+  countInDoubt,
+  doubtNotes,
+  mayHaveTakenEffect,
+  retryPollsNote,
+} from '../../client/held-jobs.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
@@ -158,7 +164,7 @@ interface GroupActionProps {
   readonly note?: string | undefined;
 }
 
-interface Changed {
+interface Changed extends Pick<BatchRetried, 'in_doubt' | 'warnings'> {
   readonly redriven?: number;
   readonly retried?: number;
   readonly dismissed?: number;
@@ -177,7 +183,13 @@ export function GroupAction({ label, path, filter, headers = {}, note, onlyPolls
     const answer = await call<Changed>('POST', path, { headers, body: { filter: selected, dry_run: dryRun } });
     const changed = answer.redriven ?? answer.retried ?? answer.dismissed ?? 0;
     const { skipped, overtaken = 0 } = answer;
-    return { changed, jobs: counted(changed, 'job'), skipped: skipped - overtaken, overtaken };
+    return {
+      changed,
+      jobs: counted(changed, 'job'),
+      skipped: skipped - overtaken,
+      overtaken,
+      doubts: doubtNotes(answer),
+    };
   };
   const keys = filter.pack_id === undefined ? 'the same idempotency keys' : 'the key of their pack if it can be kept';
   const again = onlyPolls ? 'will be polled again' : `will run again, with ${keys}`;
@@ -186,7 +198,8 @@ export function GroupAction({ label, path, filter, headers = {}, note, onlyPolls
     <Action
       main={main}
       ask={async () => {
-        const { changed, jobs, skipped, overtaken } = await send(true);
+        const { changed, jobs, skipped, overtaken, doubts } = await send(true);
+        if (changed === 0 && doubts.length > 0) throw new Error(doubts.join(' '));
         if (changed === 0)
           throw new Error(overtaken > 0 ? overtakenNote(overtaken) : 'None of these jobs can be changed now.');
         const inDoubt =
@@ -207,6 +220,7 @@ export function GroupAction({ label, path, filter, headers = {}, note, onlyPolls
                 .join(', ')}
               .
             </p>
+            {doubts.length > 0 && <p>{doubts}</p>}
             {inDoubt > 0 && <MayRepeat jobs={inDoubt} />}
           </>
         );

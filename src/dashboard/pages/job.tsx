@@ -129,6 +129,11 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
         {job.partition_key !== null && `, account ${job.partition_key}`}
         {job.ordering_key !== null && `, record ${job.ordering_key}`}
       </p>
+      {job.in_doubt && state !== 'held' && (
+        <p>
+          <strong>In doubt:</strong> an earlier call may have taken effect, and nothing has decided it.
+        </p>
+      )}
       <WhyNoRetry job={job} />
       {state === 'cancelled' && job.retry_polls && (
         <p>The API has accepted its call, so the work may go on. A retry polls again.</p>
@@ -238,7 +243,8 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
   const isInDoubt = state === 'held' && mayHaveTakenEffect(reason);
   const { data: cancelled } = usePolled<Explanation>(state === 'cancelled' ? `${path}/explain` : undefined);
   const mayRepeat =
-    (isInDoubt && !job.retry_polls) || (state === 'cancelled' && cancelled?.cancelled_in_doubt === true);
+    ((isInDoubt || (job.in_doubt && state !== 'cancelled')) && !job.retry_polls) ||
+    (state === 'cancelled' && cancelled?.cancelled_in_doubt === true);
   const act = (verb: string, done: string) => async () => {
     await call('POST', `${path}/${verb}`);
     return done;

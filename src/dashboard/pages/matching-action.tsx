@@ -1,6 +1,6 @@
 /** Acts on all jobs that fit the filters of the list. A dry run counts them first, and the client's loop reports the progress. */
 import { useRef } from 'preact/hooks';
-import { repeatWarning } from '../../client/held-jobs.ts';
+import { doubtNotes, repeatWarning } from '../../client/held-jobs.ts';
 import { actOnJobs, eraseJobs, type JobsFilter, type JobsTotal } from '../../client/job-actions.ts';
 import { shownTenant } from '../access.ts';
 import { Action } from '../action.tsx';
@@ -87,10 +87,11 @@ const whySkipped: Readonly<Record<Verb, string>> = {
   erase: 'will be erased when the running calls have ended, if the filters still match then.',
 };
 
-function skippedNotes(verb: Verb, { skipped, overtaken }: JobsTotal): string[] {
+function skippedNotes(verb: Verb, total: JobsTotal): string[] {
+  const { skipped, overtaken } = total;
   const notes = overtaken > 0 ? [overtakenNote(overtaken)] : [];
   if (skipped > overtaken) notes.push(`${counted(skipped - overtaken, 'job')} ${whySkipped[verb]}`);
-  return notes;
+  return [...notes, ...doubtNotes(total)];
 }
 
 async function apply(action: MatchingProps, planned: number): Promise<string> {
@@ -111,7 +112,11 @@ async function apply(action: MatchingProps, planned: number): Promise<string> {
 
 function send({ verb, filter }: MatchingProps, dryRun: boolean, onProgress: (total: JobsTotal) => void) {
   // The address has only texts. The service refuses an unknown or empty filter.
-  const typed = { ...filter, ...(filter.status !== undefined && { status: Number(filter.status) }) } as JobsFilter;
+  const typed = {
+    ...filter,
+    ...(filter.status !== undefined && { status: Number(filter.status) }),
+    ...(['true', 'false'].includes(filter.in_doubt ?? '') && { in_doubt: filter.in_doubt === 'true' }),
+  } as JobsFilter;
   const options = { dryRun, onProgress };
   return verb === 'erase' ? eraseJobs(transport, typed, options) : actOnJobs(transport, verb, typed, options);
 }

@@ -48,6 +48,8 @@ export interface StepResult {
   /** All other jobs of the step count as skipped. */
   readonly changed: readonly SelectedJob[];
   readonly overtaken?: number;
+  readonly inDoubt?: number;
+  readonly warnings?: readonly string[];
   readonly partialPacks?: readonly string[];
 }
 
@@ -57,6 +59,8 @@ export interface ActionResult {
   /** The changed jobs, by the state that they had. */
   readonly byState: Partial<Record<JobState, number>>;
   overtaken: number;
+  inDoubt: number;
+  readonly warnings: Set<string>;
   readonly partialPacks: Set<string>;
   /** null: the action is complete. */
   next: Position | null;
@@ -78,7 +82,16 @@ export async function actOnJobs(
   const given = Object.entries(request.filter).filter(([, value]) => value != null);
   const filter = { ...action.usualFilter(next.beganUs), ...Object.fromEntries(given) };
   const run = { ...request, filter, database, id: next.id, beganUs: next.beganUs };
-  const result: ActionResult = { changed: 0, skipped: 0, byState: {}, overtaken: 0, partialPacks: new Set(), next };
+  const result: ActionResult = {
+    changed: 0,
+    skipped: 0,
+    byState: {},
+    overtaken: 0,
+    inDoubt: 0,
+    warnings: new Set(),
+    partialPacks: new Set(),
+    next,
+  };
   for (let pages = 0; result.next !== null && pages < maxPages; pages++) {
     const { isPreparing, before }: Position = result.next;
     await hooks.beforeEachStep?.(run);
@@ -98,12 +111,25 @@ export async function actOnJobs(
   return result;
 }
 
-function addUp(result: ActionResult, jobs: number, { changed, overtaken = 0, partialPacks = [] }: StepResult): void {
+function addUp(result: ActionResult, jobs: number, step: StepResult): void {
+  const { changed, overtaken = 0, inDoubt = 0, warnings = [], partialPacks = [] } = step;
   result.changed += changed.length;
   result.skipped += jobs - changed.length;
   result.overtaken += overtaken;
+  result.inDoubt += inDoubt;
+  for (const warning of warnings) result.warnings.add(warning);
   for (const { state } of changed) result.byState[state] = (result.byState[state] ?? 0) + 1;
   for (const pack of partialPacks) result.partialPacks.add(pack);
+}
+
+/** The members that the responses of all retries share. */
+export function showCounts({ skipped, byState, overtaken, inDoubt, warnings }: ActionResult) {
+  return {
+    skipped,
+    by_state: byState,
+    ...(overtaken > 0 && { overtaken }),
+    ...(inDoubt > 0 && { in_doubt: inDoubt, warnings: [...warnings] }),
+  };
 }
 
 export function idsOf(jobs: readonly SelectedJob[]): string[] {

@@ -7,7 +7,7 @@ import { ProblemError } from '../../system/errors.ts';
 import { sha256 } from '../../system/sha256.ts';
 import { toJobFilter } from '../jobs/filter-schemas.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
-import { actOnJobs, type JobAction } from './act-on-jobs.ts';
+import { actOnJobs, type JobAction, showCounts } from './act-on-jobs.ts';
 import { actionRequestSchema, actionResultSchema, type retryActionSchema } from './schemas.ts';
 
 interface ActionRoute {
@@ -65,9 +65,7 @@ export function actionRoute(
       const done = await actOnJobs(forTenant(deps, tenant), action, { tenant, filter, dryRun }, { from, maxPages });
       return {
         changed: done.changed,
-        skipped: done.skipped,
-        by_state: done.byState,
-        ...(done.overtaken > 0 && { overtaken: done.overtaken }),
+        ...showCounts(done),
         ...(done.partialPacks.size > 0 && { partial_packs: [...done.partialPacks].map((pack_id) => ({ pack_id })) }),
         next_cursor: await request.sealCursor(done.next && { ...done.next, digest }),
       };

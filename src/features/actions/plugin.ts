@@ -1,12 +1,12 @@
 /** Actions on the jobs that a filter selects, in all batches of the tenant. */
 import type { FastifyInstance } from 'fastify';
-import { dismissAction, retryAction } from '../failures/failure-actions.ts';
-import type { JobDependencies } from '../jobs/jobs.ts';
+import { dismissAction } from '../failures/dismiss-action.ts';
+import { type RetryDependencies, retryAction } from '../failures/retry-action.ts';
 import { actionRoute } from './action-route.ts';
 import { cancelAction } from './cancel-action.ts';
 import { retryActionSchema } from './schemas.ts';
 
-export async function actionsPlugin(app: FastifyInstance, deps: JobDependencies): Promise<void> {
+export async function actionsPlugin(app: FastifyInstance, deps: RetryDependencies): Promise<void> {
   actionRoute(app, deps, cancelAction, {
     name: 'cancel',
     scope: 'submit',
@@ -14,7 +14,7 @@ export async function actionsPlugin(app: FastifyInstance, deps: JobDependencies)
     description:
       'Cancels the `scheduled`, `ready` and `held` jobs, newest first. A running job counts as skipped: its call finishes, but is not repeated.',
   });
-  actionRoute(app, deps, retryAction({ keepsPacks: true }), {
+  actionRoute(app, deps, retryAction({ strict: deps.strict, keepsPacks: true }), {
     name: 'retry',
     scope: 'submit',
     summary: 'Retry many jobs',

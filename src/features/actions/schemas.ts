@@ -2,8 +2,8 @@
 import { z } from 'zod';
 import { jobState } from '../../http/schemas.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
-import { overtakenCountSchema } from '../failures/schemas.ts';
-import { jobFilters, metadataText } from '../jobs/filter-schemas.ts';
+import { retryNotes } from '../failures/schemas.ts';
+import { inDoubtFilter, jobFilters, metadataText } from '../jobs/filter-schemas.ts';
 
 const metadataObject = z
   .record(z.string(), z.unknown())
@@ -14,6 +14,7 @@ const metadataObject = z
 
 const filterFields = {
   ...jobFilters,
+  in_doubt: inDoubtFilter,
   status: z.int().min(100).max(599).optional().describe(jobFilters.status.description!),
   metadata: z
     .union([metadataObject, metadataText])
@@ -91,7 +92,7 @@ export const actionResultSchema = z
     by_state: z
       .object(Object.fromEntries(jobsByState))
       .describe('The changed jobs, by their state before. States without a job are left out'),
-    overtaken: overtakenCountSchema,
+    ...retryNotes,
     partial_packs: z
       .array(z.object({ pack_id: z.uuid().describe('Use it as a filter to retry the whole pack') }))
       .optional()

@@ -6,7 +6,7 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
-import { jobRows, reasonOfRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { inDoubtOfRows, jobRows, reasonOfRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import { unpackBody } from '../../engine/io/settle/packed-body.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import { endOfTurn } from '../../system/clock.ts';
@@ -118,6 +118,7 @@ export interface ResultAnswer extends StoredAnswer {
   /** Why the job failed, even if it got no response. */
   readonly failure: string | null;
   readonly replacedBy: string | null;
+  readonly inDoubt: boolean;
   readonly evidence: string | null;
   readonly erasedAt: Date | null;
   /** Only if no response has ended the job, and it is no success. `message`: the API's words, or else what went wrong. */
@@ -137,6 +138,7 @@ export async function* readResultAnswers(
     `select e.nth::int - 1 as index, job.idempotency_key as key, e.job_id as "jobId", job.batch_id as "batchId",
             nullif(job.partition_key, '') as "partitionKey", job.ordering_key as "orderingKey", job.erased_at as "erasedAt",
             done.evidence, case when done.state = 'failed' then done.message end as failure, done.replaced_by as "replacedBy",
+            ${inDoubtOfRows} as "inDoubt",
             case when done.status is null and done.state is distinct from 'succeeded' then (
               select json_build_object('status', x.status, 'message', coalesce(${fn}.question_message(x), ${fn}.seal_message(x), x.message, x.error))
                 from sluice.attempts x where x.job_id = e.job_id order by x.number desc limit 1) end as "lastCall", ${columns}

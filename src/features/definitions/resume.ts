@@ -3,8 +3,8 @@
 import { resumeRestored } from '../../engine/io/definitions/restored.ts';
 import { resumeLanesOfBatch, resumeUpstreamNow, wasHeldByFuse } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type BatchDependencies, type BatchProgress, getBatch, requireBatch } from '../batches/get-batch.ts';
-import { retryAction } from '../failures/failure-actions.ts';
 import { actOnFailures } from '../failures/failures.ts';
+import { retryAction } from '../failures/retry-action.ts';
 import { type DefinitionDependencies, getDefinition, setPaused } from './manage-definitions.ts';
 
 /**

@@ -5,7 +5,8 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import { ProblemError } from '../../system/errors.ts';
-import type { ActionResult, JobAction } from '../actions/act-on-jobs.ts';
+import { type ActionResult, type JobAction, showCounts } from '../actions/act-on-jobs.ts';
+import { inDoubtParameter } from '../jobs/filter-schemas.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { listJobs } from '../jobs/lists.ts';
 import { jobSummarySchema } from '../jobs/schemas.ts';
@@ -18,16 +19,18 @@ import {
   redriveAnswerSchema,
   redriveRequestSchema,
   statusParameter,
+  toFailureFilter,
 } from './dead-letter-schemas.ts';
-import { dismissAction, retryAction } from './failure-actions.ts';
+import { dismissAction } from './dismiss-action.ts';
 import { actOnFailures, type FailureFilter, groupFailures } from './failures.ts';
+import { type RetryDependencies, retryAction } from './retry-action.ts';
 import { dismissedSchema, failureGroupsSchema, showGroups } from './schemas.ts';
 
 const path = '/admin/dead-letter';
 const tags = ['dead letters'];
 const access = { scope: 'admin' } as const;
 
-export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencies): void {
+export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependencies): void {
   const typed = app.withTypeProvider<ZodTypeProvider>();
 
   typed.get(
@@ -39,7 +42,12 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
         summary: 'List dead letters',
         description: `Failed and held jobs of the key's tenant, newest first, without dismissed ones. ${shortPages}`,
         tags,
-        querystring: z.strictObject({ ...listParameters, ...deadLetterFilters, status: statusParameter }),
+        querystring: z.strictObject({
+          ...listParameters,
+          ...deadLetterFilters,
+          status: statusParameter,
+          in_doubt: inDoubtParameter,
+        }),
         response: { 200: listOf(jobSummarySchema).describe('A page of jobs') },
       },
     },
@@ -91,9 +99,9 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencie
       },
     },
     async ({ body, principal }) => {
-      const action = retryAction({ freshKey: body.fresh_key });
-      const { changed, skipped, overtaken, byState } = await act(deps, principal.tenant, action, body);
-      return { redriven: changed, skipped, overtaken: overtaken || undefined, by_state: byState };
+      const action = retryAction({ strict: deps.strict, freshKey: body.fresh_key });
+      const done = await act(deps, principal.tenant, action, body);
+      return { redriven: done.changed, ...showCounts(done) };
     },
   );
 
@@ -137,8 +145,7 @@ async function act(
   return { ...result, skipped: new Set(jobIds.map((id) => id.toLowerCase())).size - result.changed };
 }
 
-function filterOf({ state, reason, upstream, queue, status, ...ids }: DeadLetterFilters): FailureFilter {
-  const { batch_id: batchId, pack_id: packId, like_job: likeJob } = ids;
-  const states = state === undefined ? (['failed', 'held'] as const) : [state];
-  return { states, reason, upstream, queue, status, batchId, packId, likeJob, notDismissed: true };
+function filterOf(given: DeadLetterFilters): FailureFilter {
+  const filter = toFailureFilter(given);
+  return { ...filter, states: filter.states ?? ['failed', 'held'] };
 }

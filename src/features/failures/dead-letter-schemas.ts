@@ -1,8 +1,10 @@
 /** Schemas for filtering, redriving and dismissing dead letters. */
 import { z } from 'zod';
 import { httpStatusParameter } from '../../http/list-schemas.ts';
-import { packIdFilter } from '../jobs/filter-schemas.ts';
-import { byStateSchema, likeJob, overtakenCountSchema } from './schemas.ts';
+import { inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
+import type { FailureFilter } from './failures.ts';
+import type { RetryableState } from './retry-jobs.ts';
+import { byStateSchema, likeJob, retryNotes } from './schemas.ts';
 
 export const deadLetterFilters = {
   state: z.enum(['failed', 'held']).optional().describe('Only jobs in this state'),
@@ -20,10 +22,30 @@ export const statusParameter = httpStatusParameter(999).optional().describe(bySt
 const filterSchema = z.strictObject({
   ...deadLetterFilters,
   status: z.number().int().min(100).max(999).optional().describe(byStatus),
+  in_doubt: inDoubtFilter,
   like_job: likeJob,
 });
 
 export type DeadLetterFilters = z.output<typeof filterSchema>;
+
+/** The filter of a batch's failures or of dead letters, as a request has it. */
+export function toFailureFilter({ state, reason, upstream, queue, status, ...given }: GivenFilter): FailureFilter {
+  const { batch_id: batchId, pack_id: packId, like_job: likeJob, in_doubt: inDoubt } = given;
+  return {
+    states: state && [state],
+    reason,
+    upstream,
+    queue,
+    status,
+    batchId,
+    packId,
+    likeJob,
+    inDoubt,
+    notDismissed: true,
+  };
+}
+
+type GivenFilter = Omit<DeadLetterFilters, 'state'> & { readonly state?: RetryableState | undefined };
 
 /** To select more jobs, use a filter. */
 const maxJobIds = 10_000;
@@ -71,7 +93,7 @@ export const redriveAnswerSchema = z
   .object({
     redriven: z.number().int().describe('Jobs that run again; a dry run only counts them'),
     skipped: z.number().int().describe('Selected, but left as they are. Retry one of them by itself to see why'),
-    overtaken: overtakenCountSchema,
+    ...retryNotes,
     by_state: byStateSchema,
   })
   .meta({

@@ -4,11 +4,13 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import type { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
 import { batchParameter } from '../../http/schemas.ts';
-import type { JobDependencies } from '../jobs/jobs.ts';
+import { type ActionResult, type JobAction, showCounts } from '../actions/act-on-jobs.ts';
 import { adminDeadLetterRoutes } from './dead-letter-routes.ts';
-import { dismissAction, retryAction } from './failure-actions.ts';
-import { actOnFailures, type FailureFilter, groupFailures } from './failures.ts';
+import { toFailureFilter } from './dead-letter-schemas.ts';
+import { dismissAction } from './dismiss-action.ts';
+import { actOnFailures, groupFailures } from './failures.ts';
 import { judgeRoute } from './judge-route.ts';
+import { type RetryDependencies, retryAction } from './retry-action.ts';
 import {
   batchFailureRequestSchema,
   batchRetriedSchema,
@@ -20,7 +22,7 @@ import {
 const path = '/v1/batches/:batch_id';
 const tags = ['batches'];
 
-export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies): Promise<void> {
+export async function failuresPlugin(app: FastifyInstance, deps: RetryDependencies): Promise<void> {
   adminDeadLetterRoutes(app, deps);
 
   const typed = app.withTypeProvider<ZodTypeProvider>();
@@ -50,25 +52,22 @@ export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies
         operationId: 'retryBatch',
         summary: 'Retry the failures of a batch',
         description:
-          'Retries the failed, held, expired and cancelled jobs behind the items of the batch, as `POST /v1/jobs/{job_id}/retry` does. Jobs of duplicates are included. Dismissed jobs are not retried. If the request breaks off, repeat it: it continues with the rest.',
+          'Retries the failed, held, expired and cancelled jobs behind the items of the batch, as `POST /v1/jobs/{job_id}/retry` does. Jobs of duplicates are included. Dismissed jobs are not retried. `in_doubt` counts the jobs whose calls it could apply twice; strict mode skips them. If the request breaks off, repeat it: it continues with the rest.',
         tags,
         params: batchParameter,
         body: batchFailureRequestSchema,
         response: { 200: batchRetriedSchema.describe('The number of affected jobs') },
       },
     },
-    async (request) => {
-      const { tenant } = request.principal;
-      const action = retryAction({});
-      const selection = selectionOf(request.params.batch_id, request.body);
-      const { changed, skipped, overtaken, byState } = await actOnFailures(
-        forTenant(deps, tenant),
-        tenant,
-        selection,
-        action,
-        request.body?.dry_run ?? false,
+    async ({ principal, params, body }) => {
+      const done = await actOnBatch(
+        deps,
+        principal.tenant,
+        params.batch_id,
+        retryAction({ strict: deps.strict }),
+        body,
       );
-      return { retried: changed, skipped, overtaken: overtaken || undefined, by_state: byState };
+      return { retried: done.changed, ...showCounts(done) };
     },
   );
 
@@ -87,24 +86,21 @@ export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies
         response: { 200: dismissedSchema.describe('The number of affected jobs') },
       },
     },
-    async (request) => {
-      const { tenant } = request.principal;
-      const selection = selectionOf(request.params.batch_id, request.body);
-      const dryRun = request.body?.dry_run ?? false;
-      const { changed, skipped } = await actOnFailures(
-        forTenant(deps, tenant),
-        tenant,
-        selection,
-        dismissAction,
-        dryRun,
-      );
+    async ({ principal, params, body }) => {
+      const { changed, skipped } = await actOnBatch(deps, principal.tenant, params.batch_id, dismissAction, body);
       return { dismissed: changed, skipped };
     },
   );
   judgeRoute(app, deps);
 }
 
-function selectionOf(batchId: string, body: z.output<typeof batchFailureRequestSchema>): FailureFilter {
-  const { state, reason, upstream, status, like_job: likeJob, pack_id: packId } = body?.filter ?? {};
-  return { batchId, withDuplicates: true, states: state && [state], reason, upstream, status, likeJob, packId };
+function actOnBatch(
+  deps: RetryDependencies,
+  tenant: string,
+  batchId: string,
+  action: JobAction,
+  body: z.output<typeof batchFailureRequestSchema>,
+): Promise<ActionResult> {
+  const filter = { ...toFailureFilter(body?.filter ?? {}), batchId, withDuplicates: true };
+  return actOnFailures(forTenant(deps, tenant), tenant, filter, action, body?.dry_run ?? false);
 }

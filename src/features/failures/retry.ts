@@ -1,14 +1,19 @@
 /**
  * Retries one job at a person's request. It gets new budgets, and keeps its key unless the person asks for a fresh one. For many
- * jobs, see failures.ts.
+ * jobs, see retry-action.ts.
  */
 
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import { ProblemError } from '../../system/errors.ts';
+import type { JobFilter } from '../jobs/job-filter.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
 import { type RetryableState, type RetryOutcome, retryJobs } from './retry-jobs.ts';
 
 export const retryable: readonly RetryableState[] = ['failed', 'cancelled', 'expired', 'held'];
+
+export function retryableIn({ states }: JobFilter): RetryableState[] {
+  return retryable.filter((state) => states?.includes(state));
+}
 
 /**
  * Makes an ended or held job ready again. Throws ProblemError `not_found`, and `conflict` with its state if a retry is

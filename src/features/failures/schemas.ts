@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
-import { packIdFilter } from '../jobs/filter-schemas.ts';
+import { inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
 import { jobExample, jobSchema } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
 import { asElementRule } from './element-rule.ts';
@@ -191,6 +191,7 @@ export const batchFailureRequestSchema = z
         upstream: z.string().optional().describe('Only jobs of this upstream'),
         like_job: likeJob,
         pack_id: packIdFilter,
+        in_doubt: inDoubtFilter,
       })
       .default({})
       .describe('Which failures of the batch; empty: all'),
@@ -215,17 +216,29 @@ export const byStateSchema = z
   })
   .describe('The jobs that run again, by their state before the retry. States without a job are left out');
 
-export const overtakenCountSchema = z
-  .number()
-  .int()
-  .optional()
-  .describe('How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none');
+export const retryNotes = {
+  overtaken: z
+    .number()
+    .int()
+    .optional()
+    .describe(
+      'How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none',
+    ),
+  in_doubt: z
+    .number()
+    .int()
+    .optional()
+    .describe(
+      'Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true`',
+    ),
+  warnings: z.array(z.string()).optional().describe('For people: what to do about `in_doubt`. Left out without it'),
+};
 
 export const batchRetriedSchema = z
   .object({
     retried: z.number().int().describe('Jobs that run again; a dry run only counts them'),
     skipped,
-    overtaken: overtakenCountSchema,
+    ...retryNotes,
     by_state: byStateSchema,
   })
   .meta({

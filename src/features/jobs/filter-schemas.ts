@@ -21,6 +21,18 @@ export const packIdFilter = z
   .optional()
   .describe('Only the jobs of this pack, as `pack_id` of an attempt names it');
 
+export const inDoubtFilter = z
+  .boolean()
+  .optional()
+  .describe('Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode');
+
+export const inDoubtParameter = z
+  .enum(['true', 'false'])
+  .transform((text) => text === 'true')
+  .meta({ type: 'boolean', enum: undefined })
+  .optional()
+  .describe('Only jobs with this `in_doubt`: a call may have taken effect, and nothing has decided it');
+
 /** What a list of jobs can be narrowed to. */
 export const jobFilters = {
   short_id: z
@@ -30,6 +42,7 @@ export const jobFilters = {
     .describe('Only jobs whose id ends with these 8 digits, with or without `#`'),
   state: jobState.optional().describe('Only jobs in this state'),
   reason: storableTextSchema.optional().describe('Only jobs with this `reason`, such as `attempts_exhausted`'),
+  in_doubt: inDoubtParameter,
   queue: storableTextSchema.optional().describe('Only jobs of this queue'),
   upstream: storableTextSchema.optional().describe('Only jobs of this upstream'),
   batch_id: z.uuid().optional().describe('Only jobs that this batch created'),
@@ -60,6 +73,7 @@ export function toJobFilter(given: z.output<z.ZodObject<typeof jobFilters>>): Jo
     queue,
     upstream,
     metadata,
+    inDoubt: given.in_doubt,
     batchId: given.batch_id,
     key: given.idempotency_key,
     correlationId: given.correlation_id,

@@ -1,6 +1,6 @@
 /** Which jobs a list or an action selects, as conditions over `jobRows`. */
 import { fn } from '../../db/functions.ts';
-import { reasonOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { inDoubtOfRows, reasonOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { Period } from './id-range.ts';
 import { lastAttempt } from './job-summary.ts';
@@ -8,6 +8,7 @@ import { lastAttempt } from './job-summary.ts';
 interface Conditions {
   states: readonly JobState[];
   reason: string;
+  inDoubt: boolean;
   queue: string;
   upstream: string;
   batchId: string;
@@ -82,6 +83,7 @@ export function conditionsOf(filter: JobFilter, values: Values): string {
   equal('job.upstream', filter.upstream);
   equal('job.idempotency_key', filter.key);
   equal('job.correlation_id', filter.correlationId);
+  equal(inDoubtOfRows, filter.inDoubt);
   return conditions.join(' and ');
 }
 

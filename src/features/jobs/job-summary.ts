@@ -5,7 +5,7 @@
 
 import { fn } from '../../db/functions.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
-import { jobRows, reasonOfRows, retryPollsOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { inDoubtOfRows, jobRows, reasonOfRows, retryPollsOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import type { Costs } from '../../engine/model/definitions/costs.ts';
 import type { JobState, KeySource, Ledger, Method } from '../../engine/model/jobs/job.ts';
 
@@ -25,6 +25,7 @@ export interface JobSummary extends Pick<Ledger, 'attemptsUsed' | 'throttles'> {
   readonly state: JobState;
   readonly reason: string | null;
   readonly retryPolls: boolean;
+  readonly inDoubt: boolean;
   readonly rank: number;
   readonly cost: number;
   /** Costs that differ from `cost`, by rate limit; null: none. */
@@ -93,7 +94,7 @@ export const summaryColumns = `
   job.payload_version as "payloadVersion", job.correlation_id as "correlationId", job.run_at as "runAt", job.metadata,
   job.expires_at as "expiresAt", job.max_attempts as "maxAttempts", job.created_at as "createdAt", ${stateOfRows} as state,
   ${reasonOfRows} as reason, done.evidence, done.status, done.ended_at as "endedAt",
-  ${retryPollsOfRows} as "retryPolls",
+  ${retryPollsOfRows} as "retryPolls", ${inDoubtOfRows} as "inDoubt",
   done.suspect - 'rule' as suspect, job.ordering_key as "orderingKey", job.supersede, job.erased_at as "erasedAt",
   coalesce(done.dismissed_at, parked.dismissed_at) as "dismissedAt", done.replaced_by as "replacedBy",
   coalesce(done.attempts_used, running.attempts_used, parked.attempts_used, ready.attempts_used) as "attemptsUsed",

@@ -105,6 +105,7 @@ const jobSummaryExample = {
   path: '/v1/charges',
   state: 'succeeded',
   reason: null,
+  in_doubt: false,
   priority: 0,
   cost: 1,
   costs: null,
@@ -181,6 +182,11 @@ export const jobSchema = z
       .string()
       .nullable()
       .describe('Why it failed or is held. `following`: the API has accepted its call, and is working on it'),
+    in_doubt: z
+      .boolean()
+      .describe(
+        'A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt',
+      ),
     retry_polls: z
       .boolean()
       .optional()

@@ -59,6 +59,7 @@ function showCommon(job: JobSummary & Overtaking): Omit<z.output<typeof jobSumma
     path: job.path,
     state: job.state,
     reason: job.reason,
+    in_doubt: job.inDoubt,
     ...(job.retryPolls && { retry_polls: true }),
     // The store keeps the rank, which grows as the priority falls; subtracting from 0 avoids -0.
     priority: 0 - job.rank,

@@ -161,6 +161,7 @@ export class Feed {
       queue: entry.queue,
       partition_key: answer.partitionKey,
       ordering_key: answer.orderingKey,
+      in_doubt: answer.inDoubt,
       evidence: answer.evidence,
       erased_at: answer.erasedAt?.toISOString() ?? null,
       ...explainResult(answer),

@@ -32,6 +32,7 @@ const resultSchema = answerSchema
     ordering_key: z.string().nullable().describe('The record that the call changes; null: none'),
     metadata: metadataSchema.nullable().describe('As given with the item; null: none was'),
     state: z.enum(['succeeded', 'failed', 'cancelled', 'expired', 'held']).describe('State of the job'),
+    in_doubt: jobSchema.shape.in_doubt,
     evidence: jobSchema.shape.evidence,
     erased_at: jobSchema.shape.erased_at,
     message: z

@@ -1,4 +1,5 @@
 /** Carries out `--held-done`, `--retry` and `--retry-held`, after the lines of a plan were submitted. */
+import { doubtNotes } from '../../client/held-jobs.ts';
 import { type SluiceClient, SluiceError } from '../../client/index.ts';
 
 export interface Steps {
@@ -17,19 +18,23 @@ export function noSteps(): Steps {
 /** With a body, the row has a complete answer. */
 const evidence = { body: '', note: 'a person has checked that the call took effect' };
 
+/** Returns what the service has said about jobs in doubt. */
 export async function carryOut(
   client: SluiceClient,
   { steps }: { readonly steps: Steps },
   batchId: string,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<string[]> {
+  const notes: string[] = [];
   for (const key of steps.doneKeys) await client.putReceipt(key, evidence, { signal }).catch(unlessMovedOn);
-  for (const state of steps.retried) await client.retryBatch(batchId, { filter: { state }, signal });
-  if (steps.released.size === 0 || steps.retried.has('held')) return;
+  for (const state of steps.retried)
+    notes.push(...doubtNotes(await client.retryBatch(batchId, { filter: { state }, signal })));
+  if (steps.released.size === 0 || steps.retried.has('held')) return notes;
   for await (const { index, verdict, job_id } of client.batchItems(batchId, { state: 'held' }, { signal })) {
     if (verdict === 'conflict' || !steps.released.has(index)) continue;
     await client.retryJob(job_id!, { signal }).catch(unlessMovedOn);
   }
+  return notes;
 }
 
 /** The state of the job has changed since the plan. */

@@ -75,13 +75,16 @@ t.test('a retry first says that held calls may have taken effect, unless they we
   });
   const lost = await hold('b', heldUnknown);
   const stderr = /^1 held call may have taken effect.*\n.*PUT \/v1\/receipts\?key=KEY/s;
-  const [dry, failedOnly, neverSent] = await Promise.all([
+  const [dry, failedOnly, neverSent, decided] = await Promise.all([
     retry(lost, '--dry-run'),
     retry(lost, '--state', 'failed'),
     retry(unsent, '--state', 'held'),
+    retry(lost, '--in-doubt', 'false'),
   ]);
   t.match(dry, strictly({ code: 0, stdout: /^1 job to retry\n$/, stderr }));
   t.match(dry.stderr, /includes jobs that have not failed: 1 held\. --state failed/);
+  t.match(dry.stderr, /^In doubt: 1\. /m);
+  t.hasStrict(decided, { code: 0, stdout: '0 jobs retried\n', stderr: '' });
   t.strictSame(await client.retryFailed(lost), { retried: 0, skipped: 0, by_state: {} });
   t.same([failedOnly.stderr, neverSent.stderr], ['', '']);
   t.match(await retry(lost), strictly({ code: 0, stdout: /^1 job retried\n/, stderr }));

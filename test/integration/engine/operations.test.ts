@@ -29,8 +29,9 @@ t.test('a job that is held or cancelled while it follows polls again after a ret
   const { begin, after, job, act, define, states } = await useOperations(t);
   await begin(document('a'), document('b'));
   await act('b', 'cancel');
+  t.strictSame([(await job('a')).in_doubt, (await job('b')).in_doubt], [false, true]);
   t.equal(await after(3601, task('busy')), 'GET a');
-  t.hasStrict(await job('a'), { state: 'held', reason: 'operation_unknown' });
+  t.hasStrict(await job('a'), { state: 'held', reason: 'operation_unknown', in_doubt: true });
   await define({ rules: [] });
   await act('a', 'retry');
   t.equal(await after(0, accepted), '');

@@ -22,14 +22,32 @@ function setup(...responses: Array<object | number>) {
 
 t.test('an action follows the cursor past an empty page, and adds up the responses', async (t) => {
   const partial_packs = [{ pack_id: 'p' }];
+  const warnings = ['Look first.'];
   const { client, bodies } = setup(
-    { changed: 2, skipped: 3, overtaken: 1, by_state: { held: 2 }, partial_packs, next_cursor: 'a' },
+    {
+      changed: 2,
+      skipped: 3,
+      overtaken: 1,
+      in_doubt: 2,
+      warnings,
+      by_state: { held: 2 },
+      partial_packs,
+      next_cursor: 'a',
+    },
     { next_cursor: 'b' },
-    { changed: 5, skipped: 1, by_state: { held: 5 }, partial_packs },
+    { changed: 5, skipped: 1, in_doubt: 1, warnings, by_state: { held: 5 }, partial_packs },
   );
   const progress: number[] = [];
   const total = await client.retryJobs(filter, { dryRun: true, onProgress: ({ changed }) => progress.push(changed) });
-  t.strictSame(total, { changed: 7, skipped: 4, overtaken: 1, by_state: { held: 7 }, partial_packs });
+  t.strictSame(total, {
+    changed: 7,
+    skipped: 4,
+    overtaken: 1,
+    in_doubt: 3,
+    warnings,
+    by_state: { held: 7 },
+    partial_packs,
+  });
   t.strictSame(progress, [2, 2, 7]);
   t.strictSame(
     bodies,

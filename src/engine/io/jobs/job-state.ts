@@ -2,6 +2,7 @@
  * The table that has a job's row decides its state: done, running, parked or ready. In any snapshot, it is exactly one. This SQL
  * finds it by primary keys. A ready row is found by its position in its lane, which the job's main row contains.
  */
+import { fn } from '../../../db/functions.ts';
 import type { JobState } from '../../model/jobs/job.ts';
 
 /**
@@ -35,6 +36,16 @@ export const reasonOfRows = `
 export const retryPollsOfRows = `
   job.operation is not null and (done.state = 'cancelled' and done.replaced_by is null
                                  or parked.state = 'held' and parked.reason <> 'upstream_changed') is true`;
+
+/** `outcome_unknown`, by the same rows. */
+export const outcomeUnknownOfRows =
+  'coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown)';
+
+/** Whether the job is in doubt (sql/jobs/doubts.sql), by the same rows. An operation counts once Sluice has stopped following it. */
+export const inDoubtOfRows = `
+  case when done.state = 'succeeded' then false
+       when job.operation is not null and done.job_id is null and parked.state is distinct from 'held' then false
+       else ${fn}.is_in_doubt(job.id, ${outcomeUnknownOfRows} or parked.reason = 'replaced_outcome_unknown') end`;
 
 /** Type of `stateOfRows`. */
 export type StoredState = JobState | null;

@@ -121,7 +121,7 @@ async function retry({ client, local, plan, options, view, signal }: Run, batchI
     });
     for (const line of notes) view.say(line);
   }
-  await carryOut(client, plan, batchId, signal);
+  for (const line of await carryOut(client, plan, batchId, signal)) view.say(line);
 }
 
 /** Shows the progress and passes answers to the output. */

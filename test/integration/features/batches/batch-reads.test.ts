@@ -287,6 +287,7 @@ t.test(
       superseded_by: null,
       overtaken: false,
       overtaken_by: null,
+      in_doubt: false,
       last_call: null,
       previous_job_id: null,
       next_job_id: null,

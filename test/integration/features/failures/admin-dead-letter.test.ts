@@ -3,8 +3,8 @@
 import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
-import { retryAction } from '../../../../src/features/failures/failure-actions.ts';
 import { actOnFailures } from '../../../../src/features/failures/failures.ts';
+import { retryAction } from '../../../../src/features/failures/retry-action.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { type Answer, type Intake, useIntake } from '../../../support/intake.ts';
@@ -103,7 +103,8 @@ t.test('a redrive by filter takes what it fits, keeps keys, and says how many', 
   t.same((await send({ filter: { status: 500 }, dry_run: true })).body, { redriven: 0, skipped: 0, by_state: {} });
   t.same([await stateOf(a.job), await stateOf(b.job)], ['ready', 'failed']);
   t.match(await send({ filter: {} }), strictly({ status: 422, body: { code: 'empty_filter' } }));
-  t.same((await send({ filter: {}, all: true, dry_run: true })).body, {
+  t.hasStrict((await send({ filter: {}, all: true, dry_run: true })).body, {
+    in_doubt: 1,
     redriven: 2,
     skipped: 0,
     by_state: { failed: 1, held: 1 },
@@ -254,7 +255,8 @@ t.test('a batch retries and dismisses the failures behind its items, also those 
     ['outcome_unknown', 1],
     ['rejected_by_upstream', 1],
   ]);
-  t.same((await send({ dry_run: true }, `${batch}/retry`)).body, {
+  t.hasStrict((await send({ dry_run: true }, `${batch}/retry`)).body, {
+    in_doubt: 1,
     retried: 3,
     skipped: 0,
     by_state: { failed: 1, held: 1, cancelled: 1 },

@@ -27,6 +27,7 @@ t.test('a result has the fields of its item and its answer', async (t) => {
       metadata: { id: 7 },
       state: 'succeeded',
       reason: null,
+      in_doubt: false,
       evidence: 'response',
       erased_at: null,
       status: 200,

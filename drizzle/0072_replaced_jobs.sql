@@ -1,0 +1,1 @@
+CREATE INDEX "done_jobs_replaced" ON "sluice"."done_jobs" USING btree ("replaced_by") WHERE "sluice"."done_jobs"."replaced_by" is not null and "sluice"."done_jobs"."reason" <> 'superseded';

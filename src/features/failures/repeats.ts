@@ -1,0 +1,86 @@
+/** Finds the jobs in doubt whose retry could apply a call twice, by the worker's rule (`repeatRisk`), and the jobs behind them. */
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import { repeatRisk } from '../../engine/decisions/outcome/effect.ts';
+import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
+import { inDoubtOfRows, jobRows, outcomeUnknownOfRows, retryPollsOfRows } from '../../engine/io/jobs/job-state.ts';
+import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../engine/model/jobs/job.ts';
+
+interface Doubt
+  extends Pick<ClaimedJob, 'jobId' | 'upstream' | 'method' | 'supersede' | 'maxAttempts' | 'firstSentAgeMs'> {
+  /** Sluice or a rule has refused to repeat the call. */
+  readonly wasHeld: boolean;
+  /** The API does not know the key of the retry: the job replaces another, or its address or header has changed. */
+  readonly hasOtherKey: boolean;
+  /** null: no call in doubt was a pack. */
+  readonly isPackRepeatable: boolean | null;
+  /** The statuses of its calls in doubt. null: the doubt has another cause too. */
+  readonly statuses: readonly number[] | null;
+}
+
+const doubtsText = `
+  select job.id as "jobId", job.upstream, job.method, job.supersede, job.max_attempts as "maxAttempts",
+         ${fn}.age_ms(call.first_at, ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
+         (parked.reason in ('outcome_unknown', 'operation_unknown') or call.is_held) is true as "wasHeld",
+         own.replaces or ${fn}.has_moved(job.upstream, job.lane_id, call.first_at) as "hasOtherKey",
+         call.is_repeatable as "isPackRepeatable",
+         case when not (own.replaces or ${outcomeUnknownOfRows}) then call.statuses end as statuses
+    from unnest($1::uuid[]) asked (id) ${jobRows('asked.id')}
+   cross join lateral (
+     select parked.reason is not distinct from 'replaced_outcome_unknown' or ${fn}.replaces_doubt(job.id) as replaces) own
+   cross join lateral (
+     select coalesce(min(a.started_at), done.first_sent_at, parked.first_sent_at) as first_at,
+            array_agg(a.status) as statuses, bool_or(a.outcome = 'unknown' and a.rule is not null) as is_held,
+            bool_and((select p.is_repeatable from sluice.packs p where p.id = a.pack_id)) as is_repeatable
+       from ${fn}.undecided_calls(job.id) a) call
+   where ${inDoubtOfRows} and not (${retryPollsOfRows})`;
+
+/** @param freshKey the retry sends new keys */
+export async function findUnsafeRepeats(
+  database: Database,
+  jobIds: readonly string[],
+  freshKey: boolean,
+): Promise<string[]> {
+  const doubts = await database.query<Doubt>(doubtsText, [jobIds]);
+  const upstreams = await readDefinitions(database, 'upstreams', [...new Set(doubts.map(({ upstream }) => upstream))]);
+  return doubts.flatMap((doubt) => {
+    const upstream = upstreams.get(doubt.upstream);
+    return upstream !== undefined && isUnsafe(doubt, upstream, freshKey) ? doubt.jobId : [];
+  });
+}
+
+function isUnsafe(doubt: Doubt, upstream: Upstream, freshKey: boolean): boolean {
+  // Only a retry of the whole pack can keep its key.
+  if (doubt.wasHeld || doubt.isPackRepeatable === false) return true;
+  // The definition declares these calls safe to repeat.
+  if (doubt.statuses?.every((status) => upstream.retry_statuses?.includes(status))) return false;
+  const call = { ...doubt, supersede: doubt.supersede === true || doubt.isPackRepeatable === true };
+  return repeatRisk(call, { ...upstream, mayIgnoreKeys: freshKey || doubt.hasOtherKey }) !== null;
+}
+
+/** The jobs that can be in doubt without being overtaken, in the ordering keys of these jobs. */
+export async function findLastDoubts(database: Database, jobIds: readonly string[]): Promise<string[]> {
+  const [row] = await database.query<{ ids: string[] }>(`select ${fn}.last_doubts_of(${fn}.orders_of($1)) as ids`, [
+    jobIds,
+  ]);
+  return row!.ids;
+}
+
+/** Picks the jobs that come after one of `earlier` in their ordering key. */
+export async function findJobsAfter(
+  database: Database,
+  jobIds: readonly string[],
+  earlier: readonly string[],
+): Promise<string[]> {
+  if (earlier.length === 0) return [];
+  const rows = await database.query<{ id: string }>(
+    `with doubt as materialized (
+       select o.order_id, min(o.position) as position
+         from unnest($2::uuid[]) u (id) cross join lateral ${fn}.ordered_job(u.id) o group by 1)
+     select u.id from unnest($1::uuid[]) u (id) cross join lateral ${fn}.ordered_job(u.id) o
+       join doubt d on d.order_id = o.order_id and d.position < o.position`,
+    [jobIds, earlier],
+  );
+  return rows.map(({ id }) => id);
+}

@@ -1,0 +1,133 @@
+/**
+ * The retry of many jobs (`actions/act-on-jobs.ts`), for batches, dead letters and filters alike. `chooseJobs` decides which of the
+ * selected jobs go. It keeps nothing between steps, so pages, cursors and dry runs agree.
+ */
+import { idsOf, type JobAction, type Run } from '../actions/act-on-jobs.ts';
+import type { JobFilter } from '../jobs/job-filter.ts';
+import type { JobDependencies } from '../jobs/jobs.ts';
+import { type SelectedJob, selectJobs } from '../jobs/lists.ts';
+import { blockLaterHeads, holdLaterJobs, releaseLaterJobs } from './keep-order.ts';
+import { readHeldInPacks } from './queries.ts';
+import { findJobsAfter, findLastDoubts, findUnsafeRepeats } from './repeats.ts';
+import { retryable, retryableIn } from './retry.ts';
+import { type RetryOutcome, retryJobs } from './retry-jobs.ts';
+
+export interface RetryDependencies extends JobDependencies {
+  /** A retry skips the jobs in doubt that the request does not name, and the later jobs of their ordering keys. */
+  readonly strict?: boolean;
+}
+
+interface RetryOptions {
+  readonly strict?: boolean | undefined;
+  readonly freshKey?: boolean;
+  /** Skips the held jobs of a sealed pack unless it retries them all, because they would go under a new key. */
+  readonly keepsPacks?: boolean;
+}
+
+interface Choice {
+  readonly jobs: readonly SelectedJob[];
+  /** How many selected jobs could apply a call twice, although the request does not name them. */
+  readonly inDoubt: number;
+  readonly partialPacks: readonly string[];
+}
+
+type Retry = Run & RetryOptions;
+
+const strictWarning =
+  'Strict mode skips the jobs that in_doubt counts, and the later jobs of their ordering keys, because a retry could apply their calls twice. List them with GET /v1/jobs?in_doubt=true, and look for each call in the records of the API. If it took effect, do not retry it: record that with PUT /v1/receipts?key=KEY if the job is held, and otherwise dismiss the job. If it did not, send it with POST /v1/jobs/{job_id}/retry. Then repeat this retry for the later jobs.';
+
+const usualWarning =
+  'This retry includes the jobs that in_doubt counts. Their calls may have taken effect, so it can apply them twice. The filter "in_doubt": false leaves them out.';
+
+export function retryAction(options: RetryOptions): JobAction {
+  return {
+    order: 'asc',
+    // It leaves out later failures, so that it ends.
+    usualFilter: (beganUs) => ({ states: retryable, restingSinceUs: beganUs }),
+    beforeEachStep: holdLaterJobs,
+    prepare: (run, jobs) => blockLaterHeads(run, idsOf(jobs)),
+    finish: releaseLaterJobs,
+    async step(run, selected) {
+      const retry = { ...run, ...options };
+      const { jobs, inDoubt, partialPacks } = await chooseJobs(retry, selected);
+      const outcomes = await retryEach(retry, idsOf(jobs));
+      return {
+        changed: jobs.filter((_, at) => outcomes[at]!.kind === 'retried'),
+        overtaken: outcomes.filter(({ kind }) => kind === 'overtaken').length,
+        inDoubt,
+        warnings: inDoubt === 0 ? [] : [options.strict ? strictWarning : usualWarning],
+        partialPacks,
+      };
+    },
+  };
+}
+
+async function chooseJobs(retry: Retry, selected: readonly SelectedJob[]): Promise<Choice> {
+  const { skippedPacks, partialPacks } = await checkPacks(retry, retry.keepsPacks ? selected : []);
+  const jobs = selected.filter(({ sealedPack }) => sealedPack === null || !skippedPacks.includes(sealedPack));
+  if (namesDoubts(retry.filter)) return { jobs, inDoubt: 0, partialPacks };
+  const doubts = await findRepeats(retry, idsOf(selected));
+  const skipped = new Set(retry.strict ? [...doubts, ...(await findJobsBehindDoubts(retry, idsOf(jobs), doubts))] : []);
+  return { jobs: jobs.filter(({ id }) => !skipped.has(id)), inDoubt: doubts.length, partialPacks };
+}
+
+/** Such a request is a person's decision about the jobs in doubt that it selects. */
+function namesDoubts({ jobIds, packId, states, inDoubt }: JobFilter): boolean {
+  return jobIds != null || packId != null || inDoubt === true || states?.every((state) => state === 'held') === true;
+}
+
+function retryEach(
+  { database, tenant, filter, freshKey = false, dryRun }: Retry,
+  jobIds: readonly string[],
+): Promise<RetryOutcome[]> {
+  return retryJobs(database, { tenant, jobIds, from: retryableIn(filter), freshKey, dismissed: false, dryRun });
+}
+
+/** Picks the jobs whose unsafe call the retry could repeat. A job that it skips anyway is none of them. */
+async function findRepeats(retry: Retry, jobIds: readonly string[]): Promise<string[]> {
+  const unsafe = jobIds.length === 0 ? [] : await findUnsafeRepeats(retry.database, jobIds, retry.freshKey === true);
+  const outcomes = unsafe.length === 0 ? [] : await retryEach({ ...retry, dryRun: true }, unsafe);
+  return unsafe.filter((_, at) => outcomes[at]!.kind === 'retried');
+}
+
+/** Picks the jobs that would overtake a skipped job in doubt, which another step or page may have. */
+async function findJobsBehindDoubts(
+  retry: Retry,
+  jobIds: readonly string[],
+  doubts: readonly string[],
+): Promise<string[]> {
+  const found = await selectAmong(retry, await findLastDoubts(retry.database, jobIds));
+  const others = await findRepeats(retry, idsOf((await retry.narrow?.(found)) ?? found));
+  return findJobsAfter(retry.database, jobIds, [...doubts, ...others]);
+}
+
+async function selectAmong(
+  { database, tenant, filter }: Run,
+  jobIds: readonly string[],
+  more: JobFilter = {},
+): Promise<SelectedJob[]> {
+  if (jobIds.length === 0) return [];
+  const walk = { tenant, filter: { ...filter, ...more, jobIds }, before: null, limit: jobIds.length };
+  return (await selectJobs(database, walk)).items;
+}
+
+/**
+ * Finds the sealed packs of these held jobs that have a held job which the retry leaves out. A pack is partial if the filter is
+ * the cause, and not a dismissal. A job that has ended needs no check, because a claim holds it unless its pack can go.
+ */
+async function checkPacks(
+  run: Run,
+  jobs: readonly SelectedJob[],
+): Promise<{ skippedPacks: string[]; partialPacks: string[] }> {
+  const skippedPacks: string[] = [];
+  const partialPacks: string[] = [];
+  const selectsAll = async (jobIds: readonly string[], notDismissed: boolean) =>
+    (await selectAmong(run, jobIds, { notDismissed })).length === jobIds.length;
+  const packs = new Set(jobs.filter(({ state }) => state === 'held').flatMap(({ sealedPack }) => sealedPack ?? []));
+  for (const { packId, jobIds } of packs.size === 0 ? [] : await readHeldInPacks(run.database, [...packs])) {
+    if (await selectsAll(jobIds, true)) continue;
+    skippedPacks.push(packId);
+    if (!(await selectsAll(jobIds, false))) partialPacks.push(packId);
+  }
+  return { skippedPacks, partialPacks };
+}

@@ -1,0 +1,151 @@
+/** Jobs in doubt: the field, the filter, and what a retry of many jobs does with them. */
+import t, { type Test } from 'tap';
+import { createTestApp } from '../../../support/app.ts';
+import { heldUnknown } from '../../../support/claims.ts';
+import { passTime } from '../../../support/counted-clock.ts';
+import { exhausted, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
+import { element, lost, usePackedJobs } from '../../../support/packed-jobs.ts';
+
+const create = (name: string, fields = {}) => ({ idempotency_key: name, body: name, ...fields });
+const keyless = { idempotency_header: null };
+const redrive = '/admin/dead-letter/redrive';
+
+async function useRoutes(t: Test, { database, app }) {
+  const strictApp = await createTestApp(t, database, { strict: true });
+  const postTo =
+    ({ app }) =>
+    async (url: string, payload: object = {}) =>
+      (await app.inject({ method: 'POST', url, payload })).json();
+  return { usual: postTo(app), strict: postTo(strictApp) };
+}
+
+async function setup(t: Test, upstream: object = keyless) {
+  const store = await useOrderedJobs(t);
+  await store.putUpstream('api', upstream);
+  const names = async (url: string) => (await store.get(url)).body.items.map((job) => job.idempotency_key).sort();
+  return { ...store, ...(await useRoutes(t, store)), names };
+}
+
+t.test('only evidence ends a doubt', async (t) => {
+  const { add, claim, settle, act, putReceipt, names, get, job, usual } = await setup(t);
+  const lostCalls = ['cancelled', 'dismissed', 'held', 'refused-later', 'reported', 'waiting'];
+  await add(...[...lostCalls, 'refused', '500', '503', '408'].map((name) => create(name)));
+  await claim();
+  await settle(lostCalls, heldUnknown);
+  await settle('refused', refused);
+  for (const status of [500, 503, 408]) await settle(`${status}`, { ...exhausted, status });
+  await act('refused-later', 'retry');
+  await claim();
+  await settle('refused-later', refused);
+  await Promise.all([act('cancelled', 'cancel'), act('dismissed', 'dismiss'), act('waiting', 'retry')]);
+  await putReceipt('reported');
+  const inDoubt = ['500', 'cancelled', 'dismissed', 'held', 'refused-later', 'waiting'];
+  t.strictSame(await names('/v1/jobs?in_doubt=true'), inDoubt);
+  t.strictSame(await names('/v1/jobs?in_doubt=false'), ['408', '503', 'refused', 'reported']);
+  t.strictSame(await names('/admin/dead-letter?in_doubt=false'), ['408', '503', 'refused']);
+  t.strictSame([(await job('cancelled')).in_doubt, (await job('refused')).in_doubt], [true, false]);
+  const results = (await get('/v1/results')).body.items.filter((result) => result.in_doubt);
+  t.strictSame(results.map((result) => result.idempotency_key).sort(), inDoubt.slice(0, -1));
+  t.equal((await get('/v1/jobs?in_doubt=yes')).body.status, 400);
+  t.has(await usual('/admin/dead-letter/dismiss', { filter: { in_doubt: false } }), { dismissed: 3 });
+});
+
+t.test('a replacement keeps the doubt after its cancel, and passes it on', async (t) => {
+  const { add, work, act, names, strict } = await setup(t, {});
+  await add(create('first'));
+  await work(heldUnknown);
+  await add(create('second', { replaces: 'first' }));
+  await act('second', 'cancel');
+  t.has(await strict('/v1/jobs/retry', { filter: { state: 'cancelled' } }), { changed: 0, skipped: 2, in_doubt: 1 });
+  await add(create('third', { replaces: 'second' }));
+  t.strictSame(await names('/v1/jobs?in_doubt=true'), ['first', 'second', 'third']);
+});
+
+t.test('each route counts the jobs in doubt, and skips them in strict mode unless they are named', async (t) => {
+  const { add, claim, settle, job, ids, usual, strict } = await setup(t);
+  await add(create('held'), create('refused'));
+  await claim();
+  await settle('held', heldUnknown);
+  await settle('refused', refused);
+  const batch = `/v1/batches/${(await job('held')).batch_id}/retry`;
+  for (const [url, count] of [
+    [batch, 'retried'],
+    [redrive, 'redriven'],
+  ] as const) {
+    const body = { filter: { upstream: 'api' }, dry_run: true };
+    t.has(await usual(url, body), { [count]: 2, skipped: 0, in_doubt: 1 });
+    t.has(await strict(url, body), { [count]: 1, skipped: 1, in_doubt: 1 });
+    for (const filter of [{ state: 'held' }, { in_doubt: true }])
+      t.strictSame(await strict(url, { filter, dry_run: true }), { [count]: 1, skipped: 0, by_state: { held: 1 } });
+  }
+  const done = await strict(batch);
+  t.has(done, { retried: 1, skipped: 1, in_doubt: 1 });
+  t.match(done.warnings[0], /records of the API.*PUT \/v1\/receipts/);
+  t.strictSame(await claim(), ['refused']);
+  t.has(await strict(redrive, { job_ids: [ids.get('held')] }), { redriven: 1 });
+});
+
+t.test('a cancelled call counts only while its repeat is unsafe', async (t) => {
+  const store = await setup(t);
+  const counted = async () =>
+    (await store.strict('/v1/jobs/retry', { filter: { state: 'cancelled' }, dry_run: true })).in_doubt;
+  await store.add(create('post'), create('put', { method: 'PUT' }));
+  for (const name of await store.work(heldUnknown)) await store.act(name, 'cancel');
+  t.equal(await counted(), 1);
+  await passTime(store, 1_000);
+  const payload = { idempotency_header: 'Idempotency-Key' };
+  t.equal((await store.app.app.inject({ method: 'PATCH', url: '/admin/upstreams/api', payload })).statusCode, 200);
+  t.equal(await counted(), 1, 'the first call had no key');
+});
+
+t.test('after an outage, a call counts only if the API does not know its key', async (t) => {
+  const store = await setup(t, { key_ttl_s: 3600 });
+  const counted = async (more = {}) => (await store.strict(redrive, { all: true, dry_run: true, ...more })).in_doubt;
+  await store.add(create('post'));
+  await store.work(exhausted);
+  t.strictSame([await counted(), await counted({ fresh_key: true })], [undefined, 1]);
+  await passTime(store, 3_700_000);
+  t.equal(await counted(), 1);
+});
+
+t.test('strict mode skips the later jobs of the ordering key, also after a cursor', async (t) => {
+  const store = await setup(t);
+  await store.add(update('a1', { method: 'POST' }));
+  await store.work(heldUnknown);
+  await store.submit(Array.from({ length: 2000 }, (_, n) => create(`${n}`, { run_at: '2099-01-01T00:00:00Z' })));
+  await store.add(update('a2'), update('b1'));
+  await store.usual('/v1/jobs/cancel', { filter: { upstream: 'api' } });
+  for (const dry_run of [true, false]) {
+    const total = { changed: 0, skipped: 0, in_doubt: 0 };
+    let cursor = null;
+    do {
+      const page = await store.strict('/v1/jobs/retry', { filter: { state: 'cancelled' }, dry_run, cursor });
+      for (const name of Object.keys(total)) total[name] += page[name] ?? 0;
+      cursor = page.next_cursor;
+    } while (cursor !== null);
+    t.strictSame(total, { changed: 2001, skipped: 2, in_doubt: 1 });
+  }
+  await passTime(store, 1_000);
+  t.strictSame(await store.work(), ['b1']);
+  t.equal(await store.act('a1', 'retry'), 'ok', 'no job has overtaken it');
+});
+
+t.test('strict mode skips a job that was cancelled behind a held one', async (t) => {
+  const { add, work, act, job, strict } = await setup(t);
+  await add(update('a1', { method: 'POST' }), update('a2'));
+  await work(heldUnknown);
+  await act('a2', 'cancel');
+  t.has(await strict(`/v1/batches/${(await job('a1')).batch_id}/retry`), { retried: 0, skipped: 2, in_doubt: 1 });
+});
+
+t.test('strict mode sends a lost pack only if the request names it', async (t) => {
+  const store = await usePackedJobs(t, { retry: { max_attempts: 1 } });
+  const { strict } = await useRoutes(t, store);
+  await store.add(element('a'), element('b'));
+  const calls = await store.work(lost);
+  t.has(await strict(redrive, { all: true }), { redriven: 0, skipped: 2, in_doubt: 2 });
+  const { pack_id } = (await store.job('a')).attempts[0];
+  t.has(await strict(redrive, { filter: { pack_id } }), { redriven: 2 });
+  t.strictSame(await store.work(), calls);
+  t.equal((await store.job('a')).in_doubt, false);
+});

@@ -127,8 +127,9 @@ begin
 end $$;
 
 -- The failed and expired jobs of a batch, including those behind its duplicates, up to p_max. Reads no job that has succeeded,
--- unless the service has more failed jobs than the batch has duplicates.
-create function fn.count_failed_jobs(p_batch uuid, p_max int) returns int language plpgsql stable
+-- unless the service has more failed jobs than the batch has duplicates. p_states: one or both of these states.
+create function fn.count_failed_jobs(p_batch uuid, p_max int, p_states text[] default '{failed,expired}',
+  p_with_replaced boolean default true) returns int language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
 declare
   ends record;
@@ -139,11 +140,12 @@ begin
   select * into ends from fn.ends_of_batch(p_batch);
   select count(*) into v_own from (
     select from sluice.done_jobs d
-     where d.state in ('failed', 'expired') and d.state <> 'succeeded' and d.job_id between ends.first_id and ends.last_id
+     where d.state = any (p_states) and d.state <> 'succeeded' and d.job_id between ends.first_id and ends.last_id
+       and (p_with_replaced or d.replaced_by is null)
        and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch limit p_max) x;
   if coalesce(v_duplicates, 0) = 0 then return v_own; end if;
   v_failed := array(select d.job_id from sluice.done_jobs d
-                     where d.state in ('failed', 'expired') and d.state <> 'succeeded' limit v_duplicates);
+                     where d.state = any (p_states) and d.state <> 'succeeded' limit v_duplicates);
   return v_own + (select count(*) from (
     select from (
       select f.id from unnest(v_failed) f (id)
@@ -152,8 +154,10 @@ begin
       union
       (select i.job_id from sluice.stored_items i
         where cardinality(v_failed) = v_duplicates and i.batch_id = p_batch and i.verdict = 'duplicate'
-          and (select d.state from sluice.done_jobs d where d.job_id = i.job_id) in ('failed', 'expired'))) behind
-     where (select j.batch_id from sluice.jobs j where j.id = behind.id) is distinct from p_batch limit p_max - v_own) x);
+          and (select d.state from sluice.done_jobs d where d.job_id = i.job_id) = any (p_states))) behind
+     where (select j.batch_id from sluice.jobs j where j.id = behind.id) is distinct from p_batch
+       and (p_with_replaced or (select d.replaced_by from sluice.done_jobs d where d.job_id = behind.id) is null)
+     limit p_max - v_own) x);
 end $$;
 
 -- The superseded jobs of a batch, including those behind its duplicates.

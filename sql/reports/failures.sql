@@ -157,3 +157,25 @@ begin
      where d.state = 'cancelled' and d.outcome_unknown and d.dismissed_at is null and j.operation is null
        and (d.is_duplicate or j.batch_id = p_batch);
 end $$;
+
+-- The first p_max_items items of a batch that were not accepted, by verdict and by the code and the field of their
+-- first error. The other columns are of the first item of a group. The errors are matched as text, because PostgreSQL
+-- refuses JSON that names a NUL.
+create function fn.refused_groups(p_batch uuid, p_max_items int, p_max_groups int)
+returns table (verdict text, items int, index int, idempotency_key text, label text, errors text)
+language plpgsql stable set sluice.plan = 'lookups' as $$
+#variable_conflict use_column
+begin
+  return query
+    select g.verdict, g.items, g.index, example.idempotency_key::text, example.label, example.errors
+      from (select i.verdict, count(*)::int as items, min(i.index) as index
+              from (select x.verdict, x.index, x.errors from sluice.stored_items x
+                     where x.batch_id = p_batch and x.verdict in ('rejected', 'conflict')
+                     order by x.index limit p_max_items) i
+             group by i.verdict, split_part(split_part(i.errors, '"code":"', 2), '"', 1),
+                      ltrim(split_part(split_part(i.errors, '"pointer":"/items/', 2), '"', 1), '0123456789')
+             order by 2 desc, 3 limit p_max_groups) g
+     cross join lateral (select * from sluice.stored_items x
+                          where x.batch_id = p_batch and x.index = g.index offset 0) example
+     order by g.items desc, g.index;
+end $$;

@@ -148,6 +148,15 @@ create function fn.is_down(t sluice.targets, p_now timestamptz) returns boolean 
   select t.reason = 'outage' and (t.until > p_now or t.ramp = 1)
 $$;
 
+-- The last call of a job that got this status. p_tenant: as in fn.obstacles.
+create function fn.evidence_of(p_job uuid, p_status int, p_tenant text) returns table (message text, error text)
+language sql stable as $$
+  select a.message, a.error from sluice.attempts a
+   where a.job_id = p_job and a.status is not distinct from p_status
+     and (p_tenant is null or p_tenant = (select fn.tenant_of(j.tenant) from sluice.jobs j where j.id = p_job))
+   order by a.number desc limit 1
+$$;
+
 -- Outages, cooldowns, probes and paces.
 create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns setof fn.finding language sql stable as $$
   select f.* from fn.targets_of(p_lanes) x cross join lateral (select (x.target).*) t
@@ -156,11 +165,7 @@ create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now t
          'cooldown' else 'probing' end as "is",
             case when t.until > p_now then 0 else coalesce(fn.calls_left(x.target), 2147483647) end as room
       where t.until > p_now or fn.limits_calls(x.target) offset 0) c
-    left join lateral (
-      select a.message, a.error from sluice.attempts a
-       where a.job_id = t.job_id and a.status is not distinct from t.status
-         and (p_tenant is null or p_tenant = (select fn.tenant_of(j.tenant) from sluice.jobs j where j.id = t.job_id))
-       order by a.number desc limit 1) a on true
+    left join lateral fn.evidence_of(t.job_id, t.status, p_tenant) a on true
    cross join lateral fn.new_finding(
      c."is", case t.kind when 'limit' then 'limit' else 'upstream' end, t.name, x.account,
      jsonb_build_object('reason', t.reason, 'status', t.status, 'header', t.header, 'message', fn.start_of(a.message, 200),
@@ -180,7 +185,9 @@ create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now t
                         where y.upstream = s.upstream collate "C" and y.partition_key = s.scope collate "C" offset 0) p
    cross join lateral fn.new_finding(
      case when p.max_in_flight is null then 'pace' else 'concurrency' end, 'upstream', p.upstream, case when s.scope <> '' then btrim(s.scope) end,
-     jsonb_build_object('per_second', p.per_second, 'status', p.status)
+     jsonb_build_object('per_second', p.per_second, 'status', p.status, 'message', (
+       select fn.start_of(a.message, 200) from fn.target('upstream', p.upstream, s.scope) t
+        cross join lateral fn.evidence_of(t.job_id, p.status, p_tenant) a where p.status is not null))
        || case when p.max_in_flight is null then '{}' else jsonb_build_object(
             'max_in_flight', p.max_in_flight, 'room', (select fn.calls_left(t) from fn.target('upstream', p.upstream, s.scope) t)) end,
      since => p.since, until => case when p.max_in_flight is null then p.next_at end, variant => (p.status is null)::text,

@@ -45,7 +45,7 @@ export function progressIn(view: ProgressView, clock: Clock = systemClock): Show
     const atMs = clock.monotonicMs();
     if (samples.at(-1)?.ended !== ended) samples.push({ atMs, ended });
     while (samples.length > leastSamples && atMs - samples[0]!.atMs > rateOverMs) samples.shift();
-    const flow = flowOf(batch, clock.wallMs());
+    const flow = flowOf(batch, clock.wallMs(), ended === 0 || atMs - samples.at(-1)!.atMs > shortWaitMs);
     sayCause(condition, flow, ended);
     // Jobs of other accounts may go on, but their speed says nothing about the end.
     const perSecond = flow === 'none' ? 0 : (1000 * (ended - samples[0]!.ended)) / (atMs - samples[0]!.atMs);
@@ -67,11 +67,15 @@ export function progressIn(view: ProgressView, clock: Clock = systemClock): Show
   };
 }
 
-/** An earlier release has no condition, and a later one may have more states. */
-function flowOf({ condition }: BatchProgress, nowMs: number): Flow {
+/**
+ * An earlier release has no condition, and a later one may have more states.
+ * @param isIdle no job has ended lately. Short cooldowns may then follow each other for hours
+ */
+function flowOf({ condition }: BatchProgress, nowMs: number, isIdle: boolean): Flow {
   if (condition?.cause == null) return 'usual';
   const isShort = condition.until !== null && Date.parse(condition.until) - nowMs < shortWaitMs;
-  return isShort ? 'usual' : (flows[condition.state] ?? 'none');
+  const isRepeated = condition.state === 'cooling' && isIdle;
+  return isShort && !isRepeated ? 'usual' : (flows[condition.state] ?? 'none');
 }
 
 /**

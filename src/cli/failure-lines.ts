@@ -1,4 +1,5 @@
 /** Formats the failures of a batch for all commands, with the upstream's own messages. */
+import type { RefusedGroup } from '../client/api-types.ts';
 import { mayHaveTakenEffect } from '../client/held-jobs.ts';
 import type { BatchProgress, FailureGroup, SluiceClient } from '../client/index.ts';
 import { mayFollowEffect } from '../engine/decisions/outcome/redirect.ts';
@@ -103,6 +104,15 @@ export function failureLines(groups: readonly FailureGroup[], max = groups.lengt
   });
   const rest = groups.slice(max).reduce((sum, { jobs }) => sum + jobs, 0);
   return rest === 0 ? lines : [...lines, `${rest} for other reasons`];
+}
+
+/** `3 × rejected, for example item 0: /idempotency_key: must be a string`, and then what to do. */
+export function refusedLines(groups: readonly RefusedGroup[]): string[] {
+  const causes = groups.map(({ items, verdict, index, label, field, message }) => {
+    const why = shortMessage(field === '' ? message : `${field}: ${message}`);
+    return `${items} × ${verdict}, ${items > 1 ? 'for example ' : ''}item ${index}${labelNote(label)}: ${why}`;
+  });
+  return [...causes, ...new Set(groups.map(({ advice }) => advice))];
 }
 
 function whatHappened({ upstream, state, status, operation_ended }: FailureGroup): string {

@@ -1,10 +1,11 @@
 /** `sluice failures BATCH`: shows why jobs of a batch did not succeed, by cause. */
 
 import { Command } from 'commander';
+import type { FailureGroups } from '../client/api-types.ts';
 import { print, printData } from '../system/terminal.ts';
 import { batchCommand } from './batch-command.ts';
 import { notesOf, refusedNote } from './batch-notes.ts';
-import { failureLines, overtakenNote } from './failure-lines.ts';
+import { failureLines, overtakenNote, refusedLines } from './failure-lines.ts';
 import { exitCodes } from './run-client-command.ts';
 
 const help = `
@@ -24,13 +25,21 @@ export function failuresCommand(): Command {
     .description('show why jobs of a batch did not succeed, the most frequent cause first')
     .option('--json', 'write the causes as JSON to stdout, as GET /v1/batches/{batch_id}/failures returns them');
   return batchCommand(command, help, async ({ client, batchId, signal }, { json }: { readonly json?: true }) => {
-    const groups = await client.batchFailures(batchId, { signal });
+    const path = `/v1/batches/${encodeURIComponent(batchId)}/failures`;
+    // A service of an earlier release may have neither `suspects` nor `refused`.
+    const { items: groups, suspects = [], refused = [] } = await client.call<FailureGroups>('GET', path, { signal });
     const lines = groups.length === 0 ? ['no failures (dismissed jobs are not shown)'] : failureLines(groups);
     if (json) {
-      printData(JSON.stringify({ items: groups, suspects: await client.batchSuspects(batchId, { signal }) }));
+      printData(JSON.stringify({ items: groups, suspects, refused }));
     } else {
       const batch = await client.getBatch(batchId, { signal });
-      print([...lines, ...overtakenNote(groups), ...refusedNote(batch), ...(await notesOf(client, batch, { signal }))]);
+      print([
+        ...lines,
+        ...overtakenNote(groups),
+        ...refusedNote(batch),
+        ...(await notesOf(client, batch, { signal })),
+        ...refusedLines(refused),
+      ]);
     }
     return groups.length === 0 ? exitCodes.ok : exitCodes.notAll;
   });

@@ -787,10 +787,14 @@ export interface BatchProgress {
    * @format uuid
    */
   callback_of?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
   condition: Condition;
+  /** The batch is `processing`, and each unfinished job is held, waits behind a held job, is paused, or is in a stopped lane. Stop polling, and read `condition.cause` and `advice`. A stopped lane may still heal by itself */
+  waits_for_person: boolean;
+  /** What to do about held jobs and failures, for people. Absent: nothing */
+  advice?: string;
   /**
    * When it was stored
    * @format date-time
@@ -988,10 +992,12 @@ export interface BatchSummary {
    * @format uuid
    */
   callback_of?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
   condition: Condition;
+  /** As in the batch itself. null: many batches are unfinished, and this page did not get to this one */
+  waits_for_person: boolean | null;
   /** The job of a batch of one item. Absent: it has more items, or no job */
   job?: JobSummary;
   /**
@@ -1033,7 +1039,7 @@ export interface BatchSummary {
 
 /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
 export interface Condition {
-  /** The first that applies. `paused`: by a person, or after a restore. `stopped`: the API refuses all calls or gives no token. `outage`: many calls in a row have failed, or Sluice cannot connect. `cooling`: closed until a time. `waiting`: for a worker, a token or a start time. `exhausted`: the quota is used up for more than 2 s. `slowed`: calls are spread after refusals. `probing`: calls start again after a cooldown. `held`: the remaining jobs need a decision. `open`: nothing is in the way of an upstream or a limit. The others are the `status` of a batch, and `completed_with_failures`. More states may be added */
+  /** The first that applies. `paused`: by a person, or after a restore. `stopped`: the API refuses all calls or gives no token. `outage`: many calls in a row have failed, or Sluice cannot connect. `cooling`: closed until a time. `waiting`: for a worker, a token or a start time. `exhausted`: the quota is used up for more than 2 s. `slowed`: calls are spread after refusals. `probing`: calls start again after a cooldown. `held`: the remaining jobs need a decision. `open`: nothing is in the way of an upstream or a limit. `completed_with_failures`: an item was not accepted, or a job has failed or expired and was not replaced. The others are the `status` of a batch. More states may be added */
   state:
     | "paused"
     | "stopped"
@@ -1757,7 +1763,7 @@ export interface EndedAgainCallback {
   batch_id: string;
   /** The tenant of the batch; absent: the tenant `default` */
   tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
    * When it was stored
@@ -1842,7 +1848,7 @@ export interface EndedCallback {
   batch_id: string;
   /** The tenant of the batch; absent: the tenant `default` */
   tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
    * When it was stored
@@ -2026,6 +2032,8 @@ export interface FailureGroup {
   job_id: string;
   /** The label of `job_id`. In the groups of a batch: the label of its item in this batch. null: none */
   label: string | null;
+  /** What to do, for people */
+  advice: string;
   /** The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken */
   overtaken: boolean;
   /** The jobs are held, and their retry only polls their operations again. Absent: false */
@@ -2148,6 +2156,8 @@ export interface FailureGroups {
   items: FailureGroup[];
   /** Suspect successes. The largest groups first, at most 100 */
   suspects: SuspectGroup[];
+  /** The items that were not accepted, up to the first 100,000. The largest groups first, at most 100. Only a batch has this member */
+  refused?: RefusedGroup[];
 }
 
 /** A lane in which no call would succeed, according to an answer of the upstream such as 401 */
@@ -3013,7 +3023,7 @@ export interface NeedsActionCallback {
   batch_id: string;
   /** The tenant of the batch; absent: the tenant `default` */
   tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
    * When it was stored
@@ -4096,6 +4106,28 @@ export interface Redriven {
     /** Jobs that were expired */
     expired?: number;
   };
+}
+
+/** Items that were not accepted for the same reason */
+export interface RefusedGroup {
+  /** The verdict of the items */
+  verdict: "rejected" | "conflict";
+  /** The code of their first error, such as `invalid_key` */
+  code: string;
+  /** Where that error is, as a JSON pointer into the item. Empty: the whole item */
+  field: string;
+  /** The message of that error for the item `index` */
+  message: string;
+  /** Number of items with this error */
+  items: number;
+  /** The position of the first of them, as an example */
+  index: number;
+  /** The key of that item; null: it has no valid key */
+  idempotency_key: string | null;
+  /** The label of that item; null: none */
+  label: string | null;
+  /** What to do, for people */
+  advice: string;
 }
 
 /** A job has ended, or is held */
@@ -7454,7 +7486,7 @@ export interface ListBatchesParams {
   upstream?: string;
   /** false: leaves out the batches that are callbacks. Default: true */
   callbacks?: "true" | "false";
-  /** Only batches in this state. `unfinished`: `incomplete` or `processing`. `with_failures`: `failed_jobs` is not 0 */
+  /** Only batches in this state. `unfinished`: `incomplete` or `processing`. `with_failures`: a failed or expired job was not replaced, or the condition is `completed_with_failures` */
   state?: "unfinished" | "with_failures" | "completed" | "cancelled";
 }
 

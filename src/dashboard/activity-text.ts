@@ -7,8 +7,13 @@ export type Period = History['periods'][number];
 
 /** In the order of a bar, from below. */
 export const outcomes = ['successes', 'throttles', 'failures'] as const;
-export const outcomeWords = { successes: 'succeeded', throttles: 'throttled', failures: 'failed' } as const;
+const outcomeWords = { successes: 'succeeded', throttles: 'throttled', failures: 'failed calls' } as const;
 export type Outcome = (typeof outcomes)[number];
+
+/** A job can succeed after failed calls, so the words say what is counted. */
+export function wordsFor(outcome: Outcome, periods: readonly Period[]): string {
+  return outcome === 'failures' && total(periods, [outcome]) === 1 ? 'failed call' : outcomeWords[outcome];
+}
 
 export function secondsOf({ from, to }: Period): number {
   return (Date.parse(to) - Date.parse(from)) / 1000;
@@ -70,7 +75,7 @@ export function periodText(period: Period): string {
 }
 
 function outcomesOf(periods: readonly Period[]): string {
-  return outcomes.map((outcome) => `${count(total(periods, [outcome]))} ${outcomeWords[outcome]}`).join(', ');
+  return outcomes.map((outcome) => `${count(total(periods, [outcome]))} ${wordsFor(outcome, periods)}`).join(', ');
 }
 
 function missing(periods: readonly Period[], figure: Outcome | 'backlog'): string {

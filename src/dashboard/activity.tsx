@@ -13,12 +13,12 @@ import {
   latencySummary,
   type Outcome,
   outcomes,
-  outcomeWords,
   type Period,
   packsSummary,
   periodText,
   secondsOf,
   total,
+  wordsFor,
 } from './activity-text.ts';
 import { count, duration, shortCount } from './format.ts';
 import { LiveCalls } from './live-calls.tsx';
@@ -114,7 +114,7 @@ function Calls({ history }: { readonly history: History }) {
         {outcomes.map((outcome) => (
           <Key key={outcome} is={outcome}>
             {markOf[outcome] !== null && <Sample is={markOf[outcome]} />}
-            <b>{shortCount(total(periods, [outcome]))}</b> {outcomeWords[outcome]}
+            <b>{shortCount(total(periods, [outcome]))}</b> {wordsFor(outcome, periods)}
           </Key>
         ))}
         {gaps.includes(true) && <Key is="gap">no data</Key>}

@@ -10,7 +10,7 @@ export const conditionSchema = z
     state: z
       .enum(conditionStates)
       .describe(
-        'The first that applies. `paused`: by a person, or after a restore. `stopped`: the API refuses all calls or gives no token. `outage`: many calls in a row have failed, or Sluice cannot connect. `cooling`: closed until a time. `waiting`: for a worker, a token or a start time. `exhausted`: the quota is used up for more than 2 s. `slowed`: calls are spread after refusals. `probing`: calls start again after a cooldown. `held`: the remaining jobs need a decision. `open`: nothing is in the way of an upstream or a limit. The others are the `status` of a batch, and `completed_with_failures`. More states may be added',
+        'The first that applies. `paused`: by a person, or after a restore. `stopped`: the API refuses all calls or gives no token. `outage`: many calls in a row have failed, or Sluice cannot connect. `cooling`: closed until a time. `waiting`: for a worker, a token or a start time. `exhausted`: the quota is used up for more than 2 s. `slowed`: calls are spread after refusals. `probing`: calls start again after a cooldown. `held`: the remaining jobs need a decision. `open`: nothing is in the way of an upstream or a limit. `completed_with_failures`: an item was not accepted, or a job has failed or expired and was not replaced. The others are the `status` of a batch. More states may be added',
       ),
     cause: z
       .string()

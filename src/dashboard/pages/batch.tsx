@@ -96,12 +96,13 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
     <>
       <div class="lead">
         <p>
-          <StateOf
-            state={condition}
-            detail={isStopped(batch) ? 'brief' : 'full'}
-            isFlawed={refused !== '' || batch.suspects > 0}
-          />
+          <StateOf state={condition} detail={isStopped(batch) ? 'brief' : 'full'} isFlawed={batch.suspects > 0} />
         </p>
+        {batch.waits_for_person && (
+          <p>
+            <State is="held" word="This batch waits for you." />
+          </p>
+        )}
         <ProgressBar {...sharesOf(batch)} />
         <p>
           {batch.status === 'cancelled'

@@ -8,7 +8,7 @@ import { count, counted, percent, shortId } from '../format.ts';
 import { List } from '../list.tsx';
 import { ProgressBar, sharesOf } from '../progress.tsx';
 import { link } from '../route.ts';
-import { type Detail, JobState, StateOf } from '../state.tsx';
+import { type Detail, JobState, State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, Until } from '../time.tsx';
 import { LastCall } from './job-columns.tsx';
@@ -53,16 +53,17 @@ export function batchColumns(detail: Detail): Column<BatchSummary>[] {
     ['Batch', (batch) => <Name {...batch} />],
     [
       'State',
-      ({ condition, counts, eta, has_suspects, job, name }) =>
+      ({ condition, eta, has_suspects, job, name, waits_for_person }) =>
         name === null && job?.ended_at && !has_suspects ? (
           <JobState job={job} />
         ) : (
           <>
-            <StateOf
-              state={condition}
-              detail={detail}
-              isFlawed={counts.rejected + counts.conflict > 0 || has_suspects}
-            />
+            <StateOf state={condition} detail={detail} isFlawed={has_suspects} />
+            {waits_for_person && (
+              <span class="under">
+                <State is="held" word="waits for you" />
+              </span>
+            )}
             {has_suspects && <span class="under">suspect successes</span>}
             {eta !== null && (
               <span class="under">

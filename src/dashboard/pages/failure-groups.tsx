@@ -25,6 +25,7 @@ import { maxJobs } from './job-actions.ts';
 import { Example } from './label.tsx';
 import { ProposedRetry } from './proposed-retry.tsx';
 import { AddRule, RuleText } from './proposed-rule.tsx';
+import { RefusedItems } from './refused-group.tsx';
 import { SuspectGroup } from './suspect-group.tsx';
 
 interface GroupsProps {
@@ -47,10 +48,13 @@ function pathsOf(batchId: string | undefined) {
 export function FailureGroups({ batchId, empty, only = () => true }: GroupsProps) {
   return (
     <Loaded from={usePolled<Groups>(pathsOf(batchId).groups)}>
-      {({ items, suspects = [] }) => (
+      {({ items, suspects = [], refused = [] }) => (
         <>
           {items.filter(only).map((group) => (
             <Group key={group.job_id} group={group} batchId={batchId} />
+          ))}
+          {refused.map((group) => (
+            <RefusedItems key={group.index} group={group} batchId={batchId!} />
           ))}
           {suspects.filter(only).map((group) => (
             <SuspectGroup

@@ -12,6 +12,7 @@ import { link, type Route } from '../route.ts';
 import { hasSeveralTenants } from '../tenants.tsx';
 import { isActionable } from './job-actions.ts';
 import { headlineOf, jobColumns } from './job-columns.tsx';
+import { JobCounts } from './job-counts.tsx';
 import { FilterActions, SelectionActions } from './list-actions.tsx';
 
 export function Jobs({ filter }: { readonly filter: Route['query'] }) {
@@ -24,6 +25,7 @@ export function Jobs({ filter }: { readonly filter: Route['query'] }) {
           <FailedOn day="yesterday" />
         </div>
       </div>
+      <JobCounts filter={filter} />
       <section class="filtered jobs">
         <Filters
           of={[

@@ -60,10 +60,7 @@ export function AllProblems({ skip }: { readonly skip: number }) {
 export function Problems({ problems, upstreams }: Pick<Overview, 'problems' | 'upstreams'>) {
   const hasSuspects = problems.some(({ kind }) => kind === 'suspect_successes');
   const left = new Set(usePolled<FailureGroups>(hasSuspects ? '/admin/dead-letter/groups' : undefined).data?.suspects);
-  // An outage stays above failed jobs, because a retry cannot succeed while it lasts.
-  const isUrgent = (problem: OverviewProblem) => problem.needs_action || stateOf(problem) === 'outage';
-  const urgentFirst = [...problems].sort((a, b) => Number(isUrgent(b)) - Number(isUrgent(a)));
-  const cards = urgentFirst.map((problem) => {
+  const cards = problems.map((problem) => {
     const { kind, upstream, job_id, title, tenant } = problem;
     const hasGroup = kind === 'suspect_successes' && !isOtherTenant(tenant);
     const groups = [...left].filter((group) => hasGroup && group.upstream === upstream);

@@ -97,8 +97,17 @@ export async function* followBatch(
 }
 
 /** Changes when a count, the stop or the condition changes. Ignores the estimate, which changes all the time. */
-function signOf({ batch: { status, counts, jobs, heldBy, condition }, isStopped }: BatchLook): string {
-  return JSON.stringify([status, counts.total, jobs, heldBy, isStopped, condition.state, condition.cause]);
+function signOf({ batch: { status, counts, jobs, heldBy, condition, waitsForPerson }, isStopped }: BatchLook): string {
+  return JSON.stringify([
+    status,
+    counts.total,
+    jobs,
+    heldBy,
+    isStopped,
+    waitsForPerson,
+    condition.state,
+    condition.cause,
+  ]);
 }
 
 /** One round, or the rest of an interrupted one: its events page by page, with the position after each page. */

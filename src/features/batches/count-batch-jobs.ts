@@ -10,6 +10,7 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { maxCounted } from '../../engine/decisions/reports/cause.ts';
+import type { Failures } from '../../engine/decisions/reports/condition.ts';
 import type { StoredState } from '../../engine/io/jobs/job-state.ts';
 
 export interface JobCount {
@@ -86,4 +87,31 @@ export async function countFailedJobs(database: Database, batchIds: readonly str
     'count-failed-jobs',
   );
   return rows.map(({ failed }) => failed);
+}
+
+export const noFailures: Failures = { failed: 0, expired: 0 };
+
+/** By the id of the batch. */
+export async function countUnreplacedFailures(
+  database: Database,
+  batchIds: readonly string[],
+): Promise<Map<string, Failures>> {
+  if (batchIds.length === 0) return new Map();
+  const rows = await database.query<Failures & { id: string }>(
+    `select b.id, ${fn}.count_failed_jobs(b.id, $2, '{failed}', false) as failed,
+            ${fn}.count_failed_jobs(b.id, $2, '{expired}', false) as expired from unnest($1::uuid[]) b (id)`,
+    [batchIds, maxCounted],
+    'count-unreplaced-failures',
+  );
+  return new Map(rows.map(({ id, ...failures }) => [id, failures]));
+}
+
+/** The scheduled and ready jobs. null: one of them can go on without a person. */
+export async function countStuckJobs(database: Database, batchId: string): Promise<number | null> {
+  const [row] = await database.query<{ jobs: number | null }>(
+    `select ${fn}.count_stuck_jobs($1::uuid, ${fn}.at_us(${fn}.clock_us())) as jobs`,
+    [batchId],
+    'count-stuck-jobs',
+  );
+  return row!.jobs;
 }

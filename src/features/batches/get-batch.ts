@@ -3,7 +3,13 @@
 import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
-import { type Condition, endedCondition, unfinishedCondition } from '../../engine/decisions/reports/condition.ts';
+import {
+  type Condition,
+  endedCondition,
+  type Failures,
+  stuckCondition,
+  unfinishedCondition,
+} from '../../engine/decisions/reports/condition.ts';
 import { hasEta, type Obstacle } from '../../engine/decisions/reports/obstacle.ts';
 import { type HeldBy, heldByOf } from '../../engine/decisions/reports/states.ts';
 import { readBlownFuse } from '../../engine/io/jobs/stopped-lanes.ts';
@@ -15,7 +21,10 @@ import {
   countFollowingJobs,
   countJobsOfBatches,
   countRepeatedJobs,
+  countStuckJobs,
   countSupersededJobs,
+  countUnreplacedFailures,
+  noFailures,
 } from './count-batch-jobs.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
@@ -28,6 +37,9 @@ export interface BatchDependencies extends WorkHints {
 export interface BatchProgress extends CountedBatch {
   readonly callbacks: Callbacks;
   readonly condition: Condition;
+  /** No unfinished job goes on before a person acts. */
+  readonly waitsForPerson: boolean;
+  readonly failures: Failures;
   /** Of the lanes in which its jobs wait. */
   readonly obstacles: readonly Obstacle[];
   /** The stopped lane in which jobs of the batch wait; null: none. */
@@ -60,12 +72,18 @@ export async function getBatch(
   const following = active === 0 ? 0 : Math.min(active, await countFollowingJobs(database, batchId));
   // A held job waits for a person, and a following one for the API, so the end is unknown.
   const canEstimate = jobs.held + following === 0 && hasEta(obstacles) && active > 0;
+  const unreplaced = await countUnreplacedFailures(database, jobs.failed + jobs.expired > 0 ? [batchId] : []);
+  const failures = unreplaced.get(batch.batchId) ?? noFailures;
+  const waitsForPerson = await isStuck(database, counted);
+  let condition: Condition;
+  if (status === 'completed' || status === 'cancelled') condition = endedCondition(status, failures, batch.counts);
+  else if (waitsForPerson) condition = stuckCondition(jobs, obstacles, now);
+  else condition = unfinishedCondition(status, { ...jobs, following }, obstacles, now);
   return {
     ...counted,
-    condition:
-      status === 'completed' || status === 'cancelled'
-        ? endedCondition(status, jobs.failed + jobs.expired)
-        : unfinishedCondition(status, { ...jobs, following }, obstacles, now),
+    condition,
+    waitsForPerson,
+    failures,
     obstacles,
     heldBy,
     following,
@@ -74,6 +92,13 @@ export async function getBatch(
     superseded: jobs.cancelled === 0 ? 0 : Math.min(jobs.cancelled, await countSupersededJobs(database, batchId)),
     eta: canEstimate ? await estimateBatch(database, { tenant, batchId, items: batch.counts.total }, obstacles) : null,
   };
+}
+
+async function isStuck(database: Database, { batchId, status, jobs }: CountedBatch): Promise<boolean> {
+  if (status !== 'processing' || jobs.running > 0) return false;
+  const waiting = jobs.scheduled + jobs.ready;
+  // The numbers differ if a job has moved since the count.
+  return waiting === 0 || waiting === (await countStuckJobs(database, batchId));
 }
 
 /** By id, with two statements. Deleted batches are left out. */

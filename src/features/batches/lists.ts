@@ -8,7 +8,7 @@ import { deadlines } from '../../system/deadlines.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type ListedJob, summarizeJobs } from '../jobs/lists.ts';
 import { type BatchStatus, batchStatus } from './batch-status.ts';
-import { countFailedJobs } from './count-batch-jobs.ts';
+import { countFailedJobs, countUnreplacedFailures, noFailures } from './count-batch-jobs.ts';
 import { type BatchDependencies, type BatchProgress, getBatch } from './get-batch.ts';
 import { type ListedBatch, listBatches as readPageOfBatches } from './list-batches.ts';
 import type { BatchWalk } from './list-matches.ts';
@@ -17,6 +17,8 @@ import { readOneItemConditions } from './one-item-conditions.ts';
 export interface BatchSummary extends ListedBatch {
   readonly status: BatchStatus;
   readonly condition: Condition;
+  /** null: the page had no time left to find out. */
+  readonly waitsForPerson: boolean | null;
   readonly heldBy: HeldBy;
   /** The job of its only item. */
   readonly job: ListedJob | undefined;
@@ -49,11 +51,15 @@ export async function listBatches(
     failedJobs: failed[at]!,
     job: jobs.get(batch.onlyJobId ?? ''),
   }));
+  const failures = await countUnreplacedFailures(
+    deps.database,
+    batches.flatMap(({ batchId, failedJobs }) => (failedJobs > 0 ? batchId : [])),
+  );
   const conditions = await readOneItemConditions(deps.database, batches);
   const endMs = deps.clock.monotonicMs() + deadlines.listProgressMs;
   const summaries: BatchSummary[] = [];
   for (const batch of batches) {
-    const { status, failedJobs } = batch;
+    const { status } = batch;
     const known = conditions.get(batch.batchId);
     if (known !== undefined) {
       summaries.push({ ...batch, ...known, progress: { progress: 0, eta: null } });
@@ -63,7 +69,8 @@ export async function listBatches(
     const isLate = deps.clock.monotonicMs() >= endMs;
     if (hasEnded && (isLate || !batch.hasUnfinished)) {
       const progress = batch.hasUnfinished ? null : finished;
-      summaries.push({ ...batch, condition: endedCondition(status, failedJobs), heldBy: null, progress });
+      const condition = endedCondition(status, failures.get(batch.batchId) ?? noFailures, batch.counts);
+      summaries.push({ ...batch, condition, waitsForPerson: false, heldBy: null, progress });
       continue;
     }
     if (isLate && !hasEnded) {
@@ -71,12 +78,14 @@ export async function listBatches(
       // Otherwise, only a count can tell whether its jobs are held, running, following or still to come.
       if (sampled === 'due' || sampled === 'scheduled') {
         const condition = sampledCondition(status, sampled === 'due', obstacles, now);
-        summaries.push({ ...batch, condition, heldBy: heldByOf(obstacles), progress: null });
+        summaries.push({ ...batch, condition, waitsForPerson: null, heldBy: heldByOf(obstacles), progress: null });
         continue;
       }
     }
     const read = await getBatch(deps, tenant, batch.batchId).catch(nullIfGone);
-    if (read !== null) summaries.push({ ...batch, condition: read.condition, heldBy: read.heldBy, progress: read });
+    if (read === null) continue;
+    const { condition, waitsForPerson, heldBy } = read;
+    summaries.push({ ...batch, condition, waitsForPerson, heldBy, progress: read });
   }
   return { items: summaries, next };
 }

@@ -34,7 +34,7 @@ const batchFilters = {
     .enum(listedStates)
     .optional()
     .describe(
-      'Only batches in this state. `unfinished`: `incomplete` or `processing`. `with_failures`: `failed_jobs` is not 0',
+      'Only batches in this state. `unfinished`: `incomplete` or `processing`. `with_failures`: a failed or expired job was not replaced, or the condition is `completed_with_failures`',
     ),
 };
 

@@ -54,7 +54,7 @@ export const etaSchema = z
 const batchStatus = z
   .enum(['incomplete', 'processing', 'completed', 'cancelled'])
   .describe(
-    '`incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended; a `held` ' +
+    '`incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` ' +
       'job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ' +
       'ready or running',
   );
@@ -99,6 +99,7 @@ const summaryExample = {
   upstreams: ['practice'],
   status: 'processing',
   condition: sampleCondition('processing'),
+  waits_for_person: false,
   created_at: sample.at,
   cancelled_at: null,
   correlation_id: 'import-7',
@@ -113,6 +114,10 @@ export const batchSummarySchema = z
     ...identity,
     status: batchStatus,
     condition: conditionSchema,
+    waits_for_person: z
+      .boolean()
+      .nullable()
+      .describe('As in the batch itself. null: many batches are unfinished, and this page did not get to this one'),
     job: jobSummarySchema.optional().describe('The job of a batch of one item. Absent: it has more items, or no job'),
     failed_jobs: count.describe('Its failed and expired jobs, counted up to 1,000'),
     has_suspects: z
@@ -144,6 +149,13 @@ export const batchProgressSchema = z
     ...identity,
     status: batchStatus,
     condition: conditionSchema,
+    waits_for_person: z
+      .boolean()
+      .describe(
+        'The batch is `processing`, and each unfinished job is held, waits behind a held job, is paused, or is in a ' +
+          'stopped lane. Stop polling, and read `condition.cause` and `advice`. A stopped lane may still heal by itself',
+      ),
+    advice: z.string().optional().describe('What to do about held jobs and failures, for people. Absent: nothing'),
     created_at: instant.describe('When it was stored'),
     completed_at: instant.nullable().describe('When the last of its jobs ended'),
     cancelled_at: instant.nullable().describe('When the batch was cancelled'),

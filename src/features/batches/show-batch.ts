@@ -1,6 +1,7 @@
 /** Turns a batch into the fields of the API. */
 import type { z } from 'zod';
 import { showSummary as showJob } from '../jobs/show-job.ts';
+import { adviceFor } from './advice.ts';
 import type { CountedBatch } from './batch-status.ts';
 import type { Eta } from './estimate.ts';
 import type { BatchProgress } from './get-batch.ts';
@@ -8,11 +9,14 @@ import type { BatchSummary } from './lists.ts';
 import type { batchProgressSchema, batchSummarySchema, etaSchema } from './schemas.ts';
 
 export function showProgress(batch: BatchProgress): z.output<typeof batchProgressSchema> {
+  const advice = adviceFor(batch);
   return {
     ...showCounts(batch),
     name: batch.name,
     upstreams: [...batch.upstreams],
     condition: batch.condition,
+    waits_for_person: batch.waitsForPerson,
+    ...(advice !== undefined && { advice }),
     cancelled_at: batch.cancelledAt?.toISOString() ?? null,
     answers: batch.answers,
     suspects: batch.suspects,
@@ -47,6 +51,7 @@ export function showSummary(batch: BatchSummary): z.output<typeof batchSummarySc
     upstreams: [...batch.upstreams],
     status: batch.status,
     condition: batch.condition,
+    waits_for_person: batch.waitsForPerson,
     ...(batch.callbackOf !== null && { callback_of: batch.callbackOf }),
     ...(batch.job && { job: showJob(batch.job) }),
     failed_jobs: batch.failedJobs,

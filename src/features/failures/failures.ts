@@ -16,6 +16,7 @@ import {
   readSuspectGroups,
   type SuspectGroup,
 } from './queries.ts';
+import { type RefusedGroup, readRefusedGroups } from './refused-items.ts';
 import { notAllowed, retryable } from './retry.ts';
 
 export interface FailuresDone {
@@ -30,6 +31,10 @@ export type FailureFilter = JobFilter & {
 };
 
 export interface Groups {
+  /** null: the groups cover all dead letters. */
+  readonly batchId: string | null;
+  /** Only a batch has them. */
+  readonly refused?: RefusedGroup[];
   readonly failures: readonly FailureGroup[];
   readonly suspects: readonly SuspectGroup[];
 }
@@ -40,8 +45,10 @@ export async function groupFailures(
   tenant: string,
   batchId: string | null,
 ): Promise<Groups> {
-  if (batchId !== null) await requireBatch(database, tenant, batchId);
+  const batch = batchId === null ? null : await requireBatch(database, tenant, batchId);
   return {
+    batchId,
+    ...(batch !== null && { refused: await readRefusedGroups(database, batch) }),
     failures: await markCancelledDoubts(database, batchId, await readFailureGroups(database, tenant, batchId)),
     suspects: await readSuspectGroups(database, tenant, batchId),
   };

@@ -35,7 +35,7 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
         operationId: 'groupBatchFailures',
         summary: 'List the failures of a batch by cause',
         description:
-          'All failed, held, expired and cancelled jobs behind the items of the batch, grouped by their cause. Jobs of duplicates are included, dismissed jobs are not. `suspects` has the succeeded jobs whose responses look like errors.',
+          'All failed, held, expired and cancelled jobs behind the items of the batch, grouped by their cause. Jobs of duplicates are included, dismissed jobs are not. `suspects` has the succeeded jobs whose responses look like errors, and `refused` the items that were not accepted. `advice` says what to do.',
         tags,
         params: batchParameter,
         response: { 200: failureGroupsSchema.describe('The largest groups first') },

@@ -8,7 +8,9 @@ import { jobExample, jobSchema } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
 import { asElementRule } from './element-rule.ts';
 import type { Groups } from './failures.ts';
+import { groupAdvice } from './group-advice.ts';
 import { longerRetryFor } from './longer-retry.ts';
+import { refusedGroupSchema } from './refused-items.ts';
 
 const groupExample = {
   upstream: 'practice',
@@ -21,6 +23,7 @@ const groupExample = {
   last_at: sample.later,
   job_id: sample.jobId,
   label: 'row 17: ada@example.com',
+  advice: 'The API has refused these calls. …',
   overtaken: false,
   rule: null,
   retry: null,
@@ -64,6 +67,7 @@ const failureGroupSchema = z
     last_at: instant.nullable().describe('When the last of them failed; null: not known'),
     job_id: z.uuid().describe('One of the jobs, as an example'),
     label: exampleLabel,
+    advice: z.string().describe('What to do, for people'),
     overtaken: z
       .boolean()
       .describe(
@@ -127,14 +131,20 @@ export const failureGroupsSchema = z
   .object({
     items: z.array(failureGroupSchema).describe('The largest groups first, at most 100'),
     suspects: z.array(suspectGroupSchema).describe('Suspect successes. The largest groups first, at most 100'),
+    refused: z
+      .array(refusedGroupSchema)
+      .optional()
+      .describe(
+        'The items that were not accepted, up to the first 100,000. The largest groups first, at most 100. Only a batch has this member',
+      ),
   })
   .meta({
     id: 'FailureGroups',
     description: 'Failures by cause',
-    examples: [{ items: [groupExample], suspects: [suspectExample] }],
+    examples: [{ items: [groupExample], suspects: [suspectExample], refused: [] }],
   });
 
-export function showGroups({ failures, suspects }: Groups): z.output<typeof failureGroupsSchema> {
+export function showGroups({ batchId, failures, suspects, refused }: Groups): z.output<typeof failureGroupsSchema> {
   return {
     items: failures.map((group) => ({
       upstream: group.upstream,
@@ -147,6 +157,7 @@ export function showGroups({ failures, suspects }: Groups): z.output<typeof fail
       last_at: group.lastAt?.toISOString() ?? null,
       job_id: group.jobId,
       label: group.label,
+      advice: groupAdvice(group, batchId),
       overtaken: group.isOvertaken,
       ...(group.isCancelledInDoubt && { cancelled_in_doubt: true }),
       ...(group.retryPolls && { retry_polls: true }),
@@ -160,6 +171,7 @@ export function showGroups({ failures, suspects }: Groups): z.output<typeof fail
       first_at: group.first_at.toISOString(),
       last_at: group.last_at.toISOString(),
     })),
+    ...(refused && { refused }),
   };
 }
 

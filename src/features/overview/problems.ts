@@ -84,15 +84,20 @@ export function summarize(problems: readonly Problem[], waiting: number | null, 
   return [worst?.title ?? 'All is well.', queue, worst?.advice].filter(Boolean).join(' ');
 }
 
-/** The first problem of each urgency comes before the second of any, so that many of one kind cannot hide another kind. */
+/**
+ * Grave problems come before notices. Within both, the first problem of each urgency comes before the second of any, so that many
+ * of one kind cannot hide another kind.
+ */
 function byUrgency(problems: readonly Problem[]): Problem[] {
   const counts = new Map<number, number>();
   const ranked = problems.map((each) => {
     const urgency = urgencyOf(each);
+    // An outage is grave from its start, because no retry can succeed while it lasts.
+    const tier = each.needs_action || isOutage(each) ? 0 : 1;
     counts.set(urgency, (counts.get(urgency) ?? 0) + 1);
-    return { each, urgency, round: counts.get(urgency)! };
+    return { each, tier, urgency, round: counts.get(urgency)! };
   });
-  return ranked.sort((a, b) => a.round - b.round || a.urgency - b.urgency).map(({ each }) => each);
+  return ranked.sort((a, b) => a.tier - b.tier || a.round - b.round || a.urgency - b.urgency).map(({ each }) => each);
 }
 
 /** Lower is more urgent. Some kinds have a grave and a mild form. */

@@ -113,6 +113,13 @@ t.test('short waits, changing numbers and the steps of a pace fill no log', (t) 
   t.end();
 });
 
+t.test('short cooldowns in a row are said when no job ends', (t) => {
+  const { said, see } = setup();
+  for (let second = 1; second < 20; second += 1) see('cooling', 'Cooling (429: Quota spent).', { untilS: second + 1 });
+  t.same(said, ['Cooling (429: Quota spent).']);
+  t.end();
+});
+
 t.test('a run without a service names only options that were given', (t) => {
   const target = { upstream: 'run-ab', scope: 'https://api.example.com' };
   t.equal(ownNames(target, {})('limited by run-ab-in-flight'), 'limited by the number of calls in flight');

@@ -4,6 +4,7 @@ import t from 'tap';
 import { signWebhook } from '../../../src/engine/decisions/credentials/types/standard-webhooks.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { fences, readDocument } from '../../support/documents.ts';
+import { startRecordingApi } from '../../support/recording-api.ts';
 import { startService } from '../../support/service.ts';
 import { WalkThrough } from '../../support/walk-through.ts';
 
@@ -34,4 +35,13 @@ t.test('the guide with Python', async (t) => {
   const printAccepted = `import json, sys, callback
 print(*[name for name, (headers, body) in json.loads(sys.argv[1]).items() if callback.is_genuine(headers, body.encode())])`;
   t.equal(await reader.python(['-c', printAccepted, JSON.stringify(callbacks)]), 'genuine\n');
+
+  const gateway = await startRecordingApi(t, (response) => void response.writeHead(502).end());
+  const runHeld = `import sys, sluice
+send = sluice.send
+sluice.send = lambda method, path, body=None: send(method, path.replace("wait=30", "wait=1"), body)
+sluice.declare("gateway", sys.argv[1], None)
+sluice.run([{"idempotency_key": "lost"}], upstream="gateway", path="/orders")`;
+  t.match(await reader.python(['-c', runHeld, gateway.url]), /^1 job needs your decision\..*PUT \/v1\/receipts/);
+  t.equal(gateway.seen.length, 1, 'the loop ends on a held job, whose call is not repeated');
 });

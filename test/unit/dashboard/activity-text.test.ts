@@ -18,7 +18,7 @@ function hourOf(...minutes: Figures[]): History {
 t.test('the summaries have the totals, the peak and the gaps, but the present period is no gap', async (t) => {
   const history = hourOf([1200, 1, 0, 5], null, null, [4, 2, 7, 90], null);
   const gap = 'There is no data for 2\u00a0min.';
-  t.equal(callsSummary(history), `1,214 calls in the last hour: 1,204 succeeded, 7 throttled, 3 failed. ${gap}`);
+  t.equal(callsSummary(history), `1,214 calls in the last hour: 1,204 succeeded, 7 throttled, 3 failed calls. ${gap}`);
   t.equal(backlogSummary(history), `The backlog was highest at 09:03, with 90 jobs. ${gap}`);
 });
 
@@ -37,7 +37,7 @@ t.test('a period shows its local time and UTC', async (t) => {
   });
   process.env.TZ = 'Asia/Tokyo';
   t.strictSame(hourOf([3, 2, 1, 1], null).periods.map(periodText), [
-    '09:00 (2026-12-01 00:00 UTC)\n3 succeeded, 1 throttled, 2 failed\nBacklog: 1 job',
+    '09:00 (2026-12-01 00:00 UTC)\n3 succeeded, 1 throttled, 2 failed calls\nBacklog: 1 job',
     '09:01 (2026-12-01 00:01 UTC)\nNo data',
   ]);
 });

@@ -57,8 +57,11 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
         ? `Calls to ${name}${words} start again step by step after a cooldown (${evidenceOf(obstacle)}).`
         : `Calls to ${name}${words} wait for the API to report how much of its quota is left.`;
     case 'pace':
-    case 'concurrency':
-      return `Calls to ${name}${obstacle.partitions > 1 ? ' for the slowest account' : words} are ${describePace(obstacle)}.`;
+    case 'concurrency': {
+      // A spent quota also slows the calls, and only the API's words tell the two apart.
+      const said = obstacle.message ? because(obstacle.status, obstacle.message) : '';
+      return `Calls to ${name}${obstacle.partitions > 1 ? ' for the slowest account' : words} are ${describePace(obstacle)}${said}.`;
+    }
     case 'full':
       return `The quota of ${name} is used up${words}${untilThen}.`;
     case 'in_flight':

@@ -154,11 +154,40 @@ export function obstaclesOverLimit(obstacles: readonly Obstacle[], limit: Coveri
   };
 }
 
-/** The condition of a batch whose jobs have all ended. @param failed its failed and expired jobs */
-export function endedCondition(status: 'completed' | 'cancelled', failed: number): Condition {
-  if (failed === 0) return condition(status);
-  const jobs = failed < maxCounted ? numberOfJobs(failed) : `At least ${numberOfJobs(maxCounted)}`;
-  return condition(status === 'completed' ? 'completed_with_failures' : status, `${jobs} failed.`);
+/** The failed and the expired jobs of a batch that were not replaced. Each number stops at `maxCounted`. */
+export type Failures = Readonly<Record<'failed' | 'expired', number>>;
+
+/** The condition of a batch whose jobs have all ended. */
+export function endedCondition(
+  status: 'completed' | 'cancelled',
+  { failed, expired }: Failures,
+  { rejected, conflict }: Readonly<Record<'rejected' | 'conflict', number>>,
+): Condition {
+  const jobs = (count: number) => `${count < maxCounted ? '' : 'At least '}${numberOfJobs(count)}`;
+  const items = (count: number) => (count === 1 ? '1 item was' : `${count.toLocaleString('en-US')} items were`);
+  const kinds = [
+    failed > 0 && `${jobs(failed)} failed.`,
+    expired > 0 && `${jobs(expired)} expired.`,
+    rejected > 0 && `${items(rejected)} rejected.`,
+    conflict > 0 && `${items(conflict)} in conflict with an earlier request.`,
+  ].filter((kind) => kind !== false);
+  if (kinds.length === 0) return condition(status);
+  return condition(status === 'completed' ? 'completed_with_failures' : status, kinds.join(' '));
+}
+
+/** The condition of a batch that waits for a person. It leaves out what would pass by itself, such as a cooldown. */
+export function stuckCondition(
+  { scheduled, ready, held }: Readonly<Record<JobState, number>>,
+  obstacles: readonly Obstacle[],
+  now: Date,
+): Condition {
+  const lasting = obstacles.filter(
+    (each) => ['restored', 'paused', 'stop', 'order'].includes(each.is) && traitsOf(each).ends === 'person',
+  );
+  const inTheWay = obstacleOfBatch(lasting, now);
+  if (inTheWay !== null) return inTheWay;
+  if (held > 0) return condition(scheduled + ready > 0 ? 'processing' : 'held', heldCause(held));
+  return condition('waiting', 'An earlier job in the same queue is held, and needs your decision.');
 }
 
 /** The condition of an unfinished batch. @param obstacles of the lanes in which its jobs wait */

@@ -43,6 +43,12 @@ interface Refusal {
   readonly room: number;
 }
 
+interface Paced extends PaceRate {
+  readonly busy: boolean;
+  /** The API's own words in its last throttle. A snapshot of an earlier release lacks them. */
+  readonly message?: string | null;
+}
+
 /** The fields of each member, besides the common ones. */
 interface Details {
   /** Only a process can know of these three, because the database cannot record them. */
@@ -99,9 +105,9 @@ interface Details {
     readonly is_answered: boolean;
   };
   /** `until`: the next start. */
-  pace: PaceRate & { readonly busy: boolean };
+  pace: Paced;
   /** The pace limits the calls in flight instead of spacing them. `room`: the calls that may start now. */
-  concurrency: PaceRate & { readonly max_in_flight: number; readonly room: number; readonly busy: boolean };
+  concurrency: Paced & { readonly max_in_flight: number; readonly room: number };
   /** A window has no room for the next job. `until`: when the first such window opens. */
   full: unknown;
   in_flight: { readonly calls: number };

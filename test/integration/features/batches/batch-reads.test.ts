@@ -53,9 +53,12 @@ t.test('a batch counts its jobs by state, those of its duplicates too, each once
   for (const state of states) if (state !== 'ready') await move(intake, state, state);
   const { status, body: batch } = await intake.get<Record<string, unknown>>(`/v1/batches/${body.batch_id}`);
   t.equal(status, 200);
-  t.same(batch, {
+  const { advice, ...figures } = batch;
+  t.match(advice, /^The call of a held job/);
+  t.same(figures, {
     batch_id: body.batch_id,
     status: 'processing',
+    waits_for_person: false,
     created_at: batch.created_at,
     completed_at: null,
     cancelled_at: null,

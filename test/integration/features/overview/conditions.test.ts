@@ -201,6 +201,31 @@ t.test('a batch names its held, scheduled and failed jobs, also those behind dup
   t.match(await s.batch(later), strictly({ state: 'waiting', cause: /start time or the next attempt of 1 job/ }));
 });
 
+t.test("a pace that outlasts its cooldown keeps the API's words", async (t) => {
+  const s = await setup(t);
+  const id = await s.submit(5);
+  await s.answer(1, { ...throttledFor(1_000), excerpt: 'Daily quota spent' });
+  await s.database.query(
+    `update sluice.targets set until = 'epoch', per_second = 10, pace_status = 429, pace_since = at, pace_until = at + interval '1 hour'`,
+  );
+  t.match(await s.batch(id), strictly({ state: 'slowed', cause: /slowed to .*\(429: Daily quota spent\)/ }));
+});
+
+t.test('a notice comes after every problem that needs action', async (t) => {
+  const s = await setup(t);
+  for (const upstream of ['one', 'two']) {
+    await s.putUpstream(upstream);
+    await s.submit(1, { upstream }, upstream);
+    await s.answer(1, refused);
+  }
+  await s.submit(2);
+  await s.answer(1, throttledFor(900_000));
+  t.same(
+    (await s.overview()).problems.map(({ kind }: Json) => kind),
+    ['failed', 'failed', 'cooling'],
+  );
+});
+
 t.test('an old snapshot shows neither an old condition nor a problem that has ended', async (t) => {
   const s = await setup(t);
   await s.send('POST', '/admin/upstreams/api/pause');

@@ -1,0 +1,113 @@
+-- Whether the waiting jobs of a batch go on only after a person acts. Obstacles come from a sample, but a program
+-- ends its wait on this result, so every job counts here. One job that can go on by itself ends the search.
+
+-- The number of scheduled and ready jobs of a batch, including those behind its duplicates.
+-- null: one of them needs no person.
+create function fn.count_stuck_jobs(p_batch uuid, p_now timestamptz) returns int language plpgsql stable
+set sluice.plan = 'lookups generic' as $$
+declare
+  k_sample_size constant int := 20;
+  k_large constant int := 20000;
+  batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
+  v_jobs uuid[];
+begin
+  if batch.total > k_sample_size then
+    v_jobs := array(select s.id from unnest(fn.sample_jobs(p_batch, k_sample_size)) s (id)
+                     where (select true from sluice.done_jobs d where d.job_id = s.id) is null
+                       and (select p.state from sluice.parked_jobs p where p.job_id = s.id) is distinct from 'held');
+    if not fn.are_stuck(v_jobs, p_now) then return null; end if;
+  end if;
+  if batch.accepted >= k_large and batch.duplicate = 0 then
+    v_jobs := array(select fn.unended_by_merge(p_batch));
+  else
+    v_jobs := array(select distinct unnest(fn.search_waiting_jobs(p_batch, batch.total)));
+  end if;
+  return case when fn.are_stuck(v_jobs, p_now) then cardinality(v_jobs) end;
+end $$;
+
+-- Whether each of these waiting jobs is paused, is in a stopped lane or waits behind a held job, or waits behind
+-- such a job of its ordering key. Jobs that share all that fn.is_stuck_in_lane reads are judged once.
+create function fn.are_stuck(p_jobs uuid[], p_now timestamptz) returns boolean language plpgsql stable
+set sluice.plan = 'lookups generic' as $$
+declare
+  alike record;
+  v_paused_group int;
+begin
+  if fn.is_restored() then return true; end if;
+  for alike in
+    with of_lane as materialized (
+      select j.lane_id, j.headers, array_agg(j.id order by j.seq) as ids,
+             bool_and(j.ordering_key is not null) as has_keys
+        from (select x.id, x.lane_id, x.seq, x.ordering_key,
+                     case when x.headers is not null and (select true from sluice.stops s where s.lane_id = x.lane_id)
+                          then x.headers end as headers
+                from sluice.jobs x where x.id = any (p_jobs)) j
+       group by j.lane_id, j.headers)
+    select o.*, l.group_id from of_lane o cross join lateral fn.lanes_by_id(array[o.lane_id]) l order by l.group_id
+  loop
+    continue when alike.group_id = v_paused_group;
+    if fn.is_group_paused(alike.group_id, p_now) then
+      v_paused_group := alike.group_id;
+      continue;
+    end if;
+    -- A held job blocks the jobs after it, and a stop those before it. So the two ends stand for the jobs between them.
+    continue when fn.is_stuck_in_lane(alike.ids[1], p_now)
+              and (cardinality(alike.ids) = 1 or fn.is_stuck_in_lane(alike.ids[cardinality(alike.ids)], p_now));
+    if not alike.has_keys and not (select g.fifo from sluice.lane_groups g where g.id = alike.group_id) then
+      return false;
+    end if;
+    if not fn.are_stuck_behind_heads(alike.ids, p_now) then return false; end if;
+  end loop;
+  return true;
+end $$;
+
+-- Whether the head of each job's ordering key is held or stuck. A job without a key is its own head.
+create function fn.are_stuck_behind_heads(p_jobs uuid[], p_now timestamptz) returns boolean
+language plpgsql stable as $$
+begin
+  return not exists (
+    select from (select distinct o.order_id, case when o.order_id is null then u.id end as job_id
+                   from unnest(p_jobs) u (id) left join lateral fn.ordered_job(u.id) o on true) x
+     cross join lateral (select coalesce(x.job_id, (select fn.next_head(k) from sluice.ordering_keys k
+                                                     where k.id = x.order_id)) as id offset 0) head
+     where case when (select p.state from sluice.parked_jobs p where p.job_id = head.id) = 'held' then false
+                when (select true from sluice.running_jobs r where r.job_id = head.id) then true
+                when (select true from sluice.done_jobs d where d.job_id = head.id) then true
+                else not fn.is_stuck_in_lane(head.id, p_now) end);
+end $$;
+
+-- Whether a pause holds all lanes of a group, whatever their accounts.
+create function fn.is_group_paused(p_group int, p_now timestamptz) returns boolean language plpgsql stable as $$
+declare
+  whole fn.lane_ref;
+begin
+  select g.queue, g.upstream, g.shared_limits || g.process_limits into whole.queue, whole.upstream, whole.limits
+    from sluice.lane_groups g where g.id = p_group;
+  return fn.has_pause(array[whole], p_now);
+end $$;
+
+-- Whether a waiting job is in a stopped or paused lane, or behind a held job of its FIFO lane.
+create function fn.is_stuck_in_lane(p_job uuid, p_now timestamptz) returns boolean language plpgsql stable as $$
+declare
+  job record;
+  lane fn.lane_ref[];
+begin
+  select j.lane_id, j.seq, g.fifo into job
+    from sluice.jobs j cross join lateral fn.lanes_by_id(array[j.lane_id]) l
+    join sluice.lane_groups g on g.id = any (array[l.group_id])
+   where j.id = p_job;
+  if not found then return false; end if;
+  if job.fifo and exists (select from sluice.parked_jobs p
+                           where p.lane_id = job.lane_id and p.seq < job.seq and p.state = 'held') then
+    return true;
+  end if;
+  lane := fn.lane_refs(array[job.lane_id], array[p_job]);
+  if exists (select from fn.find_in_lanes(lane, p_now) f where f."is" = 'stop') then return true; end if;
+  return fn.has_pause(lane, p_now);
+end $$;
+
+create function fn.has_pause(p_lanes fn.lane_ref[], p_now timestamptz) returns boolean language plpgsql stable as $$
+begin
+  if exists (select from fn.find_pauses(p_lanes)) then return true; end if;
+  return exists (select from fn.find_in_windows(p_lanes, p_now) f where f."is" = 'paused');
+end $$;

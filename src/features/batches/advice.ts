@@ -1,0 +1,43 @@
+/**
+ * What a person can do about a batch, for a reader who has only the responses. No advice may lead to a second effect of a call. So
+ * a retry is named only after a look at the API, unless the API has refused the call or never got it. Pure.
+ */
+import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
+import type { BatchProgress } from './get-batch.ts';
+
+export const decideHeldJob =
+  'Look for the record of each call at the API, after the API has had time to finish it. ' +
+  'If the record is there, end the job with PUT /v1/receipts?key=IDEMPOTENCY_KEY. ' +
+  'Only if it is not, send the call again with POST /v1/jobs/JOB_ID/retry.';
+
+export const correctItem = 'submit the corrected item under a new idempotency_key, with "replaces" set to the old key';
+
+/** undefined: the batch needs nothing. */
+export function adviceFor({ batchId, jobs, counts, failures, condition, waitsForPerson }: BatchProgress) {
+  const path = `/v1/batches/${batchId}`;
+  const unreplaced = failures.failed + failures.expired;
+  const sentences: string[] = [];
+  if (jobs.held > 0) {
+    sentences.push(
+      `The call of a held job may have taken effect, so decide each job by itself. GET ${path}/items?state=held lists them.`,
+      decideHeldJob,
+    );
+  }
+  if (waitsForPerson && condition.state === 'paused')
+    sentences.push('The jobs go on when an administrator ends the pause.');
+  else if (waitsForPerson && condition.state === 'stopped')
+    sentences.push(`A stopped lane may still heal by itself. Otherwise, correct the cause and POST ${path}/resume.`);
+  else if (waitsForPerson && jobs.held === 0) {
+    sentences.push(
+      'A held job of another batch is in the way, and its call may have taken effect. GET /v1/jobs?state=held lists it.',
+      decideHeldJob,
+    );
+  }
+  if (jobs.held + unreplaced + counts.rejected + counts.conflict > 0)
+    sentences.push(`GET ${path}/failures says what went wrong and what to do, except for dismissed jobs.`);
+  else if (jobs.failed + jobs.expired > 0) {
+    const replaced = numberOfJobs(jobs.failed + jobs.expired);
+    sentences.push(`Other items have replaced ${replaced}. Their own batches say whether they have succeeded.`);
+  }
+  return sentences.length === 0 ? undefined : sentences.join(' ');
+}

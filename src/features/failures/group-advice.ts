@@ -1,0 +1,32 @@
+/** What to do about a group of failures. As in `batches/advice.ts`, no advice may lead to a second effect of a call. Pure. */
+
+import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
+import { correctItem, decideHeldJob } from '../batches/advice.ts';
+import type { FailureGroup } from './queries.ts';
+
+const retryOne = 'POST /v1/jobs/JOB_ID/retry';
+const dismissOne = 'POST /v1/jobs/JOB_ID/dismiss';
+
+/** @param batchId null: the group is one of all dead letters */
+export function groupAdvice(group: FailureGroup, batchId: string | null): string {
+  const list = batchId === null ? '/admin/dead-letter' : `/v1/batches/${batchId}/items`;
+  return `${whatToDo(group)} GET ${list}?state=${group.state} lists the jobs with their keys.`;
+}
+
+function whatToDo({ state, reason, status, isOvertaken, retryPolls, operationEnded }: FailureGroup): string {
+  if (isOvertaken)
+    return `Later jobs of their ordering keys were sent, so a retry is refused. Submit the current value of each record if the API lacks it, and ${dismissOne}.`;
+  if (state === 'held') {
+    if (retryPolls)
+      return `The API has accepted these calls. ${retryOne} polls for a result again, and repeats no call.`;
+    if (reason === 'missing_secret' || reason === 'unknown_account')
+      return `Sluice lacks a secret or an account for these calls. Add it, then ${retryOne}. If a job has earlier attempts, first look for its record at the API.`;
+    const call = reason === 'replaced_outcome_unknown' ? 'The call that such a job replaces' : 'The call of such a job';
+    return `${call} may have taken effect, so decide each job by itself. ${decideHeldJob}`;
+  }
+  const isRefusal = reason === 'rejected_by_upstream' && !operationEnded && status !== null && !mayFollowEffect(status);
+  const repair = `If the request was wrong, ${correctItem}. To send the same request again, ${retryOne}.`;
+  return isRefusal && status >= 400 && status < 500
+    ? `The API has refused these calls. If it says that the record exists already, ${dismissOne}. ${repair}`
+    : `If such a job has made a call, that call may have taken effect. First look for its record at the API. If it is there, ${dismissOne}, and send nothing. ${repair}`;
+}

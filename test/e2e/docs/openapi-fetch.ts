@@ -1,4 +1,4 @@
-/** What a user of openapi-fetch writes, without a cast. `test/system/real/openapi-fetch.test.ts` compiles and runs it. */
+/** What a user of openapi-fetch writes, without a cast. `generated-client.test.ts` compiles and runs it. */
 import createClient from 'openapi-fetch';
 import type { paths } from './api.js';
 

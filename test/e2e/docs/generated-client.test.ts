@@ -1,0 +1,54 @@
+/**
+ * Programs that use openapi-fetch compile against the types that openapi-typescript makes from the served document, and run.
+ * The tools are in test/tools, because openapi-typescript needs TypeScript 5.
+ */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { delimiter } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import t, { type Test } from 'tap';
+import { createTestDatabase } from '../../support/database.ts';
+import { fences, readDocument, section } from '../../support/documents.ts';
+import { inherited } from '../../support/program.ts';
+import { startService } from '../../support/service.ts';
+import { thisFile } from '../../support/this-file.ts';
+import { useUpstream } from '../../support/upstream.ts';
+
+const tools = fileURLToPath(new URL('../../tools/node_modules', import.meta.url));
+if (!existsSync(tools)) throw new Error('first run `npm ci --prefix test/tools`');
+
+const upstream = await useUpstream(thisFile);
+const { connectionString } = await createTestDatabase(thisFile);
+const service = await startService(thisFile, { databaseUrl: connectionString });
+
+/** @param generate the shell command that writes `api.d.ts` */
+async function compileAndRun(t: Test, generate: string, program: string): Promise<string> {
+  const cwd = t.testdir({
+    'package.json': '{ "type": "module" }',
+    'user.ts': program,
+    node_modules: t.fixture('symlink', tools),
+  });
+  const env = { ...inherited(), PATH: `${tools}/.bin${delimiter}${process.env.PATH}` };
+  const compile = 'tsc --strict --target es2023 --module nodenext --types node user.ts >&2';
+  const script = `${generate} >&2 && ${compile} && node user.js ${service.url}`;
+  return (await promisify(execFile)('sh', ['-c', script], { cwd, env })).stdout;
+}
+
+t.test("the manual's example compiles without a cast, and makes the five requests", async (t) => {
+  const [command, example, printed] = fences(
+    section(readDocument('docs/reference/client.md'), '## Generate your own client'),
+  ).map(({ text }) =>
+    text.replace('http://127.0.0.1:3000', service.url).replace('http://127.0.0.1:4000', upstream.url),
+  );
+  t.notMatch(example, /\bas\b|\bany\b|[\w)\]]!|@ts-/, 'nothing overrules the compiler');
+  const generate = command!.match(/^npx (openapi-typescript .*)$/m)![1]!;
+  t.equal(await compileAndRun(t, generate, example!), printed);
+});
+
+t.test('a program for the types without options compiles, submits a batch and reads its items', async (t) => {
+  await service.client.admin.upstreams.put('api', { base_url: upstream.url, allow_private_addresses: true });
+  const generate = `openapi-typescript ${service.url}/openapi.json --output api.d.ts`;
+  const printed = await compileAndRun(t, generate, readDocument('test/e2e/docs/openapi-fetch.ts'));
+  t.same(JSON.parse(printed), ['succeeded', 'succeeded']);
+});

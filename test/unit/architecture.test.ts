@@ -19,6 +19,7 @@ interface Source {
 /** All TypeScript files under a folder, those with markup included. */
 function sourcesUnder(folder: string): Source[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+    .filter((name) => !name.includes('node_modules'))
     .filter((name) => /\.tsx?$/.test(name) && statSync(join(root, folder, name)).isFile())
     .map((name) => {
       const path = `${folder}/${name.replaceAll('\\', '/')}`;

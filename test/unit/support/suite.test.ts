@@ -4,7 +4,9 @@ import t from 'tap';
 import { filesOfSuite } from '../../support/suite.ts';
 
 t.test('each file with tests is in exactly one suite that CI runs', async (t) => {
-  const paths = readdirSync('test', { recursive: true, encoding: 'utf8' }).map((name) => join('test', name));
+  const paths = readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter((name) => !name.includes('node_modules'))
+    .map((name) => join('test', name));
   const hasTests = (path: string) =>
     /\.(test|spec)\./.test(path) ||
     (/\.[jt]sx?$/.test(path) && /^(await )?t\.test\(/m.test(readFileSync(path, 'utf8')));

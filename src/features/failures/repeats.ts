@@ -53,10 +53,12 @@ export async function findUnsafeRepeats(
 function isUnsafe(doubt: Doubt, upstream: Upstream, freshKey: boolean): boolean {
   // Only a retry of the whole pack can keep its key.
   if (doubt.wasHeld || doubt.isPackRepeatable === false) return true;
-  // The definition declares these calls safe to repeat.
-  if (doubt.statuses?.every((status) => upstream.retry_statuses?.includes(status))) return false;
+  // The definition declares these calls safe to repeat. If the API has keys, that may rest on the same key.
+  const isDeclared = doubt.statuses?.every((status) => upstream.retry_statuses?.includes(status)) === true;
+  if (isDeclared && upstream.idempotency_header === null) return false;
+  const on_unknown = isDeclared && upstream.on_unknown === 'hold' ? null : upstream.on_unknown;
   const call = { ...doubt, supersede: doubt.supersede === true || doubt.isPackRepeatable === true };
-  return repeatRisk(call, { ...upstream, mayIgnoreKeys: freshKey || doubt.hasOtherKey }) !== null;
+  return repeatRisk(call, { ...upstream, on_unknown, mayIgnoreKeys: freshKey || doubt.hasOtherKey }) !== null;
 }
 
 /** The jobs that can be in doubt without being overtaken, in the ordering keys of these jobs. */

@@ -149,3 +149,14 @@ t.test('strict mode sends a lost pack only if the request names it', async (t) =
   t.strictSame(await store.work(), calls);
   t.equal((await store.job('a')).in_doubt, false);
 });
+
+t.test('retry_statuses makes no repeat safe that relies on a key which the API does not know', async (t) => {
+  const store = await setup(t, { retry_statuses: [500], key_ttl_s: 3600 });
+  await store.putUpstream('keyless', { ...keyless, retry_statuses: [500] });
+  const counted = async (more = {}) => (await store.strict(redrive, { all: true, dry_run: true, ...more })).in_doubt;
+  await store.add(create('post'), create('declared', { upstream: 'keyless' }));
+  await store.work(exhausted);
+  t.strictSame([await counted(), await counted({ fresh_key: true })], [undefined, 1]);
+  await passTime(store, 3_700_000);
+  t.equal(await counted(), 1);
+});

@@ -50,22 +50,24 @@ export async function findBatches(database: Database, walk: BatchWalk, budget: A
   const { tenant, before, limit, filter: { search, upstream, state, withoutCallbacks } = {} } = walk;
   const isFiltered = withoutCallbacks || (search ?? upstream ?? state) !== undefined;
   const last = isFiltered ? await lastToLookAt(database, walk, budget) : null;
-  const hasFailed =
-    state === 'with_failures' ? `${fn}.count_failed_jobs(b.id, 1, p_with_replaced => false) > 0` : 'false';
+  const byFailures = state === 'with_failures';
+  const hasFailed = `${fn}.count_failed_jobs(b.id, 1, p_with_replaced => false) > 0`;
+  const maxRows = state === undefined || byFailures ? limit + 1 : null;
   const rows = await database.query<{ id: string; isMatch: boolean }>(
-    `select b.id, ${hasFailed} as "isMatch" from sluice.batches b
+    `select b.id, ${byFailures && `b.rejected + b.conflict = 0 or ${hasFailed}`} as "isMatch" from sluice.batches b
       where ${older} and ($3::uuid is null or b.id >= $3)
         and ($4::text is null or strpos(lower(b.name), lower($4)) > 0 or strpos(lower(b.correlation_id), lower($4)) > 0
              or lower(ltrim($4, '#')) in (b.id::text, right(b.id::text, 8)))
         and ($5::text is null or $5 = any (${batchUpstreams}))
-        ${state === 'with_failures' ? `and (b.rejected + b.conflict > 0 or ${hasFailed})` : ''}
+        ${byFailures ? `and (b.rejected + b.conflict > 0 or ${hasFailed})` : ''}
         ${withoutCallbacks ? `and (${reportedBatch}) is null` : ''}
         ${state === 'cancelled' ? 'and b.cancelled_at is not null' : ''}
       order by b.id desc limit $6`,
-    [tenant, before, last, search ?? null, upstream ?? null, state === undefined ? limit + 1 : null],
+    [tenant, before, last, search ?? null, upstream ?? null, maxRows],
   );
-  const undecided = { ids: rows.flatMap(({ id, isMatch }) => (isMatch ? [] : id)), next: last };
-  const wanted = state === 'with_failures' ? 'completed' : state;
+  const reached = rows.length === maxRows ? rows.at(-1)!.id : last;
+  const undecided = { ids: rows.flatMap(({ id, isMatch }) => (isMatch ? [] : id)), next: reached };
+  const wanted = byFailures ? 'completed' : state;
   const { ids: passed, next } =
     wanted === undefined ? undecided : await withStatus(database, undecided, wanted, budget);
   const hasPassed = new Set(passed);

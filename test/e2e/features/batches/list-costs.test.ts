@@ -58,3 +58,24 @@ t.test('the failed items of a large batch are found without looking up its other
   t.strictSame(await keys('new', 'failed=true'), ['k2', 'bad'], 'duplicates and rejected items');
   t.strictSame(await keys('new', 'state=failed'), []);
 });
+
+t.test('a page of batches with failures stops when it is full', async (t) => {
+  t.setTimeout(120_000);
+  const { database, add, work, job, get } = await useOrderedJobs(t, { max: 1, fresh: true });
+  await add({ idempotency_key: 'failed' });
+  await work(refused);
+  await multiplyBatches(database, [(await job('failed')).batch_id], 600);
+  // These fill the first pages of candidates, but have not ended.
+  for (let n = 0; n < 8; n += 1) await add({ idempotency_key: `open${n}` }, { idempotency_key: 'bad', cost: 0 });
+  const found: BatchSummary[] = [];
+  const reads = await readsOver({ database }, 300, async () => {
+    for (let cursor: string | null = ''; cursor !== null && found.length < 5; ) {
+      const url: string = `/v1/batches?state=with_failures&limit=5${cursor && `&cursor=${cursor}`}`;
+      const { body } = await get<{ items: BatchSummary[]; next_cursor: string | null }>(url);
+      found.push(...body.items);
+      cursor = body.next_cursor;
+    }
+  });
+  t.equal(reads.done_jobs, undefined);
+  t.ok(found.length >= 5 && found.every(({ failed_jobs }) => failed_jobs === 1));
+});

@@ -27,6 +27,6 @@ function whatToDo({ state, reason, status, isOvertaken, retryPolls, operationEnd
   const isRefusal = reason === 'rejected_by_upstream' && !operationEnded && status !== null && !mayFollowEffect(status);
   const repair = `If the request was wrong, ${correctItem}. To send the same request again, ${retryOne}.`;
   return isRefusal && status >= 400 && status < 500
-    ? `The API has refused these calls. If it says that the record exists already, ${dismissOne}. ${repair}`
+    ? `The API has refused these calls. If GET /v1/jobs?state=failed&in_doubt=true lists such a job, an earlier call may have taken effect, so first look for its record at the API. If the record exists already, ${dismissOne}. ${repair}`
     : `If such a job has made a call, that call may have taken effect. First look for its record at the API. If it is there, ${dismissOne}, and send nothing. ${repair}`;
 }

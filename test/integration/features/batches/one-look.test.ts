@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import type { BatchProgress, BatchSummary, FailureGroups } from '../../../../src/client/api-types.ts';
 import { heldUnknown, stoppedLane } from '../../../support/claims.ts';
 import type { Item } from '../../../support/intake.ts';
-import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
+import { backsOff, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 
 const item = (key: string, fields: Item = {}): Item => ({ idempotency_key: key, ...fields });
 const later = { run_at: '2099-01-01T00:00:00Z' };
@@ -124,4 +124,16 @@ t.test('paused and stopped jobs wait for a person, unless one job of the batch i
   t.strictSame(await s.waits(stopped, passing), [true, false]);
   await s.post(`/v1/batches/${stopped}/resume`);
   t.strictSame(await s.waits(stopped), [false]);
+});
+
+t.test('the advice for a refused call names the doubt about an earlier call', async (t) => {
+  const s = await setup(t);
+  const id = await s.batch(item('a'));
+  await s.work(backsOff);
+  await s.endBackoffs();
+  await s.work(refused);
+  const { advice } = (await s.failures(id)).items[0]!;
+  t.match(advice, /in_doubt=true.*look for its record.*"replaces"/);
+  const listed = await s.app.app.inject(/GET (\S+in_doubt=true)/.exec(advice)![1]!);
+  t.match(listed.json().items, [{ idempotency_key: 'a' }]);
 });

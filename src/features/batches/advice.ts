@@ -13,7 +13,7 @@ export const decideHeldJob =
 export const correctItem = 'submit the corrected item under a new idempotency_key, with "replaces" set to the old key';
 
 /** undefined: the batch needs nothing. */
-export function adviceFor({ batchId, jobs, counts, failures, condition, waitsForPerson }: BatchProgress) {
+export function adviceFor({ batchId, jobs, counts, failures, condition, obstacles, waitsForPerson }: BatchProgress) {
   const path = `/v1/batches/${batchId}`;
   const unreplaced = failures.failed + failures.expired;
   const sentences: string[] = [];
@@ -25,9 +25,13 @@ export function adviceFor({ batchId, jobs, counts, failures, condition, waitsFor
   }
   if (waitsForPerson && condition.state === 'paused')
     sentences.push('The jobs go on when an administrator ends the pause.');
-  else if (waitsForPerson && condition.state === 'stopped')
-    sentences.push(`A stopped lane may still heal by itself. Otherwise, correct the cause and POST ${path}/resume.`);
-  else if (waitsForPerson && jobs.held === 0) {
+  else if (waitsForPerson && condition.state === 'stopped') {
+    // A resume opens only the lanes of the batch's own jobs.
+    const resume = obstacles.some(({ is }) => is === 'stop')
+      ? `${path}/resume`
+      : '/v1/batches/BATCH_ID/resume for the batch of the earlier job';
+    sentences.push(`A stopped lane may still heal by itself. Otherwise, correct the cause and POST ${resume}.`);
+  } else if (waitsForPerson && jobs.held === 0) {
     sentences.push(
       'A held job of another batch is in the way, and its call may have taken effect. GET /v1/jobs?state=held lists it.',
       decideHeldJob,

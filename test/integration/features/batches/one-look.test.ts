@@ -135,5 +135,17 @@ t.test('the advice for a refused call names the doubt about an earlier call', as
   const { advice } = (await s.failures(id)).items[0]!;
   t.match(advice, /in_doubt=true.*look for its record.*"replaces"/);
   const listed = await s.app.app.inject(/GET (\S+in_doubt=true)/.exec(advice)![1]!);
-  t.match(listed.json().items, [{ idempotency_key: 'a' }]);
+  t.equal(listed.json().items[0].idempotency_key, 'a');
+});
+
+t.test('behind a stopped job of another lane, the advice resumes the batch of that job', async (t) => {
+  const s = await setup(t);
+  await s.putQueue('other', {});
+  const stopped = await s.batch(update('a1'), item('b'));
+  await s.settle(await s.claim(1), stoppedLane);
+  await s.settle(await s.claim(1), stoppedLane);
+  const behind = await s.batch(update('a2', { queue: 'other' }));
+  const [, url] = /POST (\S+resume)/.exec((await s.poll(behind)).advice!)!;
+  await s.post(url!.replace('BATCH_ID', stopped));
+  t.strictSame(await s.waits(behind), [false]);
 });

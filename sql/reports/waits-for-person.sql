@@ -1,9 +1,10 @@
 -- Whether the waiting jobs of a batch go on only after a person acts. Obstacles come from a sample, but a program
 -- ends its wait on this result, so every job counts here. One job that can go on by itself ends the search.
 
--- The number of scheduled and ready jobs of a batch, including those behind its duplicates.
--- null: one of them needs no person.
-create function fn.count_stuck_jobs(p_batch uuid, p_now timestamptz) returns int language plpgsql stable
+-- p_waiting: the scheduled and ready jobs of the batch, including those behind its duplicates, as the caller has
+-- counted them. Another number means that a job has moved since.
+create function fn.is_batch_stuck(p_batch uuid, p_waiting int, p_now timestamptz) returns boolean
+language plpgsql stable
 set sluice.plan = 'lookups generic' as $$
 declare
   k_sample_size constant int := 20;
@@ -11,18 +12,23 @@ declare
   batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
   v_jobs uuid[];
 begin
+  if (select bool_and((select fn.is_paused(u.definition) from sluice.upstreams u
+                        where u.name = x.name collate "C") is true)
+        from unnest(batch.upstreams) x (name)) then
+    return true;
+  end if;
   if batch.total > k_sample_size then
     v_jobs := array(select s.id from unnest(fn.sample_jobs(p_batch, k_sample_size)) s (id)
                      where (select true from sluice.done_jobs d where d.job_id = s.id) is null
                        and (select p.state from sluice.parked_jobs p where p.job_id = s.id) is distinct from 'held');
-    if not fn.are_stuck(v_jobs, p_now) then return null; end if;
+    if not fn.are_stuck(v_jobs, p_now) then return false; end if;
   end if;
   if batch.accepted >= k_large and batch.duplicate = 0 then
     v_jobs := array(select fn.unended_by_merge(p_batch));
   else
     v_jobs := array(select distinct unnest(fn.search_waiting_jobs(p_batch, batch.total)));
   end if;
-  return case when fn.are_stuck(v_jobs, p_now) then cardinality(v_jobs) end;
+  return cardinality(v_jobs) = p_waiting and fn.are_stuck(v_jobs, p_now);
 end $$;
 
 -- Whether each of these waiting jobs is paused, is in a stopped lane or waits behind a held job, or waits behind

@@ -106,12 +106,12 @@ export async function countUnreplacedFailures(
   return new Map(rows.map(({ id, ...failures }) => [id, failures]));
 }
 
-/** The scheduled and ready jobs. null: one of them can go on without a person. */
-export async function countStuckJobs(database: Database, batchId: string): Promise<number | null> {
-  const [row] = await database.query<{ jobs: number | null }>(
-    `select ${fn}.count_stuck_jobs($1::uuid, ${fn}.at_us(${fn}.clock_us())) as jobs`,
-    [batchId],
-    'count-stuck-jobs',
+/** Whether none of the scheduled and ready jobs can go on without a person. @param waiting their number */
+export async function areJobsStuck(database: Database, batchId: string, waiting: number): Promise<boolean> {
+  const [row] = await database.query<{ isStuck: boolean }>(
+    `select ${fn}.is_batch_stuck($1::uuid, $2, ${fn}.at_us(${fn}.clock_us())) as "isStuck"`,
+    [batchId, waiting],
+    'is-batch-stuck',
   );
-  return row!.jobs;
+  return row!.isStuck;
 }

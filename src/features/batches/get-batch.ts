@@ -17,11 +17,11 @@ import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read
 import { ProblemError } from '../../system/errors.ts';
 import { type CountedBatch, withCounts } from './batch-status.ts';
 import {
+  areJobsStuck,
   countBatchJobs,
   countFollowingJobs,
   countJobsOfBatches,
   countRepeatedJobs,
-  countStuckJobs,
   countSupersededJobs,
   countUnreplacedFailures,
   noFailures,
@@ -97,8 +97,7 @@ export async function getBatch(
 async function isStuck(database: Database, { batchId, status, jobs }: CountedBatch): Promise<boolean> {
   if (status !== 'processing' || jobs.running > 0) return false;
   const waiting = jobs.scheduled + jobs.ready;
-  // The numbers differ if a job has moved since the count.
-  return waiting === 0 || waiting === (await countStuckJobs(database, batchId));
+  return waiting === 0 || areJobsStuck(database, batchId, waiting);
 }
 
 /** By id, with two statements. Deleted batches are left out. */

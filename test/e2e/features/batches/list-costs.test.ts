@@ -79,3 +79,17 @@ t.test('a page of batches with failures stops when it is full', async (t) => {
   t.equal(reads.done_jobs, undefined);
   t.ok(found.length >= 5 && found.every(({ failed_jobs }) => failed_jobs === 1));
 });
+
+t.test('a poll does not look up each job of a batch whose upstreams are all paused', async (t) => {
+  t.setTimeout(120_000);
+  const { database, add, job, get, putUpstream } = await useOrderedJobs(t, { max: 1, fresh: true });
+  await putUpstream('paused', { paused: true });
+  const items = Array.from({ length: 5_000 }, (_, n) => ({ idempotency_key: `k${n}`, upstream: 'paused' }));
+  await add(...items);
+  await add({ idempotency_key: 'free' }, items[0]!);
+  const waits = async (name: string) =>
+    (await get<BatchProgress>(`/v1/batches/${(await job(name)).batch_id}`)).body.waits_for_person;
+  const reads = await readsOver({ database }, 15_000, async () => t.equal(await waits('k0'), true));
+  t.equal(reads.jobs, undefined);
+  t.equal(await waits('free'), false);
+});

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import type { BatchProgress, BatchSummary, FailureGroups } from '../../../../src/client/api-types.ts';
 import { heldUnknown, stoppedLane } from '../../../support/claims.ts';
+import { passTime } from '../../../support/counted-clock.ts';
 import type { Item } from '../../../support/intake.ts';
 import { backsOff, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 
@@ -130,7 +131,7 @@ t.test('the advice for a refused call names the doubt about an earlier call', as
   const s = await setup(t);
   const id = await s.batch(item('a'));
   await s.work(backsOff);
-  await s.endBackoffs();
+  await passTime(s, 3_700_000);
   await s.work(refused);
   const { advice } = (await s.failures(id)).items[0]!;
   t.match(advice, /in_doubt=true.*look for its record.*"replaces"/);

@@ -66,7 +66,7 @@ export function serveCommand(): Command {
       for (const warning of config.warnings) logger.warn(warning);
       if (config.adminKey === undefined && config.roles.has('api')) {
         logger.warn(
-          'this service has no API key, so everyone who reaches it has all scopes; set SLUICE_ADMIN_KEY before you put a proxy in front of it',
+          'this service has no API key, so everyone who reaches it has all scopes; set SLUICE_ADMIN_KEY before you add a proxy',
         );
       }
       await serve(config, logger);

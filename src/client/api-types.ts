@@ -5145,7 +5145,7 @@ export interface Upstream {
      */
     record_key?: string;
     /**
-     * If the record is missing so long after the call, the job is sent again. Default: a missing record proves nothing, and the job is held
+     * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
      * @min 0
      * @max 2592000
      */
@@ -5821,7 +5821,7 @@ export interface UpstreamDefinitionInput {
      */
     record_key?: string;
     /**
-     * If the record is missing so long after the call, the job is sent again. Default: a missing record proves nothing, and the job is held
+     * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
      * @min 0
      * @max 2592000
      */
@@ -6373,7 +6373,7 @@ export interface UpstreamPatchInput {
          */
         record_key?: string;
         /**
-         * If the record is missing so long after the call, the job is sent again. Default: a missing record proves nothing, and the job is held
+         * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
          * @min 0
          * @max 2592000
          */

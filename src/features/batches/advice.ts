@@ -7,13 +7,15 @@ import type { BatchProgress } from './get-batch.ts';
 
 export const decideHeldJob =
   'Look for the record of each call at the API, after the API has had time to finish it. ' +
-  'If the record is there, end the job with PUT /v1/receipts?key=IDEMPOTENCY_KEY. ' +
-  'Only if it is not, send the call again with POST /v1/jobs/JOB_ID/retry.';
+  'If the record is there, end the job with PUT /v1/receipts?key=IDEMPOTENCY_KEY, which needs no body. ' +
+  'Only if it is not, send the call again with POST /v1/jobs/JOB_ID/retry. ' +
+  'An item with a new key would be a second call. With "lookups" on the upstream, Sluice does this search itself, also at a retry.';
 
 export const correctItem = 'submit the corrected item under a new idempotency_key, with "replaces" set to the old key';
 
 /** undefined: the batch needs nothing. */
-export function adviceFor({ batchId, jobs, counts, failures, condition, obstacles, waitsForPerson }: BatchProgress) {
+export function adviceFor(batch: BatchProgress): string | undefined {
+  const { batchId, jobs, counts, failures, suspects, condition, obstacles, waitsForPerson } = batch;
   const path = `/v1/batches/${batchId}`;
   const unreplaced = failures.failed + failures.expired;
   const sentences: string[] = [];
@@ -42,6 +44,11 @@ export function adviceFor({ batchId, jobs, counts, failures, condition, obstacle
   else if (jobs.failed + jobs.expired > 0) {
     const replaced = numberOfJobs(jobs.failed + jobs.expired);
     sentences.push(`Other items have replaced ${replaced}. Their own batches say whether they have succeeded.`);
+  }
+  if (suspects > 0) {
+    sentences.push(
+      `The API gave a 2xx that reads like an error to ${numberOfJobs(suspects)}. See "suspects" in GET ${path}/failures.`,
+    );
   }
   return sentences.length === 0 ? undefined : sentences.join(' ');
 }

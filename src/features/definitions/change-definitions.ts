@@ -104,6 +104,22 @@ export function namesInLog(kind: DefinitionKind, name: string, stored: object): 
   return kind === 'rate_limits' ? { rate_limit: name, per: (stored as RateLimit).per } : { [wordOfPause[kind]]: name };
 }
 
+/** A new list replaces the stored one, although its author may have meant to add a name. Returns the warnings for the response. */
+export function warnOfUncovered(
+  { logger }: DefinitionDependencies,
+  name: string,
+  before: RateLimit,
+  after: RateLimit,
+): string[] {
+  return (['upstreams', 'queues'] as const).flatMap((field) => {
+    const removed = before[field].filter((each) => !after[field].includes(each));
+    if (removed.length === 0) return [];
+    const message = `this change has removed ${removed.join(', ')} from "${field}", so waiting jobs may start without this limit. A list replaces the stored one: to add a name, send all names`;
+    logger?.warn({ rate_limit: name }, message);
+    return [message];
+  });
+}
+
 /** A definition that omits `paused` ends a pause, and its author may not know that. Returns whether a pause has ended. */
 export function warnOfEndedPause(
   { logger }: DefinitionDependencies,

@@ -13,7 +13,12 @@ import { listStored, readStored, type Stored } from '../../engine/io/definitions
 import { highestRevision, removeStored } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
 import { readUpstreamPaces, type UpstreamPace } from '../../engine/io/windows/read-paces.ts';
-import { type DefinitionKind, type Upstream, kindWords as words } from '../../engine/model/definitions/definitions.ts';
+import {
+  type DefinitionKind,
+  type RateLimit,
+  type Upstream,
+  kindWords as words,
+} from '../../engine/model/definitions/definitions.ts';
 import { isObject } from '../../engine/model/definitions/sound-fields.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 import {
@@ -28,6 +33,7 @@ import {
   refuseIssues,
   warnOfEndedPause,
   warnOfRisks,
+  warnOfUncovered,
   wordOfPause,
   write,
   writeCredentials,
@@ -161,6 +167,9 @@ async function storeDefinition<K extends DefinitionKind>(
   });
   const hasEndedPause = warnOfEndedPause(deps, kind, before, stored, actor);
   const warnings = warnOfRisks(deps, kind, definition, namesInLog(kind, name, stored.definition));
+  if (kind === 'rate_limits' && before !== undefined) {
+    warnings.push(...warnOfUncovered(deps, name, before.definition as RateLimit, stored.definition as RateLimit));
+  }
   if (kind === 'upstreams') {
     // The new definition may correct the cause of the stop.
     await resumeLanesOfUpstream(deps.database, name);

@@ -3,10 +3,9 @@ import { validate as isUuid } from 'uuid';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
 import { readDefinitionsOfJob } from '../../engine/io/definitions/stored-definitions.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
-import { ProblemError } from '../../system/errors.ts';
 import { type Explanation, explainFailing, explainWait } from './explain.ts';
 import { explainPack } from './explain-pack.ts';
-import type { JobDependencies } from './jobs.ts';
+import { type JobDependencies, unknownJob } from './jobs.ts';
 import { readWait } from './read-waits.ts';
 
 export interface JobExplanation extends Explanation {
@@ -30,7 +29,7 @@ export async function explainJob(
     return { ...facts, writtenBy: account?.writtenBy };
   };
   const facts = isUuid(jobId) ? await read(jobId) : null;
-  if (facts === null) throw new ProblemError('not_found', `there is no job ${jobId}`);
+  if (facts === null) throw unknownJob(jobId);
   const ahead = facts.blocker && (await read(facts.blocker.jobId));
   // If the blocker has moved on between the two reads, its waits say nothing about this job.
   const waitingOn = ahead && ahead.state === facts.blocker?.state ? explainWait(ahead).waitingOn : [];

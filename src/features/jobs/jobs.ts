@@ -44,7 +44,7 @@ export async function getJob(
   { lastAttempts }: { readonly lastAttempts?: number | undefined } = {},
 ): Promise<JobView> {
   const job = isUuid(jobId) ? await readJob(database, tenant, jobId) : null;
-  if (job === null) throw new ProblemError('not_found', `there is no job ${jobId}`);
+  if (job === null) throw unknownJob(jobId);
   const attempts = await readAttempts(database, jobId, lastAttempts);
   const upstream = await readStored(database, 'upstreams', job.upstream);
   const [marked] = await withOvertaking(database, [job]);
@@ -89,4 +89,9 @@ function masked(headers: Readonly<Record<string, string>>): Record<string, strin
   return Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name, harmlessHeaders.has(name) ? value : mask]),
   );
+}
+
+export function unknownJob(jobId: string): ProblemError {
+  const hint = isUuid(jobId) ? '' : '; to find a job by its key, GET /v1/jobs?idempotency_key=KEY';
+  return new ProblemError('not_found', `there is no job ${jobId}${hint}`);
 }

@@ -6,6 +6,7 @@ import { ProblemError } from '../../system/errors.ts';
 /** Throws a ProblemError `not_found`. */
 export async function requireLimit(database: Database, name: string): Promise<Stored<'rate_limits'>> {
   const [stored] = await readLimits(database, [name]);
-  if (stored === undefined) throw new ProblemError('not_found', 'there is no rate limit with this name');
+  if (stored === undefined)
+    throw new ProblemError('not_found', 'there is no rate limit with this name; GET /admin/rate-windows lists all');
   return stored;
 }

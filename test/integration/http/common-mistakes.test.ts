@@ -26,6 +26,8 @@ const mistakes = [
   ['POST /jobs/cancel', {}, 'did you mean /v1/jobs/cancel?'],
   ['GET /v1/batch/17', undefined, 'did you mean /v1/batches/{batch_id}?'],
   ['GET /batches', undefined, 'did you mean /v1/batches?'],
+  ['GET /v1/jobs/order-1', undefined, 'GET /v1/jobs?idempotency_key=KEY'],
+  ['GET /admin/rate-windows/none', undefined, 'GET /admin/rate-windows lists all'],
   ['GET /v1/rate_limits/b', undefined, 'did you mean /admin/rate-limits/{name}?'],
   ['GET /v1/nothing', undefined, 'there is no such path; /docs lists all requests'],
   ['PUT /v1/batches', {}, 'it takes GET, HEAD, POST; /docs lists all requests'],

@@ -20,14 +20,16 @@ t.test('the help puts the everyday commands first, and each command under a head
   t.notOk(sections.some((section) => section.startsWith('Commands:')));
 });
 
-t.test('the reference starts with three calls that exist', async (t) => {
+t.test('the reference starts with the five requests of the README', async (t) => {
   const { info, paths } = JSON.parse(readFileSync(new URL('../../../openapi/openapi.json', import.meta.url), 'utf8'));
   const start: string = info.description.split('\n## ')[0];
-  const calls = [...start.matchAll(/^\d\. .*?`(GET|POST) ([^`?]+)/gm)].map(([, method, path]) => [method!, path!]);
+  const calls = [...start.matchAll(/^\d\. .*?`(GET|POST|PUT) ([^`?]+)/gm)].map(([, method, path]) => [method!, path!]);
   t.same(calls, [
+    ['PUT', '/admin/upstreams/{name}'],
+    ['PUT', '/admin/rate-limits/{name}'],
     ['POST', '/v1/batches'],
     ['GET', '/v1/batches/{batch_id}'],
-    ['GET', '/v1/batches/{batch_id}/answers'],
+    ['GET', '/admin/rate-windows/{limit}'],
   ]);
   for (const [method, path] of calls) t.ok(paths[path!][method!.toLowerCase()], path!);
 });

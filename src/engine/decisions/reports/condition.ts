@@ -265,7 +265,7 @@ function flowingCondition(status: 'incomplete' | 'processing', hasDue: boolean, 
   if (status === 'incomplete') return condition(status, 'More items may come.');
   return hasDue
     ? condition(status)
-    : condition('waiting', `The start time or the next attempt of ${scheduled} has not come yet.`);
+    : condition('waiting', `The start time, the next attempt or the next lookup of ${scheduled} has not come yet.`);
 }
 
 function obstacleOfBatch(obstacles: readonly Obstacle[], now: Date): Condition | null {

@@ -74,6 +74,16 @@ t.test('a failed job counts until it is replaced, also behind a duplicate', asyn
   t.hasStrict(await s.poll(id), { condition: { state: 'completed', cause: null }, jobs: { failed: 2 } });
 });
 
+t.test('the advice of a completed batch names its suspect successes', async (t) => {
+  const s = await setup(t);
+  const id = await s.batch(item('a'));
+  await s.claim();
+  await s.settle('a', {
+    response: { contentType: null, packed: null, missing: null, suspect: { pointer: '/ok', message: 'false' } },
+  });
+  t.match((await s.poll(id)).advice, /reads like an error to 1 job.*"suspects"/);
+});
+
 t.test('a held job waits for a person once no other job can go on, and the advice ends it', async (t) => {
   const s = await setup(t);
   const id = await s.batch(item('a'), item('b'));

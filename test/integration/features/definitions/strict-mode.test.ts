@@ -139,6 +139,15 @@ t.test('a config file stops a strict start with all its new faults, but not with
   t.strictSame((await applyConfigFile({ ...deps, strict: true }, file)).overwritten, ['/rate_limits/filed']);
 });
 
+t.test('a change that takes an upstream out of a limit says so', async (t) => {
+  for (const name of ['first', 'second']) await send('usual', 'PUT', `upstreams/${name}`, keyless);
+  const cover = async (...upstreams: string[]) =>
+    (await send('strict', 'PUT', 'rate_limits/both', { limit: 2, per: 60, upstreams })).warnings?.join();
+  t.equal(await cover('first'), undefined);
+  t.match(await cover('second'), /removed first from "upstreams"/);
+  t.equal(await cover('first', 'second'), undefined);
+});
+
 t.test('strict mode accepts every preset', async (t) => {
   t.strictSame(
     listPresets().flatMap(({ definitions }) => strictIssuesOfFile(definitions)),

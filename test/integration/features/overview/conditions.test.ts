@@ -198,7 +198,7 @@ t.test('a batch names its held, scheduled and failed jobs, also those behind dup
   await s.answer(1, heldUnknown);
   t.same(await s.batch(held), { state: 'held', cause: '1 job needs your decision.', until: null });
   const later = await s.submit(1, { run_at: new Date(Date.now() + 3_600_000).toISOString() }, 'later');
-  t.match(await s.batch(later), strictly({ state: 'waiting', cause: /start time or the next attempt of 1 job/ }));
+  t.match(await s.batch(later), strictly({ state: 'waiting', cause: /start time, the next attempt .* of 1 job/ }));
 });
 
 t.test("a pace that outlasts its cooldown keeps the API's words", async (t) => {

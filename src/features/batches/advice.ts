@@ -9,7 +9,8 @@ export const decideHeldJob =
   'Look for the record of each call at the API, after the API has had time to finish it. ' +
   'If the record is there, end the job with PUT /v1/receipts?key=IDEMPOTENCY_KEY, which needs no body. ' +
   'Only if it is not, send the call again with POST /v1/jobs/JOB_ID/retry. ' +
-  'An item with a new key would be a second call. With "lookups" on the upstream, Sluice does this search itself, also at a retry.';
+  'An item with a new key would be a second call, unless it names the old key in "replaces": its job is then held, and needs that retry. ' +
+  'With "lookups" on the upstream (see /docs), Sluice does this search itself, also at a retry.';
 
 export const correctItem = 'submit the corrected item under a new idempotency_key, with "replaces" set to the old key';
 
@@ -18,6 +19,7 @@ export function adviceFor(batch: BatchProgress): string | undefined {
   const { batchId, jobs, counts, failures, suspects, condition, obstacles, waitsForPerson } = batch;
   const path = `/v1/batches/${batchId}`;
   const unreplaced = failures.failed + failures.expired;
+  const cancelledOrReplaced = jobs.failed + jobs.expired + jobs.cancelled - batch.superseded;
   const sentences: string[] = [];
   if (jobs.held > 0) {
     sentences.push(
@@ -41,9 +43,10 @@ export function adviceFor(batch: BatchProgress): string | undefined {
   }
   if (jobs.held + unreplaced + counts.rejected + counts.conflict > 0)
     sentences.push(`GET ${path}/failures says what went wrong and what to do, except for dismissed jobs.`);
-  else if (jobs.failed + jobs.expired > 0) {
-    const replaced = numberOfJobs(jobs.failed + jobs.expired);
-    sentences.push(`Other items have replaced ${replaced}. Their own batches say whether they have succeeded.`);
+  else if (batch.status === 'completed' && cancelledOrReplaced > 0) {
+    sentences.push(
+      `A cancel or a replacement has ended ${numberOfJobs(cancelledOrReplaced)} without a success. Poll the batch of each replacing item too.`,
+    );
   }
   if (suspects > 0) {
     sentences.push(

@@ -74,6 +74,14 @@ t.test('a failed job counts until it is replaced, also behind a duplicate', asyn
   t.hasStrict(await s.poll(id), { condition: { state: 'completed', cause: null }, jobs: { failed: 2 } });
 });
 
+t.test('the advice of a completed batch says that a held job was only replaced', async (t) => {
+  const s = await setup(t);
+  const id = await s.batch(item('a'));
+  await s.work(heldUnknown);
+  await s.batch(item('b', { replaces: 'a' }));
+  t.match((await s.poll(id)).advice, /ended 1 job without a success. Poll the batch of each replacing item/);
+});
+
 t.test('the advice of a completed batch names its suspect successes', async (t) => {
   const s = await setup(t);
   const id = await s.batch(item('a'));

@@ -4,20 +4,27 @@
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+// Here, because the output of the run below is hidden.
+import '../tools/install.js';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 process.chdir(root);
-const kit = join(dirname(createRequire(import.meta.url).resolve('drizzle-kit')), 'bin.cjs');
 // Inside the project: the tool takes paths from there only.
 const copy = mkdtempSync(join(root, '.drizzle-check-'));
 try {
   cpSync('drizzle', copy, { recursive: true });
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
-    [kit, 'generate', '--dialect=postgresql', '--schema=./src/db/schema.ts', `--out=./${relative(root, copy)}`],
+    [
+      'tools/run.js',
+      'drizzle-kit',
+      'generate',
+      '--dialect=postgresql',
+      '--schema=./src/db/schema.ts',
+      `--out=./${relative(root, copy)}`,
+    ],
     // It asks where a column may have been renamed; an answer would be a guess.
     { stdio: ['ignore', 'pipe', 'pipe'], encoding: 'utf8' },
   );

@@ -4,7 +4,7 @@
  * for which npm runs this too.
  */
 import { execSync } from 'node:child_process';
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 
 const { npm_command: command, npm_config_omit: omitted = '', NODE_ENV } = process.env;
 const isPacking = command === 'pack' || command === 'publish';
@@ -23,12 +23,4 @@ if (!hasCompiler && isServer) {
     execSync(`npm ci ${options} --prefix . --no-audit --no-fund`, { stdio: ['ignore', process.stderr, 'inherit'] });
   }
   await import('./build.js');
-  // tap builds its plugins without the TypeScript plugin, which does not work with TypeScript 7; tsx loads the tests instead.
-  if (!isPacking && !isDependency()) execSync('tap build');
-}
-
-/** For a git URL, npm runs this file twice: in an install of its own in the clone, and then for the user's project. */
-function isDependency() {
-  const { _PACOTE_NO_PREPARE_: gitUrls, npm_config_local_prefix: project = '.' } = process.env;
-  return gitUrls !== undefined || realpathSync(project) !== realpathSync('.');
 }

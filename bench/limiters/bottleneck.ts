@@ -1,8 +1,9 @@
 /** The baseline: a script with Bottleneck that knows the quota, with the best of several values of `minTime`. */
-import Bottleneck from 'bottleneck';
+
 import { request } from 'undici';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import type { Scope } from '../../test/support/scope.ts';
+import { Bottleneck } from '../../tools/exports/bottleneck.ts';
 import type { Server } from './servers.ts';
 import { rateOf, refusedPart, sum, type Trace, traceOf } from './trace.ts';
 

@@ -3,8 +3,9 @@
  * writes nothing and exits 1 if the file differs.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { generateApi } from 'swagger-typescript-api';
+import '../../tools/install.js';
 
+const { generateApi } = await import('../../tools/exports/swagger-typescript-api.js');
 const typesFile = new URL('../../src/client/api-types.ts', import.meta.url);
 
 /** Leaves out the null that means "not given": TypeScript has undefined for that, and programs that read an item rely on it. */

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import Provider from 'oidc-provider';
+import { Provider } from '../../tools/exports/oidc-provider.ts';
 
 const client = { client_id: 'sluice', client_secret: 'secret-of-the-test-client' };
 const scope = 'offline_access';

@@ -15,7 +15,12 @@ import { beginFile, endFile } from './this-file.ts';
 
 // tap would put its loader into every process that a test starts. The built program must run as it does for users.
 processOnSpawn.removeAllListeners();
-process.env.NODE_OPTIONS &&= process.env.NODE_OPTIONS.replace(/\S*@tapjs\S*/g, '');
+process.env.NODE_OPTIONS &&= process.env.NODE_OPTIONS.replace(
+  /\S*@tapjs\S*|--no-warnings|--experimental-strip-types/g,
+  '',
+);
+// For a thread or a fork that inherits tap's loaders (see .taprc). On Node 20, tap has reset the variable by now.
+process.env.TAP_TYPE_STRIP_ONLY = '1';
 
 await buildOnce();
 fc.configureGlobal({ seed });
@@ -26,6 +31,7 @@ if (/^test.(unit|integration|smoke)\b/.test(path)) {
   // For the processes that the tests start.
   process.env.TEST_LONG_DEADLINES = '1';
 }
+if (/^test.(e2e|system)\b/.test(path)) await import('../../tools/install.js');
 
 beginFile(path);
 t.teardown(async () => {

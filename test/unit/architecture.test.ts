@@ -66,6 +66,16 @@ function partOf(path: string): string {
   return path.split('/')[1]!.replace(/\.tsx?$/, '');
 }
 
+t.test('no file that `npm test` loads imports the tools, which `npm ci` does not install', async (t) => {
+  const tests = new Map(sourcesUnder('test').map((source) => [source.path, source]));
+  const loaded = new Set([...tests.keys()].filter((path) => /^test\/(unit|integration|smoke)\//.test(path)));
+  for (const path of loaded) for (const imported of tests.get(path)?.imports ?? []) loaded.add(imported);
+  t.strictSame(
+    [...loaded].filter((path) => path.startsWith('tools/')),
+    [],
+  );
+});
+
 t.test('imports go down only', async (t) => {
   for (const { path, imports } of src) {
     const part = partOf(path);

@@ -1,9 +1,8 @@
 /**
  * Programs that use openapi-fetch compile against the types that openapi-typescript makes from the served document, and run.
- * The tools are in test/tools, because openapi-typescript needs TypeScript 5.
+ * They compile with the TypeScript 5 of tools/, which openapi-typescript needs.
  */
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { delimiter } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -15,8 +14,7 @@ import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
-const tools = fileURLToPath(new URL('../../tools/node_modules', import.meta.url));
-if (!existsSync(tools)) throw new Error('first run `npm ci --prefix test/tools`');
+const tools = fileURLToPath(new URL('../../../tools/node_modules', import.meta.url));
 
 const upstream = await useUpstream(thisFile);
 const { connectionString } = await createTestDatabase(thisFile);

@@ -65,7 +65,10 @@ try {
 /** Packs a copy, because `npm pack` of npm 10 builds dist again, while other tests may be using it. */
 function pack() {
   const copy = join(home, 'source');
-  cpSync(root, copy, { recursive: true, filter: (path) => !/^(\.|node_modules$|bench$)/.test(relative(root, path)) });
+  cpSync(root, copy, {
+    recursive: true,
+    filter: (path) => !/^(\.|(tools.)?node_modules$|bench$)/.test(relative(root, path)),
+  });
   symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
   const [packed] = JSON.parse(execFileSync('npm', ['pack', copy, '--ignore-scripts', '--json'], { cwd: home }));
   return join(home, packed.filename);
@@ -85,6 +88,7 @@ function checkFiles(installed) {
   const paths = ['sluice.schema.json', 'dist/THIRD-PARTY-NOTICES.txt', ...[...links].map(([, path]) => path)];
   const missing = paths.filter((path) => !existsSync(join(installed, path)));
   assert.deepEqual(missing, [], 'the package lacks these files');
+  assert.ok(!existsSync(join(installed, 'tools')), 'the package has the tools of development');
 }
 
 async function compileUser(folder) {

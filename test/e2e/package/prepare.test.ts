@@ -1,4 +1,4 @@
-/** What scripts/prepare.js does in each kind of install. npm is real; the build and tap only record that they ran. */
+/** What scripts/prepare.js does in each kind of install. npm is real; the build only records that it ran. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,12 +12,10 @@ const files = {
     version: '1.0.0',
     type: 'module',
     scripts: { prepare: 'node scripts/prepare.js' },
-    devDependencies: { tap: 'file:tap', typescript: 'file:typescript' },
+    devDependencies: { typescript: 'file:typescript' },
   }),
   'clone/scripts/prepare.js': readFileSync(new URL('../../../scripts/prepare.js', import.meta.url)),
   'clone/scripts/build.js': `import fs from 'node:fs'; fs.appendFileSync(process.env.STEPS, 'build\\n');`,
-  'clone/tap/package.json': '{"name":"tap","version":"1.0.0","bin":"record"}',
-  'clone/tap/record': '#!/bin/sh\necho "tap $*" >> "$STEPS"\n',
   'clone/typescript/package.json': '{"name":"typescript","version":"1.0.0"}',
   'user/package.json': '{}',
 };
@@ -39,11 +37,11 @@ function setup(t: Test) {
   return { clone: join(folder, 'clone'), install };
 }
 
-t.test('an install in a clone builds the program and the test runner', async (t) => {
-  t.strictSame(setup(t).install('clone'), ['build', 'tap build']);
+t.test('an install in a clone builds the program', async (t) => {
+  t.strictSame(setup(t).install('clone'), ['build']);
 });
 
-t.test('an install from a git URL builds only the program', async (t) => {
+t.test('an install from a git URL builds the program', async (t) => {
   const { clone, install } = setup(t);
   const commit = 'git init && git add . && git -c user.name=test -c user.email=test@example.test commit -m first';
   execFileSync('sh', ['-c', commit], { cwd: clone, stdio: 'pipe' });

@@ -2,12 +2,13 @@
  * The providers' own SDKs judge the presets. Each call goes to one server on loopback twice, with the SDK and with Sluice. The
  * method, the path, the media type, the decoded body, the credentials and the headers that the API requires must be equal.
  */
-import Anthropic from '@anthropic-ai/sdk';
-import { Octokit } from '@octokit/core';
-import OpenAI from 'openai';
-import Stripe from 'stripe';
+
 import t from 'tap';
-import twilio from 'twilio';
+import { Anthropic } from '../../../tools/exports/anthropic.ts';
+import { Octokit } from '../../../tools/exports/github.ts';
+import { OpenAI } from '../../../tools/exports/openai.ts';
+import { Stripe } from '../../../tools/exports/stripe.ts';
+import { twilio } from '../../../tools/exports/twilio.ts';
 import type { Item } from '../../support/intake.ts';
 import { account, token, usePresetStage } from '../../support/preset-stage.ts';
 import { demands, type Understood, useStrictApi } from '../../support/strict-api.ts';

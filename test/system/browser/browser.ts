@@ -1,11 +1,10 @@
 /** A page in a real browser, steered by the keyboard alone, as a person would who cannot use a mouse. */
 import { existsSync, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { delimiter } from 'node:path';
-import { chromium, type Page } from 'playwright-core';
 import type { Test } from 'tap';
+import { chromium, type Page } from '../../../tools/exports/playwright.ts';
 
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+const axe = readFileSync(new URL('../../../tools/node_modules/axe-core/axe.min.js', import.meta.url), 'utf8');
 
 const colourRules = ['color-contrast', 'link-in-text-block'];
 

@@ -5,9 +5,9 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Page } from 'playwright-core';
 import t from 'tap';
 import { SluiceClient } from '../../../src/client/index.ts';
+import type { Page } from '../../../tools/exports/playwright.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { containing } from '../../support/patterns.ts';

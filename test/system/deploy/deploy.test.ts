@@ -4,14 +4,15 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parser } from '@prometheus-io/lezer-promql';
 import t from 'tap';
 import { parse, parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../../src/config.ts';
 import { currentUrl } from '../../../src/db/database-url.ts';
 import { problemKinds } from '../../../src/features/overview/schemas.ts';
 import { counters, gauges, histograms } from '../../../src/system/metrics.ts';
+import { parser } from '../../../tools/exports/promql.ts';
 import { readDocument, section } from '../../support/documents.ts';
 import { containing, strictly } from '../../support/patterns.ts';
 
@@ -149,7 +150,7 @@ const ofKind = (kind: string) => resources.filter((resource) => resource.kind ==
 function typeErrors(checked: Manifest[], file: string): string {
   const lines = checked.map(
     (resource, index) =>
-      `import type { ${resource.kind} as T${index} } from 'kubernetes-types/${resource.apiVersion.replace(/^v/, 'core/v')}';` +
+      `import type { ${resource.kind} as T${index} } from '${join(root, 'tools/node_modules/kubernetes-types')}/${resource.apiVersion.replace(/^v/, 'core/v')}';` +
       `export const r${index}: T${index} = ${JSON.stringify(resource)};`,
   );
   writeFileSync(file, lines.join('\n'));

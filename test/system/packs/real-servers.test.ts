@@ -2,11 +2,10 @@
  * Servers that others wrote judge packs. CouchDB names results by position, and jayson by the id of the request. Apollo Server gives
  * a whole call the status of one element.
  */
-import { ApolloServer } from '@apollo/server';
-import { startStandaloneServer } from '@apollo/server/standalone';
-import { GraphQLError } from 'graphql';
-import jayson from 'jayson';
+
 import t from 'tap';
+import { ApolloServer, GraphQLError, startStandaloneServer } from '../../../tools/exports/apollo.ts';
+import { jayson } from '../../../tools/exports/jayson.ts';
 import { bulkDocs, startCouchDb } from '../../support/couchdb.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { hangMs } from '../../support/eventually.ts';

@@ -3,10 +3,9 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import fastifyRateLimit from '@fastify/rate-limit';
-import express from 'express';
-import { type Options, rateLimit } from 'express-rate-limit';
 import fastify from 'fastify';
 import { systemClock as clock } from '../../../src/system/clock.ts';
+import { express, type Options, rateLimit } from '../../../tools/exports/express.ts';
 import type { Scope } from '../../support/scope.ts';
 import type { Limiter, LoggedCall, LoggingServer } from './limiter.ts';
 

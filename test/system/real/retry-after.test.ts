@@ -3,9 +3,9 @@
  * throttle was stored, so one clock orders them. Retry-After is the server's own value, and counts from the admission of the refused
  * call, which is before the server has sent it. A stall can therefore only shorten the time that is judged.
  */
-import express from 'express';
-import { rateLimit } from 'express-rate-limit';
+
 import t, { type Test } from 'tap';
+import { express, rateLimit } from '../../../tools/exports/express.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startService } from '../../support/service.ts';

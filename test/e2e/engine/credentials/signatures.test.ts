@@ -3,9 +3,6 @@
 import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
-import { Sha256 } from '@aws-crypto/sha256-js';
-import { SignatureV4 } from '@smithy/signature-v4';
-import { Webhook } from 'standardwebhooks';
 import t, { type Test } from 'tap';
 import { type OldestVersion, selectOldestVersion } from '../../../../src/db/program-version.ts';
 import { release1_1, release1_2 } from '../../../../src/db/take-over.ts';
@@ -14,6 +11,8 @@ import { buildLiveRequest } from '../../../../src/engine/decisions/requests/buil
 import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
 import { buildQuestion } from '../../../../src/engine/decisions/requests/question.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
+import { Sha256, SignatureV4 } from '../../../../tools/exports/aws-signature.ts';
+import { Webhook } from '../../../../tools/exports/standard-webhooks.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { listen } from '../../../support/listen.ts';
 import { buildSearch } from '../../../support/questions.ts';

@@ -2,11 +2,11 @@
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
-import Provider, { type JWK } from 'oidc-provider';
 import t from 'tap';
 import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { reencrypt } from '../../../../src/engine/io/credentials/reencrypt.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
+import { type JWK, Provider } from '../../../../tools/exports/oidc-provider.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';
 import { expectError } from '../../../support/log.ts';

@@ -4,14 +4,15 @@
  * gateway nor call its provider.
  */
 // cspell:ignore genai vertexai
-import Anthropic from '@anthropic-ai/sdk';
-import { createPartFromUri, GoogleGenAI } from '@google/genai';
-import { Octokit } from '@octokit/core';
-import { WebClient } from '@slack/web-api';
+
 import t from 'tap';
-import twilio from 'twilio';
 import { SluiceClient } from '../../../../src/client/index.ts';
 import { findPreset, forGateway } from '../../../../src/features/definitions/presets.ts';
+import { Anthropic } from '../../../../tools/exports/anthropic.ts';
+import { createPartFromUri, GoogleGenAI } from '../../../../tools/exports/gemini.ts';
+import { Octokit } from '../../../../tools/exports/github.ts';
+import { WebClient } from '../../../../tools/exports/slack.ts';
+import { twilio } from '../../../../tools/exports/twilio.ts';
 import { useComposedService } from '../../../support/composed-service.ts';
 import { comparable, json, type SeenRequest, startRecordingApi } from '../../../support/recording-api.ts';
 

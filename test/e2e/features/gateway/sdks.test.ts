@@ -3,13 +3,14 @@
  * with the provider's preset. The requests at the API, the headers of the responses and the SDK's results must be equal, apart from
  * the changes that docs/reference/live-calls.md lists.
  */
-import Anthropic from '@anthropic-ai/sdk';
-import { Octokit } from '@octokit/core';
-import OpenAI from 'openai';
-import Stripe from 'stripe';
+
 import t from 'tap';
 import { SluiceClient } from '../../../../src/client/index.ts';
 import { findPreset } from '../../../../src/features/definitions/presets.ts';
+import { Anthropic } from '../../../../tools/exports/anthropic.ts';
+import { Octokit } from '../../../../tools/exports/github.ts';
+import { OpenAI } from '../../../../tools/exports/openai.ts';
+import { Stripe } from '../../../../tools/exports/stripe.ts';
 import { useComposedService } from '../../../support/composed-service.ts';
 import {
   comparable,

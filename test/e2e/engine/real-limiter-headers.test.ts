@@ -1,16 +1,15 @@
 /** Sluice reads the headers that express-rate-limit and @fastify/rate-limit really send. */
 import { createServer } from 'node:http';
 import fastifyRateLimit from '@fastify/rate-limit';
-import express from 'express';
-import { type Options, rateLimit } from 'express-rate-limit';
 import fastify from 'fastify';
 import t, { type Test } from 'tap';
-import { runAttempt } from '../../../../src/engine/io/attempt/run-attempt.ts';
-import type { RateHeaderForm } from '../../../../src/engine/model/definitions/definitions.ts';
-import { claimedJob, upstream } from '../../../support/claimed-job.ts';
-import { listen } from '../../../support/listen.ts';
-import { testLogger } from '../../../support/log.ts';
-import { setupSender } from '../../../support/setup-sender.ts';
+import { runAttempt } from '../../../src/engine/io/attempt/run-attempt.ts';
+import type { RateHeaderForm } from '../../../src/engine/model/definitions/definitions.ts';
+import { express, type Options, rateLimit } from '../../../tools/exports/express.ts';
+import { claimedJob, upstream } from '../../support/claimed-job.ts';
+import { listen } from '../../support/listen.ts';
+import { testLogger } from '../../support/log.ts';
+import { setupSender } from '../../support/setup-sender.ts';
 
 const windowMs = 3_000_000;
 

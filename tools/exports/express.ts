@@ -1,0 +1,2 @@
+export { default as express } from 'express';
+export { type Options, rateLimit } from 'express-rate-limit';

@@ -1,0 +1,1 @@
+export { createPartFromUri, GoogleGenAI } from '@google/genai';

@@ -1,0 +1,1 @@
+export { default as Provider, type JWK } from 'oidc-provider';

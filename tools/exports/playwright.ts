@@ -1,0 +1,1 @@
+export { chromium, type Page } from 'playwright-core';

@@ -1,5 +1,6 @@
 /** The HTTP side on a database, without workers or a process of its own; its log lines are there to look at. */
 import { randomBytes } from 'node:crypto';
+import type { DestinationStream } from 'pino';
 import type { Test } from 'tap';
 import { type AppDependencies, buildApp } from '../../src/app.ts';
 import { readOpenApi } from '../../src/compose/openapi/read-document.ts';
@@ -12,7 +13,9 @@ import { MemoryBudget } from '../../src/system/memory-budget.ts';
 import { Metrics } from '../../src/system/metrics.ts';
 import { processClock } from './counted-clock.ts';
 import './built-threads.ts';
+import { isPlainTestDatabase } from './database.ts';
 import { testLogger } from './log.ts';
+import { serverScope } from './test-server.ts';
 
 export interface TestApp {
   readonly app: ReturnType<typeof buildApp>;
@@ -21,40 +24,55 @@ export interface TestApp {
   logText(): string;
 }
 
+type Parts = Pick<AppDependencies, 'database' | 'metrics' | 'snapshots' | 'journal' | 'memory'> & {
+  log: DestinationStream;
+};
+
+interface BuiltApp {
+  app: TestApp['app'];
+  parts: Parts;
+  /** Requests without a response. */
+  readonly open: Set<unknown>;
+}
+
 /** In the slow tests, the overview gives up on the database after 2 s, which a busy machine can exceed. This clock waits a minute. */
 const patientClock: Clock = { ...systemClock, sleep: (_ms, signal) => systemClock.sleep(60_000, signal) };
 
-/** Not listening yet: use `inject`, or `listen({ port: 0 })` for real sockets. Closed when `t` ends. */
+/** To build an app takes longer than most tests, so an app stays with its database for the next test. */
+const spares = new WeakMap<Database['pool'], BuiltApp>();
+
+/**
+ * Not listening yet: use `inject`, or `listen({ port: 0 })` for real sockets. Without `overrides`, an earlier test may have used
+ * the app. Its log, metrics, snapshots and memory are new, but its limits on log lines and its key for cursors are not.
+ */
 export async function createTestApp(
   t: Test,
   database: Database,
-  overrides: Partial<AppDependencies> = {},
+  overrides?: Partial<AppDependencies>,
 ): Promise<TestApp> {
+  const isShared = overrides === undefined && isPlainTestDatabase(database);
   let text = '';
-  const logger = testLogger('debug', {
-    write: (line) => {
+  const log = {
+    write(line: string) {
       text += line;
     },
-  });
-  const { metrics = new Metrics() } = overrides;
-  const app = buildApp({
-    logger,
-    clock: processClock,
+  };
+  const { metrics = new Metrics() } = overrides ?? {};
+  const parts = {
     database,
-    snapshots: new Snapshots({ database, clock: patientClock }),
+    log,
     metrics,
-    journal: new WorkJournal({ metrics, logger, clock: systemClock }),
-    processLevels: () => ({ slots: 0, slotsUsed: 0, unwritten: 0 }),
+    snapshots: new Snapshots({ database, clock: patientClock }),
+    journal: new WorkJournal({ metrics, logger: testLogger('debug', log), clock: systemClock }),
     memory: new MemoryBudget(256 * 1_048_576, systemClock),
-    secrets: new Set(['API_KEY']),
-    vault: new Vault([randomBytes(32)]),
-    keyRetentionDays: 7,
-    adminKey: undefined,
-    readiness: () => [],
-    readOpenApi,
-    ...overrides,
+  };
+  const built = isShared ? takeSpare(parts) : { app: build({ ...parts, ...overrides }), parts, open: new Set() };
+  const { app } = built;
+  t.teardown(async () => {
+    // A request that is still open must not reach the next test.
+    if (!isShared || built.open.size > 0 || app.server.listening || spares.has(database.pool)) return app.close();
+    spares.set(database.pool, built);
   });
-  t.teardown(() => app.close());
   await app.ready();
   return {
     app,
@@ -65,6 +83,49 @@ export async function createTestApp(
         .map((line) => JSON.parse(line) as Record<string, unknown>),
     logText: () => text,
   };
+}
+
+function build({ log, ...parts }: Parts & Partial<AppDependencies>): TestApp['app'] {
+  return buildApp({
+    logger: testLogger('debug', log),
+    clock: processClock,
+    processLevels: () => ({ slots: 0, slotsUsed: 0, unwritten: 0 }),
+    secrets: new Set(['API_KEY']),
+    vault: new Vault([randomBytes(32)]),
+    keyRetentionDays: 7,
+    adminKey: undefined,
+    readiness: () => [],
+    readOpenApi,
+    ...parts,
+  });
+}
+
+function takeSpare(parts: Parts): BuiltApp {
+  const { pool } = parts.database;
+  const spare = spares.get(pool) ?? buildShared(parts);
+  spares.delete(pool);
+  spare.parts = parts;
+  return spare;
+}
+
+/** An app that uses the parts of whichever test has it now. */
+function buildShared(parts: Parts): BuiltApp {
+  const current = (name: keyof Parts) =>
+    new Proxy(parts[name], {
+      get(_, member) {
+        const value = built.parts[name][member];
+        return typeof value === 'function' ? (...args) => built.parts[name][member](...args) : value;
+      },
+    });
+  const built = { parts, open: new Set() } as BuiltApp;
+  built.app = build(Object.fromEntries(Object.keys(parts).map((name) => [name, current(name)])));
+  built.app.addHook('onRequest', async (request) => void built.open.add(request));
+  built.app.addHook('onResponse', async (request) => void built.open.delete(request));
+  // A database that loses a connection gets no further test.
+  const { pool } = parts.database;
+  pool.once('remove', () => spares.get(pool) === built && spares.delete(pool) && built.app.close());
+  serverScope.teardown(() => built.app.close());
+  return built;
 }
 
 /** A database that nobody can reach; closed when `t` ends. */

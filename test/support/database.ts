@@ -31,6 +31,12 @@ export interface TestDatabaseOptions {
 const limits = { statementMs: 1_800_000, queryMs: 2_100_000, connectMs: 300_000, turnMs: 900_000 };
 
 const spares = new Set<TestDatabase>();
+const plainOnes = new WeakSet<Database>();
+
+/** Whether `createTestDatabase` has returned this very object, and a later test may get the same connections. */
+export function isPlainTestDatabase(database: Database): boolean {
+  return plainOnes.has(database);
+}
 
 /** When `t` ends, it fails if the database is in a state that must not be (`invariants.ts`). */
 export async function createTestDatabase(t: Test, options: TestDatabaseOptions = {}): Promise<TestDatabase> {
@@ -63,7 +69,9 @@ export async function createTestDatabase(t: Test, options: TestDatabaseOptions =
       await dropDatabase(server, connectionString);
     }
   });
-  return { connectionString, database: withoutTurns({ ...database, faultPoints, connect: () => connect() }) };
+  const forTest = withoutTurns({ ...database, faultPoints, connect: () => connect() });
+  if (!fresh && faultPoints === noFaultPoints) plainOnes.add(forTest);
+  return { connectionString, database: forTest };
 }
 
 /** A database with nothing in it, dropped when `t` ends. */

@@ -11,7 +11,8 @@ import { OwnScope } from './scope.ts';
 
 export const templateName = `sluice_template_${process.pid}`;
 
-const scope = new OwnScope();
+/** Ends after the last test of this process. */
+export const serverScope = new OwnScope();
 let started: Promise<string> | undefined;
 
 /** The address of the server as its superuser. */
@@ -21,7 +22,7 @@ export function testServer(): Promise<string> {
 }
 
 export function stopTestServer(): Promise<void> {
-  return scope.close(console.error);
+  return serverScope.close(console.error);
 }
 
 async function startTestServer(): Promise<string> {
@@ -32,7 +33,7 @@ async function startTestServer(): Promise<string> {
   const template = Object.assign(new URL(server), { pathname: `/${templateName}` }).href;
   const drop = `DROP DATABASE IF EXISTS ${templateName}`;
   await execute(server, drop, `CREATE DATABASE ${templateName}`);
-  if (givenServer) scope.teardown(() => execute(server, drop));
+  if (givenServer) serverScope.teardown(() => execute(server, drop));
   await migrate(template, initialQueue, testLogger());
   const grants = serviceRole === undefined ? [] : grantsFor(serviceRole);
   await execute(template, ...grants, readFileSync(new URL('reset-database.sql', import.meta.url), 'utf8'));
@@ -43,7 +44,7 @@ async function startEmbeddedServer(): Promise<string> {
   const { useOwnPostgres } = await import('./own-postgres.ts');
   // An autovacuum would also keep dead rows from being skipped while it runs.
   const settings = { max_connections: '300', autovacuum: 'off', shared_buffers: '64MB' };
-  const { connectionString } = await useOwnPostgres(scope, settings);
+  const { connectionString } = await useOwnPostgres(serverScope, settings);
   // Tests open thousands of connections, and hashing the password takes a third of the time of each.
   const password = pg.escapeLiteral(new URL(connectionString).password);
   await execute(connectionString, `SET scram_iterations = 1; ALTER ROLE CURRENT_USER PASSWORD ${password}`);

@@ -12,9 +12,16 @@ import { beginFile, endFile } from './this-file.ts';
 /** A bound for hanging, not a measure of speed. */
 const fileTimeoutMs = 1_200_000;
 
+const progressMs = 10_000;
+
 /** Runs the files one after the other. */
 export async function runSuite(suiteUrl: string): Promise<void> {
-  for (const path of filesOfSuite(relative('.', dirname(fileURLToPath(suiteUrl))))) {
+  const folder = relative('.', dirname(fileURLToPath(suiteUrl)));
+  const paths = filesOfSuite(folder);
+  let done = 0;
+  // tap keeps the output of a suite until its end, but stderr reaches the terminal at once.
+  const progress = setInterval(() => console.error(`${folder}: ${done} of ${paths.length} files`), progressMs).unref();
+  for (const path of paths) {
     const startMs = performance.now();
     const watchdog = setTimeout(() => abort(`${path} hangs.`), fileTimeoutMs).unref();
     beginFile(path);
@@ -22,7 +29,9 @@ export async function runSuite(suiteUrl: string): Promise<void> {
     await keepingOpen(endFile());
     clearTimeout(watchdog);
     t.comment(`${path} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
+    done += 1;
   }
+  clearInterval(progress);
 }
 
 export function filesOfSuite(folder: string): string[] {

@@ -23,10 +23,7 @@ export const document = (name, fields = {}) => ({
 });
 
 export async function useOperations(t, upstream = {}, ofPack = {}) {
-  // The first use of follow takes the database over.
-  const store = await usePackedJobs(t, { idempotency_header: null, ...following(), ...upstream }, ofPack, {
-    fresh: true,
-  });
+  const store = await usePackedJobs(t, { idempotency_header: null, ...following(), ...upstream }, ofPack);
   return {
     ...store,
     async begin(...items) {

@@ -19,10 +19,7 @@ const findsAll = ({ names }) => listing(names);
 const created = response(201, { id: 'new' });
 
 async function setup(t, upstream = {}, ofPack = {}) {
-  // The first use of lookups takes the database over.
-  const store = await usePackedJobs(t, { idempotency_header: null, lookups: [lookup], ...upstream }, ofPack, {
-    fresh: true,
-  });
+  const store = await usePackedJobs(t, { idempotency_header: null, lookups: [lookup], ...upstream }, ofPack);
   /** Lets time pass, and returns the requests of one claim. */
   async function after(seconds, respond, slots = 20) {
     await passTime(store, seconds * 1000);

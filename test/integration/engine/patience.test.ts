@@ -8,7 +8,7 @@ const items = (names, fields = {}) => [...names].map((name) => ({ idempotency_ke
 
 async function setup(t, upstream = {}) {
   const retry = { for_s: 3 * 86_400, max_attempts: 2 };
-  const store = await usePackedJobs(t, { retry, packs: undefined, ...upstream }, {}, { fresh: true });
+  const store = await usePackedJobs(t, { retry, packs: undefined, ...upstream });
   async function after(seconds, status) {
     await passTime(store, seconds * 1000);
     return (await store.names(response(status))).join('');

@@ -1,6 +1,7 @@
 /** The requests of one tenant leave database connections to the others. */
 import pg from 'pg';
 import t from 'tap';
+import { numberedItems } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { tenantClient } from '../../support/tenants.ts';
@@ -12,7 +13,8 @@ t.test('a tenant is served while more batches of another one wait than there are
   const locker = new pg.Client(intake.connectionString);
   await locker.connect();
   await locker.query('begin; select from sluice.lanes for update');
-  const waiting = Array.from({ length: 8 }, (_, n) => intake.submit([{ idempotency_key: `slow-${n}` }]));
+  // A batch of more than 20 items shares no transaction, so each one asks for a connection at once.
+  const waiting = Array.from({ length: 8 }, (_, n) => intake.submit(numberedItems(`slow-${n}`, 21)));
   const { pool } = intake.database;
   await eventually('they use connections', () => pool.totalCount - pool.idleCount >= 2);
 

@@ -21,8 +21,7 @@ const echo = (status: number) =>
   response(status, { message: marker, padding: 'x'.repeat(3_000) }, { 'x-request-id': marker });
 
 async function setup(t, upstream = {}) {
-  // An erasure takes the database over.
-  const store = await usePackedJobs(t, { idempotency_header: null, ...upstream }, {}, { fresh: true });
+  const store = await usePackedJobs(t, { idempotency_header: null, ...upstream });
   const { database } = store;
   const put = (url: string, payload: object, headers = {}) =>
     store.app.app.inject({ method: 'PUT', url, payload, headers });

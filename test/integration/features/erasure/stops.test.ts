@@ -10,7 +10,7 @@ import { hasMarker, marker } from '../../../support/marker.ts';
 import { response, usePackedJobs } from '../../../support/packed-jobs.ts';
 
 t.test('a stop keeps no message of an erased job after a later job was refused too', async (t) => {
-  const store = await usePackedJobs(t, {}, {}, { fresh: true });
+  const store = await usePackedJobs(t);
   const metadata = { user: 1 };
   await store.add({ idempotency_key: 'a', metadata }, { idempotency_key: 'b', metadata });
   for (const _ of 'ab') await store.work(response(401, { message: marker }), 1);

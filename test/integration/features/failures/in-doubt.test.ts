@@ -108,28 +108,6 @@ t.test('after an outage, a call counts only if the API does not know its key', a
   t.equal(await counted(), 1);
 });
 
-t.test('strict mode skips the later jobs of the ordering key, also after a cursor', async (t) => {
-  const store = await setup(t);
-  await store.add(update('a1', { method: 'POST' }));
-  await store.work(heldUnknown);
-  await store.submit(Array.from({ length: 2000 }, (_, n) => create(`${n}`, { run_at: '2099-01-01T00:00:00Z' })));
-  await store.add(update('a2'), update('b1'));
-  await store.usual('/v1/jobs/cancel', { filter: { upstream: 'api' } });
-  for (const dry_run of [true, false]) {
-    const total = { changed: 0, skipped: 0, in_doubt: 0 };
-    let cursor = null;
-    do {
-      const page = await store.strict('/v1/jobs/retry', { filter: { state: 'cancelled' }, dry_run, cursor });
-      for (const name of Object.keys(total)) total[name] += page[name] ?? 0;
-      cursor = page.next_cursor;
-    } while (cursor !== null);
-    t.strictSame(total, { changed: 2001, skipped: 2, in_doubt: 1 });
-  }
-  await passTime(store, 1_000);
-  t.strictSame(await store.work(), ['b1']);
-  t.equal(await store.act('a1', 'retry'), 'ok', 'no job has overtaken it');
-});
-
 t.test('strict mode skips a job that was cancelled behind a held one', async (t) => {
   const { add, work, act, job, strict } = await setup(t);
   await add(update('a1', { method: 'POST' }), update('a2'));

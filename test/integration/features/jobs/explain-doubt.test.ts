@@ -17,7 +17,7 @@ async function setup(t, upstream = {}, options = {}) {
 }
 
 t.test('a job says that it waits for its lookup, and what that saw', async (t) => {
-  const store = await setup(t, { lookups }, { fresh: true });
+  const store = await setup(t, { lookups });
   const { add, work, job, detail, groups, act, claim } = store;
   await add(item('a', '/orders'));
   await work(lost);

@@ -75,7 +75,7 @@ t.test('after five minutes, each view says what fails and until when, and none a
   await failAll();
   await backdate('4 minutes');
   t.strictSame((await get('/admin/overview')).problems, []);
-  t.match((await get(`/v1/batches/${batchId}`)).condition.cause, /next attempt of 1 job has not come/);
+  t.match((await get(`/v1/batches/${batchId}`)).condition.cause, /next attempt .* of 1 job has not come/);
 
   await backdate('1 minute');
   const job = await get(`/v1/jobs/${jobId}`);

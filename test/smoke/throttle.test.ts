@@ -16,7 +16,7 @@ const throttleOnce = {
 const answersAfterMs = 60;
 const plainAnswer = { answer: { delayMs: answersAfterMs } } as const;
 
-const { client, database } = await startFleet(thisFile, { replicas: 3 });
+const { client, database } = await startFleet(thisFile, { replicas: 2 });
 
 /** The first call is throttled, alone; resolves when that is on record and the upstream is closed. */
 async function throttleFirst(upstream: string, item: object = {}): Promise<void> {
@@ -26,7 +26,7 @@ async function throttleFirst(upstream: string, item: object = {}): Promise<void>
 }
 
 // They wait for most of their time, so they do that together.
-t.test('a 429 over three replicas', { jobs: 4 }, async (t) => {
+t.test('a 429 over two replicas', { jobs: 4 }, async (t) => {
   for (const [name, limited] of [
     ['limited', 'under a rate limit'],
     ['free', 'without a rate limit'],

@@ -16,7 +16,7 @@ export async function emptyTables(database: Database): Promise<readonly string[]
 
 async function readTables(database: Database): Promise<string[]> {
   const rows = await database.query<{ name: string }>(
-    `select 'sluice.' || tablename as name from pg_tables where schemaname = 'sluice' and tablename <> all ($1)`,
+    `select 'sluice.' || tablename as name from pg_tables where schemaname = 'sluice' and tablename <> all ($1) order by 1`,
     [kept],
   );
   return rows.map(({ name }) => name);

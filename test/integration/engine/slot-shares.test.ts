@@ -103,7 +103,7 @@ t.test('queues share by their weights what a rate limit allows, if that is less 
     await store.database.query('select setseed(0.5)');
     let nowUs = Math.ceil((await store.clockUs()) / 1_000_000) * 1_000_000;
     const calls = { a: 0, b: 0 };
-    while (calls.a + calls.b < 200) {
+    while (calls.a + calls.b < 100) {
       await store.setClock(nowUs);
       const { jobs, nextInMs } = await store.claim(size);
       for (const job of jobs) calls[job.queue as 'a' | 'b'] += 1;

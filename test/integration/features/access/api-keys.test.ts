@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import { type Scope, scopes } from '../../../../src/system/access.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { createTestDatabase } from '../../../support/database.ts';
+import { readDocument } from '../../../support/documents.ts';
 import type { Problem } from '../../../support/intake.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { tenantClient, withKey } from '../../../support/tenants.ts';
@@ -165,9 +166,10 @@ t.test('the list has pages, newest first', async (t) => {
 
 t.test('each scope opens its own routes and no other: every route of the document', async (t) => {
   const { database, app } = await setup(t);
-  const { paths } = (await app.app.inject({ url: '/openapi.json' })).json<{
+  // A unit test holds that this file is what the service serves.
+  const { paths } = JSON.parse(readDocument('openapi/openapi.json')) as {
     paths: Record<string, Record<string, { description?: string; security: unknown[] }>>;
-  }>();
+  };
   const routes = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { description = '', security }]) => ({
       method: method.toUpperCase() as 'GET',

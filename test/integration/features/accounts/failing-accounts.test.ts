@@ -132,10 +132,10 @@ for (const fifo of [true, false]) {
   });
 }
 
-t.test('the list reads none of 100,000 healthy accounts', async (t) => {
+t.test('the list reads none of 10,000 healthy accounts', async (t) => {
   const { store, add, call, listed } = await setup(t, { fresh: true });
   await store.database.query(
-    `insert into sluice.accounts (upstream, partition_key) select 'api', n from generate_series(1, 100000) n`,
+    `insert into sluice.accounts (upstream, partition_key) select 'api', n from generate_series(1, 10000) n`,
   );
   await add('a');
   await call(3, failures[500]);

@@ -114,7 +114,7 @@ t.test('keys are counted apart, addresses where there is none, and nothing but s
   t.equal(await submitFrom(app, '2001:db8::2'), 429, 'a client has a whole /64');
   t.equal(await submitFrom(app, '2001:db8:0:1::1'), 422);
   for (let i = 0; i < 5; i += 1) {
-    for (const url of ['/livez', '/readyz', '/openapi.json']) t.equal((await app.app.inject({ url })).statusCode, 200);
+    for (const url of ['/livez', '/readyz', '/docs']) t.equal((await app.app.inject({ url })).statusCode, 200);
     t.match(await one.send('GET', '/v1/jobs'), strictly({ status: 200, headers: { ratelimit: undefined } }));
   }
 });

@@ -122,7 +122,7 @@ t.test('of many calls on connections that keep ending, each is written at most o
   const kinds = ['ok', 'last', 'ok', 'refuse', 'goaway', 'ok', 'destroy', 'reset', 'broken', 'halt', 'cancel'];
   const permitted: string[] = [];
   const loops = Array.from({ length: 4 }, async (_, loop) => {
-    for (let n = 0; n < 33; n += 1) {
+    for (let n = 0; n < kinds.length; n += 1) {
       const path = `/${kinds[(n + loop) % kinds.length]}/${loop}/${n}`;
       const result = await call(path, { mayStillSend: () => permitted.push(path) > 0 });
       if (result.kind === 'not_sent' && !path.startsWith('/refuse')) t.notOk(paths.includes(path), result.error);

@@ -13,8 +13,12 @@ import { Stage } from '../../support/stage.ts';
 const release = 'b2e80467';
 const statuses = { '/good': 201, '/invalid': 422, '/lost': 502 };
 
-/** Returns the exit codes, the results of the client and the calls. @param programs has the command line and the client */
-async function runScript(t: Test, service: string, programs: string) {
+/**
+ * Returns the exit codes, the results of the client and the calls.
+ * @param services the builds of the replicas. The last one gets the requests
+ * @param programs the build with the command line and the client
+ */
+async function runScript(t: Test, services: readonly string[], programs: string) {
   const api = await startRecordingApi(t, (response, { url }) => sendJson(response, statuses[url], {}));
   const common = { base_url: api.url, allow_private_addresses: true, outage: null, retry: { base_ms: 1 } };
   const linesFor = (upstream: string, ...paths: string[]) =>
@@ -32,7 +36,8 @@ async function runScript(t: Test, service: string, programs: string) {
     'word.ndjson': linesFor('word', '/good', 'rejected'),
   });
   const stage = new Stage(t, await createEmptyDatabase(t), { SLUICE_CONFIG: join(cwd, 'sluice.json') });
-  const { url } = await stage.add({ dist: service });
+  for (const dist of services) await stage.add({ dist });
+  const { url } = stage.replicas.at(-1)!;
   const results: unknown[] = [];
   const sluice = async (...args: string[]) => {
     const { code } = await startNode(t, [join(programs, 'main.js'), ...args], { cwd, env: { SLUICE_URL: url } }).ended;
@@ -67,9 +72,14 @@ t.test('the programs of 1.2.0 send the same calls and get the same exit codes', 
   const [old, now] = [dirname(releaseFile(release, 'dist/main.js')), builtFile('.')];
   let expected: Awaited<ReturnType<typeof runScript>>;
   await t.test('at 1.2.0', async (t) => {
-    expected = await runScript(t, old, old);
+    expected = await runScript(t, [old], old);
     t.equal(expected.calls.filter((call) => call === '/lost,,').length, 4, 'each of three retries repeats the doubt');
   });
-  await t.test('at this version', async (t) => t.strictSame(await runScript(t, now, old), expected));
-  await t.test('with the programs of this version', async (t) => t.strictSame(await runScript(t, now, now), expected));
+  await t.test('at this version', async (t) => t.strictSame(await runScript(t, [now], old), expected));
+  await t.test('with the programs of this version', async (t) =>
+    t.strictSame(await runScript(t, [now], now), expected),
+  );
+  await t.test('at 1.2.0 beside this version', async (t) =>
+    t.strictSame(await runScript(t, [now, old], old), expected),
+  );
 });

@@ -33,6 +33,7 @@ interface BuiltApp {
   parts: Parts;
   /** Requests without a response. */
   readonly open: Set<unknown>;
+  isClosed?: boolean;
 }
 
 /** In the slow tests, the overview gives up on the database after 2 s, which a busy machine can exceed. This clock waits a minute. */
@@ -66,11 +67,14 @@ export async function createTestApp(
     journal: new WorkJournal({ metrics, logger: testLogger('debug', log), clock: systemClock }),
     memory: new MemoryBudget(256 * 1_048_576, systemClock),
   };
-  const built = isShared ? takeSpare(parts) : { app: build({ ...parts, ...overrides }), parts, open: new Set() };
+  const built: BuiltApp = isShared
+    ? takeSpare(parts)
+    : { app: build({ ...parts, ...overrides }), parts, open: new Set() };
   const { app } = built;
   t.teardown(async () => {
     // A request that is still open must not reach the next test.
-    if (!isShared || built.open.size > 0 || app.server.listening || spares.has(database.pool)) return app.close();
+    const isIdle = built.open.size === 0 && !app.server.listening;
+    if (!isShared || !isIdle || built.isClosed || spares.has(database.pool)) return app.close();
     spares.set(database.pool, built);
   });
   await app.ready();
@@ -121,6 +125,9 @@ function buildShared(parts: Parts): BuiltApp {
   built.app = build(Object.fromEntries(Object.keys(parts).map((name) => [name, current(name)])));
   built.app.addHook('onRequest', async (request) => void built.open.add(request));
   built.app.addHook('onResponse', async (request) => void built.open.delete(request));
+  built.app.addHook('preClose', async () => {
+    built.isClosed = true;
+  });
   // A database that loses a connection gets no further test.
   const { pool } = parts.database;
   pool.once('remove', () => spares.get(pool) === built && spares.delete(pool) && built.app.close());

@@ -30,8 +30,8 @@ if (read(stamp) !== wanted) {
 function install() {
   process.stderr.write('Installing the packages of tools/. Later commands use them again.\n');
   // npm passes its options on to this command, so the options that would install elsewhere or less are turned off.
-  const options = '--prefix . --include=optional --global=false --dry-run=false --no-audit --no-fund';
-  const { status } = spawnSync(`npm ci ${options}`, {
+  const options = '--include=optional --global=false --location=project --dry-run=false --package-lock-only=false';
+  const { status } = spawnSync(`npm ci ${options} --prefix . --no-audit --no-fund`, {
     cwd: new URL('.', import.meta.url),
     shell: true,
     // The standard output belongs to the command that needs the tools.

@@ -48,6 +48,20 @@ t.test('the correction of a bad value does not wait for its turn', async (t) => 
   t.equal(await after(0, 200), 'b');
 });
 
+t.test('the correction of a bad value still waits for its Retry-After', async (t) => {
+  const store = await setup(t);
+  const { add, after, names, putLimit } = store;
+  await putLimit('quota', { limit: 10, per: 86_400, upstreams: ['api'] });
+  const record = { method: 'PUT', ordering_key: 'order', supersede: true };
+  await add(...items('a', record));
+  for (const seconds of [0, 100]) t.equal(await after(seconds, 500), 'a');
+  await passTime(store, 20_000_000);
+  t.same(await names(response(500, {}, { 'retry-after': '1800' })), ['a']);
+  await add(...items('b', record));
+  t.equal(await after(1700, 200), '');
+  t.equal(await after(200, 200), 'b');
+});
+
 for (const by_partition of [false, true]) {
   t.test(
     `an outage of ${by_partition ? 'an account' : 'the upstream'} holds back new jobs only after ten records`,

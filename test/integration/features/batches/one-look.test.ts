@@ -127,6 +127,17 @@ t.test('jobs behind a held job wait for a person, by ordering key and in a FIFO 
   t.strictSame(await s.waits(behind[0]!), [false]);
 });
 
+t.test('a job behind a running job keeps its batch from waiting for a person', async (t) => {
+  const s = await setup(t);
+  await s.putQueue('off', { paused: true });
+  await s.batch(update('a1'));
+  await s.claim();
+  const id = await s.batch(item('p', { queue: 'off' }), update('a2'));
+  t.strictSame(await s.waits(id), [false]);
+  await s.settle('a1', heldUnknown);
+  t.strictSame(await s.waits(id), [true]);
+});
+
 t.test('paused and stopped jobs wait for a person, unless one job of the batch is free', async (t) => {
   const s = await setup(t);
   await s.putQueue('off', { paused: true });

@@ -214,7 +214,8 @@ t.test('a second process on the same folder', async (t) => {
     const pid = serverPid(dataDir) ?? 0;
     await end(owner.child, 'SIGTERM');
     t.equal(owner.child.exitCode, 0);
-    t.notOk(isAlive(pid));
+    t.equal(serverPid(dataDir), undefined, 'the server has given up the folder');
+    await eventually('the server to be gone', () => !isAlive(pid));
     const next = await startOwner(t, dataDir);
     t.equal(next.error, undefined);
 

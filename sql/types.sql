@@ -327,7 +327,7 @@ create type fn.outcome as (
   outcome text,           -- null: no attempt is recorded
   charged text, status int, sent_after_ms float8, ended_after_ms float8, retry_after_ms float8, capped boolean,
   excerpt text, truncated boolean, sha256 text, error text,
-  code text,              -- AttemptCode (src/engine/decisions/outcome/settle.ts)
+  code text,              -- AttemptCode (src/engine/decisions/outcome/settlement.ts)
   message text,           -- the upstream's own message; null: the call succeeded
   rule int,               -- the rule of the upstream that decided
   counts_as_sent boolean, -- its Effect (src/engine/decisions/outcome/effect.ts) is not `none`

@@ -5,7 +5,7 @@
 
 import { mayActTwice, repeatRisk } from '../decisions/outcome/effect.ts';
 import { givesUp, overtimePauseMs } from '../decisions/outcome/give-up.ts';
-import type { SettledJob } from '../decisions/outcome/settle.ts';
+import type { SettledJob } from '../decisions/outcome/settlement.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 

@@ -15,7 +15,7 @@ import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/excerpt.
 import { type Reading, readAnswer } from '../../engine/decisions/outcome/meaning.ts';
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
 import { findFollowRule } from '../../engine/decisions/outcome/rules.ts';
-import type { AttemptCode } from '../../engine/decisions/outcome/settle.ts';
+import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import { messageOfAnswer } from '../../engine/decisions/outcome/upstream-message.ts';
 import { withEvents } from '../../engine/io/attempt/with-events.ts';

@@ -2,7 +2,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { AttemptCode } from '../../engine/decisions/outcome/settle.ts';
+import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import type { RetryableState } from './retry-jobs.ts';
 

@@ -1,7 +1,7 @@
 /** A stop that ends by itself: when one job tries again, and what its response means. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { exhausted } from '../../../src/engine/decisions/outcome/settle.ts';
+import { exhausted } from '../../../src/engine/decisions/outcome/settlement.ts';
 import { readStored } from '../../../src/engine/io/definitions/stored-definitions.ts';
 import { resumeLanesOfUpstream } from '../../../src/engine/io/jobs/stopped-lanes.ts';
 import { KnownUpstreams } from '../../../src/engine/worker/known-upstreams.ts';

@@ -11,7 +11,7 @@ import type { CallResult } from '../../model/jobs/outcome.ts';
 import { upstreamOfAccount } from '../credentials/upstream-of-account.ts';
 import { countedStatus, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
 import { findFollowRule } from '../outcome/rules.ts';
-import { type SettleContext, type Settlement, succeeded } from '../outcome/settle.ts';
+import { type SettleContext, type Settlement, succeeded } from '../outcome/settlement.ts';
 import { findAddress } from './address.ts';
 import { heldForOperation, nextPoll } from './pause.ts';
 

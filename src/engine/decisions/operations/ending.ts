@@ -4,7 +4,8 @@ import type { Ending } from '../../model/definitions/follow.ts';
 import { type ClaimedJob, type ClaimedPack, jobsOfCall } from '../../model/jobs/job.ts';
 import type { CallResult } from '../../model/jobs/outcome.ts';
 import { withRules } from '../outcome/rules.ts';
-import { decideSettlement, laterOrNow, type SettleContext, type Settlement, succeeded } from '../outcome/settle.ts';
+import { decideSettlement } from '../outcome/settle.ts';
+import { laterOrNow, type SettleContext, type Settlement, succeeded } from '../outcome/settlement.ts';
 import { decidePack, type JobDecision, type PackDecision } from '../packs/decide-pack.ts';
 import { onlyElementOf } from '../packs/pack-element.ts';
 

@@ -1,6 +1,6 @@
 /** Where a job goes while its operation has not ended. */
 import type { Follow } from '../../model/definitions/follow.ts';
-import type { Next } from '../outcome/settle.ts';
+import type { Next } from '../outcome/settlement.ts';
 
 /** An operation of an hour then costs about 40 polls. */
 const longestPauseMs = 300_000;

@@ -15,14 +15,14 @@ import { tryForMs } from '../outcome/give-up.ts';
 import { matchesLongBody } from '../outcome/long-body.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
 import { findRuling } from '../outcome/rules.ts';
+import { throttleOf } from '../outcome/settle.ts';
 import {
   type SettleContext,
   type SettledCall,
   type SettledJob,
   type Settlement,
   spendNothing,
-  throttleOf,
-} from '../outcome/settle.ts';
+} from '../outcome/settlement.ts';
 import { baseDigestOf } from './accept.ts';
 import { heldForOperation, nextPoll } from './pause.ts';
 

@@ -1,6 +1,6 @@
 /** Which calls count towards an outage of their upstream. Whether there is one is decided across all replicas, in src/engine/decisions/targets/outage.ts. */
 import { cancelledCode, missingSecretCode } from '../../model/jobs/outcome.ts';
-import type { SettledCall, Settlement } from './settle.ts';
+import type { SettledCall, Settlement } from './settlement.ts';
 
 /** Codes of calls that were not sent for reasons of our own: a drain, the definition, or the job. */
 const ownErrors: ReadonlySet<string> = new Set([

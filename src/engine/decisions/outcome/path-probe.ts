@@ -6,14 +6,8 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isWithdrawn } from '../../model/jobs/outcome.ts';
 import { readAnswer } from './meaning.ts';
 import { lacksResponse } from './outage.ts';
-import {
-  type SettleContext,
-  type SettledCall,
-  type SettledJob,
-  type Settlement,
-  spendNothing,
-  throttleOf,
-} from './settle.ts';
+import { throttleOf } from './settle.ts';
+import { type SettleContext, type SettledCall, type SettledJob, type Settlement, spendNothing } from './settlement.ts';
 
 export function decidePathProbe(
   job: SettledJob,

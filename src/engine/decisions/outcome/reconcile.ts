@@ -15,6 +15,7 @@ import { findLookup, findRecord, type JobLookup } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
 import { type Finding, findVerdict, notListed } from './reconcile-verdict.ts';
 import { backoffMs } from './retry-policy.ts';
+import { stoppedBy, throttleOf } from './settle.ts';
 import {
   exhausted,
   heldUnknown,
@@ -26,9 +27,7 @@ import {
   type SettledJob,
   type Settlement,
   spendNothing,
-  stoppedBy,
-  throttleOf,
-} from './settle.ts';
+} from './settlement.ts';
 
 /** With the default backoff, a slow search has one or two minutes to show the record. */
 const maxUnclearLookups = 10;

@@ -6,7 +6,7 @@
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import { hasTime } from './give-up.ts';
-import type { SettledJob, Settlement } from './settle.ts';
+import type { SettledJob, Settlement } from './settlement.ts';
 
 /** `repeat` and `end` spend a throttle instead of an attempt; `end`: it was the last one. `keep`: the settlement stays. */
 export type IfRefused = 'repeat' | 'end' | 'keep';

@@ -5,7 +5,7 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { type ClaimedJob, jobsOfCall } from '../../model/jobs/job.ts';
 import type { QuotaLeft } from './rate-headers.ts';
 import type { IfRefused } from './refusal.ts';
-import { type Settlement, spendNothing } from './settle.ts';
+import { type Settlement, spendNothing } from './settlement.ts';
 import type { Suspect } from './suspect.ts';
 import { upstreamMessage } from './upstream-message.ts';
 

@@ -7,7 +7,7 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import { mayReach } from '../credentials/upstream-of-account.ts';
-import { type Settlement, spendNothing } from './settle.ts';
+import { type Settlement, spendNothing } from './settlement.ts';
 
 /** Holds the job. The message does not tell whether another tenant has the account. null: the job may be sent. */
 export function refuseUnknownAccount(job: ClaimedJob, upstream: Upstream): Settlement | null {

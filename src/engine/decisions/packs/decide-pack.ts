@@ -14,18 +14,16 @@ import { type Effect, effectOfError, keyMayBeForgotten, mayActTwice } from '../o
 import { attemptsSpent } from '../outcome/give-up.ts';
 import { readAnswer } from '../outcome/meaning.ts';
 import { backoffMs } from '../outcome/retry-policy.ts';
+import { askInsteadOfHolding, decideDoubt, decideSettlement } from '../outcome/settle.ts';
+import type { InPack } from '../outcome/settle-row.ts';
 import {
-  askInsteadOfHolding,
-  decideDoubt,
-  decideSettlement,
   laterOrNow,
   type SettleContext,
   type SettledCall,
   type SettledJob,
   type Settlement,
   succeeded,
-} from '../outcome/settle.ts';
-import type { InPack } from '../outcome/settle-row.ts';
+} from '../outcome/settlement.ts';
 import { elementAnswer, withListRules } from './element-answer.ts';
 import { type Element, type PackResults, readResults } from './read-results.ts';
 import { asSplit, halfOf } from './riders.ts';

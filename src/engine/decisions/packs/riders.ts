@@ -2,8 +2,9 @@
  * The outcome of a pack is one row, which the worker and the controller treat as that of one call. The outcomes of its jobs are
  * nested in it. This file keeps them in step with that row, and gives them their last form.
  */
-import { heldUnknown, type Settlement } from '../outcome/settle.ts';
+
 import type { SettleRow } from '../outcome/settle-row.ts';
+import { heldUnknown, type Settlement } from '../outcome/settlement.ts';
 
 /** Changes the outcome of a call, and of each of its jobs. A job in doubt stays so, also if a refusal is blamed on it. */
 export function amend(call: { row: SettleRow }, change: (row: SettleRow) => SettleRow): void {

@@ -1,8 +1,8 @@
 /** Builds the row for the settle of a poll. `decisions/operations` has the decisions. */
 import { decideEnding, decidePackEnding } from '../../decisions/operations/ending.ts';
 import { decidePoll, findEnding } from '../../decisions/operations/poll.ts';
-import type { SettleContext } from '../../decisions/outcome/settle.ts';
 import { forAllJobs, type SettleRow } from '../../decisions/outcome/settle-row.ts';
+import type { SettleContext } from '../../decisions/outcome/settlement.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { type ClaimedJob, jobsOfCall } from '../../model/jobs/job.ts';
 import { responseToStore, toRow } from './attempt-row.ts';

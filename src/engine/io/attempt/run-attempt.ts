@@ -15,14 +15,9 @@ import { keptBytesOf } from '../../decisions/outcome/answer-body.ts';
 import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import { isEventStream } from '../../decisions/outcome/event-stream.ts';
 import { costsByUnit, readQuota } from '../../decisions/outcome/rate-headers.ts';
-import {
-  decideSettlement,
-  heldUnknown,
-  refuseLateResend,
-  type Settlement,
-  spendNothing,
-} from '../../decisions/outcome/settle.ts';
+import { decideSettlement, refuseLateResend } from '../../decisions/outcome/settle.ts';
 import { forAllJobs, type SettleRow } from '../../decisions/outcome/settle-row.ts';
+import { heldUnknown, type Settlement, spendNothing } from '../../decisions/outcome/settlement.ts';
 import { refuseUnknownAccount } from '../../decisions/outcome/unknown-account.ts';
 import { acceptPack, decidePack, isTooLateToRepeat } from '../../decisions/packs/decide-pack.ts';
 import { elementAnswer } from '../../decisions/packs/element-answer.ts';

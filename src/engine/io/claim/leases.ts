@@ -11,7 +11,7 @@ import { anyOf, inSeconds, orm } from '../../../db/orm.ts';
 import { programVersion } from '../../../db/program-version.ts';
 import { claimsAhead, runningJobs, workers } from '../../../db/schema.ts';
 import { version } from '../../../system/version.ts';
-import type { SettledJob } from '../../decisions/outcome/settle.ts';
+import type { SettledJob } from '../../decisions/outcome/settlement.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { StoredUpstream } from './claim-jobs.ts';
 

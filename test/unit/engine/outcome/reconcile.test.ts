@@ -1,13 +1,8 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
-import {
-  asksFirst,
-  decideSettlement,
-  type SettledCall,
-  type SettledJob,
-  type Settlement,
-} from '../../../../src/engine/decisions/outcome/settle.ts';
+import { asksFirst, decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
+import type { SettledCall, SettledJob, Settlement } from '../../../../src/engine/decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
 import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';
 import { isLegalTransition } from '../../../../src/engine/model/jobs/state-machine.ts';

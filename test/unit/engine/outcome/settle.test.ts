@@ -1,13 +1,8 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { keyMayBeForgotten, repeatRisk } from '../../../../src/engine/decisions/outcome/effect.ts';
-import {
-  decideSettlement,
-  refuseLateResend,
-  type SettledCall,
-  type SettledJob,
-  type Settlement,
-} from '../../../../src/engine/decisions/outcome/settle.ts';
+import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
+import type { SettledCall, SettledJob, Settlement } from '../../../../src/engine/decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
 import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';
 import { isLegalTransition } from '../../../../src/engine/model/jobs/state-machine.ts';

@@ -1,0 +1,70 @@
+/** When a job makes its next call after a failed one, or whether it ends instead. */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { type Effect, keyLeftMs, keyMayBeForgotten } from './effect.ts';
+import { attemptsSpent, givesUp, isTimeUp, overtimePauseMs, tryForMs } from './give-up.ts';
+import { findLookup } from './lookup.ts';
+import { backoffMs } from './retry-policy.ts';
+import { exhausted, heldUnknown, laterOrNow, type Next, type SettleContext, type SettledJob } from './settlement.ts';
+
+/** Where the job goes after a call that spent an attempt. @param usualMs the pause if it has attempts left */
+export function retryOrEnd(
+  job: SettledJob,
+  upstream: Upstream,
+  context: SettleContext,
+  effect: Effect,
+  usualMs: number | null,
+): Next {
+  const delayMs = pauseAfterAttempt(job, upstream, context, usualMs);
+  const nextInMs = (context.tookMs ?? 0) + (delayMs ?? 0);
+  if (givesUp(job, upstream, { spent: 1, nextInMs, mayHaveActed: effect !== 'none' })) return exhausted;
+  const key = { ...job, firstSentAgeMs: job.firstSentAgeMs ?? (effect === 'in_doubt' ? 0 : null) };
+  // With `reconcile`, a reconcile call comes before the next send.
+  if (upstream.reconcile === null && keyMayBeForgotten(key, upstream, delayMs ?? 0)) {
+    return afterForgottenKey(job, upstream, nextInMs);
+  }
+  const next = inTurn(key, upstream, context, delayMs);
+  return next.kind === 'scheduled' && attemptsSpent(job, upstream, 1) ? { ...next, isOvertime: true } : next;
+}
+
+/**
+ * After a call that spent an attempt. A job without attempts may wait for as long as it has been failing. Its last call comes so
+ * shortly before its time or its key ends that no usual pause fits after it.
+ */
+export function inTurn(
+  job: SettledJob,
+  upstream: Upstream,
+  { random01, tookMs = 0 }: SettleContext,
+  delayMs: number | null,
+): Next {
+  if (delayMs === null || !isOnlyTimeLeft(job, upstream)) return laterOrNow(delayMs);
+  const ageMs = (job.failingAgeMs ?? 0) + tookMs;
+  // A search makes the repeat safe, however old the key is.
+  const keyMs = upstream.reconcile === null && findLookup(job, upstream) === null ? keyLeftMs(job, upstream) : Infinity;
+  const leftMs = Math.min(tryForMs(job, upstream) - ageMs, keyMs - tookMs);
+  // Chance parts the jobs that have failed together, so that one of them finds a recovery early.
+  const longestMs = Math.round(Math.min(ageMs * (1 - random01 / 3), leftMs - delayMs / 2));
+  return { kind: 'scheduled', delayMs, reason: null, longestMs };
+}
+
+function isOnlyTimeLeft(job: SettledJob, upstream: Upstream): boolean {
+  return tryForMs(job, upstream) > 0 && attemptsSpent(job, upstream, 1);
+}
+
+export function pauseAfterAttempt(
+  job: SettledJob,
+  upstream: Upstream,
+  { random01, tookMs = 0 }: SettleContext,
+  usualMs: number | null,
+): number | null {
+  if (!isOnlyTimeLeft(job, upstream)) return usualMs;
+  return Math.max(usualMs ?? 0, overtimePauseMs((job.failingAgeMs ?? 0) + tookMs, random01));
+}
+
+export function backoff(job: SettledJob, upstream: Upstream, context: SettleContext): number {
+  return backoffMs(upstream.retry, job.attemptsUsed + 1, context.random01);
+}
+
+/** A job whose time is up would not be sent again anyway, so it needs no person. */
+export function afterForgottenKey(job: SettledJob, upstream: Upstream, inMs: number): Next {
+  return isTimeUp(job, upstream, inMs) ? exhausted : heldUnknown;
+}

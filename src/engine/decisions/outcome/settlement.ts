@@ -1,0 +1,167 @@
+/** What every step decides about its job: where the job goes, and what it has spent. Also the settlements that all steps share. */
+import type { ClaimedJob, EndedState, Ledger, NewOperation } from '../../model/jobs/job.ts';
+import type { CallResult, Charge, OutcomeClass } from '../../model/jobs/outcome.ts';
+import type { Effect } from './effect.ts';
+import type { JobRequest } from './lookup.ts';
+
+/** Where the job goes. */
+export type Next =
+  | {
+      readonly kind: 'done';
+      readonly state: EndedState;
+      readonly reason: string | null;
+      readonly evidence: 'response' | 'receipt' | 'reconciled' | null;
+    }
+  /** Ready at once, in its old position. */
+  | { readonly kind: 'ready' }
+  | {
+      readonly kind: 'scheduled';
+      /** It starts when the settlement is written. */
+      readonly delayMs: number;
+      readonly reason: string | null;
+      /** Only `for_s` keeps the job from failing. */
+      readonly isOvertime?: true;
+      /** If the quota is scarce, the job waits for its turn, up to this time (sql/settle/repeats.sql). */
+      readonly longestMs?: number;
+    }
+  | { readonly kind: 'held'; readonly reason: string }
+  /** No call of the lane would succeed, so the lane stops, and the job waits in it. Without `probeSeconds`, it waits for a person. */
+  | { readonly kind: 'stopped'; readonly probeSeconds?: number };
+
+/** A throttle, as the cooldown needs it. */
+export interface Throttle {
+  /** null: neither Retry-After nor the definition has a time, so the pause doubles with each throttle. */
+  readonly delayMs: number | null;
+  /** The value of the header; null: there was none. */
+  readonly header: string | null;
+}
+
+/**
+ * The result of a reconcile call. `applied`: the earlier call had its effect; `absent`: it had none; others: still unknown.
+ * Only a poll can find that its operation is `working` or has `ended`.
+ */
+export type ReconcileVerdict = 'applied' | 'absent' | 'throttled' | 'unclear' | 'working' | 'ended';
+
+/**
+ * `stop_probe`: the call was the probe of a stopped lane, so its refusal never counts against the job.
+ * `unavailable`: a rule says that the API is down, and has not handled the call.
+ * `judged_refusal`: a new judgement says that the API refused the call, although it holds the job.
+ * `not_applied`: the response to a pack says that the API has not applied the job's element.
+ * `unlisted`: the lists in the response to a pack have no element for the job, so the job has no answer.
+ * `accepted`: a `follow` rule has matched, so the response does not say what became of the work.
+ */
+export type AttemptCode = 'stop_probe' | 'unavailable' | 'judged_refusal' | 'not_applied' | 'unlisted' | 'accepted';
+
+export interface Settlement {
+  readonly next: Next;
+  /** null: no attempt is recorded. */
+  readonly outcome: OutcomeClass | null;
+  readonly charge: Charge;
+  readonly throttle: Throttle | null;
+  /** The rule of the upstream that decided, by its index in the list; null: a built-in one. */
+  readonly rule: number | null;
+  /** The wait that the response asked for, whether or not it was used; null: none that can be read. */
+  readonly retryAfterMs: number | null;
+  readonly retryAfterCapped: boolean;
+  /** A response came that was not a throttle, so after a cooldown, more calls may start. */
+  readonly answeredWithoutThrottle: boolean;
+  /** Of this call. */
+  readonly effect: Effect;
+  /** Whether the outcome of some call of the job is unknown from now on. */
+  readonly outcomeUnknown: boolean;
+  /** For a reconcile call: its result. Otherwise null. */
+  readonly reconciliation: ReconcileVerdict | null;
+  /** For a lookup or a poll: how the API took it. `refused`: with a throttle or a stop. */
+  readonly lookup?: 'answered' | 'refused' | 'failed';
+  /** The search brings the job no nearer to a hold. */
+  readonly isUncounted?: boolean;
+  /** The JSON text that a lookup has found. It is the job's answer. */
+  readonly record?: Buffer;
+  /** The new value in the job's ledger. Absent: as before. */
+  readonly asksFirst?: boolean;
+  /** The API has accepted the call, and does the work later. */
+  readonly operation?: NewOperation;
+  /** For the poll that has ended an operation: the outcome that the accepted call has from now on. */
+  readonly concludes?: OutcomeClass;
+  /** For a GET of `outage.probe_path`: its result. */
+  readonly pathProbe?: 'failed' | 'passed' | 'throttled';
+  /** What went wrong, in words and without secrets of the upstream; null: nothing. */
+  readonly error: string | null;
+  /** Stored with the attempt, for later decisions. They read this code, and not the words of `error`. */
+  readonly code?: AttemptCode;
+  /** The response is a 5xx, or counts as one. */
+  readonly serverError?: boolean;
+  /** A rule or `--expect` wants a person to look. */
+  readonly isHeldByRule?: boolean;
+  /** Why the response fails the `--expect` of a run. */
+  readonly unmet?: string;
+}
+
+/** What a decision needs of a job. */
+export type SettledJob = Ledger &
+  JobRequest &
+  Pick<ClaimedJob, 'maxAttempts' | 'timeoutMs' | 'keySource' | 'idempotencyKey' | 'supersede'>;
+
+/** How a call ended, or that its worker has lost the lease. The call was probably sent then. */
+export type SettledCall = CallResult | { readonly kind: 'lease_expired' };
+
+export interface SettleContext {
+  /** Uniform in [0, 1). */
+  readonly random01: number;
+  /** The time of day of this process, for an HTTP-date in a response without Date. */
+  readonly nowWallMs: number;
+  /** How long the call took. Default: 0. */
+  readonly tookMs?: number;
+}
+
+export const heldUnknown: Next = { kind: 'held', reason: 'outcome_unknown' };
+export const exhausted: Next = { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null };
+const done: Next = { kind: 'done', state: 'succeeded', reason: null, evidence: 'response' };
+
+/** @param error why the body is incomplete */
+export function succeeded(rule: number | null, error: string | null): Settlement {
+  return {
+    next: done,
+    outcome: 'success',
+    charge: 'attempt',
+    throttle: null,
+    rule,
+    retryAfterMs: null,
+    retryAfterCapped: false,
+    answeredWithoutThrottle: true,
+    effect: 'applied',
+    outcomeUnknown: false,
+    reconciliation: null,
+    error,
+  };
+}
+
+/** @param delayMs null: at once, in its position */
+export function laterOrNow(delayMs: number | null): Next {
+  return delayMs === null ? { kind: 'ready' } : { kind: 'scheduled', delayMs, reason: null };
+}
+
+/** The job returns to its position as if it had not been claimed. */
+export function spendNothing(job: Pick<Ledger, 'outcomeUnknown'>, error: string | null): Settlement {
+  return { ...withoutAnswer(job, 'not_sent', error), next: { kind: 'ready' }, outcome: null, charge: 'none' };
+}
+
+export function withoutAnswer(
+  job: Pick<Ledger, 'outcomeUnknown'>,
+  outcome: OutcomeClass,
+  error: string | null,
+): Omit<Settlement, 'next'> {
+  return {
+    outcome,
+    charge: 'attempt',
+    throttle: null,
+    rule: null,
+    retryAfterMs: null,
+    retryAfterCapped: false,
+    answeredWithoutThrottle: false,
+    effect: 'none',
+    outcomeUnknown: job.outcomeUnknown,
+    reconciliation: null,
+    error,
+  };
+}

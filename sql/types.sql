@@ -275,7 +275,7 @@ create type fn.leased as (
   job_id uuid, group_id int, epoch int, calls int, attempts_used int, throttles int, first_sent_at timestamptz,
   outcome_unknown boolean, reconcile_failures int, permit_ms float8, slot_wait_ms int, settle_from jsonb,
   prefetched boolean, counted boolean, admitted_at timestamptz, starts_at timestamptz, failing_since timestamptz,
-  probes_path boolean, pack jsonb, rides boolean
+  step text, pack jsonb, rides boolean
 );
 
 -- A claim in progress.

@@ -11,16 +11,17 @@ begin
   gone as (
     delete from sluice.ready_jobs x using pick where x.ctid = pick.at
     returning x.*, pick.permit_ms, pick.charges, pick.settle_from, pick.starts_at, pick.probes_path, pick.nth,
-              pick.pack, pick.pack_id, pick.pack_size, pick.rides, p_tracks and pick.rides is null as counted),
+              pick.pack, pick.pack_id, pick.pack_size, pick.rides, p_tracks and pick.rides is null as counted,
+              fn.step_of(x.job_id, x.rank, pick.probes_path, pick.pack_id, x.calls, x.outcome_unknown) as step),
   leased as (
     insert into sluice.running_jobs (
       job_id, lane_id, group_id, rank, seq, cost, expires_at, eligible_at, worker_id, admitted_at, charged, counted,
       claim_ahead, epoch, calls, attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures,
-      booked_for, failing_since, probes_path, pack_id, pack_size, rides)
+      booked_for, failing_since, step, probes_path, pack_id, pack_size, rides)
     select x.job_id, x.lane_id, p_group, x.rank, x.seq, x.cost, x.expires_at, x.eligible_at, p_worker, p_now,
            x.charges, x.counted, case when x.nth > p_starts then p_claim end, x.epoch + 1, x.calls,
            x.attempts_used, x.throttles, x.first_sent_at, x.outcome_unknown, x.reconcile_failures, x.starts_at,
-           x.failing_since, x.probes_path, x.pack_id, x.pack_size, x.rides
+           x.failing_since, x.step, x.probes_path, x.pack_id, x.pack_size, x.rides
       from gone x)
   select array_agg(fn.new_leased(
       job_id => x.job_id, group_id => p_group, epoch => x.epoch + 1, calls => x.calls,
@@ -28,7 +29,7 @@ begin
       outcome_unknown => x.outcome_unknown, reconcile_failures => x.reconcile_failures, permit_ms => x.permit_ms,
       slot_wait_ms => fn.wait_ms(x.eligible_at, coalesce(x.starts_at, p_now)), settle_from => x.settle_from,
       prefetched => x.nth > p_starts is true, counted => x.counted, admitted_at => p_now, starts_at => x.starts_at,
-      failing_since => x.failing_since, probes_path => x.probes_path, pack => fn.claimed_pack(x.pack), rides => x.rides
+      failing_since => x.failing_since, step => x.step, pack => fn.claimed_pack(x.pack), rides => x.rides
     ) order by x.nth)
     into leases from gone x;
   return leases;
@@ -76,7 +77,7 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
                 case when x.first_sent_at is not null
                      then fn.last_call(x.job_id, j.key_age_from, start.at) end as "lastCall",
                 j.asks_first as "asksFirst", fn.claimed_operation(j.operation, j.retried_at, start.at) as operation,
-                fn.age_ms(x.failing_since, start.at) as "failingAgeMs", x.probes_path as "probesPath",
+                fn.age_ms(x.failing_since, start.at) as "failingAgeMs", x.step,
                 x.reconcile_failures as "reconcileFailures", x.permit_ms as "permitMs", x.slot_wait_ms as "slotWaitMs",
                 x.settle_from as "settleFrom", x.group_id as "groupId",
                 fn.count_of(p_slots, x.group_id) as "groupSlots",

@@ -38,7 +38,7 @@ create function fn.ticket_rank() returns int language sql immutable as $$
   select 1000000
 $$;
 
--- No batch has this id. As `ticketBatchId` in src/engine/io/live/ticket.ts.
+-- No batch has this id.
 create function fn.ticket_batch() returns uuid language sql immutable as $$
   select '00000000-0000-0000-0000-000000000000'::uuid
 $$;

@@ -11,7 +11,6 @@ declare
   k_max_looks constant int := 20;
   v_now timestamptz;
   v_job uuid;
-  v_batch record;
   v_running sluice.running_jobs;
   v_waiting fn.waiting_job;
 begin
@@ -20,7 +19,7 @@ begin
   for nth in 1 .. k_max_looks loop
     return query select x.job_id, false, x.state from sluice.done_jobs x where x.job_id = v_job;
     if found then return; end if;
-    select x.upstream, x.key_age_from into v_batch from sluice.jobs x where x.id = v_job;
+    perform from sluice.jobs x where x.id = v_job;
     if not found then
       -- Retention deletes a job only after its end.
       return query select x.job_id, false, x.state from sluice.receipts x where x.job_id = v_job;
@@ -44,14 +43,7 @@ begin
 
   if v_running.job_id is not null then perform fn.block_during_call(v_running); end if;
   -- A question is not recorded as an attempt.
-  if v_running.pack_id is not null and (select j.operation from sluice.jobs j where j.id = v_job) is null
-     or v_running.job_id is not null and v_running.probes_path is not true
-     and not (select j.asks_first from sluice.jobs j where j.id = v_job) and not exists (
-       select 1 from sluice.upstreams u
-        where u.name = v_batch.upstream and jsonb_typeof(u.definition -> 'reconcile') = 'object'
-          and (v_waiting.outcome_unknown
-               or fn.key_age_start(v_waiting.job_id, v_waiting.first_sent_at, v_batch.key_age_from) + make_interval(secs => (u.definition ->>
-                   'key_ttl_s')::float8) < v_running.admitted_at)) then
+  if v_running.job_id is not null and fn.step_of_lease(v_running) in ('call', 'pack') then
     v_waiting.calls := v_waiting.calls + 1;
     insert into sluice.attempts (job_id, number, epoch, worker_id, outcome, charged, started_at, booked_for, ended_at, slot_wait_ms, error,
                                  pack_id, pack_size, rides)

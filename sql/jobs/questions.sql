@@ -1,4 +1,4 @@
--- What the database knows of the questions about a job (src/engine/decisions/requests/question.ts). A job with
+-- What the database knows of the questions about a job (steps.sql). A job with
 -- `asks_first` never makes its own call, so it costs 1 and joins no pack. A settle, a retry and a broken seal
 -- write that column.
 

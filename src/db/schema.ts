@@ -1013,7 +1013,9 @@ export const runningJobs = sluice.table(
     counted: boolean('counted').notNull().default(false),
     /** The claim that prefetched the job; while that has a row in `claims_ahead`, its call has not been started. */
     claimAhead: uuid('claim_ahead'),
-    /** true: the worker sends a GET of `outage.probe_path` in place of the job's call. */
+    /** What the lease is for (sql/jobs/steps.sql). null: a release up to 1.2.0 has made it. */
+    step: text('step'),
+    /** true: the step is `probe`. Release 1.2.0 reads this column. */
     probesPath: boolean('probes_path'),
     /** true: a person has cancelled the job during this call, so it is not repeated. */
     isCancelled: boolean('is_cancelled'),

@@ -5,6 +5,7 @@ import { type ClaimedJob, firstLedger, noCallOptions } from '../../src/engine/mo
 
 export function claimedJob(overrides: Partial<ClaimedJob> = {}): ClaimedJob {
   return {
+    step: 'call',
     jobId: '01890a5d-ac96-774b-bcce-b302099a8057',
     correlationId: null,
     batchId: '01890a5d-ac96-774b-bcce-b302099a8000',

@@ -208,6 +208,7 @@ async function addJobs(
 /** A settled success, with these fields instead. */
 export function settleRow(job: ClaimedJob, fields: Partial<SettleRow> = {}): SettleRow {
   return {
+    step: job.step,
     jobId: job.jobId,
     epoch: job.epoch,
     upstream: job.upstream,
@@ -233,7 +234,6 @@ export function settleRow(job: ClaimedJob, fields: Partial<SettleRow> = {}): Set
     outage: null,
     ifRefused: null,
     permitUnused: false,
-    reconciliation: null,
     costs: null,
     quota: null,
     ...fields,

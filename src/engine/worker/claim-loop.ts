@@ -12,7 +12,6 @@ import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type Claim, type ClaimRequest, claimJobs } from '../io/claim/claim-jobs.ts';
-import { isTicket } from '../io/live/ticket.ts';
 import { noTurn, turnAfter } from './beat.ts';
 import { nextWakeUpMs } from './next-wake-up.ts';
 
@@ -160,7 +159,7 @@ export class ClaimLoop {
     const needsSlot = claim.short || request.slots === 0;
     this.#wantsMore ||= claim.more || needsSlot;
     onClaim({ ...claim, ...started });
-    const starts = claim.jobs.filter((job) => !job.prefetched && !isTicket(job)).length;
+    const starts = claim.jobs.filter((job) => !job.prefetched && job.step !== 'live').length;
     this.#kept = claim.short && !claim.more ? request.slots - starts : 0;
     this.#turn = turnAfter(this.#turn, claim, started.startedAtMs);
     return nextWakeUpMs({

@@ -28,7 +28,6 @@ export type Phase =
   | 'ended';
 
 export interface ClaimedCall {
-  readonly kind: 'job' | 'live';
   readonly job: ClaimedJob;
   readonly lease: string;
   readonly target: string;
@@ -113,8 +112,8 @@ export class ClaimedCalls {
 
   get isDoubtBounded(): boolean {
     let [jobs, unsafe] = [0, 0];
-    for (const { kind, isUnsafe, job, phase } of this.#calls.values()) {
-      if (kind === 'job') jobs += 1;
+    for (const { isUnsafe, job, phase } of this.#calls.values()) {
+      if (job.step !== 'live') jobs += 1;
       if (isUnsafe && !(job.prefetched && phase === 'waiting')) unsafe += 1;
     }
     return unsafe <= this.#options.concurrency && jobs <= this.#options.concurrency + maxPrefetched;
@@ -128,7 +127,7 @@ export class ClaimedCalls {
     for (const call of calls) {
       this.#calls.set(call.lease, call);
       this.#options.memory.add(memoryOwner, bytesOf(call));
-      if (call.kind === 'live') this.#options.run(call);
+      if (call.job.step === 'live') this.#options.run(call);
       else if (call.job.prefetched) prefetched.push(call);
       else (call.isUnsafe ? unsafe : safe).push(call);
     }
@@ -169,7 +168,7 @@ export class ClaimedCalls {
   /** Frees the slot and the memory of a call that has ended. */
   remove(call: ClaimedCall): void {
     this.#forget(call);
-    if (call.kind === 'live') return;
+    if (call.job.step === 'live') return;
     this.#slots.ended(call);
     this.#options.onSlotFreed();
   }

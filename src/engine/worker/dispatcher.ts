@@ -10,7 +10,6 @@ import { returnUnstarted } from '../decisions/outcome/settle-row.ts';
 import type { ClaimMemory, ClaimRequest } from '../io/claim/claim-jobs.ts';
 import { heldJobs } from '../io/claim/leases.ts';
 import type { WorkJournal } from '../io/journal/work-journal.ts';
-import { isTicket } from '../io/live/ticket.ts';
 import type { Tickets } from '../io/live/tickets.ts';
 import { type ClaimedJob, jobsOfCall } from '../model/jobs/job.ts';
 import type { AnswerMemory } from './answer-memory.ts';
@@ -149,7 +148,7 @@ export class Dispatcher {
   /** The lease has expired. Ends the calls of jobs that other workers may have taken over. No other worker repeats a live call. */
   abortLostCalls(held: ReadonlyMap<string, number> | null): void {
     const { calls } = this.#parts;
-    for (const { kind, job, permit } of calls) if (kind === 'job' && held?.get(job.jobId) !== job.epoch) permit.abort();
+    for (const { job, permit } of calls) if (job.step !== 'live' && held?.get(job.jobId) !== job.epoch) permit.abort();
     calls.recall(({ phase }) => phase === 'booked');
   }
 
@@ -161,7 +160,8 @@ export class Dispatcher {
     for (const [jobId, epoch] of await heldJobs(database, workerId)) {
       if (known.has(leaseOf({ jobId, epoch }))) continue;
       calls.addUnknown(leaseOf({ jobId, epoch }));
-      settler.add(returnUnstarted({ jobId, epoch, upstream: '', outcomeUnknown: false }));
+      // The result of its claim was lost. Without a request, all steps end alike.
+      settler.add(returnUnstarted({ step: 'call', jobId, epoch, upstream: '', outcomeUnknown: false }));
     }
   }
 
@@ -198,11 +198,9 @@ export class Dispatcher {
     const upstreams = this.#parts.upstreams.read(claim.upstreams);
     const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
     return claim.jobs.map((job) => {
-      const kind = isTicket(job) ? 'live' : 'job';
       const upstream = upstreams.get(job.routedFrom ?? job.upstream);
       const permit = new Permit(job, admission);
       return {
-        kind,
         job,
         lease: leaseOf(job),
         target: targetOf(job, claim.partitioned),
@@ -211,7 +209,7 @@ export class Dispatcher {
         permit,
         goodUntilMs: startedAtMs + (job.permitMs ?? permit.bookedWaitMs + pace.unlimitedMs(job.groupId)),
         prefetchId: job.prefetched ? claim.prefetchId : null,
-        isUnsafe: kind === 'job' && upstream !== undefined && isUnsafeToRepeat(job, upstream, leaseSeconds),
+        isUnsafe: job.step !== 'live' && upstream !== undefined && isUnsafeToRepeat(job, upstream, leaseSeconds),
         phase: 'waiting',
       };
     });

@@ -8,18 +8,13 @@ import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import { groupBy } from '../../system/group-by.ts';
 import type { Logger } from '../../system/logger.ts';
-import { decidePoll } from '../decisions/operations/poll.ts';
-import { decideReconciliation } from '../decisions/outcome/reconcile.ts';
-import { asksFirst, decideSettlement } from '../decisions/outcome/settle.ts';
-import { noResponse, returnUnstarted, type SettleRow } from '../decisions/outcome/settle-row.ts';
-import type { SettleContext, Settlement } from '../decisions/outcome/settlement.ts';
-import { decidePack } from '../decisions/packs/decide-pack.ts';
-import { findOrphanedJobs, type OrphanedJob, sweepWorkers } from '../io/claim/leases.ts';
+import type { SettleRow } from '../decisions/outcome/settle-row.ts';
+import { lostLeaseRow } from '../io/attempt/lost-lease.ts';
+import { findOrphanedJobs, sweepWorkers } from '../io/claim/leases.ts';
 import { newSweepCursor, sweepStalls } from '../io/claim/sweep.ts';
 import type { Duty } from '../io/duties/duty-loop.ts';
 import type { WorkJournal } from '../io/journal/work-journal.ts';
 import { settleJobs } from '../io/settle/settle-jobs.ts';
-import type { Upstream } from '../model/definitions/definitions.ts';
 import { KnownUpstreams } from './known-upstreams.ts';
 import { sweepDuty } from './sweep-duty.ts';
 
@@ -98,7 +93,7 @@ export async function reap({
     const { workerId, upstream } = jobs[0]!;
     const rows = byWorker.get(workerId) ?? [];
     byWorker.set(workerId, rows);
-    rows.push(lostCall(jobs, upstreams.get(upstream)!, { random01: Math.random(), nowWallMs: clock.wallMs() }));
+    rows.push(lostLeaseRow(jobs, upstreams.get(upstream)!, { random01: Math.random(), nowWallMs: clock.wallMs() }));
   }
   let reaped = 0;
   for (const [workerId, rows] of byWorker) {
@@ -107,32 +102,4 @@ export async function reap({
     journal?.leasesExpired(rows.filter(({ jobId }) => settled.has(jobId)));
   }
   return reaped;
-}
-
-/** The outcome of a call whose worker has lost its lease. @param jobs several if it is a pack */
-function lostCall(jobs: readonly OrphanedJob[], upstream: Upstream, context: SettleContext): SettleRow {
-  const job = jobs[0]!;
-  const lost = { kind: 'lease_expired' } as const;
-  const rowOf = ({ jobId, epoch, isLive }: OrphanedJob, settlement: Settlement): SettleRow => ({
-    ...noResponse,
-    ...settlement,
-    jobId,
-    epoch,
-    isLive,
-    upstream: job.upstream,
-  });
-  // Of a pack, only the leader has the mark.
-  if (jobs.some(({ neverCalled }) => neverCalled))
-    return { ...returnUnstarted(job), jobRows: jobs.map(returnUnstarted) };
-  if (job.operation) {
-    const jobRows = jobs.map((each) => ({ ...rowOf(each, decidePoll(each, upstream, lost, context)), sentAfterMs: 0 }));
-    return { ...jobRows[0]!, jobRows };
-  }
-  if (job.inPack !== null) {
-    const decided = decidePack({ ...job.inPack, jobs }, upstream, lost, context);
-    return { ...rowOf(job, decided.call), jobRows: jobs.map((each, at) => rowOf(each, decided.jobs[at]!)) };
-  }
-  if (!asksFirst(job, upstream)) return rowOf(job, decideSettlement(job, upstream, lost, context));
-  // The worker may have sent the call. The outcome of an attempt says so, and a reconcile call needs a time.
-  return { ...rowOf(job, decideReconciliation(job, upstream, lost, context)), sentAfterMs: 0 };
 }

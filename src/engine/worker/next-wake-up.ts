@@ -1,6 +1,5 @@
 /** Decides how long a worker pauses after a claim. Pure. A notification or a free slot can end the pause early. */
 import type { Claim, ClaimRequest } from '../io/claim/claim-jobs.ts';
-import { isTicket } from '../io/live/ticket.ts';
 import type { BeatTurn } from './beat.ts';
 
 /** The pause if another claim holds the same rows: about as long as a claim takes. */
@@ -30,7 +29,7 @@ export function nextWakeUpMs(after: AfterClaim): number {
   // Calls that ended during the claim have not woken the loop, and no call may be left to wake it.
   if ((claim.short || request.slots === 0) && after.hasFreedSlot && canTake) return 0;
   const mayHaveMore = claim.more || (claim.short && claim.jobs.length > 0 && canTake);
-  if (mayHaveMore && (request.slots > 0 || claim.jobs.some(isTicket))) return 0;
+  if (mayHaveMore && (request.slots > 0 || claim.jobs.some(({ step }) => step === 'live'))) return 0;
   if (claim.busy) return (turn.isOnBeat ? busyOnBeatMs : busyMs) * (0.5 + random01);
   if (claim.nextInMs === null || (request.slots === 0 && request.tickets === undefined)) return pollMs;
   // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.

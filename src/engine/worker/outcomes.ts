@@ -5,6 +5,7 @@
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { bodyBytesOf, returnUnstarted, type SettleRow } from '../decisions/outcome/settle-row.ts';
+import { questionOf } from '../decisions/outcome/step-result.ts';
 import { jobRowsOf } from '../decisions/packs/riders.ts';
 import type { Reaction } from '../decisions/targets/controller.ts';
 import type { WorkJournal } from '../io/journal/work-journal.ts';
@@ -122,11 +123,11 @@ export class Outcomes {
   }
 
   /** Outcomes are written together if more will follow soon, unless other calls may depend on them. */
-  #mayWaitMs({ kind, job, permit }: ClaimedCall, row: SettleRow, isUrgent: boolean): number {
+  #mayWaitMs({ job, permit }: ClaimedCall, row: SettleRow, isUrgent: boolean): number {
     const { valve, calls, pace, settler } = this.#parts;
     const { next, costs, outage } = row;
     const isOpen = (valve?.maxJobs ?? Infinity) === Infinity;
-    if (kind !== 'job' || next.kind !== 'done' || costs !== null || outage !== null || !isOpen) return 0;
+    if (job.step === 'live' || next.kind !== 'done' || costs !== null || outage !== null || !isOpen) return 0;
     if (isUrgent) return job.counted && !stopsOthers(row) ? pace.gatherMs(job.groupId) : 0;
     if (permit.isBooked) return beatMs;
     const gatherMs = calls.unfinished >= gather.calls ? gather.ms : 0;
@@ -163,8 +164,9 @@ export class Outcomes {
         upstream: job.upstream,
         attempt: job.calls + 1,
         epoch: job.epoch,
+        step: row.step,
         outcome: row.outcome,
-        reconciliation: row.reconciliation,
+        reconciliation: questionOf(row)?.verdict ?? null,
         status: row.status,
         next: row.next,
         slot_wait_ms: Math.round(job.slotWaitMs),

@@ -26,7 +26,7 @@ export class SeenResponses {
       if (this.#acceptedAtMs.size >= maxTargets) this.#acceptedAtMs.clear();
       this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
     }
-    const isRefused = row.next.kind === 'stopped' || (row.isLive && row.outcome === 'rejected');
+    const isRefused = row.next.kind === 'stopped' || (row.step === 'live' && row.outcome === 'rejected');
     const hasFailed = row.ifRefused !== null || row.outage !== null || isRefused;
     const acceptedAtMs = hasFailed ? this.#acceptedAtMs.get(target) : undefined;
     return acceptedAtMs === undefined ? row : { ...row, acceptedAgoMs: this.#clock.monotonicMs() - acceptedAtMs };

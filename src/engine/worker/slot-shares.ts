@@ -76,11 +76,10 @@ export class SlotShares {
       if (this.#now(use).periods.some(({ slowLanes }) => slowLanes.size > 0)) hasSlowCalls.add(name);
     }
     for (const {
-      kind,
-      job: { upstream },
+      job: { step, upstream },
       permit,
     } of calls) {
-      if (kind === 'live' || nowMs - permit.startsAtMs < shortestSlowMs) continue;
+      if (step === 'live' || nowMs - permit.startsAtMs < shortestSlowMs) continue;
       const use = this.#uses.get(upstream);
       if (use !== undefined && nowMs - permit.startsAtMs >= slowFromMs(use)) hasSlowCalls.add(upstream);
     }
@@ -91,9 +90,9 @@ export class SlotShares {
     }
     const lanes: Shares['lanes'] = {};
     // The first job of a lane is its oldest.
-    for (const { kind, job, permit } of calls) {
+    for (const { job, permit } of calls) {
       const { laneId, groupId, upstream } = job;
-      if (kind === 'live') continue;
+      if (job.step === 'live') continue;
       if (prefetching.includes(groupId) && !Object.hasOwn(slow, upstream)) continue;
       const { jobs = 0, seconds = Math.max(0, nowMs - permit.startsAtMs) / 1000 } = lanes[laneId] ?? {};
       lanes[laneId] = { jobs: jobs + 1, seconds };

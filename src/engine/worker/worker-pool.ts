@@ -95,7 +95,7 @@ export class WorkerPool {
       clock,
       concurrency,
       memory: options.memory,
-      run: (call) => void (call.kind === 'job' ? jobRunner : liveRunner).run(call),
+      run: (call) => void (call.job.step === 'live' ? liveRunner : jobRunner).run(call),
       onUnstarted: (calls, late) => outcomes.unstarted(calls, late),
       onSlotFreed: () => this.#claims.slotFreed(),
     });

@@ -2,17 +2,23 @@
  * Says what Sluice does about a job whose call may have taken effect, and what a person can do. Pure.
  * It asks the functions that the worker asks, and proposes neither a retry nor a receipt before a look at the API's records.
  */
-import { isNeverRepeated, type RepeatRisk, repeatRisk } from '../../engine/decisions/outcome/effect.ts';
+import {
+  isNeverRepeated,
+  type RepeatedCall,
+  type RepeatRisk,
+  repeatRisk,
+} from '../../engine/decisions/outcome/effect.ts';
 import { findLookup, type JobRequest } from '../../engine/decisions/outcome/lookup.ts';
-import { type AskingJob, asksFirst } from '../../engine/decisions/outcome/settle.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+import type { Ledger } from '../../engine/model/jobs/job.ts';
 
-export interface SentJob extends JobRequest, AskingJob {
+export interface SentJob extends JobRequest, RepeatedCall, Pick<Ledger, 'outcomeUnknown'> {
+  /** What takes the place of its next call. */
+  readonly question: 'lookup' | 'poll' | null;
   /** What the last search since its last call has seen, if that left the doubt. */
   readonly seen: string | null;
   /** For a held job: neither a seal nor a new address keeps its retry from making a lookup. */
   readonly mayLookUp: boolean;
-  readonly hasOperation?: boolean;
   /** A poll has decided its last call, so no response was lost. */
   readonly operationEnded?: boolean | null | undefined;
 }
@@ -28,11 +34,11 @@ export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp' | '
 
 /** null: no call of the job is in doubt. */
 export function findDoubt(job: SentJob, reason: string | null, upstream: Upstream): Doubt | null {
-  if (job.hasOperation && reason !== 'upstream_changed') {
+  if (job.question === 'poll' && reason !== 'upstream_changed') {
     const { method, seen } = job;
     return { method, seen, search: 'poll', hasLookup: false, mayLookUp: false, risk: null, isRetryUnsafe: false };
   }
-  const asks = asksFirst(job, upstream);
+  const asks = job.question !== null;
   if (!asks && !job.outcomeUnknown && reason !== 'outcome_unknown') return null;
   const hasLookup = findLookup(job, upstream) !== null;
   const search = hasLookup ? 'lookup' : upstream.reconcile && 'reconcile call';

@@ -12,7 +12,13 @@ import { orm } from '../../db/orm.ts';
 import { readyJobs } from '../../db/schema.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import type { JobDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
-import { jobRows, reasonOfRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import {
+  jobRows,
+  outcomeUnknownOfRows,
+  reasonOfRows,
+  type StoredState,
+  stateOfRows,
+} from '../../engine/io/jobs/job-state.ts';
 import { readLaneObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { type WindowSize, windowSizeJson } from '../../engine/io/windows/account-sizes.ts';
 import { windowStateJson } from '../../engine/io/windows/read-rate-windows.ts';
@@ -75,12 +81,11 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
 
 async function readSentJob(client: TransactionClient, jobId: string): Promise<SentJob> {
   const [job] = await client.query<SentJob>(
-    `select job.method, job.path, job.body, job.body_is_text as "bodyIsText", job.supersede, job.asks_first as "asksFirst",
-            job.operation is not null as "hasOperation",
+    `select job.method, job.path, job.body, job.body_is_text as "bodyIsText", job.supersede,
+            ${fn}.question_of(job.id, false, ${outcomeUnknownOfRows}) as question,
             (select a.accepted_status is not null from sluice.attempts a
               where a.job_id = job.id order by a.number desc limit 1) as "operationEnded",
-            job.key_source as "keySource", job.idempotency_key as "idempotencyKey",
-            coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown) as "outcomeUnknown",
+            ${outcomeUnknownOfRows} as "outcomeUnknown",
             ${fn}.age_ms(
               ${fn}.key_age_start(job.id, coalesce(running.first_sent_at, parked.first_sent_at, ready.first_sent_at), job.key_age_from),
               ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",

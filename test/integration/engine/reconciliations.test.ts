@@ -25,27 +25,31 @@ const applied: Partial<SettleRow> = {
   ...asked,
   next: { kind: 'done', state: 'succeeded', reason: null, evidence: 'reconciled' },
   outcomeUnknown: false,
-  reconciliation: 'applied',
+  step: 'lookup',
+  verdict: 'applied',
 };
 const absent: Partial<SettleRow> = {
   ...asked,
   next: { kind: 'ready' },
   status: 404,
   outcomeUnknown: false,
-  reconciliation: 'absent',
+  step: 'lookup',
+  verdict: 'absent',
 };
 const unclear: Partial<SettleRow> = {
   ...asked,
   next: { kind: 'scheduled', delayMs: 60_000, reason: null },
   status: 500,
-  reconciliation: 'unclear',
+  step: 'lookup',
+  verdict: 'unclear',
   error: 'it answered 500',
 };
 const throttled: Partial<SettleRow> = {
   ...asked,
   next: { kind: 'ready' },
   status: 429,
-  reconciliation: 'throttled',
+  step: 'lookup',
+  verdict: 'throttled',
   answeredWithoutThrottle: false,
   throttle: { delayMs: 2000, header: '2' },
 };

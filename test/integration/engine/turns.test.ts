@@ -17,7 +17,7 @@ async function setup(t, upstream = {}, failure = refused) {
   }
   await allow(10);
   await store.add(...elements('a'));
-  for (const seconds of [0, 100, 20_000, 0]) await after(seconds);
+  for (const seconds of [0, 100, 20_000, 0, 0]) await after(seconds);
   return { ...store, after, allow };
 }
 

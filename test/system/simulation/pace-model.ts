@@ -143,7 +143,7 @@ function rowOf({ job, admittedMs, sentMs, endedMs, verdict }: Running, acceptedA
   return {
     ...noResponse,
     ...settlementOf(claimedJob(job.ledger), verdict!),
-    ...{ jobId: job.id, epoch: 1, upstream: 'api', laneId: 1, acceptedAgoMs },
+    ...{ step: 'call', jobId: job.id, epoch: 1, upstream: 'api', laneId: 1, acceptedAgoMs },
     sentAfterMs: sentMs - admittedMs,
     endedAfterMs: endedMs - admittedMs,
   } as SettleRow;

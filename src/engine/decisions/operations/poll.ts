@@ -1,5 +1,5 @@
 /**
- * Decides what a poll says about an operation. A poll is a question (`requests/question.ts`).
+ * Decides what a poll says about an operation.
  *
  * Invariants:
  * - Only a rule of `follow` ends an operation. Until then, the job is polled or held, and never sent or failed.
@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Ending, Follow } from '../../model/definitions/follow.ts';
 import { conditionsOf } from '../../model/definitions/rule.ts';
-import type { ClaimedJob, Operation } from '../../model/jobs/job.ts';
+import type { JobAt, Operation } from '../../model/jobs/job.ts';
 import { type CallResult, isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { tryForMs } from '../outcome/give-up.ts';
 import { matchesLongBody } from '../outcome/long-body.ts';
@@ -23,8 +23,11 @@ import {
   type Settlement,
   spendNothing,
 } from '../outcome/settlement.ts';
+import type { PollResult } from '../outcome/step-result.ts';
 import { baseDigestOf } from './accept.ts';
 import { heldForOperation, nextPoll } from './pause.ts';
+
+export type Polled = Settlement & PollResult;
 
 /** The rule that has begun the operation, as it is now. It may have moved, and its conditions or its `get` may have changed. */
 function followOf({ get, when }: Operation, { rules }: Upstream): Follow | undefined {
@@ -33,7 +36,8 @@ function followOf({ get, when }: Operation, { rules }: Upstream): Follow | undef
 }
 
 /** Holds a job whose operation cannot be followed any more. null: the poll may leave. */
-export function refusePoll(job: ClaimedJob, operation: Operation, upstream: Upstream): Settlement | null {
+export function refusePoll(job: JobAt<'poll'>, upstream: Upstream): Polled | null {
+  const { operation } = job;
   if (operation.base !== baseDigestOf(job, upstream)) {
     return { ...spendNothing(job, null), next: { kind: 'held', reason: 'upstream_changed' } };
   }
@@ -41,7 +45,7 @@ export function refusePoll(job: ClaimedJob, operation: Operation, upstream: Upst
   return operation.pack !== null && !job.pack ? withoutRule(job, 'entry of packs') : null;
 }
 
-function withoutRule(job: SettledJob, what = 'follow rule'): Settlement {
+function withoutRule(job: SettledJob, what = 'follow rule'): Polled {
   return { ...unclear(job, `the ${what} of its operation is gone`), next: heldForOperation };
 }
 
@@ -74,7 +78,7 @@ export function decidePoll(
   upstream: Upstream,
   result: SettledCall,
   { nowWallMs }: SettleContext,
-): Settlement {
+): Polled {
   const operation = job.operation!;
   const follow = followOf(operation, upstream);
   if (follow === undefined) return withoutRule(job);
@@ -90,23 +94,23 @@ export function decidePoll(
   const { answer, bodyError } = result;
   const { meaning, status, retryAfter } = readAnswer(answer, upstream, nowWallMs);
   const askedMs = requestedDelayMs(retryAfter) ?? requestedDelayMs(readRetryAfter(answer, upstream, nowWallMs));
-  const failed = {
+  const failed: Polled = {
     ...unclear(job, bodyError ?? `the poll was answered ${status}`),
     next: nextPoll(patient, operation.ageMs, askedMs),
   };
   if (meaning === 'throttle') {
-    return { ...failed, reconciliation: 'throttled', lookup: 'refused', throttle: throttleOf(retryAfter, upstream) };
+    return { ...failed, verdict: 'throttled', reception: 'refused', throttle: throttleOf(retryAfter, upstream) };
   }
   if (meaning === 'unavailable') return { ...failed, code: 'unavailable' };
   const answered = { ...failed, answeredWithoutThrottle: true };
-  if (meaning === 'stop') return { ...answered, lookup: 'refused' };
+  if (meaning === 'stop') return { ...answered, reception: 'refused' };
   if (status >= 500 || bodyError !== undefined) return answered;
   const next = nextPoll(follow, operation.ageMs, askedMs);
-  if (status > 299) return { ...answered, next, lookup: 'answered' };
+  if (status > 299) return { ...answered, next, reception: 'answered' };
   const error = next === heldForOperation ? 'no rule of follow has matched a poll within its for_s' : null;
-  return { ...answered, next, reconciliation: 'working', lookup: 'answered', error };
+  return { ...answered, next, verdict: 'working', reception: 'answered', error };
 }
 
-function unclear(job: SettledJob, error: string | null): Settlement {
-  return { ...spendNothing(job, error), reconciliation: 'unclear', lookup: 'failed' };
+function unclear(job: SettledJob, error: string | null): Polled {
+  return { ...spendNothing(job, error), verdict: 'unclear', reception: 'failed' };
 }

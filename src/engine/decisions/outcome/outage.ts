@@ -1,4 +1,5 @@
 /** Which calls count towards an outage of their upstream. Whether there is one is decided across all replicas, in src/engine/decisions/targets/outage.ts. */
+import type { Step } from '../../model/jobs/job.ts';
 import { cancelledCode, missingSecretCode } from '../../model/jobs/outcome.ts';
 import type { SettledCall, Settlement } from './settlement.ts';
 
@@ -13,13 +14,16 @@ const ownErrors: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether a call failed as calls do in an outage: with a 5xx that is no refusal of the job, an `unavailable`, a timeout or no connection. */
-export function failedAsInOutage(result: SettledCall, settlement: Settlement): boolean {
-  const { outcome, reconciliation, serverError, code, pathProbe } = settlement;
+export function failedAsInOutage(
+  result: SettledCall,
+  { outcome, verdict, serverError, code }: Settlement & { readonly verdict?: string },
+  step: Step,
+): boolean {
   // It says nothing about the job whose place it took.
-  if (pathProbe !== undefined) return false;
+  if (step === 'probe') return false;
   if (result.kind !== 'answered') return lacksResponse(result);
   if (code === 'unavailable') return true;
-  if (reconciliation !== null) return reconciliation === 'unclear' && result.answer.status >= 500;
+  if (step === 'lookup' || step === 'poll') return verdict === 'unclear' && result.answer.status >= 500;
   return outcome === 'timeout' || (serverError === true && (outcome === 'error' || outcome === 'unknown'));
 }
 

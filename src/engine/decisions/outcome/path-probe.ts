@@ -8,21 +8,21 @@ import { readAnswer } from './meaning.ts';
 import { lacksResponse } from './outage.ts';
 import { throttleOf } from './settle.ts';
 import { type SettleContext, type SettledCall, type SettledJob, type Settlement, spendNothing } from './settlement.ts';
+import type { ProbeResult } from './step-result.ts';
 
 export function decidePathProbe(
   job: SettledJob,
   upstream: Upstream,
   result: SettledCall,
   { nowWallMs }: SettleContext,
-): Settlement {
+): Settlement & ProbeResult {
   const returned = spendNothing(job, null);
   if (result.kind !== 'lease_expired' && isWithdrawn(result)) return returned;
   if (result.kind !== 'answered') {
     // If Sluice cannot even build the GET, the call of a job shows why.
-    return { ...returned, pathProbe: result.kind !== 'not_sent' || lacksResponse(result) ? 'failed' : 'passed' };
+    return { ...returned, verdict: result.kind !== 'not_sent' || lacksResponse(result) ? 'failed' : 'passed' };
   }
   const { meaning, status, retryAfter } = readAnswer(result.answer, upstream, nowWallMs);
-  if (meaning === 'throttle')
-    return { ...returned, pathProbe: 'throttled', throttle: throttleOf(retryAfter, upstream) };
-  return { ...returned, pathProbe: meaning === 'unavailable' || status >= 500 ? 'failed' : 'passed' };
+  if (meaning === 'throttle') return { ...returned, verdict: 'throttled', throttle: throttleOf(retryAfter, upstream) };
+  return { ...returned, verdict: meaning === 'unavailable' || status >= 500 ? 'failed' : 'passed' };
 }

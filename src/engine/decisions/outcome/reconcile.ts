@@ -1,6 +1,6 @@
 /**
  * Decides what the search for a job's record means for the job. An entry of `lookups` describes that search, or else `reconcile`,
- * its older form. The search is a question (`requests/question.ts`), so it takes the place of the job's own call.
+ * its older form. The search takes the place of the job's own call.
  *
  * Invariants:
  * - A search spends neither attempts nor throttles, and its refusal fails no job.
@@ -21,18 +21,22 @@ import {
   heldUnknown,
   laterOrNow,
   type Next,
-  type ReconcileVerdict,
   type SettleContext,
   type SettledCall,
   type SettledJob,
   type Settlement,
   spendNothing,
 } from './settlement.ts';
+import type { LookupResult } from './step-result.ts';
 
 /** With the default backoff, a slow search has one or two minutes to show the record. */
 const maxUnclearLookups = 10;
 /** A lookup that is throttled or refused for longer than this and `for_s` will not work without a person. */
 const longestRefusalMs = 86_400_000;
+
+/** `record`: the JSON text that a lookup has found. It is the job's answer. */
+export type Searched = Settlement & LookupResult & { readonly record?: Buffer };
+type Verdict = NonNullable<LookupResult['verdict']>;
 
 interface Search {
   readonly job: SettledJob;
@@ -44,7 +48,6 @@ interface Search {
 }
 
 /**
- * @param job as it was claimed; `asksFirst` is true for it
  * @param isBlind `reconcile` searches for a key that the job's request does not contain
  */
 export function decideReconciliation(
@@ -53,7 +56,7 @@ export function decideReconciliation(
   result: SettledCall,
   context: SettleContext,
   isBlind = false,
-): Settlement {
+): Searched {
   const search = { job, upstream, context, lookup: findLookup(job, upstream), isBlind };
   if (result.kind === 'answered') return decideAnswer(search, result.answer);
   if (result.kind === 'lease_expired') return afterFailure(search, backoff(search), 'the worker lost its lease');
@@ -64,7 +67,13 @@ export function decideReconciliation(
   return afterFailure(search, isAborted ? null : backoff(search), error);
 }
 
-function decideAnswer(search: Search, answer: UpstreamAnswer): Settlement {
+/** For a job whose search is gone from the definition. Its call is made only if it is safe, or a person has asked for it. */
+export function withoutSearch(job: SettledJob): Settlement {
+  const isHeld = job.asksFirst && !job.lastCall?.isRetried;
+  return { ...spendNothing(job, null), asksFirst: false, ...(isHeld && { next: heldUnknown }) };
+}
+
+function decideAnswer(search: Search, answer: UpstreamAnswer): Searched {
   const { upstream, context, lookup } = search;
   const reading = readAnswer(answer, upstream, context.nowWallMs);
   const { meaning, status } = reading;
@@ -83,7 +92,7 @@ function decideAnswer(search: Search, answer: UpstreamAnswer): Settlement {
   return {
     ...afterFinding(search, found, { seen, status, delayMs }),
     ...answered,
-    ...(lookup && { lookup: 'answered' }),
+    ...(lookup && { reception: 'answered' }),
   };
 }
 
@@ -105,7 +114,7 @@ function afterFinding(
   search: Search,
   found: Finding,
   { seen, status, delayMs }: { readonly seen: string; readonly status: number; readonly delayMs: number },
-): Settlement {
+): Searched {
   const { job, lookup, isBlind } = search;
   switch (found.verdict) {
     case 'applied': {
@@ -145,7 +154,7 @@ function endsRetry(search: Search, status: number): boolean {
 const blindText = ', but it searches for a key that the request does not contain; use lookups';
 
 /** The search works, but proves nothing. */
-function withoutEvidence(search: Search, delayMs: number, error: string): Settlement {
+function withoutEvidence(search: Search, delayMs: number, error: string): Searched {
   const { job, upstream, isBlind } = search;
   const { isRetried = false, isRepeatable = null } = job.lastCall ?? {};
   const isSafe = !job.asksFirst && (isRepeatable ?? repeatRisk(job, upstream) === null);
@@ -153,7 +162,7 @@ function withoutEvidence(search: Search, delayMs: number, error: string): Settle
   return isBlind ? { ...asked(search, 'unclear', error), next: heldUnknown } : askAgain(search, delayMs, error);
 }
 
-function sendAgain(search: Search, verdict: ReconcileVerdict, error: string | null): Settlement {
+function sendAgain(search: Search, verdict: Verdict, error: string | null): Searched {
   const { job, upstream } = search;
   // The earlier call may have spent the last attempt.
   const isOver = givesUp(job, upstream, { spent: 0, nextInMs: 0, mayHaveActed: true });
@@ -167,10 +176,10 @@ function sendAgain(search: Search, verdict: ReconcileVerdict, error: string | nu
 }
 
 /** A throttle or a stop. The credentials may only lack the right to read, so a lookup stops no lane, and waits by itself. */
-function afterRefusal(search: Search, { meaning, rule, status, retryAfter }: Reading, error: string): Settlement {
+function afterRefusal(search: Search, { meaning, rule, status, retryAfter }: Reading, error: string): Searched {
   const { job, upstream, context, lookup } = search;
   const isThrottle = meaning === 'throttle';
-  const refusal: Settlement = isThrottle
+  const refusal: Searched = isThrottle
     ? { ...asked(search, 'throttled', lookup && error), throttle: throttleOf(retryAfter, upstream) }
     : { ...asked(search, 'unclear', error), answeredWithoutThrottle: true, next: stoppedBy(upstream, rule) };
   if (lookup === null) {
@@ -180,11 +189,11 @@ function afterRefusal(search: Search, { meaning, rule, status, retryAfter }: Rea
   const isUncounted = ageMs(job) < longestRefusalMs || hasTime(job, upstream);
   const pauseMs = isThrottle ? overtimePauseMs(failingMs(job), context.random01) : growingPauseMs(search);
   const next = !isUncounted && askedTooOften(search) ? heldUnknown : laterOrNow(pauseMs);
-  return { ...refusal, next, isUncounted, lookup: 'refused' };
+  return { ...refusal, next, isUncounted, reception: 'refused' };
 }
 
 /** The search has failed as calls do in an outage, so `for_s` adds time. @param delayMs null: at once */
-function afterFailure(search: Search, delayMs: number | null, error: string | null): Settlement {
+function afterFailure(search: Search, delayMs: number | null, error: string | null): Searched {
   const { job, upstream, context, lookup } = search;
   const pauseMs = Math.max(
     delayMs ?? 0,
@@ -195,7 +204,7 @@ function afterFailure(search: Search, delayMs: number | null, error: string | nu
   return { ...asked(search, 'unclear', error), next: laterOrNow(pauseMs), isUncounted: true };
 }
 
-function askAgain(search: Search, delayMs: number | null, error: string | null): Settlement {
+function askAgain(search: Search, delayMs: number | null, error: string | null): Searched {
   return { ...asked(search, 'unclear', error), next: askedTooOften(search) ? heldUnknown : laterOrNow(delayMs) };
 }
 
@@ -224,6 +233,6 @@ function failingMs({ failingAgeMs }: SettledJob): number {
   return failingAgeMs ?? 0;
 }
 
-function asked({ job, lookup }: Search, reconciliation: ReconcileVerdict, error: string | null): Settlement {
-  return { ...spendNothing(job, error), reconciliation, ...(lookup && { lookup: 'failed' }) };
+function asked({ job, lookup }: Search, verdict: Verdict, error: string | null): Searched {
+  return { ...spendNothing(job, error), verdict, ...(lookup && { reception: 'failed' }) };
 }

@@ -6,6 +6,7 @@ import { type ClaimedJob, jobsOfCall } from '../../model/jobs/job.ts';
 import type { QuotaLeft } from './rate-headers.ts';
 import type { IfRefused } from './refusal.ts';
 import { type Settlement, spendNothing } from './settlement.ts';
+import type { StepResult } from './step-result.ts';
 import type { Suspect } from './suspect.ts';
 import { upstreamMessage } from './upstream-message.ts';
 
@@ -47,13 +48,14 @@ export interface InPack {
 }
 
 /** One ended call, and what was decided about it. Durations start before the claim query left. */
-export interface SettleRow extends Settlement {
+export type SettleRow = EndedLease & StepResult;
+
+interface EndedLease extends Settlement {
   readonly jobId: string;
   readonly epoch: number;
   readonly upstream: string;
   /** Absent: the outcome says nothing about the lane or its target. */
   readonly laneId?: number;
-  /** The HTTP status of the response, also for a reconcile call. */
   readonly status: number | null;
   readonly sentAfterMs: number | null;
   readonly endedAfterMs: number | null;
@@ -61,7 +63,7 @@ export interface SettleRow extends Settlement {
   readonly truncated: boolean;
   /** In hex. */
   readonly sha256: string | null;
-  /** null: there was no response, or it answered a reconcile call. */
+  /** null: there was no response, or none that the job keeps. */
   readonly response: ResponseToStore | null;
   /** The upstream's definition of an outage, if the call failed as calls do in an outage. */
   readonly outage: Upstream['outage'];
@@ -71,8 +73,6 @@ export interface SettleRow extends Settlement {
   readonly acceptedAgoMs?: number;
   /** Of the OAuth token of the call, if it had one. */
   readonly tokenVersion?: number;
-  /** It is the outcome of a live call, and ends no job. */
-  readonly isLive?: boolean;
   /** It is a call of `sluice run` without a service, for which a person waits. */
   readonly isOfRun?: boolean;
   /** The call surely never left, so the permit goes back to its windows. */
@@ -105,10 +105,18 @@ export const noResponse = {
 
 /** Returns a job to its position as if it had not been claimed. */
 export function returnUnstarted(
-  job: Pick<ClaimedJob, 'jobId' | 'epoch' | 'upstream' | 'outcomeUnknown' | 'pack'>,
+  job: Pick<ClaimedJob, 'step' | 'jobId' | 'epoch' | 'upstream' | 'outcomeUnknown' | 'pack'>,
 ): SettleRow {
-  const { jobId, epoch, upstream } = job;
-  return forAllJobs(job, { ...noResponse, ...spendNothing(job, null), jobId, epoch, upstream, permitUnused: true });
+  const { step, jobId, epoch, upstream } = job;
+  return forAllJobs(job, {
+    ...noResponse,
+    ...spendNothing(job, null),
+    step,
+    jobId,
+    epoch,
+    upstream,
+    permitUnused: true,
+  });
 }
 
 /** Gives each job of a pack the row of its leader if their own call was not made. */

@@ -105,26 +105,12 @@ function decideCall(job: SettledJob, upstream: Upstream, result: SettledCall, co
   }
 }
 
-/** For a claimed job without a question. Its key may have expired, or its lookup may be gone. null: the job may be sent. */
+/** Keeps back a call whose key the API may have forgotten. null: the job may be sent. */
 export function refuseLateResend(job: SettledJob, upstream: Upstream): Settlement | null {
-  if (job.asksFirst) {
-    return { ...spendNothing(job, null), asksFirst: false, ...(!job.lastCall?.isRetried && { next: heldUnknown }) };
-  }
   if (!keyMayBeForgotten(job, upstream) || isCallback(job)) return null;
   const next = afterForgottenKey(job, upstream, 0);
-  const canAsk = next === heldUnknown && findLookup(job, upstream) !== null;
+  const canAsk = upstream.reconcile !== null || (next === heldUnknown && findLookup(job, upstream) !== null);
   return { ...spendNothing(job, null), ...(canAsk ? { asksFirst: true } : { next }) };
-}
-
-export type AskingJob = Pick<
-  SettledJob,
-  'method' | 'asksFirst' | 'outcomeUnknown' | 'firstSentAgeMs' | 'supersede' | 'keySource' | 'idempotencyKey'
->;
-
-/** Whether a search for the job's record comes before its next call. `reconcile` also searches if a repeat would be safe. */
-export function asksFirst(job: AskingJob, upstream: Upstream): boolean {
-  if (job.asksFirst) return true;
-  return upstream.reconcile !== null && (job.outcomeUnknown || keyMayBeForgotten(job, upstream)) && !isCallback(job);
 }
 
 function decideAnswer(
@@ -255,7 +241,6 @@ function throttled(job: SettledJob, upstream: Upstream, { rule, retryAfter, stat
     answeredWithoutThrottle: false,
     effect: 'none',
     outcomeUnknown: job.outcomeUnknown,
-    reconciliation: null,
     error: null,
   };
 }

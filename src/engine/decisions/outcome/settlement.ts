@@ -37,12 +37,6 @@ export interface Throttle {
 }
 
 /**
- * The result of a reconcile call. `applied`: the earlier call had its effect; `absent`: it had none; others: still unknown.
- * Only a poll can find that its operation is `working` or has `ended`.
- */
-export type ReconcileVerdict = 'applied' | 'absent' | 'throttled' | 'unclear' | 'working' | 'ended';
-
-/**
  * `stop_probe`: the call was the probe of a stopped lane, so its refusal never counts against the job.
  * `unavailable`: a rule says that the API is down, and has not handled the call.
  * `judged_refusal`: a new judgement says that the API refused the call, although it holds the job.
@@ -69,22 +63,10 @@ export interface Settlement {
   readonly effect: Effect;
   /** Whether the outcome of some call of the job is unknown from now on. */
   readonly outcomeUnknown: boolean;
-  /** For a reconcile call: its result. Otherwise null. */
-  readonly reconciliation: ReconcileVerdict | null;
-  /** For a lookup or a poll: how the API took it. `refused`: with a throttle or a stop. */
-  readonly lookup?: 'answered' | 'refused' | 'failed';
-  /** The search brings the job no nearer to a hold. */
-  readonly isUncounted?: boolean;
-  /** The JSON text that a lookup has found. It is the job's answer. */
-  readonly record?: Buffer;
   /** The new value in the job's ledger. Absent: as before. */
   readonly asksFirst?: boolean;
   /** The API has accepted the call, and does the work later. */
   readonly operation?: NewOperation;
-  /** For the poll that has ended an operation: the outcome that the accepted call has from now on. */
-  readonly concludes?: OutcomeClass;
-  /** For a GET of `outage.probe_path`: its result. */
-  readonly pathProbe?: 'failed' | 'passed' | 'throttled';
   /** What went wrong, in words and without secrets of the upstream; null: nothing. */
   readonly error: string | null;
   /** Stored with the attempt, for later decisions. They read this code, and not the words of `error`. */
@@ -131,7 +113,6 @@ export function succeeded(rule: number | null, error: string | null): Settlement
     answeredWithoutThrottle: true,
     effect: 'applied',
     outcomeUnknown: false,
-    reconciliation: null,
     error,
   };
 }
@@ -161,7 +142,6 @@ export function withoutAnswer(
     answeredWithoutThrottle: false,
     effect: 'none',
     outcomeUnknown: job.outcomeUnknown,
-    reconciliation: null,
     error,
   };
 }

@@ -26,6 +26,6 @@ export function refuseUnknownAccount(job: ClaimedJob, upstream: Upstream): Settl
 
 function hold(job: ClaimedJob, error: string): Settlement {
   // The last attempt of a job with an operation must stay the accepted call.
-  const record = job.operation ? ({ reconciliation: 'unclear' } as const) : ({ outcome: 'not_sent' } as const);
-  return { ...spendNothing(job, error), ...record, next: { kind: 'held', reason: 'unknown_account' } };
+  const outcome = job.operation ? null : 'not_sent';
+  return { ...spendNothing(job, error), outcome, next: { kind: 'held', reason: 'unknown_account' } };
 }

@@ -6,6 +6,7 @@
  * that is older than all stored ones was therefore followed by a success.
  */
 import type { SettleRow } from '../outcome/settle-row.ts';
+import { questionOf } from '../outcome/step-result.ts';
 import type { Pace } from './pace-state.ts';
 import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 
@@ -23,7 +24,7 @@ export function isToBlame({ firstRefusals }: Call, kind: RefusalKind, unprovenFr
  * then some of those succeed. So since the job's last throttle, a job must have succeeded, and none that was throttled too.
  */
 export function isOwnThrottle({ memory }: Target, call: Call): boolean {
-  if (call.row.pathProbe !== undefined || !isToBlame(call, 'throttle', memory.unproven?.[0])) return false;
+  if (call.row.step === 'probe' || !isToBlame(call, 'throttle', memory.unproven?.[0])) return false;
   const { lastEndedMs } = call.firstRefusals!.throttle!;
   return lastEndedMs < (memory.throttledMs ?? Infinity) && lastEndedMs - 0.01 > (memory.recoveredMs ?? 0);
 }
@@ -100,14 +101,18 @@ export function findsApiDown(refusal: Pick<Refusal, 'status' | 'wasSent'>): bool
 }
 
 /** null: the call was not refused. */
-export function refusalKindOf({ throttle, outage, next, outcome, charge, lookup }: SettleRow): RefusalKind | null {
+export function refusalKindOf(row: SettleRow): RefusalKind | null {
+  const { throttle, outage, next, outcome, charge } = row;
   if (throttle !== null) return 'throttle';
-  if (next.kind === 'stopped' || lookup === 'refused' || (outcome === 'rejected' && charge === 'none')) return 'stop';
+  if (next.kind === 'stopped' || (outcome === 'rejected' && charge === 'none')) return 'stop';
+  if (questionOf(row)?.reception === 'refused') return 'stop';
   return outage === null ? null : 'failure';
 }
 
-export function isSuccess({ outcome, reconciliation, lookup }: SettleRow): boolean {
-  return outcome === 'success' || reconciliation === 'applied' || reconciliation === 'absent' || lookup === 'answered';
+export function isSuccess(row: SettleRow): boolean {
+  const question = questionOf(row);
+  if (question === null) return row.outcome === 'success';
+  return question.verdict === 'applied' || question.verdict === 'absent' || question.reception === 'answered';
 }
 
 /** A small batch has no later call. So a failure is dated back to its claim, and further if the job may have caused it. */

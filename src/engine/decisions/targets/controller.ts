@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { SettleRow } from '../outcome/settle-row.ts';
+import { countsAsQuestion } from '../outcome/step-result.ts';
 import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { forgetBlame, grow, throttle } from './cooldown.ts';
 import { excuse, fail, haveCallsFailed, notePathProbe, spendsInOutage, succeed } from './outage.ts';
@@ -84,8 +85,8 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     }
     if (row.answeredWithoutThrottle) forgetBlame(target, call);
     if (!current.has(call)) continue;
-    if (row.pathProbe !== undefined) notePathProbe(target, host, call);
-    const speaksFor = (level: Target) => row.lookup === undefined || !haveCallsFailed(level);
+    if (row.step === 'probe' && row.verdict !== undefined) notePathProbe(target, host, call, row.verdict);
+    const speaksFor = (level: Target) => !countsAsQuestion(row) || !haveCallsFailed(level);
     if (isSuccess(row)) {
       if (speaksFor(target)) noteSuccess(target, call);
       for (const level of [target, host].filter(speaksFor)) succeed(level, call);
@@ -98,7 +99,7 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
       // A live call is no probe of an outage. Only its success counts.
       for (const level of targets.over(lane)) {
         if (level.outage_since !== null && !speaksFor(level)) continue;
-        if (!row.isLive || level.reason !== 'outage' || (isSuccess(row) && level.outage_since === null))
+        if (row.step !== 'live' || level.reason !== 'outage' || (isSuccess(row) && level.outage_since === null))
           grow(level, call);
       }
     }
@@ -125,7 +126,7 @@ function isFollowed(calls: readonly Call[], nth: number): boolean {
       at > nth &&
       isSameTarget(call.lane) &&
       isSuccess(call.row) &&
-      !call.row.lookup &&
+      !countsAsQuestion(call.row) &&
       startOf(call) + surelyWorkedMs >= nowMs,
   );
 }
@@ -139,9 +140,9 @@ function reactInLanes(calls: readonly Call[]): Pick<Reaction, 'stops' | 'tokens'
     const key = `${lane.token?.upstream}/${lane.token?.partition_key}`;
     const token = row.tokenVersion === undefined ? null : (tokens.get(key) ?? (lane.token && { ...lane.token }));
     const stop = stops.get(lane) ?? null;
-    if (row.lookup !== undefined) stops.set(lane, afterLookup(stop, token, call));
+    if (countsAsQuestion(row)) stops.set(lane, afterLookup(stop, token, call));
     else if (refusalKindOf(row) !== 'stop') stops.set(lane, accept(stop, token, call, failed));
-    else if (!row.isLive) stops.set(lane, refuse(stop, token, call));
+    else if (row.step !== 'live') stops.set(lane, refuse(stop, token, call));
     else if (token !== null) refuseLiveCall(token, call);
     if (token !== null && !isDeepStrictEqual(token, lane.token)) tokens.set(key, token);
   }

@@ -40,7 +40,7 @@ export function throttle(target: Target, sharing: readonly Target[], call: Call)
   // A time without a header is the `cooldown_s` of the definition.
   if (isOwn && (delayMs === null || header === null)) return;
   const wasBlamed = forgetBlame(target, call);
-  if ((isOwn || wasBlamed) && row.next.kind !== 'done' && !row.isLive) rememberBlame(target, call);
+  if ((isOwn || wasBlamed) && row.next.kind !== 'done' && row.step !== 'live') rememberBlame(target, call);
   noteThrottle(target, call, isOwn);
   for (const each of [target, ...sharing]) {
     const { throttled = 0, answered = 0 } = (admittedMs < each.until && each.memory.wave) || {};

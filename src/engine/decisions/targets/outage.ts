@@ -8,6 +8,7 @@
  */
 import { usualOutageFailures } from '../../model/definitions/definitions.ts';
 import { longestPauseMs } from '../outcome/give-up.ts';
+import { countsAsQuestion, type ProbeResult } from '../outcome/step-result.ts';
 import { amend } from '../packs/riders.ts';
 import { blameForFailure, findsApiDown, isUnavailable, noteRefusal, refusalOf, surelyWorkedMs } from './blame.ts';
 import { backoffMs, close } from './cooldown.ts';
@@ -57,9 +58,9 @@ export function fail(target: Target, host: Target | null, call: Call, isFollowed
 }
 
 /** After a GET of `probe_path`. If it has passed, the next probe is a job. Every lane obeys its host, so each can probe for it. */
-export function notePathProbe(target: Target, host: Target, call: Call): void {
+export function notePathProbe(target: Target, host: Target, call: Call, verdict: ProbeResult['verdict']): void {
   for (const level of [target, host]) {
-    if (call.row.pathProbe === 'passed') level.memory.jobProbeMs = undefined;
+    if (verdict === 'passed') level.memory.jobProbeMs = undefined;
     else if (level.outage_since !== null && level.ramp === 1) pause(level, call, backoffMs);
   }
 }
@@ -123,7 +124,7 @@ export function succeed(level: Target, call: Call): void {
   if (level.outage_since !== null) return;
   const { isSmall } = level.memory;
   if (level.reason === 'outage') {
-    if (row.isLive || isSmall) level.until = Math.min(level.until, admittedMs);
+    if (row.step === 'live' || isSmall) level.until = Math.min(level.until, admittedMs);
     // Bad jobs with slow calls would fill the ramp.
     if (isSmall) level.ramp = null;
   }
@@ -190,7 +191,7 @@ function remember(level: Target, { row }: Call, own: Failure): void {
   const others = level.memory.failures?.filter(isOther) ?? [];
   // Jobs without blame are the evidence for a real outage, so they are forgotten last.
   others.sort((one, other) => Number(other.blame === 'sure') - Number(one.blame === 'sure'));
-  const isOfLookups = row.lookup !== undefined && !haveCallsFailed(level);
+  const isOfLookups = countsAsQuestion(row) && !haveCallsFailed(level);
   level.memory.failures = [...others.slice(-row.outage!.failures), isOfLookups ? { ...own, isOfLookups } : own];
   level.failed_job = own.jobId;
 }

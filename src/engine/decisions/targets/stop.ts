@@ -12,6 +12,7 @@
  */
 
 import { messageOfRow } from '../outcome/settle-row.ts';
+import { questionOf } from '../outcome/step-result.ts';
 import { amend } from '../packs/riders.ts';
 import { isSuccess, isToBlame, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { excuse } from './outage.ts';
@@ -131,7 +132,8 @@ export function accept(stop: Stop | null, token: Token | null, call: Call, faile
       (row.outcome === 'rejected' || row.outcome === 'error') &&
       (row.status ?? 500) < 500 &&
       row.outage === null);
-  const hasProbed = stop !== null && isProbe(stop, call) && (row.outcome ?? row.reconciliation) !== null;
+  const isRecorded = row.outcome !== null || questionOf(row)?.verdict !== undefined;
+  const hasProbed = stop !== null && isProbe(stop, call) && isRecorded;
   if (hasProbed && (!isAccepted || row.outcome === 'error')) excuse(call);
   if (hasProbed && !isAccepted) return postponeProbe(stop, call);
   if (!isAccepted || hasOldCredentials(token, call)) return stop;

@@ -8,11 +8,12 @@ import { failedAsInOutage, gaveUpEarly } from '../../decisions/outcome/outage.ts
 import { ifRefused } from '../../decisions/outcome/refusal.ts';
 import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { Settlement } from '../../decisions/outcome/settlement.ts';
+import type { ResultOf } from '../../decisions/outcome/step-result.ts';
 import { findSuspect } from '../../decisions/outcome/suspect.ts';
 import { messageOfAnswer } from '../../decisions/outcome/upstream-message.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
-import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { ClaimedJob, JobAt, Step } from '../../model/jobs/job.ts';
 import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { packBody } from '../settle/packed-body.ts';
 
@@ -27,17 +28,20 @@ export interface EndedCall {
 
 export const noCall: EndedCall = { result: null, response: null, endedAfterMs: null };
 
-export function toRow(
-  job: ClaimedJob,
+export function toRow<S extends Step>(
+  job: JobAt<S>,
   upstream: Upstream,
-  settlement: Settlement,
+  settlement: Settlement & ResultOf[S],
   { result, response, endedAfterMs, callMs = 0 }: EndedCall,
 ): SettleRow {
   const answer = result?.kind === 'answered' ? result.answer : null;
   const failed =
-    result !== null && failedAsInOutage(result, settlement) && !gaveUpEarly(job, upstream, settlement, callMs);
-  const { outcome, reconciliation, pathProbe } = settlement;
+    result !== null &&
+    failedAsInOutage(result, settlement, job.step) &&
+    !gaveUpEarly(job, upstream, settlement, callMs);
+  const { outcome } = settlement;
   const row: SettleRow = {
+    step: job.step,
     jobId: job.jobId,
     epoch: job.epoch,
     upstream: job.upstream,
@@ -49,12 +53,12 @@ export function toRow(
     truncated: answer?.truncated ?? false,
     sha256: answer?.sha256 ?? null,
     response,
-    // The response to a reconcile call or a probe contains no costs.
+    // The response to a question contains no costs.
     costs: answer === null || outcome === null ? null : costsInAnswer(job.settleFrom, answer),
     quota: null,
     outage: failed ? upstream.outage : null,
     ifRefused: ifRefused(job, upstream, settlement, answer?.status ?? null),
-    permitUnused: outcome === null && reconciliation === null && pathProbe === undefined,
+    permitUnused: outcome === null && !('verdict' in settlement),
     // Written out, because a spread takes longer than all the rest here.
     next: settlement.next,
     outcome,
@@ -66,13 +70,10 @@ export function toRow(
     answeredWithoutThrottle: settlement.answeredWithoutThrottle,
     effect: settlement.effect,
     outcomeUnknown: settlement.outcomeUnknown,
-    reconciliation,
     error: settlement.error,
   };
   if (outcome === 'success' && settlement.operation === undefined) return row;
-  const isOfRun = 'mayIgnoreKeys' in upstream;
-  const { record: _, ...decided } = settlement;
-  return { ...decided, ...row, ...(isOfRun && { isOfRun }) };
+  return { ...settlement, ...row, ...('mayIgnoreKeys' in upstream && { isOfRun: true }) };
 }
 
 /**

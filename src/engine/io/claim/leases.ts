@@ -77,11 +77,10 @@ export async function deregisterWorker(database: Database, workerId: string): Pr
 
 /** A job whose worker has lost its lease, with the facts that decide where it goes. */
 export type OrphanedJob = SettledJob &
-  Pick<ClaimedJob, 'jobId' | 'upstream'> & {
+  Pick<ClaimedJob, 'step' | 'jobId' | 'upstream'> & {
     readonly workerId: string;
-    /** The job waited for its slot, or lent it to the probe of a path. So its call was surely not made. */
+    /** The job waited for its slot, so its request has surely not left. */
     readonly neverCalled: boolean;
-    readonly isLive: boolean;
     readonly stored: StoredUpstream;
     /** null: its call is an ordinary one. */
     readonly inPack: { readonly id: string; readonly isSealed: boolean; readonly isRepeatable: boolean } | null;
@@ -91,7 +90,7 @@ export type OrphanedJob = SettledJob &
 export async function findOrphanedJobs(database: Database, limit: number): Promise<OrphanedJob[]> {
   return database.query<OrphanedJob>(
     `with orphan as materialized (
-       select r.* from sluice.running_jobs r left join sluice.workers w on w.id = r.worker_id
+       select r.*, ${fn}.step_of_lease(r) as its_step from sluice.running_jobs r left join sluice.workers w on w.id = r.worker_id
         where w.id is null or w.lease_expires_at < clock_timestamp()),
      first as materialized (select job_id, pack_id from orphan limit $1::int)
      select r.job_id as "jobId", r.epoch, r.worker_id as "workerId", j.upstream, j.method, r.calls,
@@ -100,13 +99,11 @@ export async function findOrphanedJobs(database: Database, limit: number): Promi
             ${fn}.age_ms(${fn}.key_age_start(r.job_id, r.first_sent_at, j.key_age_from), clock_timestamp()) as "firstSentAgeMs",
             ${fn}.age_ms(r.failing_since, clock_timestamp()) as "failingAgeMs",
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
-            -- A worker of 1.1.0 leaves asks_first set when its reconcile call ends the doubt.
-            j.asks_first and (r.outcome_unknown or u.definition ? 'lookups') as "asksFirst",
+            r.its_step as step, j.asks_first and r.its_step <> 'call' as "asksFirst",
             ${fn}.claimed_operation(j.operation, j.retried_at, clock_timestamp()) as operation,
             j.path, j.body_is_text as "bodyIsText",
             case when u.definition ? 'lookups' then j.body end as body,
-            exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) or r.probes_path is true as "neverCalled",
-            r.rank = ${fn}.ticket_rank() as "isLive",
+            exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) as "neverCalled",
             ${fn}.stored_upstream(u) as "stored",
             (select json_build_object('id', p.id, 'isSealed', j.sealed_pack = p.id is true, 'isRepeatable', p.is_repeatable)
                from sluice.packs p where p.id = r.pack_id) as "inPack"

@@ -129,10 +129,10 @@ export class WorkJournal {
 
   callEnded(job: ClaimedJob, row: SettleRow): void {
     const { metrics } = this.#options;
-    if (job.operation && !row.permitUnused) metrics.count('sluice_polls_total');
+    if (row.step === 'poll' && !row.permitUnused) metrics.count('sluice_polls_total');
     if (row.outcome !== null) {
       this.#countAttempt(row.upstream, row.outcome);
-      if (job.pack) {
+      if (row.step === 'pack') {
         const { length } = jobsOfCall(job);
         metrics.observe('sluice_pack_size', length, { upstream: row.upstream });
         this.calls.addPack(row.upstream, length);
@@ -145,7 +145,7 @@ export class WorkJournal {
     }
     // Such a refusal may only renew the token, and a live call stops no lane.
     if (row.tokenVersion !== undefined && row.next.kind === 'stopped') return;
-    if (row.isLive && refusalKindOf(row) === 'stop') return;
+    if (row.step === 'live' && refusalKindOf(row) === 'stop') return;
     const sign = signOf(row);
     if (sign !== null) this.#watch(job, row, sign);
   }
@@ -186,8 +186,8 @@ export class WorkJournal {
   /** Counts written outcomes. */
   settled(rows: readonly SettleRow[]): void {
     let succeeded = 0;
-    for (const { next, jobId, upstream, isLive } of rows) {
-      if (next.kind !== 'done' || isLive) continue;
+    for (const { next, jobId, upstream, step } of rows) {
+      if (next.kind !== 'done' || step === 'live') continue;
       if (next.evidence === 'reconciled') this.#options.metrics.count('sluice_jobs_reconciled_total');
       if (next.state === 'succeeded') succeeded += 1;
       else this.jobsEnded({ state: next.state, reason: next.reason, jobs: 1, job_ids: [jobId] }, upstream);

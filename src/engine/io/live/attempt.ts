@@ -13,7 +13,8 @@ import type { Costs } from '../../model/definitions/costs.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob, Method } from '../../model/jobs/job.ts';
 import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { type AttemptTerms, type LiveSteps, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
+import { type AttemptTerms, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
+import type { LiveCaller } from '../attempt/steps/live.ts';
 import { BodyQueue } from './body-queue.ts';
 import { type LiveExchange, type LiveFailure, type LiveRequest, type Respond, ResponseCut } from './exchange.ts';
 import { Relay } from './relay.ts';
@@ -86,26 +87,15 @@ async function makeCall(
     },
   };
   const timed = { ...upstreamOfAccount(upstream, job.account), idle_timeout_ms: maxSilenceMs(upstream) };
-  const steps: LiveSteps = {
-    build: (sources) => buildLiveRequest(request, job, timed, sources),
-    read: (sent) => (result = withEvents(sent, relay, options.signal.aborted)),
+  const caller: LiveCaller = {
+    build: (_, sources) => buildLiveRequest(request, job, timed, sources),
+    readEvents: (sent) => (result = withEvents(sent, relay, options.signal.aborted)),
   };
   // The method only names the span, and tells whether a repeat would be safe.
   const asJob = { ...job, method: request.method as Method };
-  const row = await runAttempt(asJob, forLiveCalls(upstream), options, deps, steps);
+  const row = await runAttempt(asJob, upstream, options, deps, caller);
   const cut = result?.kind === 'answered' && result.answer.ended === false ? result.answer : null;
   return { row: cut === null ? row : { ...row, costs: overruns(job, cut) }, relay, result };
-}
-
-/** The caller needs the whole body, and decides by itself what follows an error. */
-function forLiveCalls(upstream: Upstream): Upstream {
-  return {
-    ...upstream,
-    reconcile: null,
-    lookups: undefined,
-    on_unknown: 'resend',
-    answers: { ...upstream.answers, keep: 'full' },
-  };
 }
 
 function withEvents(sent: CallResult, relay: Relay | undefined, isAborted: boolean): CallResult {

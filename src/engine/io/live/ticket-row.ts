@@ -7,7 +7,6 @@ import { rejected } from '../../decisions/targets/stop.ts';
 export function rowOfTicket(row: SettleRow): SettleRow {
   return {
     ...row,
-    isLive: true,
     excerpt: null,
     sha256: null,
     response: null,

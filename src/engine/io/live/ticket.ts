@@ -55,10 +55,3 @@ export type Refusal =
       readonly cause: string;
     }
   | { readonly kind: 'too_costly' | 'no_gateway'; readonly cause: string };
-
-/** As `fn.ticket_batch`. */
-const ticketBatchId = '00000000-0000-0000-0000-000000000000';
-
-export function isTicket({ batchId }: Pick<ClaimedJob, 'batchId'>): boolean {
-  return batchId === ticketBatchId;
-}

@@ -11,6 +11,7 @@ import { recordWriter } from '../../../db/record-literal.ts';
 import { codeOf } from '../../../system/error-code.ts';
 import { asAscii, storableJson, untranslatableCharacter, withoutNul } from '../../../system/storable-text.ts';
 import { bodyBytesOf, messageOfRow, type SettleRow } from '../../decisions/outcome/settle-row.ts';
+import { conclusionOf, countsAsQuestion, questionOf } from '../../decisions/outcome/step-result.ts';
 import { jobRowsOf } from '../../decisions/packs/riders.ts';
 import { refusalKindOf } from '../../decisions/targets/blame.ts';
 import { type Reaction, react } from '../../decisions/targets/controller.ts';
@@ -139,7 +140,7 @@ function requestOf(
     if (row.quota !== null) quota = Math.min(quota ?? Infinity, slotsToOverrun(row.quota));
     hasTokens ||= row.tokenVersion !== undefined;
   }
-  const hasOperations = rows.some(({ operation, concludes }) => operation ?? concludes);
+  const hasOperations = rows.some((row) => row.operation ?? conclusionOf(row));
   return { workerId, onlyExpired, lanes: [...lanes], refused, quota, hasTokens, hasOperations };
 }
 
@@ -197,6 +198,12 @@ function outcomeArrays(rows: readonly SettleRow[], bodies: Buffer[]): unknown[] 
   ];
 }
 
+/** What the API says to a question is not about the job, unless it ends the job's operation. */
+function hasMessage(row: SettleRow): boolean {
+  const outcome = conclusionOf(row) ?? row.outcome;
+  return outcome === null ? !countsAsQuestion(row) : outcome !== 'success';
+}
+
 /** For a field that `outcomeArrays` sends by itself. */
 const inOwnArray = () => null;
 
@@ -223,17 +230,16 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   sha256: inOwnArray,
   error: (row) => row.error,
   code: (row) => row.code ?? null,
-  message: (row) =>
-    (row.concludes ?? row.outcome) === 'success' || (row.lookup && !row.concludes) ? null : messageOfRow(row),
+  message: (row) => (hasMessage(row) ? messageOfRow(row) : null),
   rule: (row) => row.rule,
   counts_as_sent: (row) => row.effect !== 'none',
   unknown: (row) => row.outcomeUnknown,
   unused: (row) => row.permitUnused,
-  verdict: (row) => row.reconciliation,
-  is_uncounted: (row) => row.isUncounted ?? null,
+  verdict: (row) => questionOf(row)?.verdict ?? null,
+  is_uncounted: (row) => (row.step === 'lookup' && row.isUncounted) || null,
   has_answer: (row) => row.response !== null,
   operation: ({ operation }) => (operation ? JSON.stringify(operation) : null),
-  concludes: (row) => row.concludes ?? null,
+  concludes: (row) => conclusionOf(row) ?? null,
   asks_first: (row) => row.asksFirst ?? null,
   costs: ({ costs }) => costs && JSON.stringify(costs),
   content_type: ({ response }) => response?.contentType ?? null,

@@ -125,14 +125,29 @@ export interface ClaimedPack {
   readonly isSealed: boolean;
   /** By rate limit; null: it has only one job, or no limit applies. */
   readonly costs: Costs | null;
-  /** The other jobs, in the order of their elements. */
+  /** The other jobs, in the order of their elements. They have the leader's step, but no `pack`. */
   readonly riders: readonly ClaimedJob[];
   /** For a poll: the jobs as they were sent. Only a job that takes no part in the poll has its body here, unless it is erased. */
   readonly members?: readonly Pick<ClaimedJob, 'jobId' | 'body'>[] | null;
 }
 
-/** A job that is leased to this process, with its request. */
-export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
+/** What a lease is for. The claim decides it (sql/jobs/steps.sql), and `io/attempt/steps` has a module for each. */
+export type Step = ClaimedJob['step'];
+
+/** A job that is leased to this process, with what its step needs. */
+export type ClaimedJob = LeasedJob &
+  (
+    | { readonly step: 'call'; readonly pack?: null }
+    | { readonly step: 'pack'; readonly pack: ClaimedPack }
+    | { readonly step: 'poll'; readonly operation: Operation; readonly pack?: ClaimedPack | null }
+    | { readonly step: 'lookup'; readonly pack?: null }
+    | { readonly step: 'probe'; readonly pack?: null }
+    | { readonly step: 'live'; readonly pack?: null }
+  );
+
+export type JobAt<S extends Step> = ClaimedJob & { readonly step: S };
+
+export interface LeasedJob extends Ledger, BodyKind, CallOptions {
   readonly jobId: string;
   readonly batchId: string;
   readonly correlationId: string | null;
@@ -171,12 +186,8 @@ export interface ClaimedJob extends Ledger, BodyKind, CallOptions {
   readonly prefetched: boolean;
   /** Its call counts as in flight, so other jobs may have to wait until its outcome is written. */
   readonly counted: boolean;
-  /** A GET of `outage.probe_path` takes the place of its call. */
-  readonly probesPath?: boolean | null;
   /** It has an ordering key, so the next job of that key waits until its outcome is written. */
   readonly isOrdered?: boolean;
-  /** Absent or null: its call is an ordinary one, or it rides in the pack of another job. */
-  readonly pack?: ClaimedPack | null;
   /** It has or had an account, so the upstream's address and credentials are no substitute. */
   readonly needsAccount?: boolean | null;
   /** The account that its partition key names, which may be that of another tenant. */

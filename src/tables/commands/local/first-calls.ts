@@ -5,7 +5,9 @@
  * A call that begins an operation is in flight until that has ended. It gives its room back whenever its poll is due. The poll then
  * takes that room, because it goes before the new calls of its lane.
  */
+
 import { messageOfRow, type SettleRow } from '../../../engine/decisions/outcome/settle-row.ts';
+import { conclusionOf } from '../../../engine/decisions/outcome/step-result.ts';
 import type { Valve } from '../../../engine/worker/outcomes.ts';
 import type { Clock } from '../../../system/clock.ts';
 
@@ -55,7 +57,7 @@ export class FirstCalls implements Valve {
     const pauses = rows.flatMap((row) => pauseBeforePoll(row) ?? []);
     const calls = rows.filter((row) => pauseBeforePoll(row) === null && isResult(row));
     if (calls.length + pauses.length === 0) return;
-    if (this.#options.keepGoing || calls.some(({ concludes, outcome }) => (concludes ?? outcome) === 'success')) {
+    if (this.#options.keepGoing || calls.some((row) => (conclusionOf(row) ?? row.outcome) === 'success')) {
       this.maxJobs = Infinity;
       this.end();
       return;
@@ -89,7 +91,9 @@ function pauseBeforePoll({ next }: SettleRow): number | null {
   return next.kind === 'scheduled' && next.reason === 'following' ? next.delayMs : null;
 }
 
-function isResult({ concludes, outcome, next, inPack }: SettleRow): boolean {
+function isResult(row: SettleRow): boolean {
+  const { outcome, next, inPack } = row;
+  const concludes = conclusionOf(row);
   if (next.kind === 'held' && next.reason === 'operation_unknown') return true;
   // Such a pack is from an earlier run, and one bad row can fail all its jobs.
   if (concludes !== undefined && (inPack?.size ?? 1) > 1) return concludes === 'success';

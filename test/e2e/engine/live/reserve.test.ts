@@ -4,7 +4,6 @@ import { v7 as newId } from 'uuid';
 import { fn } from '../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { repairJobLimits } from '../../../../src/engine/io/definitions/repair-job-limits.ts';
-import { isTicket } from '../../../../src/engine/io/live/ticket.ts';
 import { postTickets } from '../../../../src/engine/io/live/ticket-store.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { useClaims } from '../../../support/claims.ts';
@@ -37,7 +36,7 @@ async function setup(t: Test, limit: object) {
       const started: [number, number] = [0, 0];
       for (let idle = 0; idle < 2; ) {
         const claim = await claimJobs(database, { workerId, slots: 100, tickets: () => tickets });
-        for (const job of claim.jobs) started[isTicket(job) ? 1 : 0] += 1;
+        for (const job of claim.jobs) started[job.step === 'live' ? 1 : 0] += 1;
         idle = claim.jobs.length === 0 ? idle + 1 : 0;
       }
       return started;

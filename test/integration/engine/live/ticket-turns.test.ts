@@ -4,7 +4,6 @@ import { v7 as newId } from 'uuid';
 import { fn } from '../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
-import { isTicket } from '../../../../src/engine/io/live/ticket.ts';
 import { postTickets } from '../../../../src/engine/io/live/ticket-store.ts';
 import { reap } from '../../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
@@ -52,7 +51,7 @@ async function setup(t: Test, limit: object, upstream: object = {}) {
       for (let idle = 0; idle < 2; ) {
         const jobs = [...(await claim(other, 100)), ...(await claim(store.workerId, 100, tickets))];
         for (const job of jobs) {
-          const name = isTicket(job) ? 'live' : job.tenant;
+          const name = job.step === 'live' ? 'live' : job.tenant;
           counts[name] = (counts[name] ?? 0) + 1;
         }
         idle = jobs.length === 0 ? idle + 1 : 0;

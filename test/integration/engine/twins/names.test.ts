@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { isTicket } from '../../../../src/engine/io/live/ticket.ts';
 import { callbackKeyPrefix, isCallback } from '../../../../src/engine/model/jobs/callback.ts';
 import { isJobLimit, jobLimitName, parentLimit } from '../../../../src/system/job-limit.ts';
 import { createTestDatabase } from '../../../support/database.ts';
@@ -32,6 +31,4 @@ t.test('both recognise the same callbacks, job limits and tickets', async (t) =>
     },
   );
   await t.resolves(fc.assert(property, { seed, numRuns: 60 }));
-  const [ticket] = await database.query(`select ${fn}.ticket_batch() as "batchId"`);
-  t.ok(isTicket(ticket));
 });

@@ -333,7 +333,7 @@ t.test('the audit counts questions about lost calls too, but for those that neve
   await store.putLimit('all', { limit: 100, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 3 });
   const { jobs } = await store.claim(3);
-  const asked = { next: { kind: 'ready' }, outcome: null, charge: 'none', reconciliation: 'unclear' } as const;
+  const asked = { next: { kind: 'ready' }, outcome: null, charge: 'none', step: 'lookup', verdict: 'unclear' } as const;
   await store.settle(jobs.slice(0, 1));
   await store.settle(jobs.slice(1, 2), asked);
   await store.settle(jobs.slice(2), { ...asked, sentAfterMs: null, status: null });

@@ -27,7 +27,8 @@ const applied: Partial<SettleRow> = {
   outcome: null,
   charge: 'none',
   status: 200,
-  reconciliation: 'applied',
+  step: 'lookup',
+  verdict: 'applied',
   effect: 'none',
 };
 const exhausted: Partial<SettleRow> = {

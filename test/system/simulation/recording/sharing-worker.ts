@@ -67,7 +67,7 @@ export class SharingWorker extends Worker {
       prefetch: this.#prefetchOf(groupId),
     }));
     const calls = [...this.held].map(
-      (job) => ({ kind: 'job', job, permit: { startsAtMs: this.#startsAtMs.get(job)! } }) as ClaimedCall,
+      (job) => ({ job, permit: { startsAtMs: this.#startsAtMs.get(job)! } }) as ClaimedCall,
     );
     return {
       ...super.request(),

@@ -36,7 +36,7 @@ export function rowOf(
     quota,
     sentAfterMs: result.kind === 'not_sent' ? null : sentAfterMs,
     endedAfterMs,
-    outage: failedAsInOutage(result, settlement) ? upstream.outage : null,
+    outage: failedAsInOutage(result, settlement, job.step) ? upstream.outage : null,
     ifRefused: ifRefused(job, upstream, settlement, status),
   });
 }

@@ -190,7 +190,7 @@ export class TargetWorld {
   async #giveBack({ worker, claimed }: Departure, call: Call): Promise<void> {
     const { job } = call;
     this.fleet.note(`${job.name} is recalled`);
-    await this.#store.settle([claimed], { ...recalled, ...(job.of.live && { isLive: true }) }, worker.id);
+    await this.#store.settle([claimed], recalled, worker.id);
     if (job.of.live) job.end = { state: 'refused', atMs: this.fleet.nowMs };
     this.#history.running.delete(call);
     worker.release(claimed);

@@ -71,7 +71,7 @@ export async function setupExchange(t: Test, { definition, job, request }: Optio
     readSecret: (name) => (name === 'KEY' ? secret : undefined),
   });
   const attempt = (terms: Partial<AttemptTerms> = {}) =>
-    exchange.attempt(claimedJob(job), api, {
+    exchange.attempt(claimedJob({ step: 'live', ...job }), api, {
       mayStillSend: () => true,
       startedAtMs: clock.monotonicMs(),
       signal: caller,

@@ -106,9 +106,9 @@ t.test('reconcile calls go on while the API is down and the job has time', async
 
 t.test('the probe of a path passes with any response that does not say that the API is down', async (t) => {
   const probe = (result: CallResult, definition = {}) => {
-    const { pathProbe, next, outcome, charge } = decidePathProbe(claimedJob(), upstream(definition), result, context);
+    const { verdict, next, outcome, charge } = decidePathProbe(claimedJob(), upstream(definition), result, context);
     t.strictSame([next.kind, outcome, charge], ['ready', null, 'none']);
-    return pathProbe;
+    return verdict;
   };
   for (const result of [answered(500), answered(503), timeout, noConnection]) t.equal(probe(result), 'failed');
   t.equal(probe(answered(200), maintenance), 'failed');

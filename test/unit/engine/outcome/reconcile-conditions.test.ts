@@ -19,7 +19,7 @@ function ask(lists: object, status: number, excerpt: string, more: object = {}, 
   );
 }
 
-const verdict = (...given: Parameters<typeof ask>) => ask(...given).reconciliation;
+const verdict = (...given: Parameters<typeof ask>) => ask(...given).verdict;
 
 t.test('a bare status never makes an empty list count as applied', async (t) => {
   for (const body of [

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
-import { asksFirst, decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
+import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettledCall, SettledJob, Settlement } from '../../../../src/engine/decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
 import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';
@@ -40,19 +40,13 @@ const ready = { kind: 'ready' } as const;
 const scheduled = (delayMs: number) => ({ kind: 'scheduled', delayMs, reason: null }) as const;
 const exhausted = { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null } as const;
 
-t.test(
-  'asked first is where an outcome is unknown, or the key may be forgotten, and the upstream can be',
-  async (t) => {
-    const known = { outcomeUnknown: false, firstSentAgeMs: 3_600_000 };
-    const hour = { key_ttl_s: 3600 };
-    t.equal(asksFirst(claimedJob({ ...known, outcomeUnknown: true }), askable()), true);
-    t.equal(asksFirst(claimedJob({ ...known, outcomeUnknown: true }), upstream()), false, 'nobody to ask');
-    t.equal(asksFirst(claimedJob(known), askable(hour)), false, 'on the edge');
-    t.equal(asksFirst(claimedJob({ ...known, firstSentAgeMs: 3_600_001 }), askable(hour)), true, 'beyond');
-    t.equal(asksFirst(claimedJob({ ...known, firstSentAgeMs: 3_600_001 }), upstream(hour)), false);
-    t.equal(asksFirst(claimedJob({ outcomeUnknown: false, firstSentAgeMs: null }), askable({ key_ttl_s: 1 })), false);
-  },
-);
+t.test('a job whose key may be forgotten searches before its call', async (t) => {
+  const hour = { key_ttl_s: 3600 };
+  t.equal(refuseLateResend(claimedJob({ firstSentAgeMs: 3_600_000 }), askable(hour)), null, 'on the edge');
+  const late = claimedJob({ firstSentAgeMs: 3_600_001 });
+  t.hasStrict(refuseLateResend(late, askable(hour)), { asksFirst: true, next: { kind: 'ready' } });
+  t.hasStrict(refuseLateResend(late, upstream(hour)), { next: { kind: 'held' } }, 'without reconcile');
+});
 
 t.test('applied ends the job as succeeded by what the upstream said, and charges nothing', async (t) => {
   t.same(ask(answered(200), { attemptsUsed: 5, reconcileFailures: 7 }), {
@@ -66,7 +60,7 @@ t.test('applied ends the job as succeeded by what the upstream said, and charges
     answeredWithoutThrottle: true,
     effect: 'none',
     outcomeUnknown: false,
-    reconciliation: 'applied',
+    verdict: 'applied',
     error: null,
   });
 });
@@ -78,7 +72,7 @@ t.test(
       const settlement = ask(answered(404), {}, definition);
       t.same(settlement.next, ready);
       t.equal(settlement.outcomeUnknown, false);
-      t.equal(settlement.reconciliation, 'absent');
+      t.equal(settlement.verdict, 'absent');
       t.equal(settlement.charge, 'none');
       t.equal(settlement.outcome, null);
     }
@@ -94,7 +88,7 @@ t.test('absent, where the call that did not work was the last: the attempts are 
 
 t.test('which statuses say what is the definition’s', async (t) => {
   const definition = upstream({ reconcile: { ...reconcile, applied_when: [204, 302], absent_when: [200, 410] } });
-  const verdict = (status: number) => ask(answered(status), {}, definition).reconciliation;
+  const verdict = (status: number) => ask(answered(status), {}, definition).verdict;
   t.same([204, 302, 200, 410, 404, 500].map(verdict), ['applied', 'applied', 'absent', 'absent', 'unclear', 'unclear']);
 });
 
@@ -104,7 +98,7 @@ t.test('401 stops the lane, and the outcome is as unknown as before', async (t) 
     settlement,
     strictly({
       next: { kind: 'stopped', probeSeconds: 60 },
-      reconciliation: 'unclear',
+      verdict: 'unclear',
       outcome: null,
       charge: 'none',
       outcomeUnknown: true,
@@ -113,7 +107,7 @@ t.test('401 stops the lane, and the outcome is as unknown as before', async (t) 
   );
   t.type(settlement.error, 'string');
   const telling = upstream({ reconcile: { ...reconcile, absent_when: [401] } });
-  t.equal(ask(answered(401), {}, telling).reconciliation, 'absent', 'an answer that tells something is heard');
+  t.equal(ask(answered(401), {}, telling).verdict, 'absent', 'an answer that tells something is heard');
 });
 
 t.test('any other answer, and none, is asked again after a backoff and charges nothing', async (t) => {
@@ -129,7 +123,7 @@ t.test('any other answer, and none, is asked again after a backoff and charges n
   for (const end of ends) {
     const settlement = ask(end);
     t.same(settlement.next, scheduled(250), JSON.stringify(end));
-    t.equal(settlement.reconciliation, 'unclear');
+    t.equal(settlement.verdict, 'unclear');
     t.equal(settlement.charge, 'none');
     t.equal(settlement.outcome, null);
     t.equal(settlement.outcomeUnknown, true, 'still');
@@ -139,7 +133,7 @@ t.test('any other answer, and none, is asked again after a backoff and charges n
   t.same(ask(answered(500), { reconcileFailures: 2, attemptsUsed: 0 }).next, scheduled(1000), 'by failures in a row');
   t.same(ask(answered(500, { 'retry-after': '7' })).next, scheduled(7000), 'as it was told');
   t.same(ask(noAnswer('aborted')).next, ready, 'handed back by a drain');
-  t.equal(ask(noAnswer('aborted')).reconciliation, 'unclear', 'it was sent, so it is on record');
+  t.equal(ask(noAnswer('aborted')).verdict, 'unclear', 'it was sent, so it is on record');
 });
 
 t.test('what tells nothing too often in a row is held for a person: max_throttles is the measure', async (t) => {
@@ -155,7 +149,7 @@ t.test('429, and 503 that names a time, is a throttle: a cooldown, and the job k
   const settlement = ask(answered(429, { 'retry-after': '30' }));
   t.same(settlement.next, ready);
   t.same(settlement.throttle, { delayMs: 30_000, header: '30' });
-  t.equal(settlement.reconciliation, 'throttled');
+  t.equal(settlement.verdict, 'throttled');
   t.equal(settlement.charge, 'none', 'no throttle of the job');
   t.equal(settlement.answeredWithoutThrottle, false);
   t.equal(settlement.outcomeUnknown, true);
@@ -163,8 +157,8 @@ t.test('429, and 503 that names a time, is a throttle: a cooldown, and the job k
   t.equal(ask(answered(503, { 'retry-after': '2' })).throttle?.delayMs, 2000);
   t.equal(ask(answered(503)).throttle, null, 'without a time it is a failure');
   const gone = upstream({ reconcile: { ...reconcile, absent_when: [503, 429] } });
-  t.equal(ask(answered(503, { 'retry-after': '2' }), {}, gone).reconciliation, 'absent', 'listed');
-  t.equal(ask(answered(429), {}, gone).reconciliation, 'throttled', '429 is always a throttle');
+  t.equal(ask(answered(503, { 'retry-after': '2' }), {}, gone).verdict, 'absent', 'listed');
+  t.equal(ask(answered(429), {}, gone).verdict, 'throttled', '429 is always a throttle');
 });
 
 t.test('what surely never left through us is as if it had not been claimed', async (t) => {
@@ -174,7 +168,7 @@ t.test('what surely never left through us is as if it had not been claimed', asy
   ]) {
     const settlement = ask(end, { reconcileFailures: 100 });
     t.same(settlement.next, ready);
-    t.equal(settlement.reconciliation, null, 'nothing was asked');
+    t.equal(settlement.verdict, undefined, 'nothing was asked');
     t.equal(settlement.outcomeUnknown, true);
   }
 });

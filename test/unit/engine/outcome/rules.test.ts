@@ -138,16 +138,16 @@ t.test('a throttle in a 200 does not tell that a call was applied', async (t) =>
       { kind: 'answered', answer: answer(200, body), sentAfterMs: 1 },
       context,
     );
-  t.match(ask({}), strictly({ reconciliation: 'applied' }));
+  t.match(ask({}), strictly({ verdict: 'applied' }));
   t.match(
     ask({ throttled: true }),
     strictly({
-      reconciliation: 'throttled',
+      verdict: 'throttled',
       next: { kind: 'ready' },
     }),
   );
-  t.match(ask({ stopped: true }), strictly({ reconciliation: 'unclear', next: { kind: 'stopped' } }));
-  t.match(ask({ failed: true }), strictly({ reconciliation: 'unclear', next: { kind: 'scheduled' } }));
+  t.match(ask({ stopped: true }), strictly({ verdict: 'unclear', next: { kind: 'stopped' } }));
+  t.match(ask({ failed: true }), strictly({ verdict: 'unclear', next: { kind: 'scheduled' } }));
 });
 
 t.test('each fault in a rule has its pointer', async (t) => {

@@ -61,7 +61,6 @@ t.test('2xx succeeds by its response and clears an unknown outcome', async (t) =
       answeredWithoutThrottle: true,
       effect: 'applied',
       outcomeUnknown: false,
-      reconciliation: null,
       error: null,
     });
   }
@@ -102,7 +101,6 @@ t.test('401 stops the lane: the job stays in it and has spent nothing', async (t
     answeredWithoutThrottle: true,
     effect: 'none',
     outcomeUnknown: true,
-    reconciliation: null,
     error: null,
   });
 });
@@ -162,7 +160,6 @@ t.test('429 waits in its place, spends a throttle, and tells the cooldown', asyn
     answeredWithoutThrottle: false,
     effect: 'none',
     outcomeUnknown: false,
-    reconciliation: null,
     error: null,
   });
 });
@@ -309,7 +306,6 @@ t.test('a call that surely never left spends an attempt and leaves the outcome k
     answeredWithoutThrottle: false,
     effect: 'none',
     outcomeUnknown: false,
-    reconciliation: null,
     error: 'connect ECONNREFUSED',
   });
   t.same(settle(refusedConnection, { attemptsUsed: 4 }).next, exhausted);
@@ -336,7 +332,6 @@ t.test('an expired permit spends nothing and is no attempt', async (t) => {
     answeredWithoutThrottle: false,
     effect: 'none',
     outcomeUnknown: true,
-    reconciliation: null,
     error: null,
   });
 });
@@ -354,7 +349,6 @@ t.test('sent and unanswered is unknown: resent by default, with the same budget'
       answeredWithoutThrottle: false,
       effect: 'in_doubt',
       outcomeUnknown: true,
-      reconciliation: null,
       error: `it was a ${reason}`,
     });
     t.same(settle(noAnswer(reason), { attemptsUsed: 4 }).next, exhausted);

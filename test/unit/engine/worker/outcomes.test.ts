@@ -32,7 +32,7 @@ function waitOf({
       },
     },
   } as unknown as OutcomesParts);
-  const call = { kind: 'job', target: 'api', job, isUnsafe, permit: { checkTimes: (each: unknown) => each } };
+  const call = { target: 'api', job, isUnsafe, permit: { checkTimes: (each: unknown) => each } };
   outcomes.ended(call as never, settleRow(job as never, row));
   return waitMs;
 }

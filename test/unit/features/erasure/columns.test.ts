@@ -77,7 +77,7 @@ const kept = {
     rate_windows: 'limit_name algorithm turns',
     receipts: 'state reason evidence',
     reconciliations: 'verdict',
-    running_jobs: 'charged',
+    running_jobs: 'charged step',
     snapshots: 'version',
     stops: 'state',
     stored_functions: 'name sha256',

@@ -1,0 +1,1 @@
+ALTER TABLE "sluice"."running_jobs" ADD COLUMN "step" text;

@@ -1,0 +1,40 @@
+-- The step of a lease says what the lease is for: `Step` in src/engine/model/jobs/job.ts. The claim decides it and
+-- stores it, because the definition may change before the lease ends.
+
+-- PostgreSQL inlines this function, so the first call of a job reads nothing.
+create function fn.step_of(
+  p_job uuid, p_rank int, p_probes_path boolean, p_pack uuid, p_calls int, p_outcome_unknown boolean
+) returns text language sql stable as $$
+  select coalesce(
+    case when p_rank = fn.ticket_rank() then 'live'
+         when p_probes_path then 'probe'
+         when p_calls > 0 then fn.question_of(p_job, p_pack is not null, p_outcome_unknown) end,
+    case when p_pack is null then 'call' else 'pack' end)
+$$;
+
+-- The question that takes the place of a job's next call: `poll`, `lookup` or null. `reconcile` also searches if a
+-- repeat would be safe.
+create function fn.question_of(p_job uuid, p_is_packed boolean, p_outcome_unknown boolean) returns text
+language plpgsql stable as $$
+begin
+  return (
+    select case
+      when j.operation is not null then 'poll'
+      when p_is_packed then null
+      when j.asks_first then 'lookup'
+      when p_outcome_unknown and not fn.is_callback(j.key_source, j.idempotency_key)
+       and (select jsonb_typeof(u.definition -> 'reconcile') = 'object'
+              from sluice.upstreams u where u.name = j.upstream collate "C") then 'lookup'
+    end from sluice.jobs j where j.id = p_job);
+end $$;
+
+-- Releases up to 1.2.0 store no step. Their lease counts as a lookup only if that is sure, because a call that counts
+-- as a lookup leaves no attempt. 1.1.0 leaves `asks_first` set when its search ends the doubt.
+create function fn.step_of_lease(r sluice.running_jobs) returns text language plpgsql stable as $$
+declare
+  v_step text := coalesce(r.step, fn.step_of(r.job_id, r.rank, r.probes_path, r.pack_id, r.calls, r.outcome_unknown));
+begin
+  if r.step is not null or v_step <> 'lookup' or r.outcome_unknown then return v_step; end if;
+  return (select case when u.definition ? 'lookups' then 'lookup' else 'call' end
+            from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C" where j.id = r.job_id);
+end $$;

@@ -1,0 +1,59 @@
+/** What each step adds to its settlement. A step whose request has not left has no verdict. */
+import type { Step } from '../../model/jobs/job.ts';
+import type { OutcomeClass } from '../../model/jobs/outcome.ts';
+
+export type StepResult = { [S in Step]: { readonly step: S } & ResultOf[S] }[Step];
+
+/** The three kinds of call record an attempt, which their settlement describes. */
+export interface ResultOf extends Record<'call' | 'pack' | 'live', unknown> {
+  readonly lookup: LookupResult;
+  readonly poll: PollResult;
+  readonly probe: ProbeResult;
+}
+
+/** How the API took a question. `refused`: with a throttle or a stop. */
+export type Reception = 'answered' | 'refused' | 'failed';
+
+export interface LookupResult {
+  /** `applied`: the earlier call had its effect. `absent`: it had none. Otherwise, that is still unknown. */
+  readonly verdict?: 'applied' | 'absent' | 'throttled' | 'unclear';
+  /** Absent for `reconcile`, whose search counts as a call for its target. */
+  readonly reception?: Reception;
+  /** The search brings the job no nearer to a hold. */
+  readonly isUncounted?: boolean;
+}
+
+export interface PollResult {
+  readonly verdict?: 'working' | 'ended' | 'throttled' | 'unclear';
+  readonly reception?: Reception;
+  /** If the operation has ended: the outcome that the accepted call has from now on. */
+  readonly concludes?: OutcomeClass;
+}
+
+export interface ProbeResult {
+  readonly verdict?: 'failed' | 'passed' | 'throttled';
+}
+
+/** null: the step is no question about the job. */
+export function questionOf(result: StepResult): LookupResult | PollResult | null {
+  switch (result.step) {
+    case 'lookup':
+    case 'poll':
+      return result;
+    case 'call':
+    case 'pack':
+    case 'live':
+    case 'probe':
+      return null;
+  }
+}
+
+/** Whether the target saw a question, whose fate says less than that of a call. */
+export function countsAsQuestion(result: StepResult): boolean {
+  return questionOf(result)?.reception !== undefined;
+}
+
+/** The new outcome of the accepted call, if this is the poll that has ended its operation. */
+export function conclusionOf(result: StepResult): OutcomeClass | undefined {
+  return result.step === 'poll' ? result.concludes : undefined;
+}

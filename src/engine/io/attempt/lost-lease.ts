@@ -1,0 +1,45 @@
+/** The outcome of a lease whose worker is gone. The request of its step may have left, and no response is known. */
+import { decidePoll } from '../../decisions/operations/poll.ts';
+import { decideReconciliation } from '../../decisions/outcome/reconcile.ts';
+import { decideSettlement } from '../../decisions/outcome/settle.ts';
+import { noResponse, returnUnstarted, type SettleRow } from '../../decisions/outcome/settle-row.ts';
+import type { SettleContext, Settlement } from '../../decisions/outcome/settlement.ts';
+import { decidePack } from '../../decisions/packs/decide-pack.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { OrphanedJob } from '../claim/leases.ts';
+
+const lost = { kind: 'lease_expired' } as const;
+
+/** @param jobs all that shared the request */
+export function lostLeaseRow(jobs: readonly OrphanedJob[], upstream: Upstream, context: SettleContext): SettleRow {
+  const job = jobs[0]!;
+  const unstarted = { ...returnUnstarted(job), jobRows: jobs.map(returnUnstarted) };
+  // Of a pack, only the leader has the mark.
+  if (jobs.some(({ neverCalled }) => neverCalled)) return unstarted;
+  switch (job.step) {
+    case 'call':
+    case 'live':
+      return rowOf(job, decideSettlement(job, upstream, lost, context));
+    case 'pack': {
+      const decided = decidePack({ ...job.inPack!, jobs }, upstream, lost, context);
+      return { ...rowOf(job, decided.call), jobRows: jobs.map((each, at) => rowOf(each, decided.jobs[at]!)) };
+    }
+    case 'lookup':
+      return questionRow(job, decideReconciliation(job, upstream, lost, context));
+    case 'poll': {
+      const jobRows = jobs.map((each) => questionRow(each, decidePoll(each, upstream, lost, context)));
+      return { ...jobRows[0]!, jobRows };
+    }
+    case 'probe':
+      return unstarted;
+  }
+}
+
+function rowOf({ step, jobId, epoch, upstream }: OrphanedJob, settlement: Settlement): SettleRow {
+  return { ...noResponse, ...settlement, step, jobId, epoch, upstream };
+}
+
+/** The outcome of an attempt says that it may have left. A question needs a time for that. */
+function questionRow(job: OrphanedJob, settlement: Settlement): SettleRow {
+  return { ...rowOf(job, settlement), sentAfterMs: 0 };
+}

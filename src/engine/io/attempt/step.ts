@@ -1,0 +1,31 @@
+/** What the module of a step provides for the pipeline in `run-attempt.ts`. The modules are in `steps`. */
+import type { NotSent } from '../../decisions/credentials/fill-secrets.ts';
+import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
+import type { SettleContext, Settlement } from '../../decisions/outcome/settlement.ts';
+import type { RequestSources } from '../../decisions/requests/finish-request.ts';
+import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { CallResult } from '../../model/jobs/outcome.ts';
+
+export interface OpenStep {
+  /** Whose costs the request has. For a pack, this is its leader with the body and the costs of all jobs. */
+  readonly job: ClaimedJob;
+  /** Ends the lease without a request. null: the request may leave. */
+  refuse(): Settlement | null;
+  /** @param upstream as the job's account sees it */
+  build(upstream: Upstream, sources: RequestSources, traceparent: string): OutboundRequest | NotSent;
+  /** Adds what the events of a stream say. Default: `withEvents`. */
+  readEvents?(sent: CallResult): CallResult;
+  read(ended: EndedRequest, context: SettleContext): Promise<SettleRow>;
+}
+
+export interface EndedRequest {
+  readonly result: CallResult;
+  /** Since the claim. */
+  readonly endedAfterMs: number;
+  /** The same time without the wait for a booked start. */
+  readonly callMs: number;
+  /** That header of the request. */
+  readonly accept: string | undefined;
+}

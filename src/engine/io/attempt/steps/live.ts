@@ -1,0 +1,26 @@
+/**
+ * The call of a waiting caller (`live/attempt.ts`). `decideSettlement` reads the response as that of a job's call, but nothing of it is
+ * stored, and `live/ticket-row.ts` says whether the call is repeated.
+ */
+import { decideSettlement } from '../../../decisions/outcome/settle.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../model/jobs/job.ts';
+import { toRow } from '../attempt-row.ts';
+import type { OpenStep } from '../step.ts';
+
+/** The caller has the request, and sees the body of the response as it passes. */
+export type LiveCaller = Required<Pick<OpenStep, 'build' | 'readEvents'>>;
+
+export function openLive(job: ClaimedJob, upstream: Upstream, caller: LiveCaller): OpenStep {
+  // The caller needs the whole body, and decides by itself what follows an error.
+  const answers = { ...upstream.answers, keep: 'full' } as const;
+  const terms: Upstream = { ...upstream, reconcile: null, lookups: undefined, on_unknown: 'resend', answers };
+  return {
+    ...caller,
+    job,
+    refuse: () => refuseUnknownAccount(job, upstream),
+    read: async (ended, context) =>
+      toRow(job, terms, decideSettlement(job, terms, ended.result, context), { ...ended, response: null }),
+  };
+}

@@ -1,0 +1,59 @@
+/**
+ * The search for the record of a job whose call is in doubt. An entry of `lookups` describes it, or else `reconcile`.
+ * `decideReconciliation` says what the response means for the job.
+ */
+import { hasParentSegment } from '../../../../system/request/path-segments.ts';
+import { splitQuery } from '../../../../system/request/request-rules.ts';
+import { keptBytesOf } from '../../../decisions/outcome/answer-body.ts';
+import { maxParsedBytes } from '../../../decisions/outcome/answer-json.ts';
+import { findLookup } from '../../../decisions/outcome/lookup.ts';
+import { decideReconciliation, withoutSearch } from '../../../decisions/outcome/reconcile.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
+import { elementAnswer } from '../../../decisions/packs/element-answer.ts';
+import { keyPlaceholder, outboundKeyOf } from '../../../decisions/requests/outbound-key.ts';
+import { buildQuestion, invalidPath } from '../../../decisions/requests/question.ts';
+import { findSentKey } from '../../../decisions/requests/sent-key.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { JobAt } from '../../../model/jobs/job.ts';
+import { responseToStore, toRow } from '../attempt-row.ts';
+import type { OpenStep } from '../step.ts';
+
+export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
+  const lookup = findLookup(job, upstream);
+  let isBlind = false;
+  return {
+    job,
+    refuse: () => refuseUnknownAccount(job, upstream) ?? ((lookup ?? upstream.reconcile) ? null : withoutSearch(job)),
+    build(ofAccount, sources, traceparent) {
+      if (lookup !== null) {
+        if (hasDotSegment(lookup.path)) return invalidPath('the lookup would lead to another path');
+        return buildQuestion({ path: lookup.path, keepBytes: maxParsedBytes }, job, ofAccount, sources, traceparent);
+      }
+      const sentKey = findSentKey(job, ofAccount, sources);
+      isBlind = sentKey === null;
+      // A function, because `$&` in a replacement text has a special meaning.
+      const path = upstream.reconcile!.path.replaceAll(keyPlaceholder, () =>
+        encodeURIComponent(sentKey ?? outboundKeyOf(job)),
+      );
+      if (!hasDotSegment(path)) return buildQuestion({ path }, job, ofAccount, sources, traceparent);
+      return invalidPath(
+        `the key ${job.idempotencyKey} as a part of the path of reconcile would lead to another path; put {key} into its query`,
+      );
+    },
+    async read(ended, context) {
+      const { result, accept } = ended;
+      const { record, ...settlement } = decideReconciliation(job, upstream, result, context, isBlind);
+      if (record === undefined || result.kind !== 'answered')
+        return toRow(job, upstream, settlement, { ...ended, response: null });
+      const answer = elementAnswer(result.answer, record, keptBytesOf(upstream));
+      const response = await responseToStore(answer, upstream, settlement, { job, accept });
+      return toRow(job, upstream, settlement, { ...ended, result: { ...result, answer }, response });
+    },
+  };
+}
+
+/** URL parsers also remove a single dot between slashes. */
+function hasDotSegment(path: string): boolean {
+  const [pathname] = splitQuery(path);
+  return hasParentSegment(pathname) || /\/(?:\.|%2e)(?:\/|$)/i.test(pathname);
+}

@@ -1,0 +1,48 @@
+/** One call for several jobs. A `follow` rule may accept it. Otherwise, `decidePack` says what the response means for each job. */
+import { decideAcceptance } from '../../../decisions/operations/accept.ts';
+import { heldUnknown, spendNothing } from '../../../decisions/outcome/settlement.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
+import { acceptPack, decidePack, isTooLateToRepeat } from '../../../decisions/packs/decide-pack.ts';
+import { joinBodies } from '../../../decisions/packs/pack-body.ts';
+import { buildOutboundRequest } from '../../../decisions/requests/build-request.ts';
+import type { Costs } from '../../../model/definitions/costs.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import { type JobAt, jobsOfCall } from '../../../model/jobs/job.ts';
+import { packRow } from '../pack-row.ts';
+import type { OpenStep } from '../step.ts';
+
+export function openPack(leader: JobAt<'pack'>, upstream: Upstream): OpenStep {
+  const { entry, isSealed } = leader.pack;
+  const jobs = jobsOfCall(leader);
+  const body = joinBodies(
+    entry,
+    jobs.map((job) => job.body),
+  );
+  const isRepeatable = entry.repeatable || leader.supersede === true;
+  const pack = { jobs, entry, isSealed, isRepeatable, ...(body && { elements: body.elements }) };
+  const call = { ...leader, body: body?.text ?? null, costs: costsOf(leader) };
+  return {
+    job: call,
+    refuse: () =>
+      refuseUnknownAccount(leader, upstream) ??
+      (isTooLateToRepeat(pack, upstream) ? { ...spendNothing(leader, null), next: heldUnknown } : null),
+    build(ofAccount, sources, traceparent) {
+      if (body !== null) return buildOutboundRequest(call, ofAccount, sources, traceparent);
+      return {
+        kind: 'not_sent',
+        code: 'invalid_body',
+        error: `the body has no array with one element at "${entry.items}"`,
+      };
+    },
+    read(ended, context) {
+      const accepted = decideAcceptance(leader, upstream, ended.result, context);
+      const decision = accepted ? acceptPack(pack, accepted) : decidePack(pack, upstream, ended.result, context);
+      return packRow(call, upstream, ended, decision);
+    },
+  };
+}
+
+/** The costs of the pack under the limits for which its leader has a cost of its own. */
+function costsOf({ costs, pack }: JobAt<'pack'>): Costs | null {
+  return costs && Object.fromEntries(Object.entries(costs).map(([limit, own]) => [limit, pack.costs?.[limit] ?? own]));
+}

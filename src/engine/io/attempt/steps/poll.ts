@@ -1,0 +1,70 @@
+/**
+ * The question whether an operation has ended. If a rule of `follow` says so, the response counts as that of the accepted call.
+ * Otherwise, `decidePoll` says when the job asks again.
+ */
+import { decideEnding, decidePackEnding } from '../../../decisions/operations/ending.ts';
+import { decidePoll, findEnding, refusePoll } from '../../../decisions/operations/poll.ts';
+import { forAllJobs, type SettleRow } from '../../../decisions/outcome/settle-row.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
+import { buildQuestion } from '../../../decisions/requests/question.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { JobAt } from '../../../model/jobs/job.ts';
+import { responseToStore, toRow } from '../attempt-row.ts';
+import { packRow } from '../pack-row.ts';
+import type { OpenStep } from '../step.ts';
+
+export function openPoll(job: JobAt<'poll'>, upstream: Upstream): OpenStep {
+  const { operation, pack } = job;
+  return {
+    job,
+    refuse() {
+      const held = refuseUnknownAccount(job, upstream);
+      return held === null ? refusePoll(job, upstream) : { ...held, verdict: 'unclear' };
+    },
+    build: (ofAccount, sources, traceparent) =>
+      buildQuestion({ path: operation.path }, job, ofAccount, sources, traceparent),
+    // An event named `error` may be about the operation, and not about the poll.
+    readEvents: (sent) => sent,
+    async read(ended, context) {
+      const { result, accept } = ended;
+      const ending = findEnding(operation, upstream, result);
+      if (ending === null || result.kind !== 'answered') {
+        const row = toRow(job, upstream, decidePoll(job, upstream, result, context), { ...ended, response: null });
+        return forAllJobs(job, { ...row, excerpt: null });
+      }
+      const { status } = result.answer;
+      if (pack) {
+        const call = await packRow(
+          job,
+          upstream,
+          ended,
+          decidePackEnding(job, pack, upstream, { ending, result }, context),
+        );
+        return { ...asEnding(call, status), jobRows: call.jobRows!.map((row) => asEnding(row, status)) };
+      }
+      const settlement = decideEnding(job, upstream, { ending, result }, context);
+      const response = await responseToStore(result.answer, upstream, settlement, { job, accept });
+      return asEnding(toRow(job, upstream, settlement, { ...ended, response }), status);
+    },
+  };
+}
+
+/** The row is no new attempt, and its target sees only a question that has got its answer. */
+function asEnding(row: SettleRow, status: number): SettleRow {
+  return {
+    ...row,
+    step: 'poll',
+    status,
+    concludes: row.outcome!,
+    outcome: null,
+    verdict: 'ended',
+    reception: 'answered',
+    asksFirst: row.asksFirst ?? false,
+    effect: 'none',
+    throttle: null,
+    outage: null,
+    ifRefused: null,
+    costs: null,
+    rule: null,
+  };
+}

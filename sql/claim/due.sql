@@ -64,19 +64,15 @@ begin
   return found;
 end $$;
 
--- A job whose outcome is unknown may have had its effect: it is held, never 'expired'. Returns how many jobs were late.
+-- Returns how many jobs were late. sql/jobs/last-lookups.sql decides what becomes of them.
 create function fn.expire_jobs(p_now timestamptz, p_max int) returns int language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
-  late fn.waiting_job[];
+  late uuid[];
 begin
-  late := fn.take_ready(array(
-            select r.job_id from sluice.ready_jobs r where r.expires_at <= p_now limit p_max for update skip locked))
-       || fn.take_parked(array(
-            select p.job_id from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held'
-             limit p_max for update skip locked));
-  perform fn.end_jobs(array(select j from unnest(late) j where not j.outcome_unknown), 'expired', 'expired', p_now);
-  perform fn.park(array(select j from unnest(late) j where j.outcome_unknown), 'held', 'outcome_unknown', null);
-  perform fn.wake_lanes_of(late);
+  late := array(select r.job_id from sluice.ready_jobs r where r.expires_at <= p_now limit p_max for update skip locked)
+       || array(select p.job_id from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held'
+                 limit p_max for update skip locked);
+  perform fn.call_off(nullif(late, '{}'), p_now);
   return cardinality(late);
 end $$;

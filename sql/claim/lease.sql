@@ -12,7 +12,8 @@ begin
     delete from sluice.ready_jobs x using pick where x.ctid = pick.at
     returning x.*, pick.permit_ms, pick.charges, pick.settle_from, pick.starts_at, pick.probes_path, pick.nth,
               pick.pack, pick.pack_id, pick.pack_size, pick.rides, p_tracks and pick.rides is null as counted,
-              fn.step_of(x.job_id, x.rank, pick.probes_path, pick.pack_id, x.calls, x.outcome_unknown) as step),
+              fn.step_of(x.job_id, x.rank, pick.probes_path, pick.pack_id, x.calls, x.first_sent_at,
+                         x.outcome_unknown) as step),
   leased as (
     insert into sluice.running_jobs (
       job_id, lane_id, group_id, rank, seq, cost, expires_at, eligible_at, worker_id, admitted_at, charged, counted,

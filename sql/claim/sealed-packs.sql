@@ -117,23 +117,24 @@ begin
 end $$;
 
 -- These locked jobs cannot be repeated as they were sent. A job goes on by itself if it is repeatable, or if a person
--- has retried it while it was held, in which case its lookup comes first. The others are held.
+-- has retried it while it was held. The lookup of a retried job comes first. The others are held.
 create function fn.break_seal(p_jobs uuid[], p_is_repeatable boolean) returns void language plpgsql as $$
 declare
   freed uuid[];
   held fn.waiting_job[];
 begin
-  with job as (
-    update sluice.jobs j set sealed_pack = null
-     where j.id = any (p_jobs)
-       and (p_is_repeatable or j.supersede
-            or j.key_age_from > (select max(a.started_at) from sluice.attempts a
-                                  where a.job_id = j.id and fn.may_be_handled(a)))
+  with job as materialized (
+    select j.id, (p_is_repeatable or j.supersede) is true as is_repeatable, j.key_age_from > last.at as is_released,
+           j.retried_at > last.at and fn.has_lookup(j, j.lane_id, last.at) as looks
+      from sluice.jobs j
+     cross join lateral (select max(a.started_at) as at from sluice.attempts a
+                          where a.job_id = j.id and fn.may_be_handled(a)) last
+     where j.id = any (p_jobs)),
+  unsealed as (
+    update sluice.jobs j set sealed_pack = null, asks_first = j.asks_first or x.looks is true and not x.is_repeatable
+      from job x where j.id = any (array[x.id]) and (x.is_repeatable or x.is_released or x.looks)
     returning j.id)
-  select coalesce(array_agg(job.id), '{}') into freed from job;
-  update sluice.jobs j set asks_first = true
-   where j.id = any (freed) and (p_is_repeatable or j.supersede) is not true
-     and fn.may_look_up(j, j.lane_id, fn.last_doubt_at(j.id));
+  select coalesce(array_agg(u.id), '{}') into freed from unsealed u;
   held := fn.take_waiting(array(select unnest(p_jobs) except select unnest(freed)));
   perform fn.park(held, 'held', 'outcome_unknown', null);
 end $$;

@@ -1,5 +1,9 @@
--- Whether a call may have taken effect, and nothing has decided it. A cancel, an expiry, a dismissal, a retry, the
--- refusal of a later call and a changed definition decide nothing. See `inDoubtOfRows` in job-state.ts.
+-- The one definition of doubt: a call may have taken effect, and nothing has decided it. A cancel, an expiry, a
+-- dismissal, a retry, the refusal of a later call and a changed definition decide nothing. The retry, the cancel, the
+-- expiry, a replacement and the reports ask here.
+--
+-- It is derived from the attempts and questions, because every release writes those, and a success writes nothing more.
+-- `outcome_unknown` in the row of a state is the worker's note for the job's next step. Here it is only one more cause.
 
 -- The calls of a job that got no usable response, or a 5xx other than 503 that no rule explains. A later search that
 -- proves an absence decides such a call, and so does the job's own element in the response to a repeat of its pack.
@@ -15,26 +19,40 @@ create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts lan
            limit 1) is null
 $$;
 
--- For a job that has not succeeded. p_is_marked: its row has `outcome_unknown`, or says why it holds a replacement.
--- That mark also covers an operation without a result, and a search at an address that has changed.
-create function fn.is_in_doubt(p_job uuid, p_is_marked boolean) returns boolean language plpgsql stable as $$
+-- The doubt about the own calls of a job that has not succeeded. null: there is none. `error`: each undecided call has
+-- got a 5xx after which Sluice may repeat it. `unknown`: some call has no usable response.
+-- p_is_noted: `outcome_unknown`. It also covers an operation without a result, and a search at a changed address.
+create function fn.own_doubt(p_job uuid, p_is_noted boolean) returns text language plpgsql stable as $$
 begin
-  return p_is_marked is true or exists (select from fn.undecided_calls(p_job)) or fn.replaces_doubt(p_job);
+  if p_is_noted then return 'unknown'; end if;
+  return (select case bool_and(a.outcome = 'error') when true then 'error' when false then 'unknown' end
+            from fn.undecided_calls(p_job) a);
 end $$;
 
--- Whether the job replaces one that is in doubt. To supersede a job is not to replace it.
-create function fn.replaces_doubt(p_job uuid) returns boolean language plpgsql stable set sluice.plan = 'lookups' as $$
+-- When the last call in doubt ended among the jobs that this one replaces. null: there is none. To supersede a job is
+-- not to replace it. Release 1.2.0 does not store the time, so this also reads the replaced jobs.
+create function fn.inherited_doubt_at(p_job uuid) returns timestamptz language plpgsql stable
+set sluice.plan = 'lookups' as $$
 begin
-  return exists (
-    with recursive replaced as (
-      select p_job as job_id, false as outcome_unknown
+  return (
+    with recursive chain as (
+      select p_job as job_id, null::timestamptz as at
        union
-      select d.job_id, d.outcome_unknown
-        from replaced r
+      select d.job_id,
+             case when fn.own_doubt(d.job_id, d.outcome_unknown) is not null
+                  then coalesce(fn.last_doubt_at(d.job_id), d.ended_at) end
+        from chain c
        cross join lateral (select * from sluice.done_jobs x
-                            where x.replaced_by = r.job_id and x.reason <> 'superseded' offset 0) d)
-    select from replaced r
-     where r.job_id <> p_job and (r.outcome_unknown or exists (select from fn.undecided_calls(r.job_id))));
+                            where x.replaced_by = c.job_id and x.reason <> 'superseded' offset 0) d)
+    select max(greatest(c.at, (select j.inherited_doubt_at from sluice.jobs j where j.id = c.job_id))) from chain c);
+end $$;
+
+-- Stores the doubt that these jobs inherit, so that it outlasts the jobs that they replace.
+create function fn.store_inherited_doubts(p_jobs uuid[]) returns void language plpgsql strict as $$
+begin
+  update sluice.jobs j set inherited_doubt_at = d.at
+    from (select u.id, fn.inherited_doubt_at(u.id) as at from unnest(p_jobs) u (id) offset 0) d
+   where j.id = any (array[d.id]) and j.inherited_doubt_at is distinct from d.at;
 end $$;
 
 -- The jobs of these ordering keys that can be in doubt without being overtaken: those at the position of the last

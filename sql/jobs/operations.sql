@@ -40,7 +40,7 @@ declare
 begin
   with job as materialized (
     select o.*, r.calls, r.failing_since, r.pack_id, j.operation as stored, j.retried_at, j.expires_at,
-           o.concludes is not null and o.next in ('ready', 'scheduled') as returns, j.batch_id,
+           o.concludes is not null and o.next in ('ready', 'scheduled') as returns,
            r.outcome_unknown and j.sealed_pack is null as had_doubt
       from unnest(own) o
       join sluice.running_jobs r on r.job_id = any (array[o.job_id])
@@ -49,10 +49,7 @@ begin
     update sluice.running_jobs r
        set expires_at = case when x.returns then x.expires_at end,
            failing_since = case when x.returns and (x.charged = 'attempt' or x.stored ->> 'failingSince' is not null)
-                                then fn.failing_before(x.stored, x.retried_at) end,
-           -- The cancel of its batch may be older than fn.cancel_returned looks.
-           is_cancelled = r.is_cancelled or x.returns and (
-             select b.cancelled_at > coalesce(x.retried_at, '-infinity') from sluice.batches b where b.id = x.batch_id)
+                                then fn.failing_before(x.stored, x.retried_at) end
       from job x where r.job_id = any (array[x.job_id])),
   operation as (
     update sluice.jobs j

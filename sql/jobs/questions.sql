@@ -1,19 +1,21 @@
--- What the database knows of the questions about a job (steps.sql). A job with
--- `asks_first` never makes its own call, so it costs 1 and joins no pack. A settle, a retry and a broken seal
--- write that column.
+-- What the database knows of the questions about a job (steps.sql). A job with `asks_first` never makes its own call,
+-- so it costs 1 and joins no pack. A settle, a retry, a broken seal and a last lookup write that column.
 
--- `LastCall` (src/engine/model/jobs/job.ts). null: the job has made no call.
+-- `LastCall` (src/engine/model/jobs/job.ts). A replacement that has made no call has that of the job that it replaces.
+-- null: there is none.
 create function fn.last_call(p_job uuid, p_decided timestamptz, p_now timestamptz) returns json
 language plpgsql stable as $$
 begin
   return (
     select json_build_object(
-             'ageMs', fn.age_ms(greatest(a.ended_at, a.late_at), p_now), 'isRetried', p_decided > a.ended_at is true,
+             'ageMs', fn.age_ms(greatest(last.ended_at, a.late_at), p_now),
+             'isRetried', greatest(p_decided, j.call_asked_at) > last.ended_at is true,
              'isRepeatable', (select p.is_repeatable from sluice.packs p where p.id = a.pack_id))
-      from sluice.attempts a
-     where a.job_id = p_job and fn.may_be_handled(a)
-     order by a.number desc
-     limit 1);
+      from sluice.jobs j
+      left join lateral (select * from sluice.attempts x where x.job_id = p_job and fn.may_be_handled(x)
+                          order by x.number desc limit 1) a on true
+     cross join lateral (select coalesce(a.ended_at, j.inherited_doubt_at) as ended_at) last
+     where j.id = p_job and last.ended_at is not null);
 end $$;
 
 -- What the last question after this call has seen, if it left the doubt. Otherwise null.
@@ -26,16 +28,21 @@ begin
            limit 1);
 end $$;
 
--- Whether a lookup may find the record of a job that a person retries. Only the address that got the call is asked.
+-- Whether a lookup may find the record of a job. A job of a sealed pack is repeated under the key of that pack instead.
 create function fn.may_look_up(j sluice.jobs, p_lane bigint, p_first_sent timestamptz) returns boolean
+language sql stable as $$
+  select nullif(j.sealed_pack, fn.seal_of_expiry()) is null and fn.has_lookup(j, p_lane, p_first_sent)
+$$;
+
+-- Whether an entry of `lookups` has the method and the path of a sent job. Only the address that got the call is asked.
+create function fn.has_lookup(j sluice.jobs, p_lane bigint, p_first_sent timestamptz) returns boolean
 language plpgsql stable as $$
 declare
   v_lookups jsonb := (select u.definition -> 'lookups' from sluice.upstreams u where u.name = j.upstream collate "C");
 begin
-  if p_first_sent is null or j.sealed_pack is not null or fn.pack_entry_of(j, v_lookups) is null then
-    return false;
-  end if;
-  return not fn.has_moved(j.upstream, p_lane, (select max(a.started_at) from sluice.attempts a where a.job_id = j.id));
+  if p_first_sent is null or fn.pack_entry_of(j, v_lookups) is null then return false; end if;
+  return not fn.has_moved(j.upstream, p_lane, coalesce(
+    (select max(a.started_at) from sluice.attempts a where a.job_id = j.id), p_first_sent));
 end $$;
 
 -- The number under which sluice.answers has the long body of a question that has ended its job.

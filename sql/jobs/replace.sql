@@ -61,7 +61,11 @@ begin
   for nth in 1 .. cardinality(p_old) loop
     -- A duplicate may stand for a job that was replaced itself.
     continue when exists (select 1 from sluice.done_jobs d where d.job_id = p_new[nth] and d.replaced_by is not null);
-    unknown := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[nth] and p.reason = k_reason);
+    -- The old job is a replacement about which no person has decided. A cancel is no such decision.
+    unknown := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[nth] and p.reason = k_reason)
+      or exists (select 1 from sluice.done_jobs d join sluice.jobs j on j.id = d.job_id
+                  where d.job_id = p_old[nth] and d.calls = 0 and d.state = 'cancelled' and j.retried_at is null
+                    and fn.inherited_doubt_at(p_old[nth]) is not null);
     waiting := fn.take_waiting(array[p_old[nth]]);
     if waiting <> '{}' then
       perform fn.end_jobs(waiting, 'cancelled', 'cancelled', fn.at_us(fn.clock_us()));
@@ -72,13 +76,15 @@ begin
     if not found then
       raise exception 'the job % was started before it could be replaced', p_old[nth] using errcode = 'serialization_failure';
     end if;
-    -- A refusal says that the call had no effect.
-    if unknown or ended.outcome_unknown and ended.reason is distinct from 'rejected_by_upstream' then
+    -- The correction of a refused job goes at once, although it inherits the doubt about an earlier call.
+    if unknown or fn.own_doubt(p_old[nth], ended.outcome_unknown) = 'unknown'
+                  and ended.reason is distinct from 'rejected_by_upstream' then
       waiting := fn.take_waiting(array[p_new[nth]]);
       perform fn.park(waiting, 'held', k_reason, null);
       if waiting <> '{}' then held := held || p_new[nth]; end if;
     end if;
   end loop;
+  perform fn.store_inherited_doubts(p_new);
   perform fn.wake_lanes_of(cancelled);
   perform fn.wake_lanes(p_lanes);
   return held;

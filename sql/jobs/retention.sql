@@ -81,18 +81,22 @@ declare
   v_jobs uuid[];
   v_known uuid[];
   v_packs uuid[];
+  v_heirs uuid[];
   v_gone int;
 begin
   perform set_config('synchronous_commit', 'off', true);
   -- The job of a duplicate belongs to another batch. If an earlier version has deleted that batch without the job, the job
   -- is deleted here.
-  select array_agg(x.job_id), array_agg(x.job_id) filter (where x.ended_at >= p_keys_before) into v_jobs, v_known from (
-    select d.job_id, d.ended_at
+  select array_agg(x.job_id), array_agg(x.job_id) filter (where x.ended_at >= p_keys_before),
+         array_agg(x.replaced_by) filter (where x.replaced_by is not null and x.reason <> 'superseded')
+    into v_jobs, v_known, v_heirs from (
+    select d.job_id, d.ended_at, d.replaced_by, d.reason
       from sluice.batch_items i join sluice.jobs j on j.id = i.job_id join sluice.done_jobs d on d.job_id = i.job_id
      where i.batch_id = any (p_batches) and i.index >= p_from and i.index < p_to and i.verdict in ('accepted', 'duplicate')
        and (j.batch_id = i.batch_id or (select true from sluice.batches b where b.id = j.batch_id) is null)
        and coalesce(d.ended_again_at, d.ended_at) < p_before
      order by d.job_id for update of d skip locked) x;
+  perform fn.store_inherited_doubts(v_heirs);
   perform fn.archive_receipts(v_known);
   delete from sluice.receipts r where r.job_id = any (v_jobs) and r.ended_at < p_keys_before;
   perform fn.forget_ordered_jobs(v_jobs);

@@ -1,14 +1,17 @@
 -- The step of a lease says what the lease is for: `Step` in src/engine/model/jobs/job.ts. The claim decides it and
 -- stores it, because the definition may change before the lease ends.
 
--- PostgreSQL inlines this function, so the first call of a job reads nothing.
+-- PostgreSQL inlines this function, so the first call of a job reads nothing. A replacement that looks for the record
+-- of the replaced job has made no call, but has `p_first_sent`.
 create function fn.step_of(
-  p_job uuid, p_rank int, p_probes_path boolean, p_pack uuid, p_calls int, p_outcome_unknown boolean
+  p_job uuid, p_rank int, p_probes_path boolean, p_pack uuid, p_calls int, p_first_sent timestamptz,
+  p_outcome_unknown boolean
 ) returns text language sql stable as $$
   select coalesce(
     case when p_rank = fn.ticket_rank() then 'live'
          when p_probes_path then 'probe'
-         when p_calls > 0 then fn.question_of(p_job, p_pack is not null, p_outcome_unknown) end,
+         when p_calls > 0 or p_first_sent is not null
+         then fn.question_of(p_job, p_pack is not null, p_outcome_unknown) end,
     case when p_pack is null then 'call' else 'pack' end)
 $$;
 
@@ -32,7 +35,8 @@ end $$;
 -- as a lookup leaves no attempt. 1.1.0 leaves `asks_first` set when its search ends the doubt.
 create function fn.step_of_lease(r sluice.running_jobs) returns text language plpgsql stable as $$
 declare
-  v_step text := coalesce(r.step, fn.step_of(r.job_id, r.rank, r.probes_path, r.pack_id, r.calls, r.outcome_unknown));
+  v_step text := coalesce(
+    r.step, fn.step_of(r.job_id, r.rank, r.probes_path, r.pack_id, r.calls, r.first_sent_at, r.outcome_unknown));
 begin
   if r.step is not null or v_step <> 'lookup' or r.outcome_unknown then return v_step; end if;
   return (select case when u.definition ? 'lookups' then 'lookup' else 'call' end

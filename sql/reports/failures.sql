@@ -154,8 +154,9 @@ begin
     select distinct j.upstream::text, j.method::text, j.supersede
       from ended d
      cross join lateral (select * from sluice.jobs x where x.id = d.job_id offset 0) j
-     where d.state = 'cancelled' and d.outcome_unknown and d.dismissed_at is null and j.operation is null
-       and (d.is_duplicate or j.batch_id = p_batch);
+     where d.state = 'cancelled' and d.dismissed_at is null and j.operation is null
+       and (d.is_duplicate or j.batch_id = p_batch)
+       and (d.outcome_unknown or d.calls > 0) and fn.own_doubt(d.job_id, d.outcome_unknown) = 'unknown';
 end $$;
 
 -- The first p_max_items items of a batch that were not accepted, by verdict and by the code and the field of their

@@ -43,12 +43,12 @@ begin
     returning 1)
   select
     coalesce(array_agg(fn.new_ended(
-      job_id => j.job_id, lane_id => j.lane_id, group_id => j.group_id, next => j.next, admitted_at => j.admitted_at,
+      job_id => j.job_id, lane_id => j.lane_id, group_id => j.group_id, admitted_at => j.admitted_at, epoch => j.epoch,
+      next => coalesce(nullif(j.next, 'done'), j.goes_to, 'done'), rides => j.rides, asks_first => j.asks_first,
       tracked => j.counted, cost => j.cost, charges => j.charges, costs => j.costs, unused => j.unused,
       sent_at => j.sent_at, ended_at => j.ended_at, status => j.status, pack_id => j.pack_id, seals => j.seals,
-      pack_cap => j.pack_cap, epoch => j.epoch, is_cancelled => j.is_cancelled and j.goes_to <> 'held',
-      has_recovered => j.state = 'succeeded' and j.failing_since < p_now - interval '30 seconds',
-      latest_at => j.latest_turn, asks_first => j.asks_first, rides => j.rides)), '{}') as ended,
+      pack_cap => j.pack_cap, latest_at => j.latest_turn, is_cancelled => j.is_cancelled and j.goes_to <> 'held',
+      has_recovered => j.state = 'succeeded' and j.failing_since < p_now - interval '30 seconds')), '{}') as ended,
     bool_or(j.verdict is not null or j.asks_first is not null) as has_questions,
     fn.end_jobs(array_agg(fn.new_done_job(
       job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,
@@ -87,6 +87,8 @@ end $$;
 create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns text language sql stable as $$
   select case
     when r.rank = fn.ticket_rank() then null
+    -- It is then cancelled or expires, also if it has no attempt left (last-lookups.sql).
+    when o.next = 'done' and o.verdict = 'absent' and fn.is_called_off(r.job_id) then 'ready'
     when o.next in ('done', 'held') then o.next
     when (o.counts_as_sent or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at)
     then 'held'

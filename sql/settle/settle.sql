@@ -147,8 +147,7 @@ begin
   perform fn.note_call_times(p_ended, p_now);
   if returned is not null then
     perform fn.cancel_jobs(array_agg(x.job_id), p_now) from unnest(p_ended) x where x.is_cancelled having count(*) > 0;
-    perform fn.cancel_returned(array(select x.job_id from unnest(p_ended) x where x.next not in ('done', 'held')),
-                               (select min(x.admitted_at) from unnest(p_ended) x), p_now);
+    perform fn.call_off_returned(p_ended, p_now);
     perform fn.check_returned(array(select x.job_id from unnest(p_ended) x where x.next <> 'done'));
   end if;
 end $$;

@@ -841,6 +841,12 @@ export const jobs = sluice.table(
     packCap: smallint('pack_cap'),
     /** Its next call is a question (sql/jobs/questions.sql). */
     asksFirst: boolean('asks_first').notNull().default(false),
+    /** When a person asked for its call by a retry that looks first, and does not renew the age of its key. */
+    callAskedAt: instant('call_asked_at'),
+    /** Since when it waits for a lookup although it will make no further call (sql/jobs/last-lookups.sql). */
+    lastLookupSince: instant('last_lookup_since'),
+    /** When the last call in doubt ended among the jobs that it replaces (sql/jobs/doubts.sql). */
+    inheritedDoubtAt: instant('inherited_doubt_at'),
     /** The API has accepted its last call, and no poll has found the end of that work (sql/jobs/operations.sql). */
     operation: jsonb('operation'),
     /** When its request and its answers were erased; null: they are there. */

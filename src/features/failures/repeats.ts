@@ -3,7 +3,13 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { repeatRisk } from '../../engine/decisions/outcome/effect.ts';
 import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
-import { inDoubtOfRows, jobRows, outcomeUnknownOfRows, retryPollsOfRows } from '../../engine/io/jobs/job-state.ts';
+import {
+  inDoubtOfRows,
+  inheritsDoubtOfRows,
+  jobRows,
+  ownDoubtOfRows,
+  retryPollsOfRows,
+} from '../../engine/io/jobs/job-state.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../engine/model/jobs/job.ts';
 
@@ -25,10 +31,9 @@ const doubtsText = `
          (parked.reason in ('outcome_unknown', 'operation_unknown') or call.is_held) is true as "wasHeld",
          own.replaces or ${fn}.has_moved(job.upstream, job.lane_id, call.first_at) as "hasOtherKey",
          call.is_repeatable as "isPackRepeatable",
-         case when not (own.replaces or ${outcomeUnknownOfRows}) then call.statuses end as statuses
+         case when not own.replaces and ${ownDoubtOfRows} = 'error' then call.statuses end as statuses
     from unnest($1::uuid[]) asked (id) ${jobRows('asked.id')}
-   cross join lateral (
-     select parked.reason is not distinct from 'replaced_outcome_unknown' or ${fn}.replaces_doubt(job.id) as replaces) own
+   cross join lateral (select ${inheritsDoubtOfRows} as replaces offset 0) own
    cross join lateral (
      select coalesce(min(a.started_at), done.first_sent_at, parked.first_sent_at) as first_at,
             array_agg(a.status) as statuses, bool_or(a.outcome = 'unknown' and a.rule is not null) as is_held,

@@ -8,6 +8,7 @@
  * - The job's lane exists and is open. If it was removed, it is created again.
  * - The age of the key counts from now on. If the effect of earlier calls is unknown, it counts from the first call. The
  *   claim then holds a job whose key the upstream may have forgotten, and a person decides.
+ * - A job in doubt makes its lookup first. If that proves nothing, the job goes on as it would have without that lookup.
  * - A job with an operation polls again, unless its upstream has moved.
  * - The job keeps the seal of its pack. The claim decides whether that can still be repeated (sql/claim/sealed-packs.sql).
  */
@@ -72,8 +73,8 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     const outcomes = new Map<string, RetryOutcome>();
     // An erased job is dismissed. This reads after the lock, for which an erasure may have made the retry wait.
     const erased = request.dismissed ? await findErased(client, request.jobIds) : [];
-    const clear = jobs.filter(({ id, reason, outcomeUnknown, replacedBy }) => {
-      const unknown = request.freshKey && (outcomeUnknown || reason === 'outcome_unknown');
+    const clear = jobs.filter(({ id, reason, doubt, replacedBy }) => {
+      const unknown = request.freshKey && (doubt === 'unknown' || reason === 'outcome_unknown');
       if (unknown) outcomes.set(id, { kind: 'outcome_unknown' });
       if (overtaken?.has(id)) outcomes.set(id, { kind: 'overtaken' });
       if (replacedBy !== null) outcomes.set(id, { kind: 'replaced', by: replacedBy });
@@ -117,13 +118,13 @@ async function lockJobs(client: TransactionClient, { tenant, jobIds, from, dismi
     const s = alias(table, 's');
     const { queue, upstream, partitionKey } = jobsTable;
     const replacedBy = sql<string | null>`${'replacedBy' in s ? s.replacedBy : sql`null`}`;
-    const { jobId: id, reason, outcomeUnknown } = s;
+    const { jobId: id, reason } = s;
     const found = orm(client)
       .select({
         id,
         state: sql<RetryableState>`${s.state}`,
         reason,
-        outcomeUnknown,
+        doubt: sql<string | null>`${sql.raw(fn)}.own_doubt(${id}, ${s.outcomeUnknown})`,
         queue,
         upstream,
         partitionKey,
@@ -215,39 +216,58 @@ function fingerprintOf(row: typeof jobsTable.$inferSelect): { readonly print: st
   return { print, exact };
 }
 
-/** A retry removes an `expires_at` that has passed. */
+/**
+ * A retry removes an `expires_at` that has passed. `sent_at`: the job makes a lookup first, for a call of this time.
+ * `resumes`: it was waiting for that lookup when it ended. No person has then decided about its call.
+ */
 const moveText = `
   with clock as materialized (select ${fn}.at_us(${fn}.clock_us()) as now),
   asked as materialized (select * from unnest($1::uuid[], $2::bigint[]) u (job_id, lane_id)),
   ended as (
     delete from sluice.done_jobs d using asked a where d.job_id = a.job_id
-    returning d.job_id, d.epoch, d.calls, d.first_sent_at, d.outcome_unknown, not d.outcome_unknown as renewed, d.reason),
+    returning d.job_id, a.lane_id, d.epoch, d.calls, d.first_sent_at, d.outcome_unknown, d.reason, false as was_held),
   held as (
     delete from sluice.parked_jobs p using asked a where p.job_id = a.job_id
-    returning p.job_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, true as renewed, p.reason),
-  gone as (
-    select x.*, x.reason is distinct from 'upstream_changed'
-                and (select j.operation from sluice.jobs j where j.id = x.job_id) is not null as polls
-      from (select * from ended union all select * from held) x),
+    returning p.job_id, a.lane_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, p.reason, true as was_held),
+  gone as materialized (
+    select x.job_id, x.lane_id, x.epoch, x.calls, x.first_sent_at, known.polls, known.inherited_at, lookup.sent_at,
+           plan.is_unknown, plan.resumes, x.was_held or not (plan.is_unknown or plan.resumes) as renewed
+      from (select * from ended union all select * from held) x
+     cross join lateral (
+       select j as job, ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, ${fn}.inherited_doubt_at(j.id) as inherited_at,
+              j.operation is not null and x.reason is distinct from 'upstream_changed' as polls,
+              j.asks_first and x.first_sent_at is not null as was_asking
+         from sluice.jobs j where j.id = x.job_id offset 0) known
+      left join lateral (
+       select s.sent_at
+         from (select coalesce(x.first_sent_at, ${fn}.last_doubt_at(x.job_id), known.inherited_at) as sent_at
+                where not known.polls and (known.was_asking or known.doubt is not null or known.inherited_at is not null)
+               offset 0) s
+        where ${fn}.may_look_up(known.job, x.lane_id, s.sent_at)) lookup on true
+     cross join lateral (
+       select known.doubt is not distinct from 'unknown' as is_unknown,
+              known.was_asking and lookup.sent_at is not null as resumes) plan),
   job as (
     update sluice.jobs j
-       set lane_id = a.lane_id, retried_at = c.now, key_age_from = case when g.renewed then c.now else j.key_age_from end,
+       set lane_id = g.lane_id, retried_at = c.now, key_age_from = case when g.renewed then c.now else j.key_age_from end,
            fresh_keys = j.fresh_keys + case when $3 then 1 else 0 end,
-           pack_cap = case when g.renewed and g.outcome_unknown then j.pack_cap end,
+           pack_cap = case when g.renewed and g.is_unknown then j.pack_cap end,
            operation = case when g.polls then j.operation end,
-           asks_first = g.polls or not $3 and (j.asks_first or g.renewed and g.outcome_unknown)
-                        and ${fn}.may_look_up(j, a.lane_id, g.first_sent_at),
-           sealed_pack = case when not $3 and not g.polls then
-             coalesce(j.sealed_pack, case when not g.renewed and not (j.asks_first and ${fn}.may_look_up(j, a.lane_id, g.first_sent_at))
-                                          then ${fn}.seal_without_pack(j.id, g.calls) end) end,
+           asks_first = g.polls or g.sent_at is not null, inherited_doubt_at = g.inherited_at, last_lookup_since = null,
+           call_asked_at = case when g.sent_at is not null and not g.resumes and ${fn}.seal_without_pack(j.id, g.calls) is null
+                                then c.now else j.call_asked_at end,
+           sealed_pack = case when not $3 and not g.polls and g.sent_at is null then coalesce(
+             nullif(j.sealed_pack, ${fn}.seal_of_expiry()),
+             case when not g.renewed then ${fn}.seal_without_pack(j.id, g.calls) end) end,
            expires_at = case when j.expires_at > c.now then j.expires_at end
-      from gone g join asked a on a.job_id = g.job_id cross join clock c
+      from gone g cross join clock c
      where j.id = g.job_id
     returning j.id, j.lane_id, j.run_at > c.now as later,
               ${fn}.new_waiting_job(job_id => j.id, lane_id => j.lane_id, rank => j.rank, seq => j.seq, cost => j.cost,
                 expires_at => case when not g.polls then j.expires_at end,
                 eligible_at => greatest(j.run_at, c.now), epoch => g.epoch, calls => g.calls,
-                first_sent_at => case when not $3 then g.first_sent_at end, outcome_unknown => g.outcome_unknown) as waiting)
+                first_sent_at => coalesce(g.sent_at, case when not $3 then g.first_sent_at end),
+                outcome_unknown => g.is_unknown) as waiting)
   select ${fn}.make_ready(array_agg(j.waiting) filter (where j.later is not true)),
          ${fn}.park(array_agg(j.waiting) filter (where j.later)), ${fn}.wake_lanes(array_agg(distinct j.lane_id)),
          ${fn}.note_change('jobs_retried', array_agg(j.id))

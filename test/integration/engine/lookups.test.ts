@@ -3,48 +3,8 @@ import t from 'tap';
 import { reap } from '../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { passTime } from '../../support/counted-clock.ts';
-import { elements, lost, response, usePackedJobs } from '../../support/packed-jobs.ts';
-
-const lookup = {
-  method: 'POST',
-  path: '/orders',
-  key: '/ref',
-  get: '/orders?ref={key}',
-  list: '/orders',
-  absent_after_s: 60,
-};
-const order = (ref, fields = {}) => ({ idempotency_key: ref, path: '/orders', body: { ref }, ...fields });
-const listing = (...refs) => response(200, { orders: refs.map((ref) => ({ id: `id-${ref}`, ref })) });
-const findsAll = ({ names }) => listing(names);
-const created = response(201, { id: 'new' });
-
-async function setup(t, upstream = {}, ofPack = {}) {
-  const store = await usePackedJobs(t, { idempotency_header: null, lookups: [lookup], ...upstream }, ofPack);
-  /** Lets time pass, and returns the requests of one claim. */
-  async function after(seconds, respond, slots = 20) {
-    await passTime(store, seconds * 1000);
-    const requests = [];
-    await store.work((call, { path }) => {
-      requests.push(`${call.method} ${path}`);
-      return typeof respond === 'function' ? respond(call) : respond;
-    }, slots);
-    return requests;
-  }
-  return {
-    ...store,
-    after,
-    async lose(...items) {
-      await store.add(...items);
-      await store.work(lost);
-    },
-    async repeat(times, respond) {
-      const requests = [];
-      for (let round = 0; round < times; round += 1) requests.push(...(await after(1000, respond)));
-      return requests;
-    },
-    results: async () => (await store.get('/v1/results')).body.items,
-  };
-}
+import { created, findsAll, listing, lookup, order, useLookedUpJobs as setup } from '../../support/looked-up-jobs.ts';
+import { elements, lost, response } from '../../support/packed-jobs.ts';
 
 t.test('the found record is the answer of the job, short or long', async (t) => {
   const { add, after, job, results, get } = await setup(t);

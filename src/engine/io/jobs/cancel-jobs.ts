@@ -5,8 +5,8 @@
  * - A job leaves the table of its state only under its row's lock, so it is either claimed or cancelled.
  * - If a cancelled job blocked its lane, by its order or by its cost, the lane continues.
  * - After a batch is cancelled, none of its jobs starts again. Waiting jobs are cancelled here. Jobs that a worker returns
- *   are cancelled by the settle (`cancel_returned`), which always sees the mark, because marking waits for current settles
- *   (`lock_settles`).
+ *   are cancelled by the settle, or get a last lookup (sql/jobs/last-lookups.sql). The settle always sees the mark, because
+ *   marking waits for current settles (`lock_settles`).
  */
 
 import type { Database } from '../../../db/database.ts';
@@ -58,21 +58,21 @@ export async function cancelUnfinished(database: Database, jobIds: readonly stri
   return cancelled;
 }
 
-/** As `cancelJobs`, for jobs of a batch that is marked as cancelled. A job that follows an operation counts as running. */
+/** As `cancelJobs`, for jobs of a batch that is marked as cancelled. A job that polls or has a last lookup counts as running. */
 export async function cancelInBatch(database: Database, jobIds: readonly string[]): Promise<string[]> {
   const cancelled: string[] = [];
   // The second look finds a job that a claim has parked during the first.
   for (let looks = 0; looks < 2 && cancelled.length < jobIds.length; looks++) {
-    const idle = await database.query<{ id: string; isUnaccepted: boolean }>(
-      `select j.id, j.operation is null as "isUnaccepted" from sluice.jobs j
-        where j.id = any ($1::uuid[]) and (j.operation is null or not ${fn}.is_following(j.id))`,
+    const idle = await database.query<{ id: string; isPlain: boolean }>(
+      `select j.id, not ${fn}.ends_by_itself(j) as "isPlain" from sluice.jobs j
+        where j.id = any ($1::uuid[]) and (not ${fn}.ends_by_itself(j) or ${fn}.is_held(j.id))`,
       [jobIds],
     );
     const ids = idle.map(({ id }) => id);
-    const unaccepted = idle.filter(({ isUnaccepted }) => isUnaccepted).map(({ id }) => id);
+    const plain = idle.filter(({ isPlain }) => isPlain).map(({ id }) => id);
     const [row] = await inDecision(database, async (client) => {
       await lockOrdersOf(client, ids);
-      return client.query<{ ids: string[] }>(`select ${fn}.cancel_unless_accepted($1, $2) as ids`, [ids, unaccepted]);
+      return client.query<{ ids: string[] }>(`select ${fn}.cancel_in_batch($1, $2) as ids`, [ids, plain]);
     });
     cancelled.push(...row!.ids);
   }

@@ -41,11 +41,23 @@ export const retryPollsOfRows = `
 export const outcomeUnknownOfRows =
   'coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown)';
 
-/** Whether the job is in doubt (sql/jobs/doubts.sql), by the same rows. An operation counts once Sluice has stopped following it. */
+/** `fn.own_doubt` (sql/jobs/doubts.sql), by the same rows. */
+export const ownDoubtOfRows = `
+  case when done.state = 'succeeded' then null
+       when ${outcomeUnknownOfRows} or coalesce(done.calls, running.calls, parked.calls, ready.calls) > 0
+       then ${fn}.own_doubt(job.id, ${outcomeUnknownOfRows}) end`;
+
+/** Whether the job replaces one that is in doubt, by the same rows. Release 1.2.0 may have left only the reason. */
+export const inheritsDoubtOfRows = `
+  (job.inherited_doubt_at is not null or parked.reason is not distinct from 'replaced_outcome_unknown'
+   or (select true from sluice.done_jobs x where x.replaced_by = job.id and x.reason <> 'superseded' limit 1) is not null
+      and ${fn}.inherited_doubt_at(job.id) is not null)`;
+
+/** Whether the job is in doubt, by the same rows. An operation counts once Sluice has stopped following it. */
 export const inDoubtOfRows = `
   case when done.state = 'succeeded' then false
        when job.operation is not null and done.job_id is null and parked.state is distinct from 'held' then false
-       else ${fn}.is_in_doubt(job.id, ${outcomeUnknownOfRows} or parked.reason = 'replaced_outcome_unknown') end`;
+       else ${ownDoubtOfRows} is not null or ${inheritsDoubtOfRows} end`;
 
 /** Type of `stateOfRows`. */
 export type StoredState = JobState | null;

@@ -439,5 +439,6 @@ export const kindWords: Readonly<Record<DefinitionKind, string>> = {
 
 /** Whether two values of `base_url` lead to the same address. */
 export function isSameAddress(a: string, b: string): boolean {
-  return new URL(a).href.replace(/\/+$/, '') === new URL(b).href.replace(/\/+$/, '');
+  const withoutSlash = (address: string) => new URL(address).href.replace(/\/+(?=\?|$)/, '');
+  return withoutSlash(a) === withoutSlash(b);
 }

@@ -1,0 +1,146 @@
+-- A job is *called off* if it has expired, or if its batch is cancelled. It then makes no further call. But if a lookup
+-- can find out what became of an earlier call, the job waits for it: its *last lookup*, which can be many searches.
+--
+-- Meanwhile, the `expires_at` in the row of its state is only the time of the next check, at which fn.expire_jobs asks
+-- again whether the job may wait. So claims need no case for such a job, and nothing lets it wait for ever.
+
+create function fn.is_cancelled_with_batch(j sluice.jobs) returns boolean language plpgsql stable as $$
+begin
+  return (select b.cancelled_at > coalesce(j.retried_at, '-infinity') from sluice.batches b where b.id = j.batch_id)
+         is true;
+end $$;
+
+create function fn.is_called_off(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select j.expires_at <= fn.at_us(fn.clock_us()) or fn.is_cancelled_with_batch(j)
+            from sluice.jobs j where j.id = p_job) is true;
+end $$;
+
+-- For an unfinished job. The retry of release 1.2.0 leaves the column as it is.
+create function fn.has_last_lookup(j sluice.jobs) returns boolean language sql immutable as $$
+  select j.last_lookup_since >= coalesce(j.retried_at, '-infinity') is true
+$$;
+
+-- Release 1.2.0 would send an expired job again after an absence. It claims no expired job that has a seal, so such a
+-- job has this one, which names no pack. For a cancelled batch, the settle of that release ends the job.
+create function fn.seal_of_expiry() returns uuid language sql immutable as $$
+  select 'ffffffff-ffff-ffff-ffff-ffffffffffff'::uuid
+$$;
+
+-- A step of a settle: ends the returned jobs that are called off, or lets them wait for their last lookup. If that
+-- lookup holds a job of a cancelled batch without having found its record, the job is cancelled.
+create function fn.call_off_returned(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql
+set sluice.plan = 'lookups' as $$
+declare
+  v_jobs uuid[];
+  v_held uuid[];
+begin
+  with job as materialized (
+    select e.job_id, e.epoch, e.next, fn.has_last_lookup(j) as is_last, fn.is_cancelled_with_batch(j) as is_cancelled
+      from unnest(p_ended) e
+     cross join lateral (select x from sluice.jobs x where x.id = e.job_id and x.operation is null offset 0) y (j)
+     where e.next <> 'done')
+  select array_agg(x.job_id) filter (where case
+           when x.is_cancelled and x.next <> 'held' then true
+           when x.is_cancelled and x.is_last
+           then (select q.verdict from sluice.reconciliations q where q.job_id = x.job_id and q.epoch = x.epoch)
+                is distinct from 'applied'
+           when x.is_last then not fn.is_held(x.job_id) end),
+         array_agg(x.job_id) filter (where case when x.is_last then fn.is_held(x.job_id) end)
+    into v_jobs, v_held from job x;
+  perform fn.end_last_lookups(v_held);
+  perform fn.call_off(v_jobs, p_now);
+end $$;
+
+create function fn.is_held(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select p.state from sluice.parked_jobs p where p.job_id = p_job) is not distinct from 'held';
+end $$;
+
+-- Ends these locked jobs, which are called off, unless they wait for their last lookup. An expired job is held instead
+-- if the outcome of a call is unknown, or if its lookup has not decided.
+create function fn.call_off(p_jobs uuid[], p_now timestamptz) returns void language plpgsql strict as $$
+declare
+  waiting uuid[] := fn.wait_for_last_lookups(p_jobs, p_now);
+  leaving uuid[] := array(select unnest(p_jobs) except select unnest(waiting));
+  taken fn.waiting_job[] := fn.take_waiting(leaving);
+  cancelled fn.waiting_job[];
+  held fn.waiting_job[];
+  expired fn.waiting_job[];
+begin
+  with job as materialized (
+    select w, (select case
+             when fn.is_cancelled_with_batch(j) then 'cancelled'
+             when j.asks_first and w.first_sent_at is not null then 'held'
+             when (w.calls > 0 or w.outcome_unknown) and fn.own_doubt(j.id, w.outcome_unknown) = 'unknown' then 'held'
+           end from sluice.jobs j where j.id = w.job_id) as state
+      from unnest(taken) w)
+  select array_agg(x.w) filter (where x.state = 'cancelled'), array_agg(x.w) filter (where x.state = 'held'),
+         array_agg(x.w) filter (where x.state is null)
+    into cancelled, held, expired from job x;
+  perform fn.end_last_lookups(leaving);
+  perform fn.end_jobs(cancelled, 'cancelled', 'cancelled', p_now);
+  perform fn.end_jobs(expired, 'expired', 'expired', p_now);
+  perform fn.park(held, 'held', 'outcome_unknown', null);
+  -- A claim may have closed a lane because its first job expires before its start.
+  perform fn.wake_lanes(array(select distinct j.lane_id from sluice.jobs j where j.id = any (p_jobs)));
+end $$;
+
+create function fn.end_last_lookups(p_jobs uuid[]) returns void language plpgsql strict as $$
+begin
+  update sluice.jobs j set last_lookup_since = null, sealed_pack = nullif(j.sealed_pack, fn.seal_of_expiry())
+   where j.id = any (p_jobs) and j.last_lookup_since is not null;
+end $$;
+
+-- Lets those of the jobs wait until their next check that a lookup can still decide, and returns them.
+create function fn.wait_for_last_lookups(p_jobs uuid[], p_now timestamptz) returns uuid[] language plpgsql as $$
+declare
+  -- The settle of release 1.2.0 overlooks a cancel that is a day old.
+  k_longest constant interval := '20 hours';
+  waiting uuid[];
+begin
+  with job as materialized (
+    select (y.j).id, (y.j).lane_id
+      from unnest(p_jobs) u (id)
+     cross join lateral (select x from sluice.jobs x where x.id = u.id offset 0) y (j)
+     cross join lateral (
+       select p.first_sent_at, p.outcome_unknown from sluice.parked_jobs p where p.job_id = u.id and p.state <> 'held'
+        union all
+       select r.first_sent_at, r.outcome_unknown from sluice.ready_jobs r
+        where r.lane_id = (y.j).lane_id and r.rank = (y.j).rank and r.seq = (y.j).seq offset 0) s
+     where case
+       when s.first_sent_at is null then false
+       when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_longest
+       else ((y.j).asks_first or fn.own_doubt(u.id, s.outcome_unknown) = 'unknown')
+            and fn.may_look_up(y.j, (y.j).lane_id, s.first_sent_at)
+     end)
+  select array(
+    select unnest(l.jobs)
+      from (select x.lane_id, array_agg(x.id) as jobs from job x group by x.lane_id offset 0) l
+     where not fn.is_paused_or_stopped(l.lane_id)) into waiting;
+  if waiting = '{}' then return waiting; end if;
+  update sluice.jobs j
+     set asks_first = true, last_lookup_since = p_now,
+         sealed_pack = case when not fn.is_cancelled_with_batch(j) then fn.seal_of_expiry() end
+   where j.id = any (waiting) and not fn.has_last_lookup(j);
+  with job as materialized (
+    select j.id, j.lane_id, j.rank, j.seq,
+           p_now + least('1 minute', greatest('5 seconds', (p_now - j.last_lookup_since) / 4)) as check_at
+      from sluice.jobs j where j.id = any (waiting)),
+  parked as (
+    update sluice.parked_jobs p set expires_at = x.check_at from job x where p.job_id = any (array[x.id]))
+  -- The mark of its lane may have passed the expired job (sql/claim/spans.sql).
+  update sluice.ready_jobs r set expires_at = x.check_at, written_by = default
+    from job x where r.lane_id = any (array[x.lane_id]) and r.rank = x.rank and r.seq = x.seq;
+  return waiting;
+end $$;
+
+-- A window that is paused, or has the limit 0, closes a lane or its group for ever.
+create function fn.is_paused_or_stopped(p_lane bigint) returns boolean language plpgsql stable as $$
+begin
+  return (
+    select g.closed_by in ('queue_paused', 'upstream_paused')
+        or g.closed_by = 'window' and g.opens_at = 'infinity' or l.closed_by = 'window' and l.opens_at = 'infinity'
+        or (select fn.reported_stop_state(s) from sluice.stops s where s.lane_id = l.id) = 'stopped'
+      from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id where l.id = p_lane) is true;
+end $$;

@@ -12,9 +12,8 @@ import { conditionsOf } from '../../model/definitions/rule.ts';
 import type { JobAt, Operation } from '../../model/jobs/job.ts';
 import { type CallResult, isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { tryForMs } from '../outcome/give-up.ts';
-import { matchesLongBody } from '../outcome/long-body.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
-import { findRuling } from '../outcome/rules.ts';
+import { applyRules } from '../outcome/rules.ts';
 import { throttleOf } from '../outcome/settle.ts';
 import {
   type SettleContext,
@@ -53,13 +52,8 @@ function withoutRule(job: SettledJob, what = 'follow rule'): Polled {
 export function findEnding(operation: Operation, upstream: Upstream, result: CallResult): Ending | null {
   if (result.kind !== 'answered' || result.bodyError !== undefined) return null;
   const { answer } = result;
-  for (const rule of followOf(operation, upstream)!.rules) {
-    if (findRuling([{ ...rule, status: rule.status ?? '2xx', body: undefined }], answer) === null) continue;
-    const matches = rule.body === undefined || matchesLongBody(rule.body, answer);
-    // No later rule decides in place of one that may match.
-    if (matches !== false) return matches && isAboutOperation(rule, answer, upstream) ? rule.then : null;
-  }
-  return null;
+  const match = applyRules(followOf(operation, upstream)!.rules, answer, { isOfOperation: () => true });
+  return match?.isSure && isAboutOperation(match.rule, answer, upstream) ? match.rule.then : null;
 }
 
 /** A broad rule also matches the refusal of the poll itself, which says nothing about the operation. */

@@ -1,8 +1,9 @@
 /**
- * The rules of an upstream: what a response means where the API does not follow the usual meaning of its status. Finds the
- * first rule that matches. What follows from it is decided in `settle.ts`.
+ * Rules say what a response means where the API does not follow the usual meaning of its status. Others judge an element of a pack,
+ * a found record or a poll. `applyRules` finds the rule that decides for all of them. Its callers decide what follows.
  */
 import { parseJson, valuesAt } from '../../../system/json/json-pointer.ts';
+import type { Conditions } from '../../model/definitions/conditions.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Meaning, Rule } from '../../model/definitions/rule.ts';
 import type { RunTerms } from '../../model/definitions/run-terms.ts';
@@ -28,40 +29,67 @@ export interface Ruling {
 
 type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut' | 'events'>;
 
-/**
- * The first rule that matches and does not say `follow`; null: none does, and the built-in rules decide.
- * @param countsAs a second status that the rules can name
- */
+type AnyRule = Conditions & { readonly then: string };
+
+export interface Match<R> {
+  readonly rule: R;
+  /** Its index in the list. */
+  readonly at: number;
+  /** false: the body is too long to tell. No later rule decides in place of one that may match. */
+  readonly isSure: boolean;
+}
+
+interface RuleTerms<R> {
+  /** A second status that the rules can name. */
+  readonly countsAs?: number;
+  readonly skips?: (rule: R) => boolean;
+  /** Such a rule speaks of an operation: without a status, it matches only a 2xx, and it also reads a long body. */
+  readonly isOfOperation?: (rule: R) => boolean;
+}
+
+/** The first rule that matches; null: none does. */
+export function applyRules<R extends AnyRule>(
+  rules: readonly R[],
+  answer: Judged,
+  { countsAs = answer.status, skips, isOfOperation }: RuleTerms<R> = {},
+): Match<R> | null {
+  for (const [at, rule] of rules.entries()) {
+    if (skips?.(rule)) continue;
+    const ofOperation = isOfOperation?.(rule) === true;
+    const status = rule.status ?? (ofOperation ? '2xx' : undefined);
+    if (!matchesStatus(status, answer.status) && !matchesStatus(status, countsAs)) continue;
+    if (!matchesHeaders(rule.header, answer.headers) || !matchesContains(rule.contains, answer)) continue;
+    if (rule.body === undefined) return { rule, at, isSure: true };
+    const readsLongBody = ofOperation && !answer.events;
+    const matches = readsLongBody ? matchesLongBody(rule.body, answer) : matchesBody(rule.body, jsonFor(answer, at));
+    if (matches !== false) return { rule, at, isSure: matches === true };
+  }
+  return null;
+}
+
+/** A part of a response, for rules that read only a body. */
+export function asJudged(json: Buffer): Judged {
+  return { status: 200, headers: { 'content-type': 'application/json' }, body: json };
+}
+
+/** The first rule of the upstream that matches and does not say `follow`; null: the built-in rules decide. */
 export function findRuling(rules: readonly Rule[], answer: Judged, countsAs = answer.status): Ruling | null {
-  const at = rules.findIndex((rule, at) => rule.then !== 'follow' && matches(rule, at, answer, countsAs));
-  const rule = rules[at];
-  if (rule === undefined) return null;
-  return {
-    rule: at,
-    meaning: rule.then as Meaning,
-    waits: waitsOf(rule, pointsToWait(rule) ? jsonFor(answer, at) : undefined),
-  };
+  const match = applyRules(rules, answer, { countsAs, skips: saysFollow });
+  if (match === null) return null;
+  const { rule, at } = match;
+  const waits = waitsOf(rule, pointsToWait(rule) ? jsonFor(answer, at) : undefined);
+  return { rule: at, meaning: rule.then as Meaning, waits };
 }
 
-/** The index of the first rule that matches, if it says `follow`. */
+/** The index of the first rule that matches, if it says `follow`. A response that may be an acceptance is no success. */
 export function findFollowRule(rules: readonly Rule[], answer: Judged, countsAs: number): number | null {
-  if (!rules.some(({ follow }) => follow)) return null;
-  const at = rules.findIndex((rule, at) => matches(rule, at, answer, countsAs));
-  return rules[at]?.follow ? at : null;
+  if (!rules.some(saysFollow)) return null;
+  const match = applyRules(rules, answer, { countsAs, isOfOperation: saysFollow });
+  return match?.rule.follow ? match.at : null;
 }
 
-function matches(rule: Rule, at: number, answer: Judged, countsAs: number): boolean {
-  const status = rule.status ?? (rule.follow && '2xx');
-  return (
-    (matchesStatus(status, answer.status) || matchesStatus(status, countsAs)) &&
-    matchesHeaders(rule.header, answer.headers) &&
-    matchesContains(rule.contains, answer) &&
-    (rule.body === undefined ||
-      (rule.follow && !answer.events
-        ? // A response that may be an acceptance is no success.
-          matchesLongBody(rule.body, answer) !== false
-        : matchesBody(rule.body, jsonFor(answer, at))))
-  );
+function saysFollow({ then }: Rule): boolean {
+  return then === 'follow';
 }
 
 function jsonFor(answer: Judged, at: number): unknown {

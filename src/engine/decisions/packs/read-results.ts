@@ -3,11 +3,10 @@
  *
  * Invariant: a job gets an element only if that element names it, by its key, its index or its position.
  */
-import { parseJson } from '../../../system/json/json-pointer.ts';
 import { asKey, jsonAt, jsonElements, jsonMatches } from '../../../system/json/json-spans.ts';
 import { isByPosition, type PackEntry, type ResultList } from '../../model/definitions/pack-entry.ts';
 import { maxParsedBytes } from '../outcome/answer-json.ts';
-import { matchesBody } from '../outcome/conditions.ts';
+import { applyRules, asJudged } from '../outcome/rules.ts';
 import { packKeyOf } from './pack-element.ts';
 
 export interface Element {
@@ -135,7 +134,5 @@ function onlyResultOf([first, ...others]: readonly Element[]): JobResult {
 }
 
 function ruleFor({ rules = [] }: ResultList, element: Buffer): Pick<ResultList, 'then'> | undefined {
-  if (rules.length === 0 || element.length > maxParsedBytes) return undefined;
-  const json = parseJson(element.toString());
-  return rules.find(({ body }) => matchesBody(body, json));
+  return applyRules(rules, asJudged(element))?.rule;
 }

@@ -6,14 +6,15 @@
 -- `outcome_unknown` in the row of a state is the worker's note for the job's next step. Here it is only one more cause.
 
 -- The calls of a job that got no usable response, or a 5xx other than 503 that no rule explains. A later search that
--- proves an absence decides such a call, and so does the job's own element in the response to a repeat of its pack.
+-- proves an absence or finds a failed record decides such a call, and so does the job's own element in the response to
+-- a repeat of its pack.
 create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts language sql stable as $$
   select a.*
     from sluice.attempts a
    where a.job_id = p_job and fn.effect_of(a) = 'in_doubt'
      and (a.outcome <> 'error' or a.status >= 500 and a.rule is null)
      and (select true from sluice.reconciliations q
-           where q.job_id = a.job_id and q.epoch > a.epoch and q.verdict = 'absent' limit 1) is null
+           where q.job_id = a.job_id and q.epoch > a.epoch and q.verdict in ('absent', 'failed') limit 1) is null
      and (select true from sluice.attempts b
            where b.job_id = a.job_id and b.number > a.number and b.pack_id = a.pack_id and b.pack_list is not null
            limit 1) is null

@@ -10,12 +10,39 @@ begin
     select json_build_object(
              'ageMs', fn.age_ms(greatest(last.ended_at, a.late_at), p_now),
              'isRetried', greatest(p_decided, j.call_asked_at) > last.ended_at is true,
-             'isRepeatable', (select p.is_repeatable from sluice.packs p where p.id = a.pack_id))
+             'isRepeatable', (select p.is_repeatable from sluice.packs p where p.id = a.pack_id),
+             'isUnconfirmed', a.code = 'unconfirmed' is true, 'followsFailure', fn.follows_failure(p_job, a.epoch),
+             'hasOpenRecord', (select true from sluice.reconciliations q
+                                where q.job_id = p_job and q.epoch > coalesce(a.epoch, 0) and q.verdict = 'unfinished'
+                                limit 1))
       from sluice.jobs j
       left join lateral (select * from sluice.attempts x where x.job_id = p_job and fn.may_be_handled(x)
                           order by x.number desc limit 1) a on true
      cross join lateral (select coalesce(a.ended_at, j.inherited_doubt_at) as ended_at) last
      where j.id = p_job and last.ended_at is not null);
+end $$;
+
+-- Whether the API has reported a failed record or operation before this epoch of the job, or for a job that it
+-- replaces. A refusal leaves no record, unless it is a 2xx, a declined payment or a response that needs a rule.
+create function fn.follows_failure(p_job uuid, p_epoch int) returns boolean language plpgsql stable
+set sluice.plan = 'lookups' as $$
+begin
+  return exists (
+    with recursive chain as (
+      select p_job as job_id, coalesce(p_epoch, 0) as before
+       union
+      select d.job_id, d.epoch + 1
+        from chain c
+       cross join lateral (select * from sluice.done_jobs x
+                            where x.replaced_by = c.job_id and x.reason <> 'superseded' offset 0) d)
+    select from chain c
+     where (select true from sluice.attempts a
+             where a.job_id = c.job_id and a.epoch < c.before
+               and (a.accepted_status is not null
+                    or fn.effect_of(a) = 'refused' and (a.status < 300 or a.status = 402 or a.rule is not null))
+             limit 1)
+        or (select true from sluice.reconciliations q
+             where q.job_id = c.job_id and q.epoch < c.before and q.verdict = 'failed' limit 1));
 end $$;
 
 -- What the last question after this call has seen, if it left the doubt. Otherwise null.
@@ -60,9 +87,11 @@ returns table (
     from sluice.attempts a
    where a.job_id = p_job and a.number = p_calls and p_status is not null and p_evidence is distinct from 'reconciled'
   union all
-  select fn.number_of_question(), q.excerpt, q.truncated, q.sha256, null, q.headers, null, false
-    from sluice.reconciliations q
-   where q.job_id = p_job and q.verdict = 'applied' and p_status is not null and p_evidence = 'reconciled'
+  (select fn.number_of_question(), q.excerpt, q.truncated, q.sha256, null, q.headers, null, false
+     from sluice.reconciliations q
+    where q.job_id = p_job and q.verdict in ('applied', 'failed') and p_status is not null and p_evidence = 'reconciled'
+    order by q.epoch desc
+    limit 1)
 $$;
 
 -- A step of a settle: stores what the questions have seen, and which jobs ask next.
@@ -84,4 +113,14 @@ begin
     from unnest(p_outcomes) o
     join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
    where o.asks_first is not null and x.id = any (array[o.job_id]);
+  -- The search lets the job go on, so the error of its call counts as what it said.
+  update sluice.attempts a set code = null
+    from unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+   where o.verdict = 'unclear' and not o.asks_first and a.job_id = any (array[o.job_id]) and a.code = 'unconfirmed';
+  -- A record takes the place of the failed one that an earlier lookup has found.
+  delete from sluice.answers b
+   using unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+   where o.verdict in ('applied', 'failed') and b.job_id = any (array[o.job_id]) and b.number = fn.number_of_question();
 end $$;

@@ -111,7 +111,7 @@ begin
                 then 'its whole pack was refused (explain the job to see whether split_on helps): ' else '' end
              || coalesce(fn.operation_message(j.id, j.operation, f.reason),
                          a.question_message, a.seal_message, a.message, a.error),
-           a.status is not null and a.rule is null and a.accepted_status is null
+           a.status is not null and a.rule is null and a.accepted_status is null and a.question_message is null
              and fn.has_success_near(g.first_id, j.upstream),
            (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = g.first_id)) is true, a.code,
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u

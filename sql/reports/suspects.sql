@@ -43,6 +43,7 @@ end $$;
 
 -- The largest groups of a batch, or of the last suspects (p_batch null). The first job of each is the example. p_tenant null: all.
 -- `rules_at`: where the rule belongs in the upstream's definition. The elements of each list of `packs` have own groups.
+-- So have found records, which no rule judges again.
 -- `decided`: what the rule with these conditions says there by now; null: there is none.
 create function fn.suspect_groups(p_tenant text, p_batch uuid, p_since timestamptz, p_max int)
 returns table (upstream text, status int, pointer text, message text, rule jsonb, jobs int, first_at timestamptz, last_at timestamptz,
@@ -54,6 +55,7 @@ begin
   return query
     with grouped as (
       select j.upstream, coalesce(d.suspect -> 'pageRule', d.suspect -> 'rule') as rule, j.tenant, a.pack_list,
+             d.evidence = 'reconciled' as is_record,
              (select p.entry_hash from sluice.packs p where p.id = a.pack_id),
              count(*)::int as jobs, min(d.ended_at) as first_at, max(d.ended_at) as last_at,
              (min(array[d.job_id]))[1] as job_id
@@ -65,7 +67,7 @@ begin
                             where x.job_id = d.job_id and x.number = d.calls and x.pack_list is not null
                            offset 0) a on true
        where d.ended_at >= p_since and (p_tenant is null or j.tenant = p_tenant)
-       group by 1, 2, 3, 4, 5 order by 6 desc, 8 desc limit p_max)
+       group by 1, 2, 3, 4, 5, 6 order by jobs desc, last_at desc limit p_max)
     select g.upstream::text collate "default", d.status::int, d.suspect ->> 'pointer', d.suspect ->> 'message', g.rule, g.jobs, g.first_at, g.last_at, g.job_id,
            (select r ->> 'then' from jsonb_array_elements(u.definition #> rules.path) r
              where r -> 'body' is not distinct from g.rule -> 'body'
@@ -75,6 +77,6 @@ begin
            g.tenant::text collate "default", '/' || array_to_string(rules.path, '/')
       from grouped g cross join lateral (select * from sluice.done_jobs x where x.job_id = g.job_id offset 0) d
       left join sluice.upstreams u on u.name = g.upstream collate "C"
-     cross join lateral fn.path_of_rules(g.job_id, g.pack_list, u.definition) rules (path)
+      left join lateral fn.path_of_rules(g.job_id, g.pack_list, u.definition) rules (path) on g.is_record is not true
      order by g.jobs desc, g.last_at desc;
 end $$;

@@ -21,8 +21,12 @@ export function suspectAdvice(
   method: Job['method'] | undefined,
   { batchId, tenant, isLocal }: AdviceContext,
 ): string[] {
-  if (rulesAt === null)
-    return [`No rule applies, because ${upstream} no longer has exactly one list for these elements.`];
+  if (rulesAt === null) {
+    return [
+      `No rule can judge these answers again: lookups have found them, or ${upstream} no longer has exactly one list for these elements.`,
+      'Check them at the API. For the records that later lookups find, give the entry of "lookups" its own "rules".',
+    ];
+  }
   const rules = rulesAt === '/rules' ? 'the rules' : `${rulesAt} in the definition`;
   if (isLocal && rulesAt !== '/rules') {
     return [

@@ -1647,14 +1647,16 @@ export interface DismissedJob {
     at: string;
     /** null: no answer came */
     status: number | null;
-    /** `applied` ends the job, and `absent` sends the call again. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
+    /** `applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
     verdict:
       | "applied"
       | "absent"
       | "throttled"
       | "unclear"
       | "working"
-      | "ended";
+      | "ended"
+      | "failed"
+      | "unfinished";
     /** Why it has not ended the doubt */
     error?: string;
   }[];
@@ -2426,14 +2428,16 @@ export interface Job {
     at: string;
     /** null: no answer came */
     status: number | null;
-    /** `applied` ends the job, and `absent` sends the call again. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
+    /** `applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
     verdict:
       | "applied"
       | "absent"
       | "throttled"
       | "unclear"
       | "working"
-      | "ended";
+      | "ended"
+      | "failed"
+      | "unfinished";
     /** Why it has not ended the doubt */
     error?: string;
   }[];
@@ -4705,7 +4709,7 @@ export interface SuspectGroup {
      */
     probe_s?: number;
   };
-  /** Where the rule belongs, as a JSON pointer into the upstream's definition: `/rules`, or the `rules` of a list in `packs` if the answers are elements. null: the definition has no such list now, or several */
+  /** Where the rule belongs, as a JSON pointer into the upstream's definition: `/rules`, or the `rules` of a list in `packs` if the answers are elements. null: the definition has no such list now, or several; or the answers are records that lookups have found */
   rules_at: string | null;
 }
 
@@ -5128,7 +5132,7 @@ export interface Upstream {
      */
     key: string;
     /**
-     * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched
+     * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, `{1}` is what the first `*` in `path` matched, and `{query:name}` is a parameter in the query of the call
      * @maxLength 2000
      */
     get: string;
@@ -5144,6 +5148,28 @@ export interface Upstream {
      * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
      */
     record_key?: string;
+    /**
+     * For an API that also stores failed or unfinished records. The first rule that matches the found record decides. If none matches, Sluice searches again. Default: any record is a success
+     * @maxItems 50
+     */
+    rules?: {
+      /** Conditions on the record, as in a rule of the upstream */
+      body?: Partial<
+        Record<
+          string,
+          | string
+          | number
+          | boolean
+          | null
+          | {
+              /** Whether the value is missing, null, `""`, `[]` or `{}` */
+              empty: boolean;
+            }
+        >
+      >;
+      /** What a record that meets all conditions means for its job */
+      then: "success" | "fail" | "hold";
+    }[];
     /**
      * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
      * @min 0
@@ -5804,7 +5830,7 @@ export interface UpstreamDefinitionInput {
      */
     key: string;
     /**
-     * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched
+     * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, `{1}` is what the first `*` in `path` matched, and `{query:name}` is a parameter in the query of the call
      * @maxLength 2000
      */
     get: string;
@@ -5820,6 +5846,28 @@ export interface UpstreamDefinitionInput {
      * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
      */
     record_key?: string;
+    /**
+     * For an API that also stores failed or unfinished records. The first rule that matches the found record decides. If none matches, Sluice searches again. Default: any record is a success
+     * @maxItems 50
+     */
+    rules?: {
+      /** Conditions on the record, as in a rule of the upstream */
+      body?: Partial<
+        Record<
+          string,
+          | string
+          | number
+          | boolean
+          | null
+          | {
+              /** Whether the value is missing, null, `""`, `[]` or `{}` */
+              empty: boolean;
+            }
+        >
+      >;
+      /** What a record that meets all conditions means for its job */
+      then: "success" | "fail" | "hold";
+    }[];
     /**
      * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
      * @min 0
@@ -6356,7 +6404,7 @@ export interface UpstreamPatchInput {
          */
         key: string;
         /**
-         * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched
+         * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, `{1}` is what the first `*` in `path` matched, and `{query:name}` is a parameter in the query of the call
          * @maxLength 2000
          */
         get: string;
@@ -6372,6 +6420,28 @@ export interface UpstreamPatchInput {
          * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
          */
         record_key?: string;
+        /**
+         * For an API that also stores failed or unfinished records. The first rule that matches the found record decides. If none matches, Sluice searches again. Default: any record is a success
+         * @maxItems 50
+         */
+        rules?: {
+          /** Conditions on the record, as in a rule of the upstream */
+          body?: Partial<
+            Record<
+              string,
+              | string
+              | number
+              | boolean
+              | null
+              | {
+                  /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                  empty: boolean;
+                }
+            >
+          >;
+          /** What a record that meets all conditions means for its job */
+          then: "success" | "fail" | "hold";
+        }[];
         /**
          * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
          * @min 0

@@ -1225,7 +1225,9 @@ export const reconciliations = sluice.table(
     at: instant('at').notNull(),
     /** null: no answer came. */
     status: smallint('status'),
-    verdict: text('verdict', { enum: ['applied', 'absent', 'throttled', 'unclear', 'working', 'ended'] }).notNull(),
+    verdict: text('verdict', {
+      enum: ['applied', 'absent', 'throttled', 'unclear', 'working', 'ended', 'failed', 'unfinished'],
+    }).notNull(),
     error: text('error'),
     /** What each limit has counted for it. null: as much as for the job's own call. */
     cost: integer('cost'),

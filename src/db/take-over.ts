@@ -18,6 +18,7 @@ export interface Release {
 
 export const release1_1: Release = { name: '1.1.0', programVersion: 62 };
 export const release1_2: Release = { name: '1.2.0', programVersion: 72 };
+export const release1_3: Release = { name: '1.3.0', programVersion: 74 };
 
 interface OlderWorker {
   readonly id: string;

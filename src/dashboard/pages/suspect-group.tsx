@@ -39,6 +39,12 @@ export function SuspectGroup({ group, batchId }: { readonly group: Group; readon
             <code>{answer.length > maxCharacters ? `${answer.slice(0, maxCharacters)}…` : answer}</code>
           </p>
         )}
+        {rulesAt === null && (
+          <p>
+            No rule can judge these answers again, so check them at the API. If lookups have found them, give the entry
+            of <code>lookups</code> its own <code>rules</code> for later records.
+          </p>
+        )}
         {rulesAt !== null && (
           <>
             <p>

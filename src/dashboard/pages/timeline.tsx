@@ -36,6 +36,8 @@ const findings: Record<Job['reconciliations'][number]['verdict'], string> = {
   working: 'the API is working',
   ended: 'the operation has ended',
   applied: 'the API has the record',
+  failed: 'the record has failed',
+  unfinished: 'the record is unfinished',
   absent: 'the API did not have the record',
   throttled: 'it was throttled',
   unclear: 'the result was unclear',

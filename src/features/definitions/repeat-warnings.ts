@@ -1,4 +1,4 @@
-/** Finds the settings of an upstream under which a call can take effect twice (`warnings.ts`). */
+/** Finds the settings of an upstream under which a call can take effect twice, or count as done too early (`warnings.ts`). */
 
 import { matchesStatus } from '../../engine/decisions/outcome/conditions.ts';
 import { type Upstream, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
@@ -21,6 +21,7 @@ export function repeatWarnings(definition: unknown): Issue[] {
     ...headerWarnings(membersOf(definition).idempotency_header),
     ...(upstream.reconcile ? [reconcileWarning(upstream)] : []),
     ...(upstream.idempotency_header === null ? keylessWarnings(upstream) : []),
+    ...unjudgedRecordWarnings(upstream),
   ];
 }
 
@@ -39,6 +40,14 @@ function reconcileWarning({ lookups = [] }: Partial<Upstream>): Issue {
   const calls = `every call of the upstream${lookups.length > 0 ? ' that has no lookup' : ''}`;
   const message = `"reconcile" judges ${calls} by one search. A call for another kind of record can then take effect twice. Use "lookups" instead`;
   return { pointer: '/reconcile', code: 'one_search', message };
+}
+
+export function unjudgedRecordWarnings({ lookups = [], rules = [] }: Partial<Upstream>): Issue[] {
+  if (!rules.some(({ follow }) => follow)) return [];
+  return lookups.flatMap((entry, at) => {
+    const message = `an entry of "lookups" has no "rules", although the API works on after its response: the job of ${entry.method} ${entry.path} succeeds as soon as its record exists, also if the work fails later. Add rules that read the record, as in [{ "body": { "/status": "done" }, "then": "success" }, { "body": { "/status": "failed" }, "then": "fail" }]. If a record exists only after a success, write [{ "then": "success" }]`;
+    return entry.rules ? [] : [{ pointer: `/lookups/${at}`, code: 'unjudged_record', message }];
+  });
 }
 
 function keylessWarnings({ base_url, on_unknown, reconcile, retry_statuses, rules = [] }: Partial<Upstream>): Issue[] {

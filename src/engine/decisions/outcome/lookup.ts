@@ -4,13 +4,15 @@
  */
 import { parseJson } from '../../../system/json/json-pointer.ts';
 import { asKey, jsonAt, jsonElements } from '../../../system/json/json-spans.ts';
+import { splitQuery } from '../../../system/request/request-rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import { type Lookup, placeholderPattern } from '../../model/definitions/lookup.ts';
+import { type Lookup, placeholderPattern, queryPrefix } from '../../model/definitions/lookup.ts';
 import { matchPath } from '../../model/definitions/path-pattern.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerUtf8, contentTypeOf } from './answer-text.ts';
 import { matchesBody } from './conditions.ts';
+import { hasFurtherPage } from './further-page.ts';
 import type { Finding } from './reconcile-verdict.ts';
 
 export interface JobLookup {
@@ -19,6 +21,8 @@ export interface JobLookup {
   readonly reference: string;
   /** `get`, filled in. */
   readonly path: string;
+  /** A value with a slash stands in that path. Many proxies decode it, so the search may reach no route. */
+  readonly mayMissRoute: boolean;
 }
 
 export type JobRequest = Pick<ClaimedJob, 'method' | 'path' | 'body' | 'bodyIsText'>;
@@ -37,24 +41,50 @@ export function findLookup(
     if (stars === null || (entry.body !== undefined && !matchesBody(entry.body, parseJson(body)))) continue;
     const reference = asKey(jsonAt(Buffer.from(body), [entry.key])?.[0]);
     if (reference === null || unusableReference.test(reference)) return null;
-    return { entry, reference, path: fillPath(entry.get, reference, stars) };
+    const search = fillPath(entry.get, reference, stars, splitQuery(path)[1]);
+    return search && { entry, reference, ...search };
   }
   return null;
 }
 
-function fillPath(get: string, reference: string, stars: readonly string[]): string {
-  return get.replace(placeholderPattern, (_, name: string, at: number) => {
-    if (name === 'key') return encodeURIComponent(reference);
+/** null: the job's query lacks a parameter. */
+function fillPath(
+  get: string,
+  reference: string,
+  stars: readonly string[],
+  query: string,
+): Pick<JobLookup, 'path' | 'mayMissRoute'> | null {
+  let isComplete = true;
+  let mayMissRoute = false;
+  const path = get.replace(placeholderPattern, (_, name: string, at: number) => {
+    const isInPath = get.lastIndexOf('?', at) === -1;
+    const star = stars[Number(name) - 1];
     // It is encoded as a segment, in which these characters have no meaning.
-    const star = stars[Number(name) - 1]!;
-    return get.lastIndexOf('?', at) === -1 ? star : star.replace(/[&+;=]/g, encodeURIComponent);
+    if (star !== undefined) return isInPath ? star : star.replace(/[&+;=]/g, encodeURIComponent);
+    const value = name === 'key' ? reference : parameterOf(query, name.slice(queryPrefix.length));
+    isComplete &&= value !== null && !(isInPath && value === '');
+    mayMissRoute ||= isInPath && value?.includes('/') === true;
+    return encodeURIComponent(value ?? '');
   });
+  return isComplete ? { path, mayMissRoute } : null;
+}
+
+/** null: the parameter is missing, has several values, or is not UTF-8. */
+function parameterOf(query: string, name: string): string | null {
+  const [value = null, other] = new Set(new URLSearchParams(query).getAll(name));
+  return other === undefined && !value?.includes('\uFFFD') ? value : null;
 }
 
 /** @param status the status that the response counts as */
-export function findRecord({ entry, reference }: JobLookup, answer: UpstreamAnswer, status: number): Finding {
+export function findRecord(
+  { entry, reference, mayMissRoute }: JobLookup,
+  answer: UpstreamAnswer,
+  status: number,
+): Finding {
   const { list, key, record_key = key } = entry;
-  if (status === 404 && list === undefined) return { verdict: 'absent' };
+  if (status === 404 && list === undefined) {
+    return mayMissRoute ? unclear(', which proves nothing for a value with a slash in the path') : absent;
+  }
   if (status < 200 || status > 299) return unclear('');
   if (!answer.complete) return unclear(', but its body is too long or broke off');
   const text = answerUtf8(answer.body, contentTypeOf(answer));
@@ -62,11 +92,14 @@ export function findRecord({ entry, reference }: JobLookup, answer: UpstreamAnsw
   if (!json) return unclear(', but not with JSON');
   const records = list === undefined ? [json] : recordsAt(json, list);
   if (records === null) return unclear(`, but has no array at "${list}"`);
-  if (records.length === 0) return { verdict: 'absent' };
+  if (records.length === 0)
+    return hasFurtherPage(answer) ? unclear(' with an empty page, which is not the whole result') : absent;
   const [record, second] = records.filter((each) => asKey(jsonAt(each, [record_key])?.[0]) === reference);
   if (record === undefined) return unclear(`, but no record in it has the job's reference at "${record_key}"`);
   return second === undefined ? { verdict: 'applied', record } : { verdict: 'several' };
 }
+
+const absent: Finding = { verdict: 'absent' };
 
 /** More than a page of any known API has. It bounds the memory for one response. */
 const maxRecords = 50_000;

@@ -10,6 +10,7 @@
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { keyMayBeForgotten, repeatRisk } from './effect.ts';
+import { applied, decideRecord, longestWorkMs } from './found-record.ts';
 import { givesUp, hasTime, longestPauseMs, outlastsThrottle, overtimePauseMs } from './give-up.ts';
 import { findLookup, findRecord, type JobLookup } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
@@ -20,7 +21,6 @@ import {
   exhausted,
   heldUnknown,
   laterOrNow,
-  type Next,
   type SettleContext,
   type SettledCall,
   type SettledJob,
@@ -104,7 +104,9 @@ function findEvidence({ upstream: { reconcile }, lookup }: Search, answer: Upstr
   else if (reconcile !== null && status !== 429) found = findVerdict(reconcile, answer, status);
   if (rule === null || found.verdict === 'unclear') return found;
   const overruled: Finding = { verdict: 'unclear', why: `, which rule ${rule} reads as "${meaning}"` };
-  if (found.verdict !== 'absent') return meaning === 'success' ? found : overruled;
+  // The rules of the entry know more about a record than those for the response to a call.
+  const isJudged = lookup?.entry.rules !== undefined && (meaning === 'fail' || meaning === 'hold');
+  if (found.verdict !== 'absent') return meaning === 'success' || isJudged ? found : overruled;
   // An error inside a 2xx can have an empty list too. Only `absent_when` can name such an error as an absence.
   if (meaning === 'fail') return lookup === null || status > 299 ? found : overruled;
   return meaning === 'success' && (lookup !== null || status <= 299) ? found : overruled;
@@ -115,35 +117,59 @@ function afterFinding(
   found: Finding,
   { seen, status, delayMs }: { readonly seen: string; readonly status: number; readonly delayMs: number },
 ): Searched {
-  const { job, lookup, isBlind } = search;
+  const { lookup, isBlind } = search;
   switch (found.verdict) {
-    case 'applied': {
-      const next: Next = { kind: 'done', state: 'succeeded', reason: null, evidence: 'reconciled' };
-      return {
-        ...asked(search, 'applied', null),
-        next,
-        outcomeUnknown: false,
-        ...(found.record && { record: found.record }),
-      };
-    }
+    case 'applied':
+      return afterRecord(search, found.record);
     case 'several':
       return askAgain(search, delayMs, `${seen} with several records that have the job's reference`);
     case 'unclear':
       if (isBlind && status <= 299) return withoutEvidence(search, delayMs, seen + blindText);
       return (lookup || endsRetry(search, status) ? withoutEvidence : askAgain)(search, delayMs, seen + found.why);
-    case 'absent': {
+    case 'absent':
       if (isBlind) return withoutEvidence(search, delayMs, seen + blindText);
-      const afterSeconds = lookup === null ? 0 : lookup.entry.absent_after_s;
-      const missing = `${seen} without the record, which proves nothing`;
-      if (afterSeconds === undefined) return withoutEvidence(search, delayMs, `${missing} without absent_after_s`);
-      // The lost response may have named an operation, whose record appears only when it ends.
-      const workSeconds = search.upstream.rules.map(({ follow }) => follow?.for_s ?? 0);
-      const leftMs = Math.max(afterSeconds, ...workSeconds) * 1000 - ageMs(job);
-      if (leftMs <= 0) return sendAgain(search, 'absent', null);
-      const next = laterOrNow(Math.ceil(Math.min(leftMs, Math.max(1000, 2 * ageMs(job)))));
-      return { ...asked(search, 'unclear', `${missing} before absent_after_s`), next, isUncounted: true };
-    }
+      return afterAbsence(search, delayMs, `${seen} without the record`);
   }
+}
+
+/** @param record undefined: `reconcile` has no record */
+function afterRecord(search: Search, record: Buffer | undefined): Searched {
+  const { job, upstream, lookup } = search;
+  const { verdict, next, error, mayBeOld } =
+    lookup && record ? decideRecord(job, upstream, lookup.entry, record) : applied;
+  if (mayBeOld && job.lastCall?.isRetried) return waitForAbsence(search, error!) ?? sendAgain(search, verdict, error);
+  const decided = { ...asked(search, verdict, error), next };
+  if (next.kind !== 'done') return decided;
+  return {
+    ...decided,
+    outcomeUnknown: false,
+    ...(verdict === 'failed' && { asksFirst: false }),
+    ...(record && { record }),
+  };
+}
+
+function afterAbsence(search: Search, delayMs: number, seen: string): Searched {
+  const { job, lookup } = search;
+  if (job.lastCall?.hasOpenRecord)
+    return withoutEvidence(search, delayMs, `${seen}, which an earlier lookup has found`);
+  if (lookup === null || lookup.entry.absent_after_s !== undefined) {
+    return (
+      waitForAbsence(search, `${seen}, which proves nothing before absent_after_s`) ?? sendAgain(search, 'absent', null)
+    );
+  }
+  // The error of the call was probably true.
+  if (job.lastCall?.isUnconfirmed) return { ...sendAgain(search, 'unclear', null), outcomeUnknown: job.outcomeUnknown };
+  return withoutEvidence(search, delayMs, `${seen}, which proves nothing without absent_after_s`);
+}
+
+/** null: the record of the last call would have appeared by now. */
+function waitForAbsence(search: Search, error: string): Searched | null {
+  const { job, upstream, lookup } = search;
+  // The lost response may have named an operation, whose record appears only when it ends.
+  const leftMs = Math.max((lookup?.entry.absent_after_s ?? 0) * 1000, longestWorkMs(upstream)) - ageMs(job);
+  if (leftMs <= 0) return null;
+  const next = laterOrNow(Math.ceil(Math.min(leftMs, Math.max(1000, 2 * ageMs(job)))));
+  return { ...asked(search, 'unclear', error), next, isUncounted: true };
 }
 
 /** Without `absent_when` for a 2xx, `reconcile` would hold a job again after each retry, so that no person could send it. */

@@ -15,10 +15,13 @@ export type IfRefused = 'repeat' | 'end' | 'keep';
 export function ifRefused(
   job: SettledJob,
   { retry }: Upstream,
-  { outcome, rule }: Settlement,
+  { outcome, rule, mayBeLost, asksFirst }: Settlement,
   status: number | null,
 ): IfRefused | null {
-  if (status !== 503 || outcome !== 'error' || rule !== null) return null;
+  const isError = outcome === 'error' || (outcome === 'unknown' && mayBeLost);
+  if (status !== 503 || !isError || rule !== null) return null;
   if (isCallback(job) || (job.maxAttempts ?? retry.max_attempts) === 1) return 'keep';
-  return job.throttles < retry.max_throttles || hasTime(job, { retry }) ? 'repeat' : 'end';
+  if (job.throttles < retry.max_throttles || hasTime(job, { retry })) return 'repeat';
+  // The lookup may still find its record.
+  return asksFirst ? 'keep' : 'end';
 }

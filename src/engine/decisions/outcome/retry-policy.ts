@@ -19,3 +19,11 @@ export function backoffMs(policy: Pick<RetryPolicy, 'base_ms' | 'cap_ms'>, failu
   const ceiling = Math.min(policy.cap_ms, policy.base_ms * 2 ** (failures - 1));
   return Math.round(ceiling * random01);
 }
+
+/** An operation of an hour then costs about 40 polls. */
+const longestPollPauseMs = 300_000;
+
+/** The pause before the next question about work that began `ageMs` ago. */
+export function pollPauseMs(ageMs: number, shortestMs: number): number {
+  return Math.ceil(Math.max(Math.min(ageMs / 4, longestPollPauseMs), shortestMs));
+}

@@ -51,20 +51,29 @@ export function decideSettlement(
   context: SettleContext,
 ): Settlement {
   if (isCallback(job)) return decideCallback(job, upstream, result, context);
-  return askInsteadOfHolding(job, upstream, decideCall(job, upstream, result, context), context);
+  return lookFirst(job, upstream, decideCall(job, upstream, result, context), context);
 }
 
-/** A lookup takes the place of a hold for an unknown outcome, unless a rule has asked for that hold. */
-export function askInsteadOfHolding<S extends Settlement>(
+/**
+ * A lookup takes the place of a hold for an unknown outcome, unless a rule has asked for that hold. It also comes before the repeat
+ * of a call whose response may be lost.
+ */
+export function lookFirst<S extends Settlement>(
   job: SettledJob,
   upstream: Upstream,
   decided: S,
   context: SettleContext,
 ): S {
-  const { next, isHeldByRule, retryAfterMs } = decided;
-  if (next !== heldUnknown || isHeldByRule || findLookup(job, upstream) === null) return decided;
+  const { next, isHeldByRule, mayBeLost, outcome, retryAfterMs } = decided;
+  const isHeld = next === heldUnknown && !isHeldByRule;
+  const lookup = isHeld || mayBeLost ? findLookup(job, upstream) : null;
+  if (lookup === null) return decided;
   const delayMs = pauseAfterAttempt(job, upstream, context, retryAfterMs || backoff(job, upstream, context));
-  return { ...decided, next: inTurn(job, upstream, context, delayMs), asksFirst: true };
+  const asking = { ...decided, next: inTurn(job, upstream, context, delayMs), asksFirst: true };
+  if (!mayBeLost) return asking;
+  if (lookup.entry.absent_after_s !== undefined)
+    return { ...asking, outcome: 'unknown', effect: 'in_doubt', outcomeUnknown: true };
+  return outcome === 'rejected' ? decided : { ...asking, effect: 'in_doubt', code: 'unconfirmed' };
 }
 
 /** A receiver that is down or misconfigured for hours must still hear of the batch. It recognises repeats by `webhook-id`. */
@@ -145,6 +154,7 @@ function decideAnswer(
     const seen = mayFollowEffect(status) ? { ...unknown, error: error ?? unknownRedirectMessage(answer) } : unknown;
     return outcomeUnknown(job, upstream, context, delayMs, seen);
   }
+  const ofGateway = status >= 500 && rule === null && isNeverRepeated(job, upstream) && { mayBeLost: true };
   switch (meaning) {
     case 'success':
       // The status says success, but the body is incomplete, and the client needs it.
@@ -162,7 +172,7 @@ function decideAnswer(
     case 'retry': {
       const effect = effectOfError(status);
       const next = retryOrEnd(job, upstream, context, effect, delayMs);
-      return { ...withoutAnswer(job, 'error', null), ...answered, next, effect };
+      return { ...withoutAnswer(job, 'error', null), ...answered, ...ofGateway, next, effect };
     }
     case 'unavailable': {
       const next = retryOrEnd(job, upstream, context, 'none', delayMs);
@@ -175,7 +185,7 @@ function decideAnswer(
     case 'fail': {
       const next: Next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' };
       const refused = { effect: 'refused', error: error ?? redirectError(answer) } as const;
-      return { ...withoutAnswer(job, 'rejected', null), ...answered, ...refused, next };
+      return { ...withoutAnswer(job, 'rejected', null), ...answered, ...ofGateway, ...refused, next };
     }
   }
 }

@@ -43,8 +43,16 @@ export interface Throttle {
  * `not_applied`: the response to a pack says that the API has not applied the job's element.
  * `unlisted`: the lists in the response to a pack have no element for the job, so the job has no answer.
  * `accepted`: a `follow` rule has matched, so the response does not say what became of the work.
+ * `unconfirmed`: the error may come from a gateway, so the call is in doubt until a lookup lets the job go on.
  */
-export type AttemptCode = 'stop_probe' | 'unavailable' | 'judged_refusal' | 'not_applied' | 'unlisted' | 'accepted';
+export type AttemptCode =
+  | 'unconfirmed'
+  | 'stop_probe'
+  | 'unavailable'
+  | 'judged_refusal'
+  | 'not_applied'
+  | 'unlisted'
+  | 'accepted';
 
 export interface Settlement {
   readonly next: Next;
@@ -73,6 +81,8 @@ export interface Settlement {
   readonly code?: AttemptCode;
   /** The response is a 5xx, or counts as one. */
   readonly serverError?: boolean;
+  /** No rule explains this 5xx of an unsafe call, and a gateway may have sent it after the API has done the work. */
+  readonly mayBeLost?: boolean;
   /** A rule or `--expect` wants a person to look. */
   readonly isHeldByRule?: boolean;
   /** Why the response fails the `--expect` of a run. */

@@ -14,7 +14,7 @@ import { type Effect, effectOfError, keyMayBeForgotten, mayActTwice } from '../o
 import { attemptsSpent } from '../outcome/give-up.ts';
 import { readAnswer } from '../outcome/meaning.ts';
 import { backoffMs } from '../outcome/retry-policy.ts';
-import { askInsteadOfHolding, decideDoubt, decideSettlement } from '../outcome/settle.ts';
+import { decideDoubt, decideSettlement, lookFirst } from '../outcome/settle.ts';
 import type { InPack } from '../outcome/settle-row.ts';
 import {
   laterOrNow,
@@ -68,7 +68,7 @@ export function decidePack(pack: Pack, upstream: Upstream, result: SettledCall, 
     if (own?.kind === 'element') one = decideByElement(member, own, terms);
     else if (own?.kind === 'unlisted') one = { ...unlistedSuccess, isExplained: results!.isAboutJobs };
     else one = decideByTable(member, whole, own?.why, terms);
-    return withSeal(job, askInsteadOfHolding(job, upstream, one, context), terms);
+    return withSeal(job, lookFirst(job, upstream, one, context), terms);
   });
   return { call: decideCall(decided, results !== null, terms), jobs: decided };
 }

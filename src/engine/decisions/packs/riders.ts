@@ -51,7 +51,7 @@ function lastForm(row: SettleRow): SettleRow {
 
 /** The job spends nothing, and goes into a pack of at most half the size. After a 5xx, it keeps its backoff. */
 export function asSplit(
-  { asksFirst: _, ...usual }: Settlement,
+  { asksFirst: _, mayBeLost: __, ...usual }: Settlement,
   size: number,
   mayBeApplied = false,
 ): Settlement & { readonly cap: number } {

@@ -4,11 +4,12 @@
  * So a new field is optional in its schema, and is stored and shown only while it is in use.
  */
 
-import { type Release, release1_1, release1_2, takeOverFor } from '../../../db/take-over.ts';
+import { type Release, release1_1, release1_2, release1_3, takeOverFor } from '../../../db/take-over.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import { valuesAt } from '../../../system/json/json-pointer.ts';
 import { pathSecretsIn } from '../../decisions/credentials/path-secrets.ts';
 import type { FiledKind } from '../../decisions/definitions/difference.ts';
+import { queryPrefix } from '../../model/definitions/lookup.ts';
 
 export interface NewFeature {
   readonly kind: FiledKind | 'api_keys';
@@ -16,6 +17,8 @@ export interface NewFeature {
   readonly pointer: string;
   /** The new value of an old field. Absent: the field itself is new. */
   readonly value?: string;
+  /** A new part of the text in an old field. */
+  readonly part?: string;
   readonly since: Release;
 }
 
@@ -48,6 +51,8 @@ export const newFeatures: readonly NewFeature[] = [
   { kind: 'upstreams', pointer: '/packs/*/results/*/rules/*/then', value: 'split', since: release1_2 },
   { kind: 'upstreams', pointer: '/credentials/previous_secret', since: release1_2 },
   { kind: 'accounts', pointer: '/credentials/previous_secret', since: release1_2 },
+  { kind: 'upstreams', pointer: '/lookups/*/rules', since: release1_3 },
+  { kind: 'upstreams', pointer: '/lookups/*/get', part: `{${queryPrefix}`, since: release1_3 },
 ];
 
 /** A new type of credentials, with the fields that no older type has. */
@@ -65,10 +70,11 @@ export async function allowNewFeatures(
   definition: unknown,
   features = newFeatures,
 ): Promise<void> {
-  for (const { pointer, value, since } of features.filter((feature) => feature.kind === kind)) {
+  for (const { pointer, value, part, since } of features.filter((feature) => feature.kind === kind)) {
     const given = valuesAt(definition, pointer).filter((each) => each !== undefined);
-    if (value === undefined ? given.length === 0 : !given.includes(value)) continue;
-    await takeOverFor(client, value === undefined ? pointer : `"${value}" at ${pointer}`, since);
+    const isUsed = given.some((each) => (part === undefined ? (value ?? each) === each : String(each).includes(part)));
+    const text = value ?? part;
+    if (isUsed) await takeOverFor(client, text === undefined ? pointer : `"${text}" at ${pointer}`, since);
   }
 }
 

@@ -198,10 +198,10 @@ function outcomeArrays(rows: readonly SettleRow[], bodies: Buffer[]): unknown[] 
   ];
 }
 
-/** What the API says to a question is not about the job, unless it ends the job's operation. */
+/** What the API says to a question is not about the job, unless it ends the job's operation or shows its failed record. */
 function hasMessage(row: SettleRow): boolean {
   const outcome = conclusionOf(row) ?? row.outcome;
-  return outcome === null ? !countsAsQuestion(row) : outcome !== 'success';
+  return outcome === null ? !countsAsQuestion(row) || questionOf(row)?.verdict === 'failed' : outcome !== 'success';
 }
 
 /** For a field that `outcomeArrays` sends by itself. */

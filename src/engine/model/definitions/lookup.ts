@@ -5,8 +5,15 @@ import { storableTextSchema } from '../../../system/storable-text.ts';
 import { conditionsSchema } from './conditions.ts';
 import { packEntrySchema } from './pack-entry.ts';
 
-/** `{key}`, or the number of a `*` in `path`. */
-export const placeholderPattern = /\{(\w+)\}/g;
+export const queryPrefix = 'query:';
+
+/** `{key}`, the number of a `*` in `path`, or `{query:name}`. */
+export const placeholderPattern = /\{(\w+|query:[^{}]+)\}/g;
+
+const recordRuleSchema = z.strictObject({
+  body: conditionsSchema.shape.body.describe('Conditions on the record, as in a rule of the upstream'),
+  then: z.enum(['success', 'fail', 'hold']).describe('What a record that meets all conditions means for its job'),
+});
 
 const lookupSchema = z
   .strictObject({
@@ -19,7 +26,7 @@ const lookupSchema = z
     get: storableTextSchema
       .max(2000)
       .describe(
-        'The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, and `{1}` is what the first `*` in `path` matched',
+        'The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, `{1}` is what the first `*` in `path` matched, and `{query:name}` is a parameter in the query of the call',
       ),
     list: jsonPointerOrRootSchema
       .optional()
@@ -27,6 +34,14 @@ const lookupSchema = z
         'Points to the array of records in the response; `""` is the whole body. Default: the response is one record',
       ),
     record_key: jsonPointerSchema.optional().describe('Points to the reference in a record. Default: `key`'),
+    rules: z
+      .array(recordRuleSchema)
+      .max(50)
+      .refine((rules) => rules.some(({ then }) => then === 'success'), 'must have a rule with "then": "success"')
+      .optional()
+      .describe(
+        'For an API that also stores failed or unfinished records. The first rule that matches the found record decides. If none matches, Sluice searches again. Default: any record is a success',
+      ),
     absent_after_s: z
       .number()
       .min(0)
@@ -40,8 +55,8 @@ const lookupSchema = z
     const refuse = (message: string) => context.addIssue({ code: 'custom', path: ['get'], message });
     const known = path.split('*').map((_, at) => (at === 0 ? '{key}' : `{${at}}`));
     const used: string[] = get.match(placeholderPattern) ?? [];
-    const unknown = used.find((name) => !known.includes(name));
-    if (unknown !== undefined) refuse(`has ${unknown}, but can have only ${known.join(', ')}`);
+    const unknown = used.find((name) => !known.includes(name) && !name.startsWith(`{${queryPrefix}`));
+    if (unknown !== undefined) refuse(`has ${unknown}, but can have only ${known.join(', ')} and {query:name}`);
     else if (used.length === 0) refuse('must have {key}, which stands for the reference of the record');
   });
 

@@ -87,6 +87,12 @@ export interface LastCall {
   readonly isRetried: boolean;
   /** Of its pack. null: it was an ordinary call. */
   readonly isRepeatable: boolean | null;
+  /** It has the code `unconfirmed`. */
+  readonly isUnconfirmed?: boolean;
+  /** A lookup since has found an unfinished record. */
+  readonly hasOpenRecord?: boolean;
+  /** Before this call, the API has reported a failed record or operation of the job, which a lookup may find. */
+  readonly followsFailure?: boolean;
 }
 
 /** The ledger of a job under its first lease. */

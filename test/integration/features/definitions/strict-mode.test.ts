@@ -38,6 +38,8 @@ async function check(t: Test, file: object, ...options: string[]) {
 
 const bothForms = /"idempotency_header": null.*"idempotency_header": "Idempotency-Key"/;
 const bulk = { method: 'POST', path: '/bulk', items: '', max_items: 50, unlisted: 'success' };
+const lookup = { method: 'POST', path: '/orders', key: '/ref', get: '/orders/{key}' };
+const rules = [{ status: 202, then: 'follow', follow: { get: '/tasks/{/id}', rules: [{ then: 'success' }] } }];
 const cases: Array<[kind: string, definition: object, warning?: RegExp, refusedAt?: string]> = [
   ['upstreams', keyless],
   ['upstreams', { base_url }, bothForms, '/idempotency_header'],
@@ -55,6 +57,8 @@ const cases: Array<[kind: string, definition: object, warning?: RegExp, refusedA
   ['upstreams', { ...keyless, headers: { 'x-password': 'a$BC' } }],
   ['upstreams', { ...keyless, base_url: `${base_url}/?key=\${API_KEY}` }, /plain text/],
   ['upstreams', { ...keyless, packs: [bulk] }, /hold 50 jobs/],
+  ['upstreams', { ...keyless, rules, lookups: [lookup] }, /no "rules".*POST \/orders/, '/lookups/0'],
+  ['upstreams', { ...keyless, rules, lookups: [{ ...lookup, rules: [{ then: 'success' }] }] }],
   ['rate_limits', { limit: 60, per: 60, queues }],
   ['rate_limits', { limit: 60, queues }, /"per": 60/, '/per'],
   ['rate_limits', { limit: 60, scope: 'process', queues }, /"per": 60/, '/per'],
@@ -68,27 +72,30 @@ const cases: Array<[kind: string, definition: object, warning?: RegExp, refusedA
 ];
 
 for (const [at, [kind, definition, warning, refusedAt]] of cases.entries()) {
-  t.test(`${JSON.stringify(definition)} is ${refusedAt ? 'refused' : warning ? 'warned of' : 'sound'}`, async (t) => {
-    const before = apps.usual.logLines().length;
-    const { status, warnings = [] } = await send('usual', 'PUT', `${kind}/usual${at}`, definition);
-    t.equal(status, 201);
-    t.equal(warnings.length, warning ? 1 : 0);
-    if (warning) t.match(warnings[0], new RegExp(warning));
-    const logged = apps.usual.logLines().slice(before);
-    t.strictSame(
-      logged.filter(({ level }) => level === 40).map(({ msg }) => msg),
-      warnings,
-    );
-    const file = { [kind]: { one: definition } };
-    t.strictSame(await check(t, file), { error: undefined, warnings });
+  t.test(
+    `${JSON.stringify(definition).slice(0, 140)} is ${refusedAt ? 'refused' : warning ? 'warned of' : 'sound'}`,
+    async (t) => {
+      const before = apps.usual.logLines().length;
+      const { status, warnings = [] } = await send('usual', 'PUT', `${kind}/usual${at}`, definition);
+      t.equal(status, 201);
+      t.equal(warnings.length, warning ? 1 : 0);
+      if (warning) t.match(warnings[0], new RegExp(warning));
+      const logged = apps.usual.logLines().slice(before);
+      t.strictSame(
+        logged.filter(({ level }) => level === 40).map(({ msg }) => msg),
+        warnings,
+      );
+      const file = { [kind]: { one: definition } };
+      t.strictSame(await check(t, file), { error: undefined, warnings });
 
-    const strict = await send('strict', 'PUT', `${kind}/strict${at}`, definition);
-    t.strictSame([strict.status, strict.errors?.[0].pointer], [refusedAt ? 422 : 201, refusedAt]);
-    t.equal((await check(t, file, '--strict')).error === undefined, refusedAt === undefined);
-    if (refusedAt === undefined) return;
-    t.match(strict.detail, new RegExp(warning!));
-    t.equal((await send('strict', 'GET', `${kind}/strict${at}`)).status, 404);
-  });
+      const strict = await send('strict', 'PUT', `${kind}/strict${at}`, definition);
+      t.strictSame([strict.status, strict.errors?.[0].pointer], [refusedAt ? 422 : 201, refusedAt]);
+      t.equal((await check(t, file, '--strict')).error === undefined, refusedAt === undefined);
+      if (refusedAt === undefined) return;
+      t.match(strict.detail, new RegExp(warning!));
+      t.equal((await send('strict', 'GET', `${kind}/strict${at}`)).status, 404);
+    },
+  );
 }
 
 t.test('a worker warns of a secret that is not set, and an account of a secret in its address', async (t) => {

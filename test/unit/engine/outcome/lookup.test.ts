@@ -46,6 +46,50 @@ t.test('only the own record, an empty list or the 404 of a single record is evid
   }
 });
 
+t.test('a lookup takes a parameter from the query of its job', async (t) => {
+  const pathOf = (query, get = '/orders?org={query:org id}&ref={key}') =>
+    findLookup(order('{"ref":7}', { path: `/shops/a/orders${query}` }), withLookup({ get }))?.path;
+  t.equal(pathOf('?x=1&org+id=a%26b+c'), '/orders?org=a%26b%20c&ref=7');
+  t.equal(pathOf('?org=a/b', '/{query:org}/{key}'), '/a%2Fb/7');
+  for (const query of ['', '?x=1', '?org+id=1&org+id=2', '?org+id=%E4']) t.equal(pathOf(query), undefined, query);
+  t.equal(pathOf('?org=', '/{query:org}/{key}'), undefined);
+});
+
+t.test('a 404 proves nothing if a value with a slash stands in the path', async (t) => {
+  const verdictOf = (get) =>
+    findRecord(findLookup(order('{"ref":"INV/2"}'), withLookup({ get })), response(404).answer, 404).verdict;
+  t.same([verdictOf('/invoices/{key}'), verdictOf('/invoices?number={key}')], ['unclear', 'absent']);
+});
+
+t.test('an empty page proves an absence only if it is the last one', async (t) => {
+  const lookup = findLookup(order('{"ref":7}'), withLookup({ list: '/items' }));
+  const verdictOf = ([members, headers]) =>
+    findRecord(lookup, response(200, { items: [], ...members }, headers).answer, 200).verdict;
+  for (const page of [
+    [{ nextPageToken: 'x' }],
+    [{ '@odata.nextLink': 'https://api.example.test/x' }],
+    [{ paging: { next: { after: '7' } } }],
+    [{ meta: { pagination: { next_page: 2 } } }],
+    [{ link: [{ relation: 'next', url: 'x' }] }],
+    [{ LastEvaluatedKey: { id: { S: '1' } } }],
+    [{ offset: 'itr1/rec2' }],
+    [{ pageInfo: { hasNextPage: true } }],
+    [{ done: false }],
+    [{ total_count: 0, incomplete_results: true }],
+    [{}, { link: '<https://api.example.test/x>; rel="next"' }],
+    [{}, { 'x-next-page': '2' }],
+  ])
+    t.equal(verdictOf(page), 'unclear', JSON.stringify(page));
+  for (const page of [
+    [{ next: null, nextPageToken: '', next_page: 0, offset: 0, links: { next: { href: null } } }],
+    [{ next_cursor: 'x', has_more: false }],
+    [{ nextRecordsUrl: '/x', done: true }],
+    [{ incomplete_results: false, next_invoice_number: 7 }],
+    [{}, { link: '<https://api.example.test/next>; rel="first"', 'x-next-page': '' }],
+  ])
+    t.equal(verdictOf(page), 'absent', JSON.stringify(page));
+});
+
 t.test('a question has no header that describes a body or a condition', async (t) => {
   const headers = { 'if-none-match': '*', 'content-md5': 'x', 'x-http-method-override': 'PUT', 'x-shop': '1' };
   const request = buildSearch(order('{"ref":7}', { headers, asksFirst: true }), withLookup(), sources);

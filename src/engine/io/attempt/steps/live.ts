@@ -1,5 +1,5 @@
 /**
- * The call of a waiting caller (`live/attempt.ts`). `decideSettlement` reads the response as that of a job's call, but nothing of it is
+ * The call of a waiting caller (`live/attempt.ts`). `decideSettlement` reads the response as that of a job's call, but the response is not
  * stored, and `live/ticket-row.ts` says whether the call is repeated.
  */
 import { decideSettlement } from '../../../decisions/outcome/settle.ts';

@@ -46,7 +46,10 @@ export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
       if (record === undefined || result.kind !== 'answered')
         return toRow(job, upstream, settlement, { ...ended, response: null });
       const answer = elementAnswer(result.answer, record, keptBytesOf(upstream));
-      const response = await responseToStore(answer, upstream, settlement, { job, accept });
+      // The record is stored as the response to a call would be. A success that no rule has decided can be suspect.
+      const outcome = settlement.verdict === 'applied' ? 'success' : 'rejected';
+      const asResponse = { ...settlement, outcome, rule: lookup?.entry.rules ? 0 : null } as const;
+      const response = await responseToStore(answer, upstream, asResponse, { job, accept });
       return toRow(job, upstream, settlement, { ...ended, result: { ...result, answer }, response });
     },
   };

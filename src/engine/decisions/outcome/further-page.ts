@@ -1,0 +1,51 @@
+/** Whether the response to a search says that it is not the whole result. It knows common forms, and no providers. */
+import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { answerJson } from './answer-json.ts';
+import { isEmpty } from './conditions.ts';
+
+/** Names are compared in lower case, and with only their letters. */
+const namesNextPage =
+  /^(?:(?:odata)?next(?:page|records|results)?(?:token|cursor|link|url|uri|href|offset|key|marker|number)?|(?:after)?cursor|continuation(?:token)?|continue|lastevaluatedkey)$/;
+const saysMore = /^(?:has)?more(?:pages|items|records|results|data|available)?$|^hasnext(?:page)?$|^(?:is)?truncated$/;
+const saysLast = /^(?:done|(?:is)?last(?:page)?|endofstream)$/;
+const saysIncomplete = /^(?:(?:is)?(?:incomplete|partial)(?:results|search)?|timedout)$/;
+/** Deeper than `meta.pagination.links.next` below two wrappers. */
+const maxDepth = 6;
+
+export function hasFurtherPage(answer: UpstreamAnswer): boolean {
+  const members = [...headerMembers(answer), ...membersIn(answerJson(answer), maxDepth)];
+  const has = (name: RegExp, wanted: string) =>
+    members.some(([each, value]) => name.test(each) && (value === wanted || value === (wanted === 'true')));
+  if (has(saysIncomplete, 'true') || has(saysMore, 'true')) return true;
+  // Many APIs send a cursor with the last page too.
+  if (has(saysMore, 'false') || has(saysLast, 'true')) return false;
+  return has(saysLast, 'false') || members.some(isNextPage);
+}
+
+type Member = readonly [name: string, value: unknown];
+
+function isNextPage([name, value]: Member): boolean {
+  if (name === 'rel' || name === 'relation') return value === 'next';
+  // A number is the position of this page, and another text is a cursor.
+  if (name === 'offset') return typeof value === 'string' && /\D/.test(value);
+  if (!namesNextPage.test(name) || isEmpty(value) || value === false || Number(value) <= 0) return false;
+  return typeof value !== 'object' || !Object.values(value!).every(isEmpty);
+}
+
+function membersIn(json: unknown, depth: number): Member[] {
+  if (typeof json !== 'object' || json === null || depth === 0) return [];
+  return Object.entries(json).flatMap(([name, value]) => [[lettersOf(name), value], ...membersIn(value, depth - 1)]);
+}
+
+function headerMembers({ headers }: UpstreamAnswer): Member[] {
+  const named = Object.entries(headers).map(
+    ([name, value]): Member => [lettersOf(name.replace(/^x-(ms-)?/, '')), value],
+  );
+  // RFC 8288
+  const linksNext = /;\s*rel\s*=\s*(?:next\b|"[^"]*\bnext\b)/i.test(String(headers.link ?? ''));
+  return linksNext ? [...named, ['rel', 'next']] : named;
+}
+
+function lettersOf(name: string): string {
+  return name.toLowerCase().replace(/[^a-z]/g, '');
+}

@@ -1,0 +1,81 @@
+/** A gateway can answer 503, or a status in `retry_statuses`, after the API has done the work. */
+import t from 'tap';
+import { created, findsAll, listing, lookup, order, useLookedUpJobs } from '../../support/looked-up-jobs.ts';
+import { elements, response } from '../../support/packed-jobs.ts';
+
+const search = ['GET /orders?ref=a'];
+const create = ['POST /orders'];
+const withoutAbsence = { lookups: [{ ...lookup, absent_after_s: undefined }] };
+
+async function setup(t, status, upstream = {}, item = {}) {
+  const store = await useLookedUpJobs(t, { retry_statuses: [503, 504], ...upstream });
+  await store.add(order('a', item));
+  await store.after(0, response(status));
+  return store;
+}
+
+for (const status of [503, 504]) {
+  for (const [name, upstream] of Object.entries({ with: {}, without: withoutAbsence })) {
+    t.test(
+      `after a ${status}, a lookup ${name} absent_after_s finds the record, also on the last attempt`,
+      async (t) => {
+        const { after, job } = await setup(t, status, upstream, { max_attempts: 1 });
+        t.hasStrict(await job('a'), { state: 'scheduled', in_doubt: true });
+        t.same(await after(5, findsAll), search);
+        t.hasStrict(await job('a'), { state: 'succeeded', evidence: 'reconciled', in_doubt: false });
+      },
+    );
+  }
+
+  t.test(`after a ${status}, the repeat waits for absent_after_s`, async (t) => {
+    const { after, states } = await setup(t, status);
+    t.same(
+      [await after(5, listing()), await after(20, listing()), await after(40, listing())],
+      [search, search, search],
+    );
+    t.same(await after(0, created), create);
+    t.same(await states(), { succeeded: 'a' });
+  });
+
+  t.test(`without absent_after_s, one complete search after a ${status} lets the job go on`, async (t) => {
+    const { after, job } = await setup(t, status, withoutAbsence, { max_attempts: 2 });
+    t.same([await after(5, listing('other')), await after(5, listing())], [search, search]);
+    t.hasStrict(await job('a'), { state: 'ready', in_doubt: status === 504 });
+    t.same([await after(0, response(status)), await after(5, listing())], [create, search]);
+    t.hasStrict(await job('a'), { state: 'failed', reason: 'attempts_exhausted', in_doubt: status === 504 });
+  });
+}
+
+t.test('a 503 that retry_statuses omits counts as lost too', async (t) => {
+  const { after, states } = await setup(t, 503, { retry_statuses: [] });
+  await after(5, findsAll);
+  t.same(await states(), { succeeded: 'a' });
+});
+
+t.test('a search that never works holds the job after a 503', async (t) => {
+  const { repeat, job } = await setup(t, 503, withoutAbsence);
+  t.same(new Set(await repeat(11, response(400))), new Set(search));
+  t.hasStrict(await job('a'), { state: 'held', in_doubt: true });
+});
+
+for (const [name, upstream] of Object.entries({
+  'a rule says retry': { rules: [{ status: 503, then: 'retry' }] },
+  'a rule says unavailable': { rules: [{ status: 503, then: 'unavailable' }] },
+  'the API has idempotency keys': { idempotency_header: 'Idempotency-Key' },
+  'no entry matches': { lookups: [{ ...lookup, path: '/refunds' }] },
+})) {
+  t.test(`a 503 is repeated at once if ${name}`, async (t) => {
+    const { after, job } = await setup(t, 503, upstream);
+    t.equal((await job('a')).in_doubt, false);
+    t.same(await after(5, created), create);
+  });
+}
+
+t.test('each job of a pack looks for its record after a 503', async (t) => {
+  const lookups = [{ ...lookup, path: '/bulk/*', key: '/inputs/0/id', record_key: '/ref' }];
+  const { add, after, states } = await useLookedUpJobs(t, { lookups });
+  await add(...elements('abc'));
+  await after(0, response(503));
+  t.equal((await after(5, findsAll)).length, 3);
+  t.same(await states(), { succeeded: 'abc' });
+});

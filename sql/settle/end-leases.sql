@@ -124,6 +124,7 @@ create function fn.first_sent_after(r sluice.running_jobs, o fn.outcome) returns
 $$;
 
 -- When the first failed call began. A throttle is no failure, unless it is a 503. Nor is a split, unless at a 5xx.
+-- A lookup that is refused or has to wait is one, so that its pauses grow.
 create function fn.failing_since_after(r sluice.running_jobs, o fn.outcome) returns timestamptz
 language sql stable as $$
   select coalesce(

@@ -3,7 +3,7 @@
  * its older form. The search takes the place of the job's own call.
  *
  * Invariants:
- * - A search spends neither attempts nor throttles, and its refusal fails no job.
+ * - A search spends neither attempts nor throttles, and its refusal fails no job. Unclear searches count in `reconcileFailures`.
  * - A job that is unsafe to repeat is sent again only if its record is surely absent, or a person has asked for it.
  * - Every series of searches ends, at the latest with a hold.
  */

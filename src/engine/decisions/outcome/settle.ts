@@ -3,7 +3,7 @@
  * wait. The search for a job's record is decided in `reconcile.ts`.
  *
  * Invariants:
- * - A throttle never spends an attempt.
+ * - A throttle spends no attempt, except for a callback.
  * - The outcome of a call that surely never left is not unknown.
  * - Nothing is sent again after the upstream may have forgotten the key, unless it carries a whole new value.
  */

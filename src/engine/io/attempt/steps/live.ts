@@ -1,6 +1,6 @@
 /**
  * The call of a waiting caller (`live/attempt.ts`). `decideSettlement` reads the response as that of a job's call, but the response is not
- * stored, and `live/ticket-row.ts` says whether the call is repeated.
+ * stored, and `withhold.ts`, `ticket-row.ts` and `tickets.ts` in `live` say whether the call is repeated.
  */
 import { decideSettlement } from '../../../decisions/outcome/settle.ts';
 import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';

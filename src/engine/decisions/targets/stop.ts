@@ -42,7 +42,7 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   const { jobId, row, nowMs, lane } = call;
   if (stop !== null && isProbe(stop, call)) {
     // The next probe gets a new token.
-    dropToken(token, call);
+    dropToken(token, call, true);
     // `fn.first_refusals` reads the code. Release 1.0.0 reads the end of the sentence, so that must stay as it is.
     if (!stop.refused.includes(jobId))
       amend(call, (each) => ({ ...each, code: 'stop_probe', error: 'the lane is still stopped (stop_probe)' }));
@@ -93,18 +93,32 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
 }
 
 /**
- * Credentials can have the right to write but not to read, or the reverse. So a lookup begins no stop, and blames no job.
- * If it succeeds as the probe, the other lookups may follow, and the next call is a try. If it fails, it waits by itself,
+ * Credentials can have the right to write but not to read, or the reverse. So a question closes no lane, and blames no job.
+ * If it succeeds as the probe, the other questions may follow, and the next call is a try. If it fails, it waits by itself,
  * and the probe stays due for the next job.
+ *
+ * The next token may have expired too before a window has room. So after a question has ended a token, the lane sends one request
+ * at a time, as after a call. That stop has no suspects, and the success of a question ends it.
  */
 export function afterLookup(stop: Stop | null, token: Token | null, call: Call): Stop | null {
-  if (refusalKindOf(call.row) === 'stop') dropToken(token, call);
-  return stop !== null && isProbe(stop, call) && isSuccess(call.row) ? resumed(stop, call, call.nowMs) : stop;
+  if (refusalKindOf(call.row) === 'stop') {
+    dropToken(token, call, token?.isNew === true);
+    return token !== null && hasOldCredentials(token, call) && stop === null
+      ? { ...resumed(null, call, call.nowMs), suspects: [] }
+      : stop;
+  }
+  if (!isSuccess(call.row) || stop === null) return stop;
+  if (isProbe(stop, call)) return resumed(stop, call, call.nowMs);
+  const isOfQuestions = stop.state === 'resumed' && stop.suspects.length === 0;
+  if (token === null || !isOfQuestions || call.admittedMs < stop.at || hasOldCredentials(token, call)) return stop;
+  Object.assign(token, { isNew: false, isUnproven: false });
+  return null;
 }
 
-function dropToken(token: Token | null, call: Call): void {
+/** @param isLast the token is probably not to blame, so the next one stays for a while */
+function dropToken(token: Token | null, call: Call, isLast: boolean): void {
   if (token === null || hasOldCredentials(token, call) || (token.quietUntilMs ?? 0) > call.nowMs) return;
-  Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: call.nowMs + quietMs });
+  Object.assign(token, { isDropped: true, isUnproven: true }, isLast && { quietUntilMs: call.nowMs + quietMs });
 }
 
 /** Repeats a refused live call once, if it can get another token. Otherwise its caller gets the response. */

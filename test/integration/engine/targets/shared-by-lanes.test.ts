@@ -292,3 +292,37 @@ t.test('a refusal of the token endpoint is known by its code, or by the sentence
     t.equal((await leaseTokens(database, room)).leases[0]!.isUnconfirmed, expected);
   }
 });
+
+for (const step of ['lookup', 'poll'] as const) {
+  t.test(`after an expired token has refused a ${step}, one question tries the next token`, async (t) => {
+    const { addJobs, claimAll, settle, call, renew, database } = await withToken(t);
+    await addJobs({ count: 5 });
+    const question = { step, verdict: 'unclear', outcome: null, charge: 'none', next: { kind: 'ready' } } as const;
+    const hasToken = async () =>
+      (await database.query('select from sluice.tokens where access_token is not null')).length;
+    for (const token of ['first', 'second']) {
+      await call({ ...question, reception: 'refused', status: 401 });
+      t.equal(await hasToken(), 0, `the ${token} token is replaced`);
+      await renew();
+    }
+    const tries = await claimAll(5);
+    t.equal(tries.length, 1);
+    await settle(tries, { ...question, reception: 'answered', tokenVersion: 3 });
+    t.equal((await claimAll(5)).length, 5);
+  });
+}
+
+t.test('a lookup that a new token refuses too replaces no further token for a while', async (t) => {
+  const { addJobs, call, renew, database } = await withToken(t);
+  await addJobs({ count: 1 });
+  const next = { kind: 'ready' } as const;
+  const refused = { step: 'lookup', reception: 'refused', status: 401, outcome: null, charge: 'none', next } as const;
+  const kept = [];
+  for (const _ of 'ab') {
+    await database.query(`update sluice.tokens set trial_until = 'infinity'`);
+    await call(refused);
+    kept.push((await database.query('select from sluice.tokens where access_token is not null')).length);
+    await renew();
+  }
+  t.same(kept, [0, 1]);
+});

@@ -47,7 +47,7 @@ begin
      cross join lateral (select * from sluice.attempts x where x.job_id = asked.id and x.number = s.calls offset 0) a
       left join lateral (select * from sluice.answers x where x.job_id = asked.id and x.number = s.calls offset 0) b on true
      where a.status is not null and a.is_erased is null and a.accepted_status is null
-       and a.code is distinct from 'accepted';
+       and (a.code in ('accepted', 'listed') or a.code = 'not_applied' and a.pack_id is null) is not true;
 end $$;
 
 -- Locks the jobs of these verdicts, and returns those that have not changed since they were read. A job can be held only while its

@@ -92,7 +92,7 @@ begin
    where j.id = any (p_jobs) and j.last_lookup_since is not null;
 end $$;
 
--- Lets those of the jobs wait until their next check that a lookup can still decide, and returns them.
+-- Picks the jobs that a lookup can still decide, and lets them wait until their next check.
 create function fn.wait_for_last_lookups(p_jobs uuid[], p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   -- The settle of release 1.2.0 overlooks a cancel that is a day old.

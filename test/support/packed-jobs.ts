@@ -61,7 +61,7 @@ export interface SentCall {
 
 export type Respond =
   | CallResult
-  | ((call: SentCall, request: { path: string; headers: Record<string, string> }) => CallResult);
+  | ((call: SentCall, request: { path: string; headers: Record<string, string>; keepBytes: number }) => CallResult);
 
 /** The API accepts each element, and lists them in reverse order. */
 export function accepting({ body }: SentCall): CallResult {
@@ -115,11 +115,11 @@ export async function usePackedJobs(
       for (const { job, upstream } of await store.claim(slots)) {
         const names = jobsOfCall(job).map(({ idempotencyKey }) => idempotencyKey);
         const sender = {
-          async send({ method, url, headers, body }) {
+          async send({ method, url, headers, body, keepBytes }) {
             const call = { names: names.join(''), method, key: headers['idempotency-key'], body: String(body) };
             sent.push(call);
             return typeof respond === 'function'
-              ? respond(call, { path: url.pathname + url.search, headers })
+              ? respond(call, { path: url.pathname + url.search, headers, keepBytes })
               : respond;
           },
         };

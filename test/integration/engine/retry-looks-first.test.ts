@@ -32,13 +32,13 @@ t.test('failed, dismissed and expired jobs look first if they are in doubt, also
   const store = await setup(t, { ...keyed, retry: { max_attempts: 1 }, outage: null });
   const { add, after, send, ids, states, database } = store;
   const expires_at = new Date((await databaseNowMs(store)) + 100).toISOString();
-  await add(order('a'), order('b'), order('c'), order('d', { expires_at, max_attempts: 2 }), order('e'));
-  await after(0, ({ names }) => (names === 'a' ? lost : response(names === 'e' ? 422 : 500)));
+  await add(order('a'), order('b'), order('c'), order('d'), order('e', { expires_at, max_attempts: 2 }));
+  await after(0, ({ names }) => (names === 'a' ? lost : response(names === 'd' ? 422 : 500)));
   await after(10, created);
-  t.same(await states(), { failed: 'abce', expired: 'd' });
+  t.same(await states(), { failed: 'abcd', expired: 'e' });
   await send(`/v1/jobs/${ids.get('b')}/dismiss`);
   for (const [name, id] of ids) await send(`/v1/jobs/${id}/retry`, { fresh_key: name === 'c' });
-  t.same(await after(0, findsAll), [...gets('abcd'), 'POST /orders']);
+  t.same(await after(0, findsAll), [...gets('abc'), 'POST /orders', ...gets('e')]);
   t.same(await database.query('select job_id from sluice.repeated_jobs'), []);
 });
 

@@ -42,6 +42,7 @@ export interface Throttle {
  * `judged_refusal`: a new judgement says that the API refused the call, although it holds the job.
  * `not_applied`: the response to a pack says that the API has not applied the job's element.
  * `unlisted`: the lists in the response to a pack have no element for the job, so the job has no answer.
+ * `listed`: a list has refused a job that went alone, so the stored response does not decide by itself.
  * `accepted`: a `follow` rule has matched, so the response does not say what became of the work.
  * `unconfirmed`: the error may come from a gateway, so the call is in doubt until a lookup lets the job go on.
  */
@@ -52,6 +53,7 @@ export type AttemptCode =
   | 'judged_refusal'
   | 'not_applied'
   | 'unlisted'
+  | 'listed'
   | 'accepted';
 
 export interface Settlement {

@@ -18,7 +18,14 @@ export interface Element {
 }
 
 /** `unlisted`: no list names the job, and the entry says that it has then succeeded. */
-export type JobResult = Element | { readonly kind: 'unlisted' } | { readonly kind: 'doubt'; readonly why: string };
+export type JobResult = Element | { readonly kind: 'unlisted' } | Doubt;
+
+interface Doubt {
+  readonly kind: 'doubt';
+  readonly why: string;
+  /** An element names the job with another result than `success`. */
+  readonly isRefused?: boolean;
+}
 
 export interface PackResults {
   /** In the order of the pack. */
@@ -124,13 +131,16 @@ function jobsNamedBy(
 
 /** An API may report several errors for one element. But of two successes, one may belong to another job. */
 function onlyResultOf([first, ...others]: readonly Element[]): JobResult {
+  const isRefused = [first!, ...others].some(({ meaning }) => meaning !== 'success');
   if (first!.list.rules?.length && first!.bytes.length > maxParsedBytes)
-    return { kind: 'doubt', why: 'the result of this job is too long for the rules of its list' };
+    return { kind: 'doubt', why: 'the result of this job is too long for the rules of its list', isRefused };
   if (others.length === 0) return first!;
   const { meaning } = first!;
   const agrees = (other: Element) =>
     other.meaning === meaning && (meaning !== 'success' || other.bytes.equals(first!.bytes));
-  return others.every(agrees) ? first! : { kind: 'doubt', why: 'the response has different results for this job' };
+  return others.every(agrees)
+    ? first!
+    : { kind: 'doubt', why: 'the response has different results for this job', isRefused };
 }
 
 function ruleFor({ rules = [] }: ResultList, element: Buffer): Pick<ResultList, 'then'> | undefined {

@@ -27,8 +27,7 @@ begin
       select fn.new_candidate(
                at => r.ctid, rank => r.rank, seq => r.seq, job_id => r.job_id, cost => r.cost,
                bytes => coalesce(octet_length(j.body), 0), costs => j.costs, expires_at => r.expires_at,
-               sealed_pack => nullif(j.sealed_pack, case when j.asks_first then fn.seal_of_expiry() end),
-               asks_first => j.asks_first) as job
+               sealed_pack => j.sealed_pack, asks_first => j.asks_first) as job
         from unnest(fn.spans_by_mark(l.id, l.mark)) s
        cross join lateral (
          select x.ctid, x.rank, x.seq, x.job_id, x.cost, x.expires_at from sluice.ready_jobs x

@@ -16,15 +16,9 @@ begin
             from sluice.jobs j where j.id = p_job) is true;
 end $$;
 
--- For an unfinished job. The retry of release 1.2.0 leaves the column as it is.
+-- For a job that waits or runs. The retry of release 1.2.0 leaves the column as it is.
 create function fn.has_last_lookup(j sluice.jobs) returns boolean language sql immutable as $$
   select j.last_lookup_since >= coalesce(j.retried_at, '-infinity') is true
-$$;
-
--- Release 1.2.0 would send an expired job again after an absence. It claims no expired job that has a seal, so such a
--- job has this one, which names no pack. For a cancelled batch, the settle of that release ends the job.
-create function fn.seal_of_expiry() returns uuid language sql immutable as $$
-  select 'ffffffff-ffff-ffff-ffff-ffffffffffff'::uuid
 $$;
 
 -- A step of a settle: ends the returned jobs that are called off, or lets them wait for their last lookup. If that
@@ -33,7 +27,6 @@ create function fn.call_off_returned(p_ended fn.ended[], p_now timestamptz) retu
 set sluice.plan = 'lookups' as $$
 declare
   v_jobs uuid[];
-  v_held uuid[];
 begin
   with job as materialized (
     select e.job_id, e.epoch, e.next, fn.has_last_lookup(j) as is_last, fn.is_cancelled_with_batch(j) as is_cancelled
@@ -45,10 +38,8 @@ begin
            when x.is_cancelled and x.is_last
            then (select q.verdict from sluice.reconciliations q where q.job_id = x.job_id and q.epoch = x.epoch)
                 is distinct from 'applied'
-           when x.is_last then not fn.is_held(x.job_id) end),
-         array_agg(x.job_id) filter (where case when x.is_last then fn.is_held(x.job_id) end)
-    into v_jobs, v_held from job x;
-  perform fn.end_last_lookups(v_held);
+           when x.is_last then not fn.is_held(x.job_id) end)
+    into v_jobs from job x;
   perform fn.call_off(v_jobs, p_now);
 end $$;
 
@@ -78,7 +69,6 @@ begin
   select array_agg(x.w) filter (where x.state = 'cancelled'), array_agg(x.w) filter (where x.state = 'held'),
          array_agg(x.w) filter (where x.state is null)
     into cancelled, held, expired from job x;
-  perform fn.end_last_lookups(leaving);
   perform fn.end_jobs(cancelled, 'cancelled', 'cancelled', p_now);
   perform fn.end_jobs(expired, 'expired', 'expired', p_now);
   perform fn.park(held, 'held', 'outcome_unknown', null);
@@ -86,17 +76,13 @@ begin
   perform fn.wake_lanes(array(select distinct j.lane_id from sluice.jobs j where j.id = any (p_jobs)));
 end $$;
 
-create function fn.end_last_lookups(p_jobs uuid[]) returns void language plpgsql strict as $$
-begin
-  update sluice.jobs j set last_lookup_since = null, sealed_pack = nullif(j.sealed_pack, fn.seal_of_expiry())
-   where j.id = any (p_jobs) and j.last_lookup_since is not null;
-end $$;
-
 -- Picks the jobs that a lookup can still decide, and lets them wait until their next check.
 create function fn.wait_for_last_lookups(p_jobs uuid[], p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   -- The settle of release 1.2.0 overlooks a cancel that is a day old.
   k_longest constant interval := '20 hours';
+  -- A worker of that release ends a cancelled job after an absence, but would send an expired one again.
+  k_after_1_2 constant int := 73;
   waiting uuid[];
 begin
   with job as materialized (
@@ -110,6 +96,7 @@ begin
         where r.lane_id = (y.j).lane_id and r.rank = (y.j).rank and r.seq = (y.j).seq offset 0) s
      where case
        when s.first_sent_at is null then false
+       when exists (select from fn.older_workers(k_after_1_2)) and not fn.is_cancelled_with_batch(y.j) then false
        when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_longest
        else ((y.j).asks_first or fn.own_doubt(u.id, s.outcome_unknown) = 'unknown')
             and fn.may_look_up(y.j, (y.j).lane_id, s.first_sent_at)
@@ -119,9 +106,7 @@ begin
       from (select x.lane_id, array_agg(x.id) as jobs from job x group by x.lane_id offset 0) l
      where not fn.is_paused_or_stopped(l.lane_id)) into waiting;
   if waiting = '{}' then return waiting; end if;
-  update sluice.jobs j
-     set asks_first = true, last_lookup_since = p_now,
-         sealed_pack = case when not fn.is_cancelled_with_batch(j) then fn.seal_of_expiry() end
+  update sluice.jobs j set asks_first = true, last_lookup_since = p_now
    where j.id = any (waiting) and not fn.has_last_lookup(j);
   with job as materialized (
     select j.id, j.lane_id, j.rank, j.seq,

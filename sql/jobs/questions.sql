@@ -58,7 +58,7 @@ end $$;
 -- Whether a lookup may find the record of a job. A job of a sealed pack is repeated under the key of that pack instead.
 create function fn.may_look_up(j sluice.jobs, p_lane bigint, p_first_sent timestamptz) returns boolean
 language sql stable as $$
-  select nullif(j.sealed_pack, fn.seal_of_expiry()) is null and fn.has_lookup(j, p_lane, p_first_sent)
+  select j.sealed_pack is null and fn.has_lookup(j, p_lane, p_first_sent)
 $$;
 
 -- Whether an entry of `lookups` has the method and the path of a sent job. Only the address that got the call is asked.

@@ -257,8 +257,7 @@ const moveText = `
            call_asked_at = case when g.sent_at is not null and not g.resumes and ${fn}.seal_without_pack(j.id, g.calls) is null
                                 then c.now else j.call_asked_at end,
            sealed_pack = case when not $3 and not g.polls and g.sent_at is null then coalesce(
-             nullif(j.sealed_pack, ${fn}.seal_of_expiry()),
-             case when not g.renewed then ${fn}.seal_without_pack(j.id, g.calls) end) end,
+             j.sealed_pack, case when not g.renewed then ${fn}.seal_without_pack(j.id, g.calls) end) end,
            expires_at = case when j.expires_at > c.now then j.expires_at end
       from gone g cross join clock c
      where j.id = g.job_id

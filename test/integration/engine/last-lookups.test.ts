@@ -127,3 +127,11 @@ t.test('a job that already waits for its lookup is cancelled with its batch', as
   await cancelBatch();
   t.has(await job('a'), { state: 'cancelled', in_doubt: true });
 });
+
+t.test('beside a worker of 1.2.0, which would send it after an absence, an expired job is held', async (t) => {
+  const { interrupt, database, repeat, job } = await setup(t, 'expired');
+  await interrupt(order('a'));
+  await database.query('update sluice.workers set version = 72');
+  t.same(await repeat(1, findsAll), []);
+  t.has(await job('a'), { state: 'held', in_doubt: true });
+});

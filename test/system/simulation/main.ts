@@ -3,8 +3,8 @@
  * steps. `--scenario JSON` runs a scenario that was printed. `--accounts` draws scenarios in which accounts size the limits.
  * `--step 20` takes every twentieth seed, and so one kind of scenario. `--targets` draws scenarios in which an API throttles,
  * fails and refuses calls. `--quiet` draws a quiet application and an outage, and `--no-keys` takes its idempotency keys away.
- * `--evidence` draws an API that keeps records, has no keys and loses responses. `--packs` draws a bulk endpoint.
- * `--patience` draws bad jobs under a daily quota. `--operations` draws an API that answers 202.
+ * `--evidence` draws an API that keeps records and loses responses, any mix of lookups, operations and packs, and a person.
+ * `--patience` draws bad jobs under a daily quota.
  *
  * `--record FILE` writes a digest of the claims of each seed, and the claims themselves to the folder FILE.claims.
  * `--compare FILE` runs the seeds again, and prints the first claim of each that differs. Both draw all kinds of scenario.
@@ -12,16 +12,11 @@
 import { parseArgs } from 'node:util';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { drawEvidence } from './evidence/draw.ts';
-import { judgeEvidence } from './evidence/judge.ts';
-import { drawOperations } from './evidence/operations/draw.ts';
-import { judgeOperations } from './evidence/operations/judge.ts';
-import { drawPacks } from './packs/draw.ts';
-import { judgePacks } from './packs/judge.ts';
+import { judgeSeeds } from './evidence/judge-seeds.ts';
 import { drawQuiet } from './quiet/draw.ts';
 import { judgeAll } from './quiet/judge-all.ts';
 import { drawPatience } from './quiet/patience-draw.ts';
 import { compareSeeds, recordSeeds } from './recording/files.ts';
-import { judgeStories } from './service/judge-stories.ts';
 import { shrink } from './shrink.ts';
 import { describe, type Simulation, withSimulation } from './simulation.ts';
 import { drawTargets } from './targets/draw.ts';
@@ -37,8 +32,6 @@ const { values } = parseArgs({
     quiet: { type: 'boolean', default: false },
     patience: { type: 'boolean', default: false },
     evidence: { type: 'boolean', default: false },
-    operations: { type: 'boolean', default: false },
-    packs: { type: 'boolean', default: false },
     'no-keys': { type: 'boolean', default: false },
     scenario: { type: 'string' },
     record: { type: 'string' },
@@ -57,9 +50,7 @@ await withSimulation(async (simulation) => {
 
 function countPassed(simulation: Simulation): Promise<number> {
   if (values.compare !== undefined) return compareSeeds(simulation, range, values.compare);
-  if (values.evidence) return judgeStories(simulation.store, scenariosOf(drawEvidence), judgeEvidence);
-  if (values.operations) return judgeStories(simulation.store, scenariosOf(drawOperations), judgeOperations);
-  if (values.packs) return judgeStories(simulation.store, scenariosOf(drawPacks), judgePacks);
+  if (values.evidence) return judgeSeeds(simulation.store, scenariosOf(drawEvidence));
   if (values.patience) return judgeAll(simulation.store, scenariosOf(drawPatience));
   if (!values.quiet) return checkSeeds(simulation);
   const hasKeys = !values['no-keys'];

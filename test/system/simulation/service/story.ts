@@ -9,7 +9,6 @@ import { createTestApp } from '../../../support/app.ts';
 import type { Claims } from '../../../support/claims.ts';
 import { createFeedReader } from '../../../support/feed-reader.ts';
 import { testLogger } from '../../../support/log.ts';
-import { cancelAndRetry, type Person } from './person.ts';
 import { ServiceWorld, type SimulatedApi, vault } from './world.ts';
 
 export interface StoryJob {
@@ -22,9 +21,11 @@ export interface StoryJob {
 export interface StoryAct {
   readonly atS: number;
   readonly what: string;
-  /** true: the user repeats it a second later. */
-  run(): Promise<boolean>;
+  readonly run: Visit;
 }
+
+/** true: the person has left work for later. */
+export type Visit = (atS: number, note: (text: string) => void) => Promise<boolean>;
 
 export interface Story {
   readonly seed: number;
@@ -33,25 +34,26 @@ export interface Story {
   readonly jobs: readonly StoryJob[];
   /** The worker stands still during the request with this number, from 1. Without `frozenS`, it is dead. */
   readonly lostLeases?: readonly { readonly request: number; readonly frozenS?: number }[];
-  /** When the person cancels the scheduled jobs by mistake, and retries them. */
-  readonly cancelsAtS?: readonly number[];
   readonly acts?: readonly StoryAct[];
-  /** By then, the API has finished each call. Default: 300. */
-  readonly personComesAfterS?: number;
+  /** By then, the API has finished each call. */
+  readonly personComesAfterS: number;
 }
 
 export interface Played {
-  /** The results that the application has read for each label, oldest first. */
-  readonly results: ReadonlyMap<string, readonly Result[]>;
+  /** What the application has read, oldest first for each job. */
+  readonly results: readonly (Result & { readonly label: string })[];
   readonly trace: readonly string[];
-  /** Sluice's time at second 0. */
-  readonly beginMs: number;
+  /** Why the story has not come to its end. */
+  readonly error?: string;
 }
 
 export type Service = Awaited<ReturnType<typeof openService>>;
 
 const untilS = 30 * 86_400;
 const maxVisits = 20;
+const repeatAfterS = 4;
+/** A story with so many requests is in a loop. */
+const maxRequests = 250;
 
 let nowMs = 0;
 /** No pause takes real time. The clock leaps, so that no read pauses for another tenant. A sleep with a signal is a timeout. */
@@ -68,57 +70,60 @@ const clock: Clock = {
 export async function openService(t: Pick<Test, 'teardown'>, store: Claims) {
   const { database } = store;
   const { app } = await createTestApp(t as Test, database, { vault, clock, logger: testLogger() });
-  /** Throws unless the status is 2xx. */
-  async function send(tenant: string | null, method: string, url: string, payload?: object) {
+  /** Throws unless the status is 2xx or expected. */
+  async function send(tenant: string | null, method: string, url: string, payload?: object, expected: number[] = []) {
     const response = await app.inject({ method, url, payload, headers: tenant ? { 'sluice-tenant': tenant } : {} });
-    if (response.statusCode > 299) throw new Error(`${method} ${url}: ${response.body}`);
+    if (response.statusCode > 299 && !expected.includes(response.statusCode))
+      throw new Error(`${method} ${url}: ${response.body}`);
     return response.json();
   }
   return { store, app, send };
 }
 
-export async function play(service: Service, story: Story, api: SimulatedApi, person: Person): Promise<Played> {
-  const { jobs, cancelsAtS = [], acts = [], personComesAfterS = 300 } = story;
-  const definitions = { 'queues/default': {}, ...story.definitions };
-  const tenants = [...new Set(jobs.map(({ tenant }) => tenant))];
+export async function play(service: Service, story: Story, api: SimulatedApi, visit: Visit): Promise<Played> {
+  const { jobs, definitions, acts = [], personComesAfterS } = story;
   const world = await openWorld(service.store, story, api);
-  for (const [path, body] of Object.entries(definitions)) await service.send(null, 'PUT', `/admin/${path}`, body);
+  const note = (text: string) => world.note(text);
+  const tenants = [...new Set(jobs.map(({ tenant }) => tenant))];
   // By the id of the job, because an erased job has no label.
   const labels = new Map<string, string>();
   for (const tenant of tenants) {
     const own = jobs.filter((job) => job.tenant === tenant);
     for (const atS of new Set(own.map((job) => job.atS))) {
-      const items = own
-        .filter((job) => job.atS === atS)
-        .map(({ item }) => ({ ...item, metadata: { label: item.label } }));
+      const items = own.filter((job) => job.atS === atS).map(({ item }) => item);
       world.actAt(atS, `submitted: ${items.map(({ label }) => label)}`, async () => {
         for (const { job_id, index } of await submit(service, tenant, items)) labels.set(job_id, items[index]!.label);
       });
     }
-    for (const atS of cancelsAtS)
-      world.actAt(atS, `${tenant} cancels and retries`, () => cancelAndRetry(service, tenant));
   }
-  for (const act of acts) plan(world, act);
-  const results = new Map(jobs.map(({ item }) => [item.label, [] as Result[]]));
+  const results: Played['results'][number][] = [];
   const readers = tenants.map((tenant) => feedReader(service, tenant));
-  let comesAgain = false;
-  for (let visits = 0; visits < maxVisits; visits += 1) {
-    await world.run(untilS);
-    const news: Result[] = [];
-    for (const read of readers) news.push(...(await read()));
-    for (const result of news) results.get(labels.get(result.job_id)!)!.push(result);
-    if (!comesAgain && !news.some(({ state }) => state === 'held' || state === 'failed')) break;
-    world.actAt(world.nowS + personComesAfterS, 'a person comes', async () => {
-      comesAgain = (await person((text) => world.note(text))) === true;
+  async function readFeeds() {
+    for (const read of readers)
+      for (const result of await read()) results.push({ ...result, label: labels.get(result.job_id)! });
+  }
+  function plan(act: StoryAct): void {
+    world.actAt(act.atS, act.what, async () => {
+      if (await act.run(act.atS, note)) plan({ ...act, atS: act.atS + repeatAfterS });
     });
   }
-  return { results, trace: world.trace, beginMs: world.beginMs };
-}
-
-function plan(world: ServiceWorld, act: StoryAct): void {
-  world.actAt(act.atS, act.what, async () => {
-    if (await act.run()) plan(world, { ...act, atS: act.atS + 1 });
-  });
+  for (const act of acts) plan(act);
+  try {
+    for (const [path, body] of Object.entries(definitions)) await service.send(null, 'PUT', `/admin/${path}`, body);
+    let comesAgain = false;
+    for (let visits = 0; visits < maxVisits; visits += 1) {
+      const known = results.length;
+      await world.run(untilS);
+      await readFeeds();
+      if (!comesAgain && !results.slice(known).some(({ state }) => state === 'held' || state === 'failed')) break;
+      world.actAt(world.nowS + personComesAfterS, 'a person comes', async () => {
+        comesAgain = await visit(world.nowS, note);
+      });
+    }
+    return { results, trace: world.trace };
+  } catch (error) {
+    return { results, trace: world.trace, error: String(error) };
+  }
 }
 
 async function openWorld(store: Claims, { seed, lostLeases = [] }: Story, api: SimulatedApi): Promise<ServiceWorld> {
@@ -127,9 +132,14 @@ async function openWorld(store: Claims, { seed, lostLeases = [] }: Story, api: S
     requests += 1;
     const loss = lostLeases.find((each) => each.request === requests);
     if (loss !== undefined) world.loseLease(loss.frozenS);
+    if (requests === maxRequests)
+      world.actAt(world.nowS, 'the story ends', () =>
+        Promise.reject(new Error(`the jobs have made ${requests} requests`)),
+      );
     const { result, tookMs } = api.receive(request, ...times);
     const seen = result.kind === 'answered' ? `${result.answer.status} ${result.answer.excerpt}` : result.kind;
-    world.note(`${request.method} ${request.url} ${request.body ?? ''} -> ${seen}`);
+    const key = request.headers['idempotency-key']?.slice(-6);
+    world.note(`${request.method} ${request.url} ${key ? `key …${key} ` : ''}${request.body ?? ''} -> ${seen}`);
     return { result, tookMs };
   };
   const world = await ServiceWorld.open(store, { receive }, seed);

@@ -32,6 +32,8 @@ export const vault = new Vault([Buffer.alloc(32)]);
 
 const never = Number.POSITIVE_INFINITY;
 const dayMs = 86_400_000;
+/** Sluice's time at second 0. It is ahead of the real clock, which the defaults of columns use. */
+export const firstMs = (Math.ceil(systemClock.wallMs() / dayMs) + 1) * dayMs;
 const slots = 32;
 const leaseMs = 15_000;
 /** Outcomes within this time are written together. */
@@ -56,8 +58,7 @@ const stepped = new WeakSet<Database>();
 export class ServiceWorld {
   /** What happened, for a person who reads a failure. */
   readonly trace: string[] = [];
-  /** Ahead of the real clock, which the defaults of columns use. */
-  readonly beginMs = (Math.ceil(systemClock.wallMs() / dayMs) + 1) * dayMs;
+  readonly beginMs = firstMs;
   readonly #store: Claims;
   readonly #database: Database;
   readonly #api: SimulatedApi;

@@ -1,0 +1,116 @@
+/** The doubles that the guarantees list or that a person has asked for, and the holds for which no evidence was to be had. */
+import { type ApiRecord, isPollOf, isSameStore, type Operation, type Request } from './api.ts';
+import type { View } from './person.ts';
+import {
+  callsOf,
+  deedsOf,
+  effectsOf,
+  hasLookup,
+  hasMoved,
+  isKnown,
+  isPacked,
+  isRepeatable,
+  lossDuring,
+  operationsOf,
+  type Run,
+  searchesOf,
+} from './run.ts';
+import { referenceOf, settingAt } from './scenario.ts';
+
+/** The guarantees list this: without a lookup that decides, Sluice believes a 503 or a status in `retry_statuses`. */
+export function isHidden(run: Run, job: number, call: Request): boolean {
+  const { upstream, lookups, api } = run.scenario;
+  const { reply, applies } = call.fault ?? {};
+  if (!upstream.retry_statuses?.includes(Number(reply)) && !(reply === 503 && applies === 'all')) return false;
+  const isSafeToRepeat = isRepeatable(run, job) || (api.keyTtlS !== undefined && !isPacked(run, job));
+  if (!hasLookup(run, job, call.atS) || isSafeToRepeat) return true;
+  const isMissed = searchesOf(run, job, call.atS).some(({ shows }) => shows === 'nothing' || shows === 'unclear');
+  return lookups!.absentAfterS === undefined && isMissed;
+}
+
+/** The person has seen the doubt and named the job, and no operation, key or lookup could have prevented the second call. */
+export function isAskedFor(run: Run, { job, call }: ApiRecord, second: Request): boolean {
+  const { api, lookups } = run.scenario;
+  const retry = deedsOf(run, job, 'retry').findLast(
+    ({ seen, isNamed }) => isNamed && seen.in_doubt && seen.atS > call.atS && seen.atS <= second.atS,
+  );
+  if (retry === undefined) return false;
+  const { atS } = retry.seen;
+  if (!isSameStore(call, second) || hasMoved(run, atS, atS)) return true;
+  const operation = operationsOf(run, job).find((each) => each.call === call);
+  if (operation && isKnown(run, operation) && !settingAt(run.scenario, atS).wrongGet) return false;
+  if (!isPacked(run, job) && second.atS < call.atS + (api.keyTtlS ?? 0)) return false;
+  const provesNothing = ({ shows }: Request) =>
+    shows === 'unclear' || (shows === 'nothing' && lookups!.absentAfterS === undefined);
+  return !hasLookup(run, job, atS) || searchesOf(run, job, atS, second.atS).some(provesNothing);
+}
+
+/** Whether the API and the definition have left the job's effect open. */
+export function mayNeedPerson(run: Run, { job, atS }: View): boolean {
+  const { jobs, api, reconcile, lostLeases } = run.scenario;
+  const calls = callsOf(run, job).filter((each) => each.atS <= atS);
+  const call = calls.at(-1);
+  if (hasMoved(run, calls[0]?.atS ?? 0, atS)) return true;
+  // A worker can lose its lease between the claim and the call.
+  if (call === undefined) return lostLeases !== undefined && !canLookUp(run, job, 0);
+  if (call.fault?.reply === 202 || calls.some((each) => settingAt(run.scenario, each.atS).wrongGet)) return true;
+  const operation = operationsOf(run, job).findLast((each) => each.call.atS <= atS);
+  const verdict = operation && isOperationOpen(run, operation, call, atS);
+  if (verdict !== undefined) return verdict;
+  const hasBadNeighbour = calls.some((each) => each.jobs.length > 1 && each.jobs.some((other) => jobs[other]!.flaw));
+  const isAmbiguous =
+    (jobs[job]!.flaw && api.refusal === 500) || (api.reorders && run.scenario.packs?.matchesBy === 'echo');
+  if (!lostLeases && !calls.some(({ fault }) => fault) && !hasBadNeighbour && !isAmbiguous) return false;
+  if (canLookUp(run, job, call.atS)) return false;
+  if (reconcile && !reconcile.provesAbsence && jobs[job]!.kind !== 'stock') return true;
+  if (isRepeatable(run, job)) return jobs[job]!.flaw !== undefined;
+  if (api.keyTtlS)
+    return (
+      isPacked(run, job) ||
+      api.keyTtlS < 3600 ||
+      jobs[job]!.flaw !== undefined ||
+      jobs[job]!.expiresAfterS !== undefined
+    );
+  return !(
+    reconcile &&
+    jobs[job]!.kind === 'order' &&
+    isSearchSound(run) &&
+    !jobs[job]!.expiresAfterS &&
+    !hasBadNeighbour &&
+    !isPacked(run, job)
+  );
+}
+
+/** undefined: no poll has followed the call, or a lookup may have. */
+function isOperationOpen(run: Run, operation: Operation, call: Request, atS: number): boolean | undefined {
+  const { follow, upstream } = run.scenario;
+  const poll = run.log.findLast((each) => isPollOf(operation, each) && each.atS <= atS);
+  if (poll === undefined || poll.atS < call.atS) return undefined;
+  const isRefused = poll.fault && ![403, 404, 'page'].includes(poll.fault.reply);
+  const forS = Math.max(follow!.for_s, isRefused ? (upstream.retry.for_s ?? 0) : 0);
+  if (poll.fault || lossDuring(run, poll) || poll.atS < operation.endS || poll.atS >= operation.forgottenS)
+    return atS > operation.call.atS + forS;
+  // An erased job takes its key with it, so a result could belong to any job.
+  return operation.call.jobs.some((job) => deedsOf(run, job, 'erase').length > 0) || undefined;
+}
+
+/** Whether a lookup after this time must decide the job. */
+function canLookUp(run: Run, job: number, atS: number): boolean {
+  const { api, lookups } = run.scenario;
+  if (!hasLookup(run, job, atS) || !isSearchSound(run)) return false;
+  if (run.records.some((each) => each.job === job && each.status === 'failed') && callsOf(run, job).length > 1)
+    return false;
+  if (effectsOf(run, job).length > 1) return false;
+  const isRouted = api.search === 'path' && !referenceOf(run.scenario, job).includes('/');
+  const isComplete =
+    api.search === 'exact' || api.search === 'single' || isRouted || (api.search === 'paged' && job % 2 === 1);
+  const isShownAtOnce = effectsOf(run, job).some(
+    (each) => each.call.atS <= atS && each.atS + (api.searchLagS ?? 0) <= each.call.endS,
+  );
+  return isShownAtOnce ? isComplete || api.search === 'fuzzy' : isComplete && lookups!.absentAfterS !== undefined;
+}
+
+/** Without `for_s`, an outage can use up the searches. */
+function isSearchSound({ scenario: { api, upstream } }: Run): boolean {
+  return api.outage === undefined || upstream.retry.for_s !== undefined;
+}

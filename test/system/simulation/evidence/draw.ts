@@ -211,23 +211,25 @@ function drawPerson(
   const drawPause = () => dice.pick([0.02, 1, longestS * 2]);
   const acts: Act[] = [];
   let setting: Setting = {};
-  const retryAt = (atS: number, job: number) =>
-    acts.push({ atS, job, does: 'retry', by: dice.pick(['id', 'filter', 'filter', 'batch', 'redrive']) });
-  const cancelAt = (atS: number) => {
-    const job = dice.int(0, jobs - 1);
+  const drawJob = () => dice.pick([0, dice.int(0, jobs - 1)]);
+  const retryAt = (atS: number) =>
+    acts.push({ atS, job: drawJob(), does: 'retry', by: dice.pick(['id', 'batch', 'redrive']) });
+  const cancelAt = (atS: number, undoShare = 0.9) => {
+    const job = drawJob();
     acts.push({ atS, job, does: 'cancel', by: dice.pick(['id', 'filter', 'batch']) });
-    if (dice.next() < 0.7) retryAt(atS + drawPause(), job);
+    if (dice.next() < undoShare)
+      acts.push({ atS: atS + drawPause(), job, does: 'retry', by: dice.pick(['id', 'filter', 'filter', 'batch']) });
   };
   const editAt = (atS: number, to: Setting) => {
     acts.push({ atS, does: 'edit', to });
-    if (dice.next() < 0.6) dice.pick([cancelAt, retryAt])(atS + 0.02, dice.int(0, jobs - 1));
+    if (dice.next() < 0.8) dice.pick([cancelAt, retryAt])(atS + 0.02);
   };
-  if (dice.next() < 0.35) cancelAt(drawTime());
-  if (dice.next() < 0.1) retryAt(drawTime() + drawPause(), dice.int(0, jobs - 1));
-  if (dice.next() < 0.2) acts.push({ atS: drawTime(), does: 'erase', job: dice.int(0, jobs - 1) });
+  if (dice.next() < 0.35) cancelAt(drawTime(), 0.6);
+  if (dice.next() < 0.1) retryAt(drawTime() + drawPause());
+  if (dice.next() < 0.2) acts.push({ atS: drawTime(), does: 'erase', job: drawJob() });
   if (has.lookups && dice.next() < 0.2) {
     setting = { lacksLookups: true };
-    editAt(drawTime(), { lacksLookups: false });
+    editAt(drawTime() + drawPause(), { lacksLookups: false });
   }
   if (has.follow && dice.next() < 0.12) {
     setting = { ...setting, wrongGet: dice.pick(['/task/{/id}', '/tasks/{/uid}', '{header:operation}']) };

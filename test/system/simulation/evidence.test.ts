@@ -58,7 +58,7 @@ for (const [name, scenario] of Object.entries({
   'a refused element fails in a FIFO queue': plain([{}, invalid], { packs, isFifo: true }, { bulk: 'partial' }),
   'lookups get past a token that expires while the window is full': plain(
     [lost, lost],
-    { lookups, limits: [{ limit: 2, per: 60 }] },
+    { lookups, limits: [{ limit: 2, per: 60 }], upstream: { retry: { base_ms: 500, cap_ms: 1000 } } },
     { token: { lifeS: 20, isLifeStated: false } },
   ),
   "reconcile finds a tenant's order by its item's key": plain([lost], { reconcile, tenants: ['north'] }),

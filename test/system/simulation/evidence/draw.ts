@@ -102,8 +102,8 @@ function drawApi(dice: Dice, has: Has, longestS: number, isPatient: boolean): Ap
     'fuzzy',
     dice.pick(['unfiltered', 'forbidden']),
   ] as const;
-  // Under `for_s`, a job that always gets a 500 would make a seed expensive.
-  const refusal = dice.pick([400, 403, 409, 422, isPatient ? 400 : 500]);
+  // Under `for_s`, a job that always gets a 500, or a 409 beside `reconcile`, would make a seed expensive.
+  const refusal = dice.pick([400, 403, isPatient && has.reconcile ? 400 : 409, 422, isPatient ? 400 : 500]);
   const tooLarge = dice.pick([{ reply: 413 }, { reply: 504 }, { reply: 'timeout', applies: 'all' }]);
   return {
     bulk: dice.pick([

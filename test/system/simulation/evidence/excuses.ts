@@ -15,7 +15,7 @@ import {
   type Run,
   searchesOf,
 } from './run.ts';
-import { referenceOf, settingAt } from './scenario.ts';
+import { isOrder, referenceOf, settingAt } from './scenario.ts';
 
 /** The guarantees list this: without a lookup that decides, Sluice believes a 503 or a status in `retry_statuses`. */
 export function isHidden(run: Run, job: number, call: Request): boolean {
@@ -62,6 +62,7 @@ export function mayNeedPerson(run: Run, { job, atS }: View): boolean {
     (jobs[job]!.flaw && api.refusal === 500) || (api.reorders && run.scenario.packs?.matchesBy === 'echo');
   if (!lostLeases && !calls.some(({ fault }) => fault) && !hasBadNeighbour && !isAmbiguous) return false;
   if (canLookUp(run, job, call.atS)) return false;
+  const isReconciled = reconcile && isOrder(jobs[job]!) && !hasLookup(run, job, atS);
   if (reconcile && !reconcile.provesAbsence && jobs[job]!.kind !== 'stock') return true;
   if (isRepeatable(run, job)) return jobs[job]!.flaw !== undefined;
   if (api.keyTtlS)
@@ -71,14 +72,7 @@ export function mayNeedPerson(run: Run, { job, atS }: View): boolean {
       jobs[job]!.flaw !== undefined ||
       jobs[job]!.expiresAfterS !== undefined
     );
-  return !(
-    reconcile &&
-    jobs[job]!.kind === 'order' &&
-    isSearchSound(run) &&
-    !jobs[job]!.expiresAfterS &&
-    !hasBadNeighbour &&
-    !isPacked(run, job)
-  );
+  return !(isReconciled && isSearchSound(run) && !jobs[job]!.expiresAfterS && !hasBadNeighbour && !isPacked(run, job));
 }
 
 /** undefined: no poll has followed the call, or a lookup may have. */

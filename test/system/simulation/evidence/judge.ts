@@ -74,12 +74,12 @@ function* checkDoubt(run: Run, job: number) {
     const exists = effectsOf(run, job).some(({ call }) => call.atS < atS && !isHidden(run, job, call));
     if (exists && !in_doubt && [...badEnds, 'held'].includes(state)) yield `is ${state} and not in doubt, but exists`;
   }
-  // A person who ends a waiting job gives up its lookup. A cancel during the call does not.
+  // A person who ends a job gives up its lookup. The cancel of a batch during the call does not.
   const { state, in_doubt } = run.shown[job]!;
   const call = callsOf(run, job).at(-1);
   if (call === undefined || !in_doubt || !badEnds.includes(state) || searchesOf(run, job, call.atS).length > 0) return;
   const isGivenUp = deedsOf(run, job, 'cancel', 'erase').some(
-    ({ seen }) => seen.atS > call.atS && seen.state !== 'running',
+    ({ by, seen }) => seen.atS >= call.atS && !(by === 'batch' && seen.state === 'running'),
   );
   const needsLookup = hasLookup(run, job, call.atS) && !isRepeatable(run, job) && !run.scenario.api.keyTtlS;
   const isStopped =

@@ -16,6 +16,7 @@ export interface View {
 /** An act on one job, which was `seen` like this just before. */
 export interface Deed {
   readonly does: 'cancel' | 'retry' | 'erase';
+  readonly by?: string;
   readonly seen: View;
   /** The request has named the job, or the person has confirmed it after a warning. */
   readonly isNamed: boolean;
@@ -70,7 +71,7 @@ export class Person {
       return reply;
     };
     const record = (jobs: View[], isNamed: boolean) =>
-      this.deeds.push(...jobs.map((seen) => ({ does: act.does, seen, isNamed })));
+      this.deeds.push(...jobs.map((seen) => ({ does: act.does, by: act.by, seen, isNamed })));
     if (act.does === 'erase') {
       record([own], true);
       return (await post('/v1/jobs/erase', { filter: { idempotency_key: own.idempotency_key } })).skipped > 0;

@@ -8,6 +8,7 @@ import { avoidKnownFaults } from './known-faults.ts';
 import type { Act, Api, Fault, Job, Packs, Scenario, Setting } from './scenario.ts';
 
 const questionReplies = [429, 401, 403, 404, 500, 503, 'reset', 'timeout', 'no connection', 'page'] as const;
+const searches = ['exact', 'exact', 'exact', 'single', 'path', 'path', 'paged', 'paged', 'paged', 'fuzzy'] as const;
 const bucket = (per: number) => ({ limit: 1, per, algorithm: 'token_bucket', burst: 1 });
 
 export function drawEvidence(seed: number): Scenario {
@@ -89,28 +90,13 @@ function drawApi(dice: Dice, has: Has, longestS: number, isPatient: boolean): Ap
     ...dice.maybe(has.keys || has.follow ? 0 : 0.2, { lateS: 40 }),
   };
   const isPrompt = !has.follow && Object.keys(delays).length === 0;
-  const loose = [
-    'exact',
-    'exact',
-    'exact',
-    'single',
-    'path',
-    'path',
-    'paged',
-    'paged',
-    'paged',
-    'fuzzy',
-    dice.pick(['unfiltered', 'forbidden']),
-  ] as const;
+  const loose = [...searches, dice.pick(['unfiltered', 'forbidden'])];
   // Under `for_s`, a job that always gets a 500, or a 409 beside `reconcile`, would make a seed expensive.
   const refusal = dice.pick([400, 403, isPatient && has.reconcile ? 400 : 409, 422, isPatient ? 400 : 500]);
   const tooLarge = dice.pick([{ reply: 413 }, { reply: 504 }, { reply: 'timeout', applies: 'all' }]);
+  const atomic = 'all or nothing';
   return {
-    bulk: dice.pick([
-      'all or nothing',
-      has.packs || !has.follow ? 'partial' : 'all or nothing',
-      has.follow ? 'all or nothing' : 'one status',
-    ]),
+    bulk: dice.pick([atomic, has.packs || !has.follow ? 'partial' : atomic, has.follow ? atomic : 'one status']),
     refusal,
     ...dice.maybe(refusal === 403 ? 0 : 0.3, { isTerse: true }),
     ...dice.maybe(0.25, { reorders: true }),
@@ -143,12 +129,8 @@ function drawJobs(dice: Dice, has: Has, api: Api, shops: number, longestS: numbe
   const valueShare = has.fifo ? 0 : dice.pick([0, 0, 0, 0.4, 0.6]);
   const isOrdered = !has.fifo && dice.next() < 0.3;
   const [hasPriorities, hasExpiry] = [!has.fifo && dice.next() < 0.3, dice.next() < 0.3];
-  const flaws = [
-    'invalid',
-    'invalid',
-    has.follow || api.refusal === 409 ? 'invalid' : 'exists',
-    has.follow || api.bulk === 'partial' ? 'busy' : 'invalid',
-  ] as const;
+  const [mayExist, mayBeBusy] = [!has.follow && api.refusal !== 409, has.follow || api.bulk === 'partial'];
+  const flaws = ['invalid', 'invalid', mayExist ? 'exists' : 'invalid', mayBeBusy ? 'busy' : 'invalid'] as const;
   let atS = 0;
   return dice.several(2, dice.pick([2, 3, 4]), (nth) => {
     if (nth > 0) atS += dice.pick([0, 0, 0, 0, 0, 0.1, longestS / 3]);
@@ -184,15 +166,9 @@ function drawFault(dice: Dice, has: Has, { bulk }: Api, isOrder: boolean): Fault
 function drawPacks(dice: Dice, { bulk, refusal, isTerse, reorders, operations }: Api): Packs {
   const refusals = operations ? [422] : [...new Set([refusal, 409])].filter((status) => status < 500);
   const isAtomic = bulk === 'all or nothing';
+  const ofErrors = ['errors by key', isAtomic ? 'nothing' : 'errors by index'] as const;
   return {
-    matchesBy: dice.pick([
-      'key',
-      'index',
-      'echo',
-      reorders ? 'echo' : 'position',
-      'errors by key',
-      isAtomic ? 'nothing' : 'errors by index',
-    ]),
+    matchesBy: dice.pick(['key', 'index', 'echo', reorders ? 'echo' : 'position', ...ofErrors]),
     max_items: dice.pick([2, 4, 4]),
     ...dice.maybe(0.15, { repeatable: true }),
     ...dice.maybe(isAtomic ? 0.6 : 0, { split_on: refusals }),
@@ -201,12 +177,7 @@ function drawPacks(dice: Dice, { bulk, refusal, isTerse, reorders, operations }:
 }
 
 /** No act shares its instant with a submission or the end of a first call. */
-function drawPerson(
-  dice: Dice,
-  has: Has,
-  jobs: number,
-  longestS: number,
-): Pick<Scenario, 'acts' | 'setting' | 'readsOverview'> {
+function drawPerson(dice: Dice, has: Has, jobs: number, longestS: number) {
   const drawTime = () => dice.pick([0.11, 0.11, 0.51, 5.01, longestS * 0.7 + 0.01, longestS * 2 + 0.01]);
   const drawPause = () => dice.pick([0.02, 1, longestS * 2]);
   const acts: Act[] = [];
@@ -245,6 +216,7 @@ function drawPerson(
 
 /** Good orders at an API without faults or idempotency keys. The jobs and the fields override that. */
 export function plain(jobs: readonly Partial<Job>[], fields: Partial<Scenario> = {}, api: Partial<Api> = {}): Scenario {
+  const operations = fields.follow && ({ showsBy: 'body' } as const);
   return {
     seed: 1,
     tenants: ['default'],
@@ -253,13 +225,7 @@ export function plain(jobs: readonly Partial<Job>[], fields: Partial<Scenario> =
     acts: [],
     upstream: { retry: { for_s: 86_400, base_ms: 20_000 } },
     ...fields,
-    api: {
-      bulk: 'all or nothing',
-      refusal: 400,
-      search: 'exact',
-      ...(fields.follow && { operations: { showsBy: 'body' } }),
-      ...api,
-    },
+    api: { bulk: 'all or nothing', refusal: 400, search: 'exact', operations, ...api },
   };
 }
 
@@ -268,23 +234,16 @@ export function changingRecord(rounds: number, good: number): Scenario {
   const periodS = 10;
   const jobs = Array.from({ length: rounds * (good + 1) }, (_, job): Partial<Job> => {
     const atS = Math.max(0, Math.floor(job / (good + 1)) - 0.5) * periodS;
-    return {
-      atS,
-      kind: 'value',
-      ...(job % (good + 1) ? { orderingKey: `good-${job}` } : { orderingKey: 'bad', flaw: 'invalid' }),
-    };
+    if (job % (good + 1) > 0) return { atS, kind: 'value', orderingKey: `good-${job}` };
+    return { atS, kind: 'value', orderingKey: 'bad', flaw: 'invalid' };
   });
   const packs = { matchesBy: 'key', max_items: 100 } as const;
-  return plain(jobs, {
-    packs,
-    upstream: { retry: {} },
-    limits: [bucket(periodS)],
-    currentFromS: 0.75 * rounds * periodS,
-  });
+  const currentFromS = 0.75 * rounds * periodS;
+  return plain(jobs, { packs, upstream: { retry: {} }, limits: [bucket(periodS)], currentFromS });
 }
 
 /** A cancelled batch is retried while a newer job follows an operation that the API soon forgets. */
-export function retriedBacklog(size: number): Scenario {
+function retriedBacklog(size: number): Scenario {
   const acts = [
     { atS: 0.11, does: 'cancel', by: 'batch', job: 0 },
     { atS: 25, does: 'retry', by: 'batch', job: 0 },

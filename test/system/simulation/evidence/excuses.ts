@@ -62,17 +62,13 @@ export function mayNeedPerson(run: Run, { job, atS }: View): boolean {
     (jobs[job]!.flaw && api.refusal === 500) || (api.reorders && run.scenario.packs?.matchesBy === 'echo');
   if (!lostLeases && !calls.some(({ fault }) => fault) && !hasBadNeighbour && !isAmbiguous) return false;
   if (canLookUp(run, job, call.atS)) return false;
+  // An expiry forbids the repeat that would have ended the doubt.
+  if (jobs[job]!.expiresAfterS !== undefined) return true;
   const isReconciled = reconcile && isOrder(jobs[job]!) && !hasLookup(run, job, atS);
   if (reconcile && !reconcile.provesAbsence && jobs[job]!.kind !== 'stock') return true;
   if (isRepeatable(run, job)) return jobs[job]!.flaw !== undefined;
-  if (api.keyTtlS)
-    return (
-      isPacked(run, job) ||
-      api.keyTtlS < 3600 ||
-      jobs[job]!.flaw !== undefined ||
-      jobs[job]!.expiresAfterS !== undefined
-    );
-  return !(isReconciled && isSearchSound(run) && !jobs[job]!.expiresAfterS && !hasBadNeighbour && !isPacked(run, job));
+  if (api.keyTtlS) return isPacked(run, job) || api.keyTtlS < 3600 || jobs[job]!.flaw !== undefined;
+  return !(isReconciled && isSearchSound(run) && !hasBadNeighbour && !isPacked(run, job));
 }
 
 /** undefined: no poll has followed the call, or a lookup may have. */

@@ -32,7 +32,7 @@ export function isHidden(run: Run, job: number, call: Request): boolean {
 export function isAskedFor(run: Run, { job, call }: ApiRecord, second: Request): boolean {
   const { api, lookups } = run.scenario;
   const retry = deedsOf(run, job, 'retry').findLast(
-    ({ seen, isNamed }) => isNamed && seen.in_doubt && seen.atS > call.atS && seen.atS <= second.atS,
+    ({ seen, isNamed }) => isNamed && seen.in_doubt && seen.atS > call.atS && seen.atS < second.endS,
   );
   if (retry === undefined) return false;
   const { atS } = retry.seen;

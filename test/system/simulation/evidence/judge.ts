@@ -71,7 +71,7 @@ function* checkSuccess(run: Run, job: number) {
 function* checkDoubt(run: Run, job: number) {
   const views = [...resultsOf(run, job), ...deedsOf(run, job, 'retry').map(({ seen }) => seen), run.shown[job]!];
   for (const { state, in_doubt, atS } of views) {
-    const exists = effectsOf(run, job).some(({ call }) => call.atS < atS && !isHidden(run, job, call));
+    const exists = effectsOf(run, job).some(({ call }) => call.endS <= atS && !isHidden(run, job, call));
     if (exists && !in_doubt && [...badEnds, 'held'].includes(state)) yield `is ${state} and not in doubt, but exists`;
   }
   // A person who ends a job gives up its lookup. The cancel of a batch during the call does not.

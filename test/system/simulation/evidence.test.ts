@@ -56,11 +56,6 @@ for (const [name, scenario] of Object.entries({
   }),
   'an expiry during a call does not prevent its lookup': plain([{ ...lost, expiresAfterS: 0.15 }], { lookups }),
   'a refused element fails in a FIFO queue': plain([{}, invalid], { packs, isFifo: true }, { bulk: 'partial' }),
-  'lookups get past a token that expires while the window is full': plain(
-    [lost, lost],
-    { lookups, limits: [{ limit: 2, per: 60 }], upstream: { retry: { base_ms: 500, cap_ms: 1000 } } },
-    { token: { lifeS: 20, isLifeStated: false } },
-  ),
   "reconcile finds a tenant's order by its item's key": plain([lost], { reconcile, tenants: ['north'] }),
   'a search for orders does not double a refund': plain([{ ...lost, kind: 'refund' }], { reconcile }),
   'a search for orders does not hold a PUT': plain([{ ...lost, kind: 'stock' }], {
@@ -86,6 +81,14 @@ for (const [name, scenario] of Object.entries({
 })) {
   t.test(name, async (t) => t.strictSame(await complaintsOf(scenario), []));
 }
+
+t.test('lookups do not spend each window on a token that has expired while the window was full', async (t) => {
+  const fields = { lookups, limits: [{ limit: 2, per: 60 }], upstream: { retry: { base_ms: 500, cap_ms: 1000 } } };
+  const run = await runScenario(service, plain([lost, lost], fields, { token: { lifeS: 20, isLifeStated: false } }));
+  const refusals = run.log.filter(({ fault }) => fault?.reply === 401).length;
+  t.strictSame(findComplaints(run), []);
+  t.ok(refusals <= 4, `${refusals} refusals`);
+});
 
 t.test('upserts, and creates after the advice, succeed at an API that is too slow for their pack', async (t) => {
   for (const repeatable of [true, false]) {

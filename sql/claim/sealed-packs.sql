@@ -117,7 +117,7 @@ begin
 end $$;
 
 -- These locked jobs cannot be repeated as they were sent. A job goes on by itself if it is repeatable, or if a person
--- has retried it while it was held. The lookup of a retried job comes first. The others are held.
+-- has retried it while it was held. A lookup comes first, and takes the place of a hold. The others are held.
 create function fn.break_seal(p_jobs uuid[], p_is_repeatable boolean) returns void language plpgsql as $$
 declare
   freed uuid[];
@@ -125,7 +125,7 @@ declare
 begin
   with job as materialized (
     select j.id, (p_is_repeatable or j.supersede) is true as is_repeatable, j.key_age_from > last.at as is_released,
-           j.retried_at > last.at and fn.has_lookup(j, j.lane_id, last.at) as looks
+           fn.has_lookup(j, j.lane_id, last.at) as looks
       from sluice.jobs j
      cross join lateral (select max(a.started_at) as at from sluice.attempts a
                           where a.job_id = j.id and fn.may_be_handled(a)) last

@@ -71,11 +71,23 @@ for (const [name, upstream] of Object.entries({
   });
 }
 
-t.test('each job of a pack looks for its record after a 503', async (t) => {
-  const lookups = [{ ...lookup, path: '/bulk/*', key: '/inputs/0/id', record_key: '/ref' }];
-  const { add, after, states } = await useLookedUpJobs(t, { lookups });
-  await add(...elements('abc'));
-  await after(0, response(503));
-  t.equal((await after(5, findsAll)).length, 3);
-  t.same(await states(), { succeeded: 'abc' });
-});
+const lookups = [{ ...lookup, path: '/bulk/*', key: '/inputs/0/id', record_key: '/ref' }];
+const keyed = { idempotency_header: 'Idempotency-Key' };
+
+for (const [name, status, upstream, meanwhile] of [
+  ['a 503', 503, {}],
+  ['a 503, which seals no pack', 503, keyed],
+  ['its last attempt under a seal', 502, { ...keyed, outage: null, retry: { max_attempts: 1 } }],
+  ['the end of its key', 502, { ...keyed, key_ttl_s: 60 }],
+  ['a cancel has broken its seal', 502, keyed, ({ act }) => act('c', 'cancel')],
+]) {
+  t.test(`each job of a pack looks for its record after ${name}`, async (t) => {
+    const store = await useLookedUpJobs(t, { lookups, ...upstream });
+    await store.add(...elements('abc'));
+    await store.after(0, response(status));
+    await meanwhile?.(store);
+    const requests = await store.repeat(2, findsAll);
+    t.same(requests.slice(0, 2).sort(), ['GET /orders?ref=a', 'GET /orders?ref=b']);
+    t.same(await store.states(), meanwhile ? { succeeded: 'ab', cancelled: 'c' } : { succeeded: 'abc' });
+  });
+}

@@ -12,16 +12,19 @@ import { keptBytesOf } from '../outcome/answer-body.ts';
 import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
 import { type Effect, effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/effect.ts';
 import { attemptsSpent } from '../outcome/give-up.ts';
+import { findLookup } from '../outcome/lookup.ts';
 import { readAnswer } from '../outcome/meaning.ts';
 import { backoffMs } from '../outcome/retry-policy.ts';
 import { decideDoubt, decideSettlement, lookFirst } from '../outcome/settle.ts';
 import type { InPack } from '../outcome/settle-row.ts';
 import {
+  heldUnknown,
   laterOrNow,
   type SettleContext,
   type SettledCall,
   type SettledJob,
   type Settlement,
+  spendNothing,
   succeeded,
 } from '../outcome/settlement.ts';
 import { elementAnswer, withListRules } from './element-answer.ts';
@@ -53,9 +56,16 @@ export interface PackDecision {
   readonly jobs: readonly JobDecision[];
 }
 
-/** Whether a repeat of a sealed pack could apply it twice, because the API may have forgotten its key. */
-export function isTooLateToRepeat({ jobs, isSealed, isRepeatable }: Pack, upstream: Upstream): boolean {
-  return isSealed && !isRepeatable && jobs.some((job) => keyMayBeForgotten(job, upstream));
+/** Keeps back a sealed pack whose key the API may have forgotten. Its jobs look for their records, or are held. null: it may go. */
+export function refuseLateRepeat(
+  { jobs, isSealed, isRepeatable }: Pack,
+  upstream: Upstream,
+): JobDecision | Settlement | null {
+  if (!isSealed || isRepeatable || !jobs.some((job) => keyMayBeForgotten(job, upstream))) return null;
+  const returned = spendNothing(jobs[0]!, null);
+  if (!jobs.some((job) => findLookup(job, upstream))) return { ...returned, next: heldUnknown };
+  const inPack = { size: jobs.length, maxAttempts: null, isRepeatable, isSealed: false, wasSealed: true };
+  return { ...returned, asksFirst: true, inPack };
 }
 
 export function decidePack(pack: Pack, upstream: Upstream, result: SettledCall, context: SettleContext): PackDecision {
@@ -68,6 +78,9 @@ export function decidePack(pack: Pack, upstream: Upstream, result: SettledCall, 
     if (own?.kind === 'element') one = decideByElement(member, own, terms);
     else if (own?.kind === 'unlisted') one = { ...unlistedSuccess, isExplained: results!.isAboutJobs };
     else one = decideByTable(member, whole, own?.why, terms);
+    // `lastForm` in riders.ts would hold such a job.
+    if (endsUnderSeal(one, terms) && findLookup(job, upstream))
+      one = { ...one, next: heldUnknown, outcomeUnknown: true };
     return withSeal(job, lookFirst(job, upstream, one, context), terms);
   });
   return { call: decideCall(decided, results !== null, terms), jobs: decided };
@@ -162,6 +175,9 @@ function decideByTable(job: SettledJob, whole: WholeResponse | null, why: string
   if (whole === null || (isConflict && !(pack.isRepeatable && usual.next.kind === 'held'))) return usual;
   const size = pack.jobs.length;
   const fate = fateOf(whole, { ...pack, splitOn: pack.entry?.split_on ?? [] });
+  // The job goes again, but the API may have applied it.
+  if (fate === 'as_the_call' && whole.reportsSuccess && usual.outcome === 'error' && whole.status < 500 && size > 1)
+    return { ...usual, outcome: 'unknown' };
   if (fate === 'as_the_call') return usual;
   // The next job of its record inherits the cap.
   if (size === 1) return usual.outcome === 'rejected' ? { ...usual, cap: 1 } : usual;
@@ -185,6 +201,9 @@ function decideAsCall(job: SettledJob, terms: Terms): Decided {
   const hasOnlyConflicts = result.kind === 'answered' && result.answer.status === 409 && job.doubtAgeMs == null;
   const usual = decideSettlement(hasOnlyConflicts ? { ...job, outcomeUnknown: false } : job, upstream, result, context);
   if (usual.outcome === 'success') return { ...usual, isSettled: true };
+  // No seal keeps the key of this pack, so its jobs would go again under a new one.
+  const isTurnedAway = usual.effect === 'turned_away' && usual.rule === null;
+  if (isTurnedAway && !pack.isRepeatable && !pack.isSealed) return { ...usual, mayBeLost: true };
   const isUnsafe = !pack.isRepeatable && mayActTwice(upstream, 'POST');
   return isUnsafe && usual.serverError && !usual.outcomeUnknown && effectOfPack(usual, result) === 'in_doubt'
     ? { ...inDoubt(job, usual.error, terms), rule: usual.rule, serverError: true }
@@ -234,6 +253,13 @@ function withSeal(job: SettledJob, decided: Decided, terms: Terms): JobDecision 
       list,
     },
   };
+}
+
+/** Whether a job that the API may have applied has run out of attempts or time. */
+function endsUnderSeal(decided: Decided, terms: Terms): boolean {
+  const { next, outcome } = decided;
+  const givesUp = next.kind === 'done' && next.state === 'failed' && outcome !== 'rejected';
+  return givesUp && !terms.pack.isRepeatable && isSealedAfter(decided, terms);
 }
 
 function isSealedAfter(decided: Decided, { pack, upstream, result }: Terms): boolean {

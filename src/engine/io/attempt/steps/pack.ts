@@ -1,8 +1,7 @@
 /** One call for several jobs. A `follow` rule may accept it. Otherwise, `decidePack` says what the response means for each job. */
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
-import { heldUnknown, spendNothing } from '../../../decisions/outcome/settlement.ts';
 import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
-import { acceptPack, decidePack, isTooLateToRepeat } from '../../../decisions/packs/decide-pack.ts';
+import { acceptPack, decidePack, refuseLateRepeat } from '../../../decisions/packs/decide-pack.ts';
 import { joinBodies } from '../../../decisions/packs/pack-body.ts';
 import { buildOutboundRequest } from '../../../decisions/requests/build-request.ts';
 import type { Costs } from '../../../model/definitions/costs.ts';
@@ -23,9 +22,7 @@ export function openPack(leader: JobAt<'pack'>, upstream: Upstream): OpenStep {
   const call = { ...leader, body: body?.text ?? null, costs: costsOf(leader) };
   return {
     job: call,
-    refuse: () =>
-      refuseUnknownAccount(leader, upstream) ??
-      (isTooLateToRepeat(pack, upstream) ? { ...spendNothing(leader, null), next: heldUnknown } : null),
+    refuse: () => refuseUnknownAccount(leader, upstream) ?? refuseLateRepeat(pack, upstream),
     build(ofAccount, sources, traceparent) {
       if (body !== null) return buildOutboundRequest(call, ofAccount, sources, traceparent);
       return {

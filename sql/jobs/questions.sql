@@ -68,7 +68,7 @@ declare
   v_lookups jsonb := (select u.definition -> 'lookups' from sluice.upstreams u where u.name = j.upstream collate "C");
 begin
   if p_first_sent is null or fn.pack_entry_of(j, v_lookups) is null then return false; end if;
-  return not fn.has_moved(j.upstream, p_lane, coalesce(
+  return not fn.has_other_address(j.upstream, p_lane, coalesce(
     (select max(a.started_at) from sluice.attempts a where a.job_id = j.id), p_first_sent));
 end $$;
 

@@ -144,17 +144,3 @@ create function fn.is_unknown_after(r sluice.running_jobs, o fn.outcome) returns
     else o.unknown
   end
 $$;
-
--- Whether the base_url or the idempotency header of a lane's calls has changed since. An account can have its own
--- base_url.
-create function fn.has_moved(p_upstream text, p_lane bigint, p_since timestamptz) returns boolean
-language plpgsql stable as $$
-begin
-  return exists (
-    select from sluice.upstreams u
-      left join lateral (
-        select x.* from fn.lanes_by_id(array[p_lane]) l, fn.account(p_upstream, nullif(l.partition_key, '')) x
-      ) a on true
-     where u.name = p_upstream
-       and (a.target_changed_at > p_since or a.base_url is null and u.target_changed_at > p_since));
-end $$;

@@ -80,6 +80,8 @@ export const upstreams = sluice.table(
     revision: integer('revision').notNull().default(0),
     /** When `base_url` or the idempotency header last changed. An earlier call may have taken effect at the old target. */
     targetChangedAt: instant('target_changed_at'),
+    /** Where its calls went before that (sql/definitions/moves.sql). */
+    formerAddresses: jsonb('former_addresses'),
     updatedAt: instant('updated_at').notNull().default(clock),
   },
   (t) => [
@@ -174,8 +176,9 @@ export const accounts = sluice.table(
     /** null: an operator. `both`: an operator has changed values of an application's account. */
     writtenBy: text('written_by', { enum: ['application', 'both'] }),
     revision: integer('revision').notNull().default(0),
-    /** As in `upstreams`. */
+    /** Both as in `upstreams`. */
     targetChangedAt: instant('target_changed_at'),
+    formerAddresses: jsonb('former_addresses'),
     updatedAt: instant('updated_at').notNull().default(clock),
   },
   (t) => [

@@ -3,9 +3,9 @@
 import { and, eq, isNotNull } from 'drizzle-orm';
 import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
-import { accounts, queues, upstreams } from '../../db/schema.ts';
+import { accounts, queues } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { isSameAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
+import { isSameAddress, normalAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
 
 /**
  * Whether an unfinished job uses this upstream or queue, or a submission is about to store one. If not, no such job can be
@@ -46,12 +46,17 @@ export async function moveUpstream(
   await client.query(`select ${fn}.lock_upstream($1)`, [name]);
   await client.query(`select ${fn}.lock_definitions()`);
   if (!isSameAddress(from.base_url, to.base_url)) await client.query(`select ${fn}.forget_address($1, null)`, [name]);
-  const moved = { targetChangedAt: clockTime };
-  await orm(client).update(upstreams).set(moved).where(eq(upstreams.name, name));
+  await client.query(
+    `update sluice.upstreams u
+        set target_changed_at = c.now,
+            former_addresses = ${fn}.with_former_address(u.former_addresses, u.target_changed_at, c.now, $2, $3)
+       from clock_timestamp() c (now) where u.name = $1`,
+    [name, normalAddress(from.base_url), normalAddress(to.base_url)],
+  );
   if (hasOtherHeader) {
     await orm(client)
       .update(accounts)
-      .set(moved)
+      .set({ targetChangedAt: clockTime })
       .where(and(eq(accounts.upstream, name), isNotNull(accounts.baseUrl)));
   }
   await client.query(

@@ -93,3 +93,24 @@ for (const query of ['', '?v=2']) {
     t.same(await states(), { succeeded: 'ab' });
   });
 }
+
+for (const [name, addresses, looks] of [
+  ['is another', ['new'], false],
+  ['was changed back', ['new', 'third', 'api'], true],
+]) {
+  t.test(`if base_url ${name}, a retry makes ${looks ? 'its' : 'no'} lookup`, async (t) => {
+    const { lose, define, act, after, states, app } = await setup(t, { outage: null });
+    const putAccount = (payload) =>
+      app.app.inject({ method: 'PUT', url: '/admin/upstreams/api/accounts/shop', payload });
+    await putAccount({ base_url: 'https://api.example.test/shop' });
+    await lose(order('a'), order('b', { partition_key: 'shop' }));
+    for (const host of addresses) {
+      await define({ base_url: `https://${host}.example.test` });
+      await putAccount({ base_url: `https://${host}.example.test/shop` });
+    }
+    t.same(await states(), { held: 'ab' });
+    for (const each of 'ab') await act(each, 'retry');
+    const methods = (await after(1, findsAll)).map((request) => request.split(' ')[0]);
+    t.same(methods, looks ? ['GET', 'GET'] : ['POST', 'POST']);
+  });
+}

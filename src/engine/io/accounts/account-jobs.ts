@@ -3,7 +3,7 @@ import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { AccountRef } from '../../decisions/credentials/vault.ts';
-import { isSameAddress } from '../../model/definitions/definitions.ts';
+import { isSameAddress, normalAddress } from '../../model/definitions/definitions.ts';
 import { readStored } from '../definitions/stored-definitions.ts';
 
 /** Also counts jobs of an earlier tenant, because without the account they would use the credentials of the upstream. */
@@ -37,10 +37,14 @@ export async function moveAccount(
   // An account that now names the address that it had before still counts the last move of the upstream.
   await client.query(
     `update sluice.accounts a
-        set target_changed_at = case when $3 then clock_timestamp() when a.base_url is not null then a.target_changed_at
-                                     else greatest(a.target_changed_at, u.target_changed_at) end
-       from sluice.upstreams u where u.name = a.upstream and a.upstream = $1 and a.partition_key = $2`,
-    [...key, hasMoved],
+        set target_changed_at = case when $3 then c.now when a.base_url is not null then a.target_changed_at
+                                     else greatest(a.target_changed_at, u.target_changed_at) end,
+            former_addresses = case when not $3 then a.former_addresses else ${fn}.with_former_address(
+              a.former_addresses, greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end),
+              c.now, $4, $5) end
+       from sluice.upstreams u, clock_timestamp() c (now)
+      where u.name = a.upstream and a.upstream = $1 and a.partition_key = $2`,
+    [...key, hasMoved, normalAddress(from ?? base_url), normalAddress(to ?? base_url)],
   );
   if (hasMoved) await client.query(`select ${fn}.forget_address($1, $2)`, key);
   if (hasMoved && locked.length > 0)

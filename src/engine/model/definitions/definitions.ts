@@ -439,6 +439,9 @@ export const kindWords: Readonly<Record<DefinitionKind, string>> = {
 
 /** Whether two values of `base_url` lead to the same address. */
 export function isSameAddress(a: string, b: string): boolean {
-  const withoutSlash = (address: string) => new URL(address).href.replace(/\/+(?=\?|$)/, '');
-  return withoutSlash(a) === withoutSlash(b);
+  return normalAddress(a) === normalAddress(b);
+}
+
+export function normalAddress(baseUrl: string): string {
+  return new URL(baseUrl).href.replace(/\/+(?=\?|$)/, '');
 }

@@ -44,7 +44,7 @@ const kept = {
     stored_items: 'errors',
   },
   'definitions and credentials, which have their own DELETE': {
-    accounts: 'base_url headers limits credentials_type credentials written_by',
+    accounts: 'base_url headers limits credentials_type credentials written_by former_addresses',
     api_keys: 'name scopes hash',
     cursor_keys: 'key',
     filed_definitions: 'kind name agreed wanted difference',
@@ -53,7 +53,7 @@ const kept = {
     rate_limits: 'name algorithm calendar timezone scope cost_from settle_from upstreams queues',
     revoked_keys: 'hash',
     tokens: 'access_token refresh_token error error_code',
-    upstreams: 'name definition',
+    upstreams: 'name definition former_addresses',
   },
   "numbers, names of definitions, and Sluice's own words": {
     action_callbacks: 'last_key',

@@ -1,0 +1,55 @@
+-- An upstream or an account *moves* if its base_url or its idempotency header changes. The new target knows nothing of
+-- earlier calls. A mistake is often undone, so each row also keeps its former addresses.
+
+-- Whether the base_url or the idempotency header of a lane's calls has changed since. An account can have its own
+-- base_url.
+create function fn.has_moved(p_upstream text, p_lane bigint, p_since timestamptz) returns boolean
+language plpgsql stable as $$
+begin
+  return exists (
+    select from sluice.upstreams u
+      left join lateral (
+        select x.* from fn.lanes_by_id(array[p_lane]) l, fn.account(p_upstream, nullif(l.partition_key, '')) x
+      ) a on true
+     where u.name = p_upstream
+       and (a.target_changed_at > p_since or a.base_url is null and u.target_changed_at > p_since));
+end $$;
+
+-- Whether a lane's calls go to another base_url now than at this time. If that is not known, they do.
+create function fn.has_other_address(p_upstream text, p_lane bigint, p_since timestamptz) returns boolean
+language plpgsql stable as $$
+begin
+  return exists (
+    select from sluice.upstreams u
+      left join lateral (
+        select x.* from fn.lanes_by_id(array[p_lane]) l, fn.account(p_upstream, nullif(l.partition_key, '')) x
+      ) a on true
+     where u.name = p_upstream
+       and (fn.has_left(a.former_addresses, a.target_changed_at, p_since)
+            or a.base_url is null
+               and fn.has_left(u.former_addresses, u.target_changed_at, greatest(p_since, a.target_changed_at))));
+end $$;
+
+-- Release 1.2.0 moves a row without a note in p_former, whose last period then ends before p_moved.
+create function fn.has_left(p_former jsonb, p_moved timestamptz, p_since timestamptz) returns boolean
+language sql stable as $$
+  select p_moved > p_since is true and not exists (
+    select from jsonb_to_recordset(p_former) f (since timestamptz, until timestamptz, is_current boolean)
+     where f.is_current and (f.since > p_since) is not true and f.until > p_since
+       and (p_former -> -1 ->> 'until')::timestamptz = p_moved)
+$$;
+
+-- Adds the period that a move ends. It has a digest, because an address may contain a key.
+create function fn.with_former_address(p_former jsonb, p_since timestamptz, p_until timestamptz, p_from text, p_to text)
+returns jsonb language plpgsql stable as $$
+declare
+  k_max_periods constant int := 20;
+  v_from text := encode(sha256(convert_to(p_from, 'UTF8')), 'hex');
+  v_to text := encode(sha256(convert_to(p_to, 'UTF8')), 'hex');
+  periods jsonb := coalesce(p_former, '[]') || jsonb_build_object('since', p_since, 'until', p_until, 'digest', v_from);
+begin
+  return (
+    select jsonb_agg(p.period || jsonb_build_object('is_current', p.period ->> 'digest' = v_to) order by p.nth)
+      from jsonb_array_elements(periods) with ordinality p (period, nth)
+     where p.nth > jsonb_array_length(periods) - k_max_periods);
+end $$;

@@ -36,8 +36,8 @@ begin
   select array_agg(x.job_id) filter (where case
            when x.is_cancelled and x.next <> 'held' then true
            when x.is_cancelled and x.is_last
-           then (select q.verdict from sluice.reconciliations q where q.job_id = x.job_id and q.epoch = x.epoch)
-                is distinct from 'applied'
+           then (select q.verdict in ('held', 'unfinished') from sluice.reconciliations q
+                  where q.job_id = x.job_id and q.epoch = x.epoch) is not true
            when x.is_last then not fn.is_held(x.job_id) end)
     into v_jobs from job x;
   perform fn.call_off(v_jobs, p_now);

@@ -13,8 +13,8 @@ begin
              'isRepeatable', (select p.is_repeatable from sluice.packs p where p.id = a.pack_id),
              'isUnconfirmed', a.code = 'unconfirmed' is true, 'followsFailure', fn.follows_failure(p_job, a.epoch),
              'hasOpenRecord', (select true from sluice.reconciliations q
-                                where q.job_id = p_job and q.epoch > coalesce(a.epoch, 0) and q.verdict = 'unfinished'
-                                limit 1))
+                                where q.job_id = p_job and q.epoch > coalesce(a.epoch, 0)
+                                  and q.verdict in ('held', 'unfinished') limit 1))
       from sluice.jobs j
       left join lateral (select * from sluice.attempts x where x.job_id = p_job and fn.may_be_handled(x)
                           order by x.number desc limit 1) a on true

@@ -1647,7 +1647,7 @@ export interface DismissedJob {
     at: string;
     /** null: no answer came */
     status: number | null;
-    /** `applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
+    /** `applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed`, `held` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
     verdict:
       | "applied"
       | "absent"
@@ -1656,6 +1656,7 @@ export interface DismissedJob {
       | "working"
       | "ended"
       | "failed"
+      | "held"
       | "unfinished";
     /** Why it has not ended the doubt */
     error?: string;
@@ -2428,7 +2429,7 @@ export interface Job {
     at: string;
     /** null: no answer came */
     status: number | null;
-    /** `applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
+    /** `applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed`, `held` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
     verdict:
       | "applied"
       | "absent"
@@ -2437,6 +2438,7 @@ export interface Job {
       | "working"
       | "ended"
       | "failed"
+      | "held"
       | "unfinished";
     /** Why it has not ended the doubt */
     error?: string;

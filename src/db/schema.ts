@@ -1229,7 +1229,7 @@ export const reconciliations = sluice.table(
     /** null: no answer came. */
     status: smallint('status'),
     verdict: text('verdict', {
-      enum: ['applied', 'absent', 'throttled', 'unclear', 'working', 'ended', 'failed', 'unfinished'],
+      enum: ['applied', 'absent', 'throttled', 'unclear', 'working', 'ended', 'failed', 'held', 'unfinished'],
     }).notNull(),
     error: text('error'),
     /** What each limit has counted for it. null: as much as for the job's own call. */

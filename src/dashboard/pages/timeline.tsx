@@ -37,6 +37,7 @@ const findings: Record<Job['reconciliations'][number]['verdict'], string> = {
   ended: 'the operation has ended',
   applied: 'the API has the record',
   failed: 'the record has failed',
+  held: 'the record needs a person',
   unfinished: 'the record is unfinished',
   absent: 'the API did not have the record',
   throttled: 'it was throttled',

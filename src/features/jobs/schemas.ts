@@ -298,9 +298,9 @@ export const jobSchema = z
           at: instant.describe('When it happened'),
           status: z.number().int().nullable().describe('null: no answer came'),
           verdict: z
-            .enum(['applied', 'absent', 'throttled', 'unclear', 'working', 'ended', 'failed', 'unfinished'])
+            .enum(['applied', 'absent', 'throttled', 'unclear', 'working', 'ended', 'failed', 'held', 'unfinished'])
             .describe(
-              '`applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again',
+              '`applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed`, `held` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again',
             ),
           error: z.string().optional().describe('Why it has not ended the doubt'),
         }),

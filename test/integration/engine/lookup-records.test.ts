@@ -1,5 +1,7 @@
 /** The record that a lookup finds can have failed, be unfinished, or be left from an earlier call. */
 import t from 'tap';
+import { reap } from '../../../src/engine/worker/maintenance.ts';
+import { systemClock } from '../../../src/system/clock.ts';
 import { created, listing, lookup, order, useLookedUpJobs } from '../../support/looked-up-jobs.ts';
 import { lost, response } from '../../support/packed-jobs.ts';
 
@@ -48,6 +50,18 @@ t.test('without rules, a failed record is a suspect success, for which no rule i
 t.test('a rule can hold the job of a record', async (t) => {
   const { after, job } = await setup(t);
   await after(5, found('review'));
+  t.hasStrict(await job('a'), { state: 'held', in_doubt: true });
+});
+
+t.test('such a record also holds a job whose batch was cancelled during its call', async (t) => {
+  const { add, after, claim, database, job, send } = await useLookedUpJobs(t, { lookups: [{ ...lookup, rules }] });
+  await add(order('a'));
+  await claim();
+  await send(`/v1/batches/${(await job('a')).batch_id}/cancel`);
+  await database.query(`update sluice.workers set lease_expires_at = 'epoch'`);
+  await reap({ database, clock: systemClock });
+  await database.query(`update sluice.workers set lease_expires_at = 'infinity'`);
+  await after(1, found('review'));
   t.hasStrict(await job('a'), { state: 'held', in_doubt: true });
 });
 

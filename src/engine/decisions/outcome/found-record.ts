@@ -36,7 +36,7 @@ export function decideRecord(job: SettledJob, upstream: Upstream, { rules }: Loo
     case 'success':
       return applied;
     case 'hold':
-      return held(judged);
+      return { ...held(judged), verdict: 'held' };
     case 'fail': {
       if (followsFailure) return { ...held(`${judged}, ${mayBeOfEarlierCall}`), mayBeOld: true };
       const next: Next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'reconciled' };

@@ -15,8 +15,8 @@ export interface ResultOf extends Record<'call' | 'pack' | 'live', unknown> {
 export type Reception = 'answered' | 'refused' | 'failed';
 
 export interface LookupResult {
-  /** `applied`: the earlier call had its effect. `absent`: it had none. `failed` and `unfinished` describe its record. */
-  readonly verdict?: 'applied' | 'absent' | 'failed' | 'unfinished' | 'throttled' | 'unclear';
+  /** `applied`: the earlier call had its effect. `absent`: it had none. `failed`, `held` and `unfinished` describe its record. */
+  readonly verdict?: 'applied' | 'absent' | 'failed' | 'held' | 'unfinished' | 'throttled' | 'unclear';
   /** Absent for `reconcile`, whose search counts as a call for its target. */
   readonly reception?: Reception;
   /** The search brings the job no nearer to a hold. */

@@ -42,7 +42,8 @@ export function isAskedFor(run: Run, { job, call }: ApiRecord, second: Request):
   if (!isPacked(run, job) && second.atS < call.atS + (api.keyTtlS ?? 0)) return false;
   const provesNothing = ({ shows }: Request) =>
     shows === 'unclear' || (shows === 'nothing' && lookups!.absentAfterS === undefined);
-  return !hasLookup(run, job, atS) || searchesOf(run, job, atS, second.atS).some(provesNothing);
+  // The search can begin at the very time of the retry.
+  return !hasLookup(run, job, atS) || searchesOf(run, job, atS - 0.001, second.atS).some(provesNothing);
 }
 
 /** Whether the API and the definition have left the job's effect open. */
@@ -64,6 +65,8 @@ export function mayNeedPerson(run: Run, { job, atS }: View): boolean {
   if (canLookUp(run, job, call.atS)) return false;
   // An expiry forbids the repeat that would have ended the doubt.
   if (jobs[job]!.expiresAfterS !== undefined) return true;
+  // So does the cancel of its batch during the call, after which the job only searches.
+  if (deedsOf(run, job, 'cancel').some(({ by, seen }) => by === 'batch' && seen.state === 'running')) return true;
   const isReconciled = reconcile && isOrder(jobs[job]!) && !hasLookup(run, job, atS);
   if (reconcile && !reconcile.provesAbsence && jobs[job]!.kind !== 'stock') return true;
   if (isRepeatable(run, job)) return jobs[job]!.flaw !== undefined;

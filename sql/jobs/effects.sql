@@ -4,9 +4,10 @@
 -- The Effect of a call (src/engine/decisions/outcome/effect.ts). A refusal that spends nothing is a stop.
 create function fn.effect_of(a sluice.attempts) returns text language sql immutable as $$
   select case
+    when a.code = 'unconfirmed' then 'in_doubt'
     when a.outcome in ('throttled', 'not_sent') or a.outcome = 'rejected' and a.charged = 'none'
       or a.outcome = 'error' and a.code in ('unavailable', 'not_applied') then 'none'
-    when a.outcome = 'error' and a.status = 503 and a.code is distinct from 'unconfirmed' then 'turned_away'
+    when a.outcome = 'error' and a.status = 503 then 'turned_away'
     when a.outcome = 'rejected' or a.code = 'judged_refusal' then 'refused'
     when a.outcome = 'success' then 'applied'
     else 'in_doubt'

@@ -46,6 +46,41 @@ for (const status of [503, 504]) {
   });
 }
 
+const ofVarnish = response(503, '<h1>Error 503 Backend fetch failed</h1>', {
+  'content-type': 'text/html',
+  'retry-after': '5',
+});
+
+for (const [name, upstream] of Object.entries({ with: {}, without: withoutAbsence })) {
+  t.test(
+    `a gateway's error page with Retry-After closes the target, and a lookup ${name} absent_after_s follows`,
+    async (t) => {
+      const { add, after, job } = await useLookedUpJobs(t, upstream);
+      await add(order('a'));
+      await after(0, ofVarnish);
+      await add(order('b'));
+      t.hasStrict(await job('a'), { state: 'scheduled', in_doubt: true, attempts_used: 0 });
+      t.same([await after(4, created), await after(2, created), await after(0, findsAll)], [[], create, search]);
+      t.hasStrict(await job('a'), { state: 'succeeded', evidence: 'reconciled' });
+    },
+  );
+}
+
+t.test('such pages do not repeat a call for ever', async (t) => {
+  const { add, repeat, states } = await useLookedUpJobs(t, { retry: { max_throttles: 1, max_attempts: 1 } });
+  await add(order('a'));
+  const requests = await repeat(6, ({ method }) => (method === 'GET' ? listing() : ofVarnish));
+  t.same(requests, [...create, ...search, ...create, ...search]);
+  t.same(await states(), { failed: 'a' });
+});
+
+t.test("the API's own 503 with Retry-After is only a throttle", async (t) => {
+  const { add, after } = await useLookedUpJobs(t);
+  await add(order('a'));
+  await after(0, response(503, { message: 'maintenance' }, { 'retry-after': '5' }));
+  t.same(await after(6, created), create);
+});
+
 t.test('a 503 that retry_statuses omits counts as lost too', async (t) => {
   const { after, states } = await setup(t, 503, { retry_statuses: [] });
   await after(5, findsAll);
@@ -77,6 +112,7 @@ const keyed = { idempotency_header: 'Idempotency-Key' };
 for (const [name, status, upstream, meanwhile] of [
   ['a 503', 503, {}],
   ['a 503, which seals no pack', 503, keyed],
+  ["a gateway's error page, which seals no pack", ofVarnish, keyed],
   ['its last attempt under a seal', 502, { ...keyed, outage: null, retry: { max_attempts: 1 } }],
   ['the end of its key', 502, { ...keyed, key_ttl_s: 60 }],
   ['a cancel has broken its seal', 502, keyed, ({ act }) => act('c', 'cancel')],
@@ -84,7 +120,7 @@ for (const [name, status, upstream, meanwhile] of [
   t.test(`each job of a pack looks for its record after ${name}`, async (t) => {
     const store = await useLookedUpJobs(t, { lookups, ...upstream });
     await store.add(...elements('abc'));
-    await store.after(0, response(status));
+    await store.after(0, typeof status === 'number' ? response(status) : status);
     await meanwhile?.(store);
     const requests = await store.repeat(2, findsAll);
     t.same(requests.slice(0, 2).sort(), ['GET /orders?ref=a', 'GET /orders?ref=b']);

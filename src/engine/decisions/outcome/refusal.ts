@@ -15,10 +15,10 @@ export type IfRefused = 'repeat' | 'end' | 'keep';
 export function ifRefused(
   job: SettledJob,
   { retry }: Upstream,
-  { outcome, rule, mayBeLost, asksFirst }: Settlement,
+  { outcome, rule, throttle, mayBeLost, asksFirst }: Settlement,
   status: number | null,
 ): IfRefused | null {
-  const isError = outcome === 'error' || (outcome === 'unknown' && mayBeLost);
+  const isError = outcome === 'error' || (outcome === 'unknown' && mayBeLost && throttle === null);
   if (status !== 503 || !isError || rule !== null) return null;
   if (isCallback(job) || (job.maxAttempts ?? retry.max_attempts) === 1) return 'keep';
   if (job.throttles < retry.max_throttles || hasTime(job, { retry })) return 'repeat';

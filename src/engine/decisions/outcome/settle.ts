@@ -12,6 +12,7 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { callbackAttempts, callbackDelayMs, isCallback } from '../../model/jobs/callback.ts';
 import { type CallResult, cancelledCode, missingSecretCode } from '../../model/jobs/outcome.ts';
 import { effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './effect.ts';
+import { isGatewayFailure } from './gateway-failure.ts';
 import { outlastsThrottle } from './give-up.ts';
 import { findLookup } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
@@ -69,7 +70,9 @@ export function lookFirst<S extends Settlement>(
   const lookup = isHeld || mayBeLost ? findLookup(job, upstream) : null;
   if (lookup === null) return decided;
   const delayMs = pauseAfterAttempt(job, upstream, context, retryAfterMs || backoff(job, upstream, context));
-  const asking = { ...decided, next: inTurn(job, upstream, context, delayMs), asksFirst: true };
+  // A job without throttles left spends its attempts, so that its repeats end.
+  const charge = next.kind === 'done' ? 'attempt' : decided.charge;
+  const asking = { ...decided, next: inTurn(job, upstream, context, delayMs), charge, asksFirst: true };
   if (!mayBeLost) return asking;
   if (lookup.entry.absent_after_s !== undefined)
     return { ...asking, outcome: 'unknown', effect: 'in_doubt', outcomeUnknown: true };
@@ -166,7 +169,7 @@ function decideAnswer(
         bodyTimedOut === true ? { ...unknown, outcome: 'timeout' } : unknown,
       );
     case 'throttle':
-      return throttled(job, upstream, reading);
+      return { ...throttled(job, upstream, reading), ...(isGatewayFailure(answer) && ofGateway) };
     case 'stop':
       return { ...withoutAnswer(job, 'rejected', null), ...answered, next: stoppedBy(upstream, rule), charge: 'none' };
     case 'retry': {

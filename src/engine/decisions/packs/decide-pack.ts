@@ -11,6 +11,7 @@ import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { keptBytesOf } from '../outcome/answer-body.ts';
 import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
 import { type Effect, effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/effect.ts';
+import { isGatewayFailure } from '../outcome/gateway-failure.ts';
 import { attemptsSpent } from '../outcome/give-up.ts';
 import { findLookup } from '../outcome/lookup.ts';
 import { readAnswer } from '../outcome/meaning.ts';
@@ -202,7 +203,8 @@ function decideAsCall(job: SettledJob, terms: Terms): Decided {
   const usual = decideSettlement(hasOnlyConflicts ? { ...job, outcomeUnknown: false } : job, upstream, result, context);
   if (usual.outcome === 'success') return { ...usual, isSettled: true };
   // No seal keeps the key of this pack, so its jobs would go again under a new one.
-  const isTurnedAway = usual.effect === 'turned_away' && usual.rule === null;
+  const isOfGateway = usual.throttle !== null && result.kind === 'answered' && isGatewayFailure(result.answer);
+  const isTurnedAway = (usual.effect === 'turned_away' || isOfGateway) && usual.rule === null;
   if (isTurnedAway && !pack.isRepeatable && !pack.isSealed) return { ...usual, mayBeLost: true };
   const isUnsafe = !pack.isRepeatable && mayActTwice(upstream, 'POST');
   return isUnsafe && usual.serverError && !usual.outcomeUnknown && effectOfPack(usual, result) === 'in_doubt'

@@ -177,8 +177,8 @@ function decideByTable(job: SettledJob, whole: WholeResponse | null, why: string
   const size = pack.jobs.length;
   const fate = fateOf(whole, { ...pack, splitOn: pack.entry?.split_on ?? [] });
   // The job goes again, but the API may have applied it.
-  if (fate === 'as_the_call' && whole.reportsSuccess && usual.outcome === 'error' && whole.status < 500 && size > 1)
-    return { ...usual, outcome: 'unknown' };
+  if (fate === 'as_the_call' && whole.reportsSuccess && pack.isRepeatable && usual.outcome !== 'success' && size > 1)
+    return { ...usual, outcomeUnknown: true };
   if (fate === 'as_the_call') return usual;
   // The next job of its record inherits the cap.
   if (size === 1) return usual.outcome === 'rejected' ? { ...usual, cap: 1 } : usual;

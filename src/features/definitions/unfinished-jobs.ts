@@ -3,7 +3,7 @@
 import { and, eq, isNotNull } from 'drizzle-orm';
 import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
-import { accounts, queues } from '../../db/schema.ts';
+import { accounts, queues, upstreams } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import { isSameAddress, normalAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
 

@@ -99,7 +99,7 @@ begin
        when exists (select from fn.older_workers(k_after_1_2)) and not fn.is_cancelled_with_batch(y.j) then false
        when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_longest
        else ((y.j).asks_first or fn.own_doubt(u.id, s.outcome_unknown) = 'unknown')
-            and fn.may_look_up(y.j, (y.j).lane_id, s.first_sent_at)
+            and fn.has_lookup(y.j, (y.j).lane_id, s.first_sent_at)
      end)
   select array(
     select unnest(l.jobs)

@@ -1,0 +1,400 @@
+/**
+ * Jobs in doubt pass between 1.2.0 and this version, at an API without idempotency keys. Its records are the oracle.
+ *
+ * Each case has its own API, upstream and batch, and two jobs. The API stores the first call of `applied`, and loses the first
+ * call of `missed`. It keeps every request waiting until the case answers it or opens the API. So a case can stop a job at any
+ * step. Each version has a replica without a worker, and the test starts and ends the workers, so it decides which version acts.
+ */
+import type { ServerResponse } from 'node:http';
+import t, { type Test } from 'tap';
+import { builtFile } from '../../support/built.ts';
+import type { TestClient } from '../../support/client.ts';
+import { createEmptyDatabase } from '../../support/database.ts';
+import { eventually } from '../../support/eventually.ts';
+import { assertInvariants } from '../../support/invariants.ts';
+import { checkLogLine } from '../../support/log.ts';
+import { sendJson, startRecordingApi } from '../../support/recording-api.ts';
+import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
+import { type Member, Stage } from '../../support/stage.ts';
+
+const release = 'b2e80467';
+/** Less than the minute after which a check would end a last lookup. */
+const withinMs = 30_000;
+const references = ['applied', 'missed'] as const;
+
+const search = {
+  method: 'POST',
+  path: '/orders',
+  key: '/orders/0/ref',
+  get: '/orders?ref={key}',
+  list: '',
+  record_key: '/ref',
+};
+const proving = { lookups: [{ ...search, absent_after_s: 0 }] };
+const onlyFinding = { lookups: [search] };
+const packs = [{ method: 'POST', path: '/orders', items: '/orders', max_items: 2, unlisted: 'success' }];
+
+/** For each job: its state, whether it is in doubt, and the number of its records. */
+type Ending = Record<(typeof references)[number], string>;
+const bothOnce: Ending = { applied: 'succeeded 1', missed: 'succeeded 1' };
+const bothHeld: Ending = { applied: 'held in doubt 1', missed: 'held in doubt 0' };
+const bothCancelled: Ending = { applied: 'cancelled in doubt 1', missed: 'cancelled in doubt 0' };
+const found = (missed: string): Ending => ({ applied: 'succeeded 1', missed: `${missed} 0` });
+
+t.test('jobs in doubt end rightly across an upgrade from 1.2.0', needsCommit(release), async (t) => {
+  const fleet = await startFleet(t);
+  // Each part begins with the worker that the part before has left.
+  await t.test('this version ends what 1.2.0 has left', (t) => takeOverFromOld(t, fleet));
+  await t.test('each version sweeps the leases of the other', (t) => sweepEachOther(t, fleet));
+  await t.test('1.2.0 claims the jobs that this version has left waiting', (t) => leaveLookupsToOld(t, fleet));
+  await t.test('this version retries beside a worker of 1.2.0', (t) => retryBesideOld(t, fleet));
+  await t.test('a worker of 1.2.0 keeps new features back', (t) => keepFeaturesBack(t, fleet));
+  await fleet.finish();
+});
+
+async function takeOverFromOld(t: Test, fleet: Fleet): Promise<void> {
+  await Promise.all([fleet.addApi('old'), fleet.addWorker('old')]);
+  const { old } = fleet.apis;
+  const [leases, waiting, held, undecided, heldThenCancelled, byBatch, byFilter] = await Promise.all([
+    startLeases(t, fleet, 'before'),
+    fleet.startCase(t, 'waiting', proving),
+    fleet.startCase(t, 'held', {}),
+    fleet.startCase(t, 'held-after-lookups', proving),
+    fleet.startCase(t, 'held-then-cancelled', {}),
+    fleet.startCase(t, 'cancelled-batch', proving),
+    fleet.startCase(t, 'cancelled-by-filter', proving),
+  ]);
+  const stuck = [held, undecided, heldThenCancelled, byBatch, byFilter];
+  await old.call('POST', `/admin/upstreams/${waiting.name}/pause`);
+  await old.cancelBatch(byBatch.batchId);
+  await old.cancelJobs({ upstream: byFilter.name });
+  await Promise.all([waiting, ...stuck].map((each) => each.answer(502)));
+  await undecided.refuseSearches();
+  await old.cancelBatch(heldThenCancelled.batchId);
+
+  await fleet.killWorker();
+  await fleet.endLease();
+  await Promise.all([fleet.addApi('now'), fleet.addWorker('now')]);
+  const { now } = fleet.apis;
+  await now.call('POST', `/admin/upstreams/${waiting.name}/resume`);
+  for (const each of [...leases, waiting]) await each.ends(bothOnce);
+  for (const each of [held, undecided]) await each.ends(bothHeld);
+  for (const each of [heldThenCancelled, byBatch, byFilter]) await each.ends(bothCancelled);
+  for (const each of stuck) {
+    await each.define(proving);
+    await each.retry(now);
+  }
+  for (const each of stuck) await each.ends(bothOnce);
+}
+
+async function sweepEachOther(t: Test, fleet: Fleet): Promise<void> {
+  const after503 = await fleet.startCase(t, 'lookup-after-503', onlyFinding);
+  await after503.answerAndAwaitSearches(503);
+  for (const sweeper of ['old', 'now'] as const) {
+    const leases = await startLeases(t, fleet, `swept-by-${sweeper}`);
+    await fleet.killWorker();
+    await fleet.endLease();
+    await fleet.addWorker(sweeper);
+    for (const each of leases) await each.ends(bothOnce);
+    if (sweeper === 'old') await after503.ends(found('held in doubt'));
+  }
+}
+
+async function leaveLookupsToOld(t: Test, fleet: Fleet): Promise<void> {
+  const { old, now } = fleet.apis;
+  const cancel = (each: Case) => now.cancelBatch(each.batchId);
+  const expire = (each: Case) => each.expire().then(() => each.answerAndAwaitSearches(503));
+  const bothExpired = { applied: 'expired in doubt 1', missed: 'expired in doubt 0' };
+  const plans = [
+    { name: '503', ending: bothOnce },
+    { name: '503-of-pack', definition: { ...proving, packs }, ending: bothOnce },
+    { name: '503-only-finding', definition: onlyFinding, ending: found('held in doubt') },
+    { name: 'cancel', callOff: cancel, ending: found('cancelled') },
+    { name: 'cancel-only-finding', definition: onlyFinding, callOff: cancel, ending: found('cancelled in doubt') },
+    // 1.2.0 takes the time of the next check for `expires_at`. Before that time, it sends a job after a proven absence.
+    { name: 'expiry', callOff: expire, ending: bothOnce },
+    { name: 'late-expiry', callOff: expire, isLate: true, ending: bothHeld },
+    { name: 'late-expiry-only-finding', definition: onlyFinding, callOff: expire, isLate: true, ending: bothExpired },
+    { name: 'late-cancel', callOff: cancel, isLate: true, ending: bothHeld },
+  ];
+  const cases = await Promise.all(
+    plans.map(async ({ name, definition = proving, callOff, ...plan }) => {
+      const started = await fleet.startCase(t, name, definition);
+      await callOff?.(started);
+      return { ...started, ...plan };
+    }),
+  );
+  await fleet.stopWorker(() => Promise.all(cases.map((each) => each.answer(503))));
+  for (const each of cases) {
+    await each.checkIn(each.isLate ? '0' : '1 minute');
+    t.match((await each.showAt(old)).join(), /^(ready|scheduled),(ready|scheduled)$/, `1.2.0 shows ${each.name}`);
+  }
+  await fleet.addWorker('old');
+  await Promise.all(cases.map((each) => each.ends(each.ending).then(() => each.showAt(old))));
+  for (const each of cases.filter(({ isLate }) => isLate)) {
+    await each.retry(old);
+    await each.ends(each.ending === bothExpired ? found('held in doubt') : bothOnce);
+  }
+}
+
+async function retryBesideOld(t: Test, fleet: Fleet): Promise<void> {
+  const { old, now } = fleet.apis;
+  const cancelInDoubt = async (name: string) => {
+    const cancelled = await fleet.startCase(t, name, {});
+    await cancelled.answer(502);
+    await now.cancelBatch(cancelled.batchId);
+    await cancelled.define(proving);
+    return cancelled;
+  };
+  const [retried, retriedAtOld, repeated] = await Promise.all([
+    cancelInDoubt('retried'),
+    cancelInDoubt('retried-at-old'),
+    fleet.startCase(t, '503-at-old', proving),
+  ]);
+  const withoutDoubts = old.retryJobs({ state: 'cancelled', upstream: retried.name, in_doubt: false });
+  await t.rejects(withoutDoubts, { status: 400 }, '1.2.0 refuses the filter in_doubt');
+  await retried.retry(now);
+  await retried.ends(bothOnce);
+
+  // The guide to upgrades names these doubles. They also show that the oracle can see one.
+  const doubled = { applied: 'succeeded 2', missed: 'succeeded 1' };
+  await retriedAtOld.retry(old);
+  await retriedAtOld.ends(doubled);
+  await repeated.answer(503);
+  await repeated.ends(doubled);
+}
+
+async function keepFeaturesBack(t: Test, fleet: Fleet): Promise<void> {
+  const { now } = fleet.apis;
+  const replaced = await fleet.startCase(t, 'replaced', {});
+  await replaced.answer(502);
+  await replaced.replace();
+  await replaced.define({ lookups: [{ ...search, absent_after_s: 0.001 }] });
+  await replaced.retry(now);
+  // 1.2.0 does not know when the call of the replaced job ended, so it proves no absence.
+  await replaced.awaitSearchesFor('missed', 2);
+
+  const withRules = { lookups: [{ ...search, rules: [{ body: { '/status': 'paid' }, then: 'success' }] }] };
+  const useRules = () => now.putUpstream('with-rules', 'http://127.0.0.1:1', withRules);
+  const { workerId } = fleet.worker();
+  const refusal = { status: 409, message: new RegExp(`/lookups/\\*/rules needs version 1.3.0 .*${workerId}`) };
+  await t.rejects(useRules(), refusal, 'rules in a lookup are refused');
+
+  // A killed worker makes no calls, but counts until its lease ends.
+  await fleet.killWorker();
+  await fleet.addWorker('now');
+  const expired = await fleet.startCase(t, 'expiry-beside-old', proving);
+  await expired.expire();
+  await expired.answer(503);
+  await expired.ends(bothHeld);
+
+  await fleet.endLease();
+  await useRules();
+  await replaced.ends(bothOnce);
+  await t.rejects(fleet.addWorker('old'), /a newer version of Sluice has taken over/, 'their use is a takeover');
+}
+
+/** Leaves jobs running in a call, in a pack and in a lookup. */
+async function startLeases(t: Test, fleet: Fleet, suffix: string): Promise<Case[]> {
+  const [call, pack, lookup] = await Promise.all([
+    fleet.startCase(t, `call-${suffix}`, proving),
+    fleet.startCase(t, `pack-${suffix}`, { ...proving, packs }),
+    fleet.startCase(t, `lookup-${suffix}`, proving),
+  ]);
+  await lookup.answerAndAwaitSearches(502);
+  return [call, pack, lookup];
+}
+
+type Version = 'old' | 'now';
+type Apis = Record<Version, TestClient>;
+type Fleet = Awaited<ReturnType<typeof startFleet>>;
+type Case = Awaited<ReturnType<typeof startCase>>;
+
+/** One worker runs at a time. */
+async function startFleet(t: Test) {
+  const builds = { old: releaseFile(release, 'dist'), now: builtFile('.') };
+  const database = await createEmptyDatabase(t);
+  const stage = new Stage(t, database);
+  const apis = {} as Apis;
+  let worker: Member;
+  let killed: Member;
+  let isStopping = false;
+  const onLine = (line: string) => {
+    isStopping ||= line.includes('shutting down');
+    checkLogLine(line);
+  };
+  return {
+    apis,
+    worker: () => worker,
+    startCase: (t: Test, name: string, definition: object) => startCase(t, stage, apis, name, definition),
+    async addApi(version: Version) {
+      apis[version] = (await stage.add({ dist: builds[version], env: { SLUICE_ROLES: 'api' } })).client;
+    },
+    async addWorker(version: Version) {
+      worker = await stage.add({ dist: builds[version], env: { SLUICE_ROLES: 'worker' }, onLine });
+    },
+    async killWorker() {
+      killed = worker;
+      await stage.kill(worker);
+    },
+    /** Of the killed worker. */
+    endLease: () => stage.query('update sluice.workers set lease_expires_at = now() where id = $1', [killed.workerId]),
+    /** @param meanwhile runs while the worker finishes its requests, and claims no more */
+    async stopWorker(meanwhile: () => Promise<unknown>) {
+      isStopping = false;
+      const stopped = stage.stop(worker);
+      await eventually('the worker begins to stop', () => isStopping, withinMs);
+      await meanwhile();
+      await stopped;
+    },
+    async finish() {
+      await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
+      await assertInvariants(database.connectionString);
+    },
+  };
+}
+
+/** Returns when the first calls of both jobs wait at the API. With `packs`, they are one call. */
+async function startCase(t: Test, stage: Stage, apis: Apis, name: string, definition: object) {
+  const newest = () => apis.now ?? apis.old;
+  const api = await startOrdersApi(t);
+  const common = { idempotency_header: null, outage: null, timeout_ms: 120_000, retry: { base_ms: 1, cap_ms: 10 } };
+  const define = (more: object) => newest().putUpstream(name, api.url, { ...common, ...more });
+  await define(definition);
+  const items = references.map((ref) => ({
+    idempotency_key: `${name}-${ref}`,
+    path: '/orders',
+    body: { orders: [{ ref }] },
+  }));
+  const batch = await newest().submit(name, items);
+  let ids = batch.items.map(({ job_id }) => job_id!);
+  const awaitRequests = (method: string) =>
+    eventually(`${name}: a ${method} for each job`, () => api.waitingFor(method).length === ids.length, withinMs);
+  await awaitRequests('POST');
+  t.equal(api.seen.length, 'packs' in definition ? 1 : 2, `${name}: the first calls`);
+
+  /** Returns when the worker has stored the responses. */
+  const answer = async (status: number, body: object = {}) => {
+    const leases = 'select job_id, epoch from sluice.running_jobs where job_id = any ($1)';
+    const before = await stage.query(leases, [ids]);
+    api.answer(status, body);
+    const isOld = (lease) => before.some(({ job_id, epoch }) => job_id === lease.job_id && epoch === lease.epoch);
+    await eventually(`${name}: the settle`, async () => !(await stage.query(leases, [ids])).some(isOld), withinMs);
+  };
+  const setExpiry = async (tables: string[], interval: string, jobs: string[]) => {
+    for (const table of tables) {
+      const isOfJob = `${table === 'jobs' ? 'id' : 'job_id'} = any ($1)`;
+      await stage.query(`update sluice.${table} set expires_at = now() + $2::interval where ${isOfJob}`, [
+        jobs,
+        interval,
+      ]);
+    }
+  };
+  return {
+    name,
+    batchId: batch.batch_id,
+    define,
+    answer,
+    async answerAndAwaitSearches(status: number) {
+      await answer(status);
+      await awaitRequests('GET');
+    },
+    /** Opens the API. */
+    async awaitSearchesFor(ref: string, count: number) {
+      api.open();
+      const hasCount = () => api.seen.filter(({ url }) => url.endsWith(`=${ref}`)).length >= count;
+      await eventually(`${name}: ${count} searches`, hasCount, withinMs);
+    },
+    /** The replacements have the same references, and are the jobs of the case from now on. */
+    async replace() {
+      const next = items.map((item) => ({
+        ...item,
+        idempotency_key: `${item.idempotency_key}-2`,
+        replaces: item.idempotency_key,
+      }));
+      ids = (await newest().submit(name, next)).items.map(({ job_id }) => job_id!);
+    },
+    /** Until both jobs are held. */
+    async refuseSearches() {
+      const isHeld = async () => {
+        api.answer(400, {});
+        return (await newest().batch(batch.batch_id)).jobs.held === ids.length;
+      };
+      await eventually(`${name}: the holds`, isHeld, withinMs);
+    },
+    /** Lets `expires_at` pass while the calls run. */
+    expire: () => setExpiry(['jobs', 'running_jobs'], '0', ids),
+    /** Moves the next check of a last lookup (sql/jobs/last-lookups.sql), which comes after 5 to 60 seconds. */
+    async checkIn(interval: string) {
+      const jobs = await stage.query(
+        'select id from sluice.jobs where id = any ($1) and last_lookup_since is not null',
+        [ids],
+      );
+      await setExpiry(
+        ['ready_jobs', 'parked_jobs'],
+        interval,
+        jobs.map(({ id }) => id),
+      );
+    },
+    async retry(at: TestClient) {
+      for (const id of ids) await at.retryJob(id);
+    },
+    /** Reads the views of the jobs and their batch, and returns the states. */
+    async showAt(at: TestClient): Promise<string[]> {
+      const ofBatch = ['', '/items', '/failures'].map((view) => `/v1/batches/${batch.batch_id}${view}`);
+      const paths = [...ofBatch, ...ids.map((id) => `/v1/jobs/${id}/explain`), '/v1/jobs', '/admin/dead-letter'];
+      await Promise.all(paths.map((path) => at.call('GET', path)));
+      return Promise.all(ids.map(async (id) => (await at.job(id)).state));
+    },
+    /** Opens the API, and waits until each job has ended or is held. */
+    async ends(expected: Ending) {
+      api.open();
+      const read = async () => {
+        const jobs = await Promise.all(ids.map((id) => apis.now.getJob(id)));
+        return jobs.every(({ state }) => !['ready', 'scheduled', 'running'].includes(state)) && jobs;
+      };
+      const jobs = await eventually(`${name}: the ends`, read, withinMs);
+      const ending = jobs.map(({ state, in_doubt }, at) => [
+        references[at],
+        `${state}${in_doubt ? ' in doubt' : ''} ${api.recordsOf(references[at]!).length}`,
+      ]);
+      t.strictSame(Object.fromEntries(ending), expected, `${name}: ${expected.applied}, ${expected.missed}`);
+    },
+  };
+}
+
+/** `POST /orders` creates records, and `GET /orders?ref=` finds them. */
+async function startOrdersApi(t: Test) {
+  const records: { ref: string }[] = [];
+  const called = new Set<string>();
+  const recordsOf = (ref: string) => records.filter((record) => record.ref === ref);
+  const waiting: { method: string; refs: string[]; response: ServerResponse; respond(): void }[] = [];
+  let isOpen = false;
+  const api = await startRecordingApi(t, (response, { method, url, body }) => {
+    const isCreate = method === 'POST';
+    const refs: string[] = isCreate ? JSON.parse(body).orders.map(({ ref }) => ref) : [url.split('=')[1]];
+    for (const ref of isCreate ? refs : []) {
+      if (ref !== 'missed' || called.has(ref)) records.push({ ref });
+      called.add(ref);
+    }
+    const respond = () => (isCreate ? sendJson(response, 201, {}) : sendJson(response, 200, recordsOf(refs[0]!)));
+    if (isOpen) respond();
+    else waiting.push({ method, refs, response, respond });
+  });
+  const takeWaiting = () => waiting.splice(0);
+  return {
+    ...api,
+    recordsOf,
+    /** The references of the requests that wait. */
+    waitingFor: (method: string) => waiting.filter((each) => each.method === method).flatMap(({ refs }) => refs),
+    /** Each response also names the first reference of its request. */
+    answer(status: number, body: object) {
+      for (const { response, refs } of takeWaiting()) sendJson(response, status, { ref: refs[0], ...body });
+    },
+    /** From now on, the API works. */
+    open() {
+      isOpen = true;
+      for (const { respond } of takeWaiting()) respond();
+    },
+  };
+}

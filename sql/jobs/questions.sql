@@ -22,27 +22,28 @@ begin
      where j.id = p_job and last.ended_at is not null);
 end $$;
 
--- Whether the API has reported a failed record or operation before this epoch of the job, or for a job that it
--- replaces. A refusal leaves no record, unless it is a 2xx, a declined payment or a response that needs a rule.
+-- Whether the API has reported a failed record or operation for the job, or for a job that it replaces. A refusal
+-- leaves no record, unless it is a 2xx, a declined payment or a response that needs a rule.
+-- p_epoch: of the job's last call. If the operation of that call has left a doubt, the record may end it.
 create function fn.follows_failure(p_job uuid, p_epoch int) returns boolean language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin
   return exists (
     with recursive chain as (
-      select p_job as job_id, coalesce(p_epoch, 0) as before
+      select p_job as job_id
        union
-      select d.job_id, d.epoch + 1
+      select d.job_id
         from chain c
        cross join lateral (select * from sluice.done_jobs x
                             where x.replaced_by = c.job_id and x.reason <> 'superseded' offset 0) d)
     select from chain c
      where (select true from sluice.attempts a
-             where a.job_id = c.job_id and a.epoch < c.before
-               and (a.accepted_status is not null
+             where a.job_id = c.job_id
+               and (a.accepted_status is not null and (a.job_id, a.epoch, a.outcome) <> (p_job, p_epoch, 'unknown')
                     or fn.effect_of(a) = 'refused' and (a.status < 300 or a.status = 402 or a.rule is not null))
              limit 1)
         or (select true from sluice.reconciliations q
-             where q.job_id = c.job_id and q.epoch < c.before and q.verdict = 'failed' limit 1));
+             where q.job_id = c.job_id and q.verdict = 'failed' limit 1));
 end $$;
 
 -- What the last question after this call has seen, if it left the doubt. Otherwise null.

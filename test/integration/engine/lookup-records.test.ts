@@ -117,3 +117,22 @@ for (const [entry, status, state] of [
     },
   );
 }
+
+t.test('the record of a declined repeat does not make the retry of its job a success', async (t) => {
+  const { act, after, job } = await setup(t, { lookups: [lookup], idempotency_header: 'Idempotency-Key' });
+  await after(5, response(402));
+  t.hasStrict(await job('a'), { state: 'failed', in_doubt: true });
+  await act('a', 'retry');
+  t.same(await after(0, found('failed')), search);
+  t.hasStrict(await job('a'), { state: 'held', in_doubt: true });
+});
+
+t.test('a person can send a replacement that has failed by the record of the replaced job', async (t) => {
+  const { act, add, after, job } = await setup(t);
+  await add(order('a', { idempotency_key: 'A', replaces: 'a' }));
+  await act('A', 'retry');
+  await after(100, found('failed'));
+  t.has(await job('A'), { state: 'failed' });
+  await act('A', 'retry');
+  t.same([await after(0, found('failed')), await after(0, created)], [search, ['POST /orders']]);
+});

@@ -91,7 +91,7 @@ export interface LastCall {
   readonly isUnconfirmed?: boolean;
   /** A lookup since has found a record that has not ended the job. */
   readonly hasOpenRecord?: boolean;
-  /** Before this call, the API has reported a failed record or operation of the job, which a lookup may find. */
+  /** The API has reported a failed record or operation of the job, which a lookup may find. */
   readonly followsFailure?: boolean;
 }
 

@@ -21,12 +21,14 @@ create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts lan
 $$;
 
 -- The doubt about the own calls of a job that has not succeeded. null: there is none. `error`: each undecided call has
--- got a 5xx after which Sluice may repeat it. `unknown`: some call has no usable response.
+-- got a 5xx after which Sluice may repeat it. `unknown`: some call has no usable response, or a 5xx after which a
+-- search must come first.
 -- p_is_noted: `outcome_unknown`. It also covers an operation without a result, and a search at a changed address.
 create function fn.own_doubt(p_job uuid, p_is_noted boolean) returns text language plpgsql stable as $$
 begin
   if p_is_noted then return 'unknown'; end if;
-  return (select case bool_and(a.outcome = 'error') when true then 'error' when false then 'unknown' end
+  return (select case bool_and(a.outcome = 'error' and a.code is distinct from 'unconfirmed')
+                   when true then 'error' when false then 'unknown' end
             from fn.undecided_calls(p_job) a);
 end $$;
 

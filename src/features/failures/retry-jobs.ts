@@ -219,6 +219,7 @@ function fingerprintOf(row: typeof jobsTable.$inferSelect): { readonly print: st
 /**
  * A retry removes an `expires_at` that has passed. `sent_at`: the job makes a lookup first, for a call of this time.
  * `resumes`: it was waiting for that lookup when it ended. No person has then decided about its call.
+ * `is_noted`: such a job keeps its `outcome_unknown` as it was, because one search can end the doubt about a 503.
  */
 const moveText = `
   with clock as materialized (select ${fn}.at_us(${fn}.clock_us()) as now),
@@ -231,7 +232,8 @@ const moveText = `
     returning p.job_id, a.lane_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, p.reason, true as was_held),
   gone as materialized (
     select x.job_id, x.lane_id, x.epoch, x.calls, x.first_sent_at, known.polls, known.inherited_at, lookup.sent_at,
-           plan.is_unknown, plan.resumes, x.was_held or not (plan.is_unknown or plan.resumes) as renewed
+           plan.is_unknown, plan.resumes, x.was_held or not (plan.is_unknown or plan.resumes) as renewed,
+           x.outcome_unknown or plan.is_unknown and not plan.resumes as is_noted
       from (select * from ended union all select * from held) x
      cross join lateral (
        select j as job, ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, ${fn}.inherited_doubt_at(j.id) as inherited_at,
@@ -266,7 +268,7 @@ const moveText = `
                 expires_at => case when not g.polls then j.expires_at end,
                 eligible_at => greatest(j.run_at, c.now), epoch => g.epoch, calls => g.calls,
                 first_sent_at => coalesce(g.sent_at, case when not $3 then g.first_sent_at end),
-                outcome_unknown => g.is_unknown) as waiting)
+                outcome_unknown => g.is_noted) as waiting)
   select ${fn}.make_ready(array_agg(j.waiting) filter (where j.later is not true)),
          ${fn}.park(array_agg(j.waiting) filter (where j.later)), ${fn}.wake_lanes(array_agg(distinct j.lane_id)),
          ${fn}.note_change('jobs_retried', array_agg(j.id))

@@ -34,7 +34,7 @@ export function explainPack(state: JobState, reason: string | null, pack: PackFa
     return reason === 'outcome_unknown' ? `${whyHeld(pack)} ${adviceFor(pack)}${cureFor(pack)}` : null;
   if (state !== 'ready' && state !== 'scheduled' && state !== 'running') return null;
   if (pack.isSealed) {
-    return `The job is sealed in a pack of ${jobs(pack.size)}, which the API may have applied. Sluice repeats that pack only as it was, with the same key and bytes. If you cancel one of its jobs or change its entry in packs, the jobs that are not repeatable are held.`;
+    return `The job is sealed in a pack of ${jobs(pack.size)}, which the API may have applied. Sluice repeats that pack only as it was, with the same key and bytes. If you cancel one of its jobs or change its entry in packs, the jobs that are not repeatable are looked up or held.`;
   }
   if (pack.cap === null) return null;
   return `The API has refused its pack as a whole, or gave no results for it. So the pack was split, and the job goes in a pack of at most ${jobs(pack.cap)}.`;

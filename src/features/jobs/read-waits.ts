@@ -15,6 +15,7 @@ import type { JobDefinitions } from '../../engine/io/definitions/stored-definiti
 import {
   jobRows,
   outcomeUnknownOfRows,
+  ownDoubtOfRows,
   reasonOfRows,
   type StoredState,
   stateOfRows,
@@ -35,7 +36,8 @@ export async function readWait(
   const read = async (client: TransactionClient): Promise<WaitFacts | null> => {
     const position = await readPosition(client, tenant, jobId);
     if (position === null) return null;
-    const mayBeInDoubt = upstream !== undefined && position.calls > 0 && position.state !== 'succeeded';
+    // A replacement can look for a record before its first call.
+    const mayBeInDoubt = upstream !== undefined && position.state !== 'succeeded';
     return {
       ...position,
       doubt: mayBeInDoubt ? findDoubt(await readSentJob(client, jobId), position.reason, upstream) : null,
@@ -85,7 +87,7 @@ async function readSentJob(client: TransactionClient, jobId: string): Promise<Se
             ${fn}.question_of(job.id, false, ${outcomeUnknownOfRows}) as question,
             (select a.accepted_status is not null from sluice.attempts a
               where a.job_id = job.id order by a.number desc limit 1) as "operationEnded",
-            ${outcomeUnknownOfRows} as "outcomeUnknown",
+            (${ownDoubtOfRows}) is not distinct from 'unknown' as "outcomeUnknown",
             ${fn}.age_ms(
               ${fn}.key_age_start(job.id, coalesce(running.first_sent_at, parked.first_sent_at, ready.first_sent_at), job.key_age_from),
               ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",

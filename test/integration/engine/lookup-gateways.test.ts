@@ -93,6 +93,22 @@ t.test('a search that never works holds the job after a 503', async (t) => {
   t.hasStrict(await job('a'), { state: 'held', in_doubt: true });
 });
 
+t.test('until a search lets it go on, a job with a 503 is as unsafe to repeat as a lost call', async (t) => {
+  const { add, act, after, get, job } = await setup(t, 503, { ...withoutAbsence, outage: null });
+  await add(order('b'));
+  await after(0, response(503));
+  await add(order('a', { idempotency_key: 'A', replaces: 'a' }));
+  t.has(await job('A'), { state: 'held', reason: 'replaced_outcome_unknown' });
+  await act('b', 'cancel');
+  t.hasStrict(await job('b', '/explain'), { cancelled_in_doubt: true });
+  t.hasStrict((await get(`/v1/batches/${(await job('b')).batch_id}/failures`)).body.items, [
+    { cancelled_in_doubt: true },
+  ]);
+  await act('b', 'retry');
+  t.same(await after(5, listing()), ['GET /orders?ref=b']);
+  t.hasStrict(await job('b'), { state: 'ready', in_doubt: false });
+});
+
 for (const [name, upstream] of Object.entries({
   'a rule says retry': { rules: [{ status: 503, then: 'retry' }] },
   'a rule says unavailable': { rules: [{ status: 503, then: 'unavailable' }] },

@@ -1,9 +1,9 @@
 /** Unfinished jobs in a change of definitions: whether a job depends on a name, and which jobs must be held. */
 
-import { and, eq, isNotNull } from 'drizzle-orm';
+import { eq } from 'drizzle-orm';
 import { fn } from '../../db/functions.ts';
-import { clockTime, orm } from '../../db/orm.ts';
-import { accounts, queues, upstreams } from '../../db/schema.ts';
+import { orm } from '../../db/orm.ts';
+import { queues, upstreams } from '../../db/schema.ts';
 import type { TransactionClient } from '../../db/transaction.ts';
 import { isSameAddress, normalAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
 
@@ -54,10 +54,15 @@ export async function moveUpstream(
     [name, normalAddress(from.base_url), normalAddress(to.base_url)],
   );
   if (hasOtherHeader) {
-    await orm(client)
-      .update(accounts)
-      .set({ targetChangedAt: clockTime })
-      .where(and(eq(accounts.upstream, name), isNotNull(accounts.baseUrl)));
+    // These accounts keep their address, so a lookup can still ask it.
+    await client.query(
+      `update sluice.accounts a
+          set target_changed_at = c.now,
+              former_addresses = ${fn}.with_former_address(
+                a.former_addresses, a.target_changed_at, c.now, rtrim(a.base_url, '/'), rtrim(a.base_url, '/'))
+         from clock_timestamp() c (now) where a.upstream = $1 and a.base_url is not null`,
+      [name],
+    );
   }
   await client.query(
     `select ${fn}.hold_sent_jobs(array(

@@ -53,11 +53,12 @@ t.test('a retry does not renew the key of a lost call', async (t) => {
 });
 
 t.test('a replacement looks for the record of the job that it replaces', async (t) => {
-  const { lose, add, act, after, states } = await setup(t);
+  const { lose, add, act, after, job, states } = await setup(t);
   await lose(order('a'), order('b'));
   await add(order('a', { idempotency_key: 'A', replaces: 'a' }), order('b', { idempotency_key: 'B', replaces: 'b' }));
   for (const name of 'AB') await act(name, 'retry');
   t.same(await after(1, ({ names }) => (names === 'A' ? listing('a') : listing())), gets('ab'));
+  t.match(JSON.stringify(await job('B', '/explain')), /it waits for a lookup/);
   t.same(await after(100, listing()), gets('b'), 'the first absence came too early');
   t.same(await after(0, created), ['POST /orders']);
   t.same(await states(), { cancelled: 'ab', succeeded: 'AB' });
@@ -114,3 +115,16 @@ for (const [name, addresses, looks] of [
     t.same(methods, looks ? ['GET', 'GET'] : ['POST', 'POST']);
   });
 }
+
+t.test(
+  'after a change of the idempotency header, a retry looks first, also at the address of an account',
+  async (t) => {
+    const { lose, define, act, after, app } = await setup(t, { ...keyed, outage: null });
+    const payload = { base_url: 'https://shop.example.test/' };
+    await app.app.inject({ method: 'PUT', url: '/admin/upstreams/api/accounts/shop', payload });
+    await lose(order('a'), order('b', { partition_key: 'shop' }));
+    await define({ idempotency_header: null });
+    for (const name of 'ab') await act(name, 'retry');
+    t.same((await after(1, findsAll)).sort(), gets('ab'));
+  },
+);

@@ -112,12 +112,13 @@ t.test('a lookup that keeps failing leaves the probe of a stop to a call', async
 
 t.test('a retry that breaks a seal looks first', async (t) => {
   const lookups = [{ ...lookup, path: '/bulk/*', key: '/inputs/0/id', record_key: '/ref' }];
-  const { lose, repeat, act, job } = await setup(t, {
+  const { lose, define, repeat, act, job } = await setup(t, {
     idempotency_header: 'Idempotency-Key',
-    lookups,
+    lookups: [],
     retry: { max_attempts: 1 },
   });
   await lose(...elements('ab'));
+  await define({ lookups });
   t.notMatch((await job('a', '/explain')).waiting_on[0].detail, /lookup/, 'a retry of the whole pack makes none');
   await act('a', 'retry');
   t.same(await repeat(2, findsAll), ['GET /orders?ref=a']);

@@ -1,11 +1,13 @@
 /** Decides what the end of an operation means for its jobs, as if their call had got the deciding response. */
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Ending } from '../../model/definitions/follow.ts';
+import type { PackEntry } from '../../model/definitions/pack-entry.ts';
 import { type ClaimedJob, type ClaimedPack, jobsOfCall } from '../../model/jobs/job.ts';
 import type { CallResult } from '../../model/jobs/outcome.ts';
 import { withRules } from '../outcome/rules.ts';
 import { decideSettlement } from '../outcome/settle.ts';
 import { laterOrNow, type SettleContext, type Settlement, succeeded } from '../outcome/settlement.ts';
+import { decideAlone, findLoneElement } from '../packs/decide-alone.ts';
 import { decidePack, type JobDecision, type PackDecision } from '../packs/decide-pack.ts';
 import { onlyElementOf } from '../packs/pack-element.ts';
 
@@ -15,7 +17,9 @@ export interface EndOfOperation {
 }
 
 /** What each ending counts as in the table of packs. */
-const statuses = { success: 200, fail: 422, hold: 422 } as const;
+const statuses = { success: 200, fail: 422, hold: 422, retry: 422 } as const;
+/** `unavailable` is the meaning of a call that spends an attempt and has applied nothing. */
+const meanings = { success: 'success', fail: 'fail', hold: 'hold', retry: 'unavailable' } as const;
 
 export function decideEnding(
   job: ClaimedJob,
@@ -23,7 +27,14 @@ export function decideEnding(
   { ending, result }: EndOfOperation,
   context: SettleContext,
 ): Settlement {
-  return decideSettlement(beforeCall(job), withRules(upstream, [{ then: ending }]), result, context);
+  const called = beforeCall(job);
+  const element = ending === 'success' ? findLoneElement(job, upstream) : null;
+  // The lists read the deciding response, whatever its status.
+  const counted = { ...result, answer: { ...result.answer, status: statuses.success } };
+  const refusal =
+    element && decideAlone(called, upstream, { ...element, entry: anyEnding(element.entry) }, counted, context);
+  if (refusal) return { ...pausedIfThrottled(refusal.settlement), ...(refusal.message && { unmet: refusal.message }) };
+  return notApplied(decideSettlement(called, withRules(upstream, [{ then: meanings[ending] }]), result, context));
 }
 
 /** The decision is made for the pack as it was sent, so that a job that has left keeps its position and its part of the blame. */
@@ -40,15 +51,22 @@ export function decidePackEnding(
   const pack = {
     jobs,
     elements,
-    entry: { ...entry, statuses: [statuses.success] },
+    entry: anyEnding(entry),
     isSealed: false,
     isRepeatable: entry.repeatable || leader.supersede === true,
   };
-  const judge = { ...withRules(upstream, ending === 'success' ? [] : [{ then: ending }]), success_statuses: null };
+  const judge = {
+    ...withRules(upstream, ending === 'success' ? [] : [{ then: meanings[ending] }]),
+    success_statuses: null,
+  };
   const counted = { ...result, answer: { ...result.answer, status: statuses[ending] } };
   const decided = decidePack(pack, judge, counted, context).jobs;
   const byJob = new Map(jobs.map(({ jobId }, at) => [jobId, decided[at]!]));
   return { call: succeeded(null, null), jobs: [...present.keys()].map((jobId) => withoutSeal(byJob.get(jobId)!)) };
+}
+
+function anyEnding(entry: PackEntry): PackEntry {
+  return { ...entry, statuses: [statuses.success] };
 }
 
 function beforeCall(job: ClaimedJob): ClaimedJob {
@@ -63,13 +81,21 @@ function beforeCall(job: ClaimedJob): ClaimedJob {
   };
 }
 
-/** A repeat under the pack's key would only name the same operation. A throttled element waits by itself. */
+/** A repeat under the pack's key would only name the same operation. */
 function withoutSeal(decided: JobDecision): JobDecision {
-  const { inPack, next, throttle } = decided;
   return {
-    ...decided,
-    next: next.kind === 'ready' ? laterOrNow(throttle?.delayMs ?? null) : next,
-    inPack: { ...inPack, isSealed: false },
+    ...notApplied(pausedIfThrottled(decided)),
+    inPack: { ...decided.inPack, isSealed: false },
     isExplained: true,
   };
+}
+
+/** A throttled element waits by itself. */
+function pausedIfThrottled<S extends Settlement>(decided: S): S {
+  return decided.next.kind === 'ready' ? { ...decided, next: laterOrNow(decided.throttle?.delayMs ?? null) } : decided;
+}
+
+/** After `retry`. The API has answered the poll, so it is not down. */
+function notApplied<S extends Settlement>(decided: S): S {
+  return decided.code === 'unavailable' ? { ...decided, code: 'not_applied', answeredWithoutThrottle: true } : decided;
 }

@@ -51,6 +51,7 @@ export const newFeatures: readonly NewFeature[] = [
   { kind: 'upstreams', pointer: '/packs/*/results/*/rules/*/then', value: 'split', since: release1_2 },
   { kind: 'upstreams', pointer: '/credentials/previous_secret', since: release1_2 },
   { kind: 'accounts', pointer: '/credentials/previous_secret', since: release1_2 },
+  { kind: 'upstreams', pointer: '/rules/*/follow/rules/*/then', value: 'retry', since: release1_3 },
   { kind: 'upstreams', pointer: '/lookups/*/rules', since: release1_3 },
   { kind: 'upstreams', pointer: '/lookups/*/get', part: `{${queryPrefix}`, since: release1_3 },
 ];

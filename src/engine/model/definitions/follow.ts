@@ -19,7 +19,7 @@ function problemOf(get: string): string | null {
   return 'must name the operation with values of the response, as in "/tasks/{/taskUid}" or "{header:location}"';
 }
 
-const endingSchema = z.enum(['success', 'fail', 'hold']);
+const endingSchema = z.enum(['success', 'fail', 'hold', 'retry']);
 
 export const followSchema = z.strictObject({
   get: storableTextSchema
@@ -46,7 +46,14 @@ export const followSchema = z.strictObject({
     .default(3600)
     .describe('If a poll after so many seconds does not decide, the job is held'),
   rules: z
-    .array(z.strictObject({ ...conditionsSchema.shape, then: endingSchema.describe('How the operation has ended') }))
+    .array(
+      z.strictObject({
+        ...conditionsSchema.shape,
+        then: endingSchema.describe(
+          'How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again',
+        ),
+      }),
+    )
     .max(50)
     .refine((rules) => rules.some(({ then }) => then === 'success'), 'must have a rule with "then": "success"')
     .describe(

@@ -385,6 +385,7 @@ create type fn.waiting_job as (
   job_id uuid, lane_id bigint, rank int, seq bigint, cost int, expires_at timestamptz, epoch int, calls int,
   attempts_used int, throttles int, first_sent_at timestamptz, outcome_unknown boolean, reconcile_failures int,
   failing_since timestamptz,
+  asks_first boolean,        -- what the caller will write into jobs; null: as it is there
   eligible_at timestamptz,   -- from when it may start; null: a person decides
   is_blocked boolean,        -- it waits for an earlier job of its ordering key; its eligible_at is set, but ignored
   reason text, cause bigint  -- why it is parked

@@ -1,5 +1,6 @@
 -- Finds and locks the next ready jobs of a lane. They are the first entries of its index, except for a probe
--- (probes.sql). spans.sql says which parts of the index can hold jobs.
+-- (probes.sql). A question goes before the calls of its rank, because the API may forget what it asks about.
+-- spans.sql says which parts of the index can hold jobs.
 
 -- Finds one job more than the lane may give, to show whether it has more, and what the next job costs.
 create function fn.search_jobs(l sluice.lanes, p_gate fn.gate, p_room fn.room, a fn.allowance, p_now timestamptz)
@@ -12,6 +13,7 @@ declare
   v_after fn.position;
   v_max int := p_room.jobs;
   v_first fn.position;
+  prefers_questions boolean;
   v_wanted int := v_max + 1 + coalesce(cardinality(p_gate.probe_excludes || p_gate.defers), 0)
     + (a.tickets is not null)::int * k_other_tickets;
 begin
@@ -21,20 +23,35 @@ begin
     v_after := fn.position_before_probe(l.id, p_gate);
   end if;
   search.has_all := v_after.seq is null and p_gate.after_seq is null;
+  -- An outage or a stop needs a call to end it.
+  prefers_questions := search.has_all and p_gate.risks_one_job is not true;
   v_first := fn.new_position(rank => coalesce(v_after.rank, -2147483648), seq => coalesce(v_after.seq + 1, 0));
   select coalesce(array_agg(c.job), '{}'), bool_or((c.job).sealed_pack is not null) into search.jobs, search.has_seal
     from (
       select fn.new_candidate(
-               at => r.ctid, rank => r.rank, seq => r.seq, job_id => r.job_id, cost => r.cost,
+               at => r.at, rank => r.rank, seq => r.seq, job_id => r.job_id, cost => r.cost,
                bytes => coalesce(octet_length(j.body), 0), costs => j.costs, expires_at => r.expires_at,
                sealed_pack => j.sealed_pack, asks_first => j.asks_first) as job
         from unnest(fn.spans_by_mark(l.id, l.mark)) s
        cross join lateral (
-         select x.ctid, x.rank, x.seq, x.job_id, x.cost, x.expires_at from sluice.ready_jobs x
-          where fn.is_between(x, l.id, greatest(s.first, v_first), s.last)
-            and (x.expires_at is null or x.expires_at > p_now) and x.seq > coalesce(p_gate.after_seq, -1)
-          order by x.rank, x.seq limit v_wanted
-            for update skip locked) r
+         select * from (
+           select x.rank, prefers_questions and x.question_rank is null as waits, x.seq, x.ctid as at, x.job_id, x.cost,
+                  x.expires_at
+             from sluice.ready_jobs x
+            where fn.is_between(x, l.id, greatest(s.first, v_first), s.last)
+              and (x.expires_at is null or x.expires_at > p_now) and x.seq > coalesce(p_gate.after_seq, -1)
+            order by x.rank, x.seq limit v_wanted
+              for update skip locked) first
+         union
+         select * from (
+           select x.rank, false, x.seq, x.ctid, x.job_id, x.cost, x.expires_at from sluice.ready_jobs x
+            where prefers_questions and x.lane_id = l.id and x.question_rank is not null
+              and (x.question_rank, x.seq) >= ((s.first).rank, (s.first).seq)
+              and (x.question_rank, x.seq) <= ((s.last).rank, (s.last).seq)
+              and (x.expires_at is null or x.expires_at > p_now)
+            order by x.question_rank, x.seq limit v_wanted
+              for update skip locked) questions
+          order by rank, waits, seq limit v_wanted) r
        cross join lateral (select x.body, x.costs, x.sealed_pack, x.asks_first
                              from sluice.jobs x where x.id = r.job_id offset 0) j
        limit v_wanted) c;

@@ -12,10 +12,13 @@ declare
 begin
   with ready as (
     insert into sluice.ready_jobs (lane_id, rank, seq, job_id, cost, expires_at, eligible_at, epoch, calls, attempts_used, throttles,
-                                   first_sent_at, outcome_unknown, reconcile_failures, failing_since)
+                                   first_sent_at, outcome_unknown, reconcile_failures, failing_since, question_rank)
     select j.lane_id, j.rank, j.seq, j.job_id, j.cost, j.expires_at, j.eligible_at, coalesce(j.epoch, 0), coalesce(j.calls, 0),
            coalesce(j.attempts_used, 0), coalesce(j.throttles, 0), j.first_sent_at, j.outcome_unknown is true,
-           coalesce(j.reconcile_failures, 0), j.failing_since
+           coalesce(j.reconcile_failures, 0), j.failing_since,
+           case when j.first_sent_at is null then null
+                when coalesce(j.asks_first, (select x.asks_first from sluice.jobs x where x.id = j.job_id))
+                then j.rank end
       from unnest(p_jobs) j returning lane_id)
   select array_agg(l.lane_id) into lanes from (select distinct r.lane_id from ready r) l;
   return lanes;

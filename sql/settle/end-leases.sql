@@ -63,7 +63,7 @@ begin
       job_id => j.job_id, lane_id => j.lane_id, rank => j.rank, seq => j.seq, cost => j.cost,
       expires_at => j.expires_at, epoch => j.epoch, calls => j.calls, attempts_used => j.attempts_used,
       throttles => j.throttles, first_sent_at => j.first_sent_at, outcome_unknown => j.outcome_unknown,
-      reconcile_failures => j.reconcile_failures, failing_since => j.failing_since,
+      reconcile_failures => j.reconcile_failures, failing_since => j.failing_since, asks_first => j.asks_first,
       eligible_at => case when j.outcome is null and j.verdict is null then j.eligible_at else p_now end
     )) filter (where j.goes_to = 'ready')),
     fn.park(array_agg(fn.new_waiting_job(
@@ -90,6 +90,8 @@ create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns
     -- It is then cancelled or expires, also if it has no attempt left (last-lookups.sql).
     when o.next = 'done' and o.verdict = 'absent' and fn.is_called_off(r.job_id) then 'ready'
     when o.next in ('done', 'held') then o.next
+    -- Its next poll compares the address itself.
+    when o.operation is not null or r.step = 'poll' and o.concludes is null then o.next
     when (o.counts_as_sent or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at)
     then 'held'
     else o.next

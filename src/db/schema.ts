@@ -984,6 +984,8 @@ export const readyJobs = sluice.table(
     ...ledger(),
     reconcileFailures: reconcileFailures(),
     failingSince: failingSince(),
+    /** Its rank, if its next step is a question, which goes before older calls (sql/claim/search.sql). */
+    questionRank: integer('question_rank'),
     /** The transaction that made it ready (sql/claim/spans.sql). As a default, older versions fill it too. */
     writtenBy: xid8('written_by').default(sql`pg_current_xact_id()`),
   },
@@ -991,6 +993,7 @@ export const readyJobs = sluice.table(
     primaryKey({ name: 'ready_jobs_pkey', columns: [t.laneId, t.rank, t.seq] }),
     // The condition keeps the planner from using this index for other searches in a lane.
     index('ready_jobs_written').on(t.laneId, t.writtenBy).where(sql`${t.writtenBy} is not null`),
+    index('ready_jobs_questions').on(t.laneId, t.questionRank, t.seq).where(sql`${t.questionRank} is not null`),
     index('ready_jobs_expiry').on(t.expiresAt).where(sql`${t.expiresAt} is not null`),
     index('ready_jobs_failing_since').on(t.failingSince).where(sql`${t.failingSince} is not null`),
   ],
@@ -1206,7 +1209,7 @@ export const answers = sluice.table(
     jobId: uuid('job_id').notNull(),
     /** The number of the attempt, or `fn.number_of_question`. */
     number: integer('number').notNull(),
-    /** See src/engine/io/settle/packed-body.ts. */
+    /** See src/engine/io/jobs/packed-body.ts. */
     body: bytea('body').notNull(),
   },
   (t) => [primaryKey({ name: 'answers_pkey', columns: [t.jobId, t.number] })],

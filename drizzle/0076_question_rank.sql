@@ -1,0 +1,2 @@
+ALTER TABLE "sluice"."ready_jobs" ADD COLUMN "question_rank" integer;--> statement-breakpoint
+CREATE INDEX "ready_jobs_questions" ON "sluice"."ready_jobs" USING btree ("lane_id","question_rank","seq") WHERE "sluice"."ready_jobs"."question_rank" is not null;

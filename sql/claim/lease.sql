@@ -77,7 +77,10 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
                 case when x.outcome_unknown then fn.age_ms(fn.last_doubt_at(x.job_id), start.at) end as "doubtAgeMs",
                 case when x.first_sent_at is not null
                      then fn.last_call(x.job_id, j.key_age_from, start.at) end as "lastCall",
-                j.asks_first as "asksFirst", fn.claimed_operation(j.operation, j.retried_at, start.at) as operation,
+                j.asks_first as "asksFirst",
+                case when j.operation is not null
+                     then (select fn.claimed_operation(y, start.at) from sluice.jobs y where y.id = j.id)
+                end as operation,
                 fn.age_ms(x.failing_since, start.at) as "failingAgeMs", x.step,
                 x.reconcile_failures as "reconcileFailures", x.permit_ms as "permitMs", x.slot_wait_ms as "slotWaitMs",
                 x.settle_from as "settleFrom", x.group_id as "groupId",

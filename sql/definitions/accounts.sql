@@ -47,12 +47,17 @@ end $$;
 
 -- Holds the waiting jobs of these lanes that may already have taken effect (`first_sent_at`; throttles do not count). At another
 -- address or under another header, the API would not recognise their keys. The caller has locked the upstream.
-create function fn.hold_sent_jobs(p_lanes bigint[]) returns void language sql as $$
+-- p_moved: the lanes whose address changes. In the others, only the header changes, which a poll does not need.
+create function fn.hold_sent_jobs(p_lanes bigint[], p_moved bigint[]) returns void language sql as $$
   select fn.park(fn.take_waiting(array(
-    select p.job_id from sluice.parked_jobs p
-     where p.lane_id = any (p_lanes) and p.first_sent_at is not null and (p.state <> 'held' or p.reason = 'fuse')
-    union all
-    select r.job_id from sluice.ready_jobs r where r.lane_id = any (p_lanes) and r.first_sent_at is not null)),
+    select x.job_id
+      from (select p.job_id, p.lane_id from sluice.parked_jobs p
+             where p.lane_id = any (p_lanes) and p.first_sent_at is not null
+               and (p.state <> 'held' or p.reason = 'fuse')
+            union all
+            select r.job_id, r.lane_id from sluice.ready_jobs r
+             where r.lane_id = any (p_lanes) and r.first_sent_at is not null) x
+     where x.lane_id = any (p_moved) or (select j.operation from sluice.jobs j where j.id = x.job_id) is null)),
     'held', 'upstream_changed', null)
 $$;
 

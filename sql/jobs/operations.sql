@@ -14,11 +14,11 @@ begin
 end $$;
 
 -- `Operation` (src/engine/model/jobs/job.ts). PostgreSQL inlines this function.
-create function fn.claimed_operation(p jsonb, p_retried timestamptz, p_now timestamptz) returns jsonb
-language sql stable as $$
-  select case when p is not null then p || jsonb_build_object(
-    'ageMs', fn.age_ms(greatest((p ->> 'acceptedAt')::timestamptz, p_retried), p_now),
-    'failingAgeMs', fn.age_ms(fn.failing_before(p, p_retried), p_now)) end
+create function fn.claimed_operation(j sluice.jobs, p_now timestamptz) returns jsonb language sql stable as $$
+  select case when j.operation is not null then j.operation || jsonb_build_object(
+    'ageMs', fn.age_ms(greatest((j.operation ->> 'acceptedAt')::timestamptz, j.retried_at), p_now),
+    'failingAgeMs', fn.age_ms(fn.failing_before(j.operation, j.retried_at), p_now),
+    'hasMoved', not fn.is_at_base(j), 'isOutdated', fn.is_outdated(j.operation, j.upstream)) end
 $$;
 
 -- Since when the job has been failing, if its operation fails too.
@@ -70,6 +70,28 @@ begin
   return nullif(array(
     select unnest(p.job_ids) from sluice.packs p where p.id = any (v_packs)
     except select o.job_id from unnest(own) o), '{}');
+end $$;
+
+-- Whether a job of this lane, or of another lane with its upstream and partition key, waits for its operation.
+create function fn.has_open_operations(p_lane bigint) returns boolean language plpgsql stable as $$
+declare
+  -- Jobs that follow are among the oldest of their lane.
+  k_max_read constant int := 5000;
+  v_lanes bigint[] := (
+    select fn.lanes_of_account(g.upstream, l.partition_key)
+      from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id join sluice.upstreams u on u.name = g.upstream
+     where l.id = p_lane and u.definition -> 'rules' @> '[{"then": "follow"}]');
+begin
+  if v_lanes is null then return false; end if;
+  return exists (
+      select from unnest(v_lanes) l (id)
+       where (select true
+                from (select p.reason from sluice.parked_jobs p where p.lane_id = l.id
+                       order by p.seq limit k_max_read) x
+               where x.reason = 'following' limit 1)
+          or (select fn.is_following(r.job_id) from sluice.ready_jobs r
+               where r.lane_id = l.id and r.question_rank is not null order by r.question_rank, r.seq limit 1))
+      or exists (select from sluice.running_jobs r where r.lane_id = any (v_lanes) and r.step = 'poll');
 end $$;
 
 -- Lets the jobs that wait for the same operation ride with the poll of this one. A job that another transaction has

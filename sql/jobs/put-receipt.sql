@@ -29,10 +29,7 @@ begin
     exit when v_waiting.job_id is not null;
     delete from sluice.running_jobs x where x.job_id = v_job returning * into v_running;
     if found then
-      v_waiting := fn.new_waiting_job(job_id => v_job, lane_id => v_running.lane_id, rank => v_running.rank, seq => v_running.seq,
-          cost => v_running.cost, expires_at => v_running.expires_at, epoch => v_running.epoch, calls => v_running.calls,
-          attempts_used => v_running.attempts_used, throttles => v_running.throttles, first_sent_at => v_running.first_sent_at,
-          outcome_unknown => v_running.outcome_unknown, reconcile_failures => v_running.reconcile_failures);
+      v_waiting := fn.waiting_job_of(v_running);
       exit;
     end if;
   end loop;

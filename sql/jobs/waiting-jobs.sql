@@ -1,5 +1,5 @@
 -- Jobs that wait are in one of two tables: ready_jobs, or parked_jobs (scheduled, held and blocked jobs). These functions take them
--- out of there, and pass them on to states.sql. In between, a job is a value of the type fn.waiting_job. Jobs that run or
+-- out of there, and pass them on to states.sql. In between, a job is a value of the type fn.waiting_job. Jobs that
 -- have ended are left alone.
 
 -- Parked jobs first, in a statement of their own: a job that falls due meanwhile is waited for, and then found ready.
@@ -42,6 +42,22 @@ begin
     into taken from gone g;
   return coalesce(taken, '{}');
 end $$;
+
+-- Ends the lease of a running job without its worker, whose outcome then moves nothing.
+create function fn.take_running(p_job uuid) returns fn.waiting_job language plpgsql as $$
+declare
+  r sluice.running_jobs;
+begin
+  delete from sluice.running_jobs x where x.job_id = p_job returning * into r;
+  return fn.waiting_job_of(r);
+end $$;
+
+create function fn.waiting_job_of(r sluice.running_jobs) returns fn.waiting_job language sql immutable as $$
+  select fn.new_waiting_job(
+    job_id => r.job_id, lane_id => r.lane_id, rank => r.rank, seq => r.seq, cost => r.cost, expires_at => r.expires_at,
+    epoch => r.epoch, calls => r.calls, attempts_used => r.attempts_used, throttles => r.throttles,
+    first_sent_at => r.first_sent_at, outcome_unknown => r.outcome_unknown, reconcile_failures => r.reconcile_failures)
+$$;
 
 -- Locks the row of a waiting job. false: the job does not wait, or another transaction has locked it.
 create function fn.try_lock_waiting(p_job uuid) returns boolean language plpgsql as $$

@@ -1,4 +1,5 @@
 -- Outcomes that a worker reports after it has lost its lease, or for the second time. They move no job.
+-- An acceptance is the exception (late-acceptances.sql).
 
 -- Records outcomes of jobs that were taken over, with the attempts that were given up as unknown. If the result of a
 -- settle was lost, the worker sends it again. So this returns the jobs that an earlier settle has written.
@@ -8,6 +9,8 @@ begin
   perform fn.unblock_after_calls(p_worker, array(select o.job_id from unnest(p_outcomes) o));
   update sluice.attempts a
      set late_outcome = case when o.code = 'accepted' then 'unknown' else o.outcome end,
+         -- A corrected `get` may find the operation of such a call.
+         code = case when o.code = 'accepted' then o.code else a.code end,
          late_status = o.status, late_at = fn.at_us(fn.clock_us()),
          sent_at = coalesce(a.sent_at, a.started_at + o.sent_after_ms * interval '1 millisecond'),
          excerpt = o.excerpt, truncated = coalesce(o.truncated, false), sha256 = decode(o.sha256, 'hex'),

@@ -23,6 +23,7 @@ declare
   settled uuid[];
   late uuid[];
   departed uuid[];
+  following bigint[];
   has_recovered boolean;
   takes_turns boolean;
 begin
@@ -43,7 +44,10 @@ begin
   ids := '[]';
   if (p_request ->> 'onlyExpired')::boolean and not fn.lock_expired_worker(v_worker) then return; end if;
   v_now := fn.at_us(fn.clock_us());
-  if (p_request ->> 'hasOperations')::boolean then departed := fn.settle_operations(v_worker, outcomes, v_now); end if;
+  if (p_request ->> 'hasOperations')::boolean then
+    departed := fn.settle_operations(v_worker, outcomes, v_now);
+    following := fn.follow_late_acceptances(v_worker, outcomes, v_now);
+  end if;
   ended := fn.end_leases(v_worker, outcomes, v_now);
   select coalesce(array_agg(e.job_id), '{}'), bool_or(e.has_recovered), count(e.latest_at) > 0
     into settled, has_recovered, takes_turns from unnest(ended) e;
@@ -52,6 +56,7 @@ begin
     perform fn.store_stops(p_changes);
   end if;
   perform fn.settle_side_effects(ended, v_now);
+  if following is not null then perform fn.wake_rivals(following); end if;
   if p_changes is not null then
     perform fn.store_targets(p_changes);
     if (p_changes ->> 'overwrites')::boolean then perform fn.erase_outdated_evidence(p_changes); end if;

@@ -109,6 +109,8 @@ begin
                     where j.id = r.job_id) end,
                  'probeBudgets', case when r.is_refused or r.probes_path
                                       then fn.probe_budgets(r.lane_id, r.charged) end,
+                 'hasOpenOperations', case when r.is_refused and r.pack_id is not null and r.rides is null
+                                           then fn.has_open_operations(r.lane_id) end,
                  'orderId', (k.job).order_id,
                  'hasJobBehind', case when r.is_refused and (k.job).is_open then fn.has_job_behind(k.job) end,
                  'isRefusedRecord', case when r.is_refused and (k.job).is_open

@@ -1632,6 +1632,8 @@ export interface DismissedJob {
     /** The API's own id of the request, from a response header whose name ends with `request-id`; null: none is stored */
     request_id: string | null;
   } | null;
+  /** Where it polls its operation, below `base_url`. An address that is not allowed is in the `error` of its last attempt */
+  operation_path?: string;
   /** The job before it in its ordering key; null: none */
   previous_job_id: string | null;
   /** The job after it in its ordering key; null: none */
@@ -2131,8 +2133,8 @@ export interface FailureGroup {
          * @maxLength 1000
          */
         contains?: string;
-        /** How the operation has ended */
-        then: "success" | "fail" | "hold";
+        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+        then: "success" | "fail" | "hold" | "retry";
       }[];
     };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
@@ -2414,6 +2416,8 @@ export interface Job {
     /** The API's own id of the request, from a response header whose name ends with `request-id`; null: none is stored */
     request_id: string | null;
   } | null;
+  /** Where it polls its operation, below `base_url`. An address that is not allowed is in the `error` of its last attempt */
+  operation_path?: string;
   /** The job before it in its ordering key; null: none */
   previous_job_id: string | null;
   /** The job after it in its ordering key; null: none */
@@ -4696,8 +4700,8 @@ export interface SuspectGroup {
          * @maxLength 1000
          */
         contains?: string;
-        /** How the operation has ended */
-        then: "success" | "fail" | "hold";
+        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+        then: "success" | "fail" | "hold" | "retry";
       }[];
     };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
@@ -4926,8 +4930,8 @@ export interface Upstream {
          * @maxLength 1000
          */
         contains?: string;
-        /** How the operation has ended */
-        then: "success" | "fail" | "hold";
+        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+        then: "success" | "fail" | "hold" | "retry";
       }[];
     };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
@@ -5624,8 +5628,8 @@ export interface UpstreamDefinitionInput {
          * @maxLength 1000
          */
         contains?: string;
-        /** How the operation has ended */
-        then: "success" | "fail" | "hold";
+        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+        then: "success" | "fail" | "hold" | "retry";
       }[];
     };
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
@@ -6221,8 +6225,8 @@ export interface UpstreamPatchInput {
              * @maxLength 1000
              */
             contains?: string;
-            /** How the operation has ended */
-            then: "success" | "fail" | "hold";
+            /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+            then: "success" | "fail" | "hold" | "retry";
           }[];
         };
         /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */

@@ -7,7 +7,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import { inDoubtOfRows, jobRows, reasonOfRows, type StoredState, stateOfRows } from '../../engine/io/jobs/job-state.ts';
-import { unpackBody } from '../../engine/io/settle/packed-body.ts';
+import { unpackBody } from '../../engine/io/jobs/packed-body.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import { endOfTurn } from '../../system/clock.ts';
 

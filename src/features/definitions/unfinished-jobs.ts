@@ -42,10 +42,11 @@ export async function moveUpstream(
   to: Upstream,
 ): Promise<void> {
   const hasOtherHeader = from.idempotency_header?.toLowerCase() !== to.idempotency_header?.toLowerCase();
-  if (!hasOtherHeader && isSameAddress(from.base_url, to.base_url)) return;
+  const hasOtherAddress = !isSameAddress(from.base_url, to.base_url);
+  if (!hasOtherHeader && !hasOtherAddress) return;
   await client.query(`select ${fn}.lock_upstream($1)`, [name]);
   await client.query(`select ${fn}.lock_definitions()`);
-  if (!isSameAddress(from.base_url, to.base_url)) await client.query(`select ${fn}.forget_address($1, null)`, [name]);
+  if (hasOtherAddress) await client.query(`select ${fn}.forget_address($1, null)`, [name]);
   await client.query(
     `update sluice.upstreams u
         set target_changed_at = c.now,
@@ -65,10 +66,10 @@ export async function moveUpstream(
     );
   }
   await client.query(
-    `select ${fn}.hold_sent_jobs(array(
-       select l.id from sluice.lane_groups g join sluice.lanes l on l.group_id = g.id
-        where g.upstream = $1 and ($2 or not exists (
-          select from sluice.accounts a where a.upstream = $1 and a.partition_key = l.partition_key and a.base_url is not null))))`,
-    [name, hasOtherHeader],
+    `select ${fn}.hold_sent_jobs(array_agg(x.id) filter (where $2 or x.is_moved), array_agg(x.id) filter (where x.is_moved))
+       from (select l.id, $3 and not exists (select from sluice.accounts a where a.upstream = $1 and a.partition_key = l.partition_key
+                                                and a.base_url is not null) as is_moved
+               from sluice.lane_groups g join sluice.lanes l on l.group_id = g.id where g.upstream = $1) x`,
+    [name, hasOtherHeader, hasOtherAddress],
   );
 }

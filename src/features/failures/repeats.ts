@@ -10,6 +10,7 @@ import {
   ownDoubtOfRows,
   retryPollsOfRows,
 } from '../../engine/io/jobs/job-state.ts';
+import { findLostOperations } from '../../engine/io/jobs/operation-addresses.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../engine/model/jobs/job.ts';
 
@@ -49,7 +50,12 @@ export async function findUnsafeRepeats(
 ): Promise<string[]> {
   const doubts = await database.query<Doubt>(doubtsText, [jobIds]);
   const upstreams = await readDefinitions(database, 'upstreams', [...new Set(doubts.map(({ upstream }) => upstream))]);
+  const polling = await findLostOperations(
+    database,
+    doubts.map(({ jobId }) => jobId),
+  );
   return doubts.flatMap((doubt) => {
+    if (polling.has(doubt.jobId)) return [];
     const upstream = upstreams.get(doubt.upstream);
     return upstream !== undefined && isUnsafe(doubt, upstream, freshKey) ? doubt.jobId : [];
   });

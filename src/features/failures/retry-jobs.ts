@@ -9,7 +9,7 @@
  * - The age of the key counts from now on. If the effect of earlier calls is unknown, it counts from the first call. The
  *   claim then holds a job whose key the upstream may have forgotten, and a person decides.
  * - A job in doubt makes its lookup first. If that proves nothing, the job goes on as it would have without that lookup.
- * - A job with an operation polls again, unless its upstream has moved.
+ * - A job whose call was accepted polls again, unless its `base_url` is another, or the rules find no address for it.
  * - The job keeps the seal of its pack. The claim decides whether that can still be repeated (sql/claim/sealed-packs.sql).
  */
 
@@ -23,6 +23,7 @@ import type { TransactionClient } from '../../db/transaction.ts';
 import { fingerprint } from '../../engine/decisions/items/idempotency.ts';
 import { ensureLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
 import { holdLanes } from '../../engine/io/definitions/lanes.ts';
+import { findLostOperations } from '../../engine/io/jobs/operation-addresses.ts';
 import { findOvertaken, lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
 import { inDecision } from '../../engine/io/jobs/person-decision.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
@@ -85,6 +86,8 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     const lanes = await lanesToReturnTo(client, request.tenant, clear, outcomes);
     if (request.dryRun) await client.query('rollback to savepoint dry_run');
     else if (lanes.size > 0) {
+      const lost = Object.fromEntries(await findLostOperations(client, [...lanes.keys()]));
+      if (Object.keys(lost).length > 0) await client.query(`select ${fn}.adopt_operations($1)`, [JSON.stringify(lost)]);
       await client.query(moveText, [[...lanes.keys()], [...lanes.values()], request.freshKey], 'retry-jobs');
       if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
     }
@@ -237,7 +240,7 @@ const moveText = `
       from (select * from ended union all select * from held) x
      cross join lateral (
        select j as job, ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, ${fn}.inherited_doubt_at(j.id) as inherited_at,
-              j.operation is not null and x.reason is distinct from 'upstream_changed' as polls,
+              ${fn}.retry_polls(j, x.reason) as polls,
               j.asks_first and x.first_sent_at is not null as was_asking
          from sluice.jobs j where j.id = x.job_id offset 0) known
       left join lateral (

@@ -15,6 +15,7 @@ import type { Ledger } from '../../engine/model/jobs/job.ts';
 export interface SentJob extends JobRequest, RepeatedCall, Pick<Ledger, 'outcomeUnknown'> {
   /** What takes the place of its next call. */
   readonly question: 'lookup' | 'poll' | null;
+  readonly retryPolls?: boolean;
   /** What the last search since its last call has seen, if that left the doubt. */
   readonly seen: string | null;
   /** For a held job: neither a seal nor a new address keeps its retry from making a lookup. */
@@ -34,7 +35,7 @@ export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp' | '
 
 /** null: no call of the job is in doubt. */
 export function findDoubt(job: SentJob, reason: string | null, upstream: Upstream): Doubt | null {
-  if (job.question === 'poll' && reason !== 'upstream_changed') {
+  if (job.question === 'poll' && (reason !== 'upstream_changed' || job.retryPolls)) {
     const { method, seen } = job;
     return { method, seen, search: 'poll', hasLookup: false, mayLookUp: false, risk: null, isRetryUnsafe: false };
   }
@@ -45,7 +46,7 @@ export function findDoubt(job: SentJob, reason: string | null, upstream: Upstrea
   return {
     method: job.method,
     seen: job.seen,
-    search: asks ? search : null,
+    search: asks && job.question !== 'poll' ? search : null,
     hasLookup,
     mayLookUp: job.mayLookUp,
     operationEnded: job.operationEnded,
@@ -69,11 +70,12 @@ const risks: Readonly<Record<RepeatRisk, string>> = {
 export function heldAdvice(reason: string | null, doubt: Doubt | null = null): string {
   const correction = corrections[reason ?? ''];
   if (correction !== undefined && !doubt?.risk) return `a person decides: ${correction} and retry it, or cancel it`;
-  if (reason === 'operation_unknown') return operationAdvice(doubt);
+  if (reason === 'operation_unknown' || doubt?.search === 'poll') return operationAdvice(doubt);
   return [
     `a person decides: an earlier call may have taken effect${doubt?.risk ? `, and ${risks[doubt.risk]}` : ''}`,
     "Look in the API's records first. If the call went through, put a receipt; otherwise retry or cancel the job",
     ...(correction === undefined ? [] : [`Before a retry, ${correction}`]),
+    ...(reason === 'upstream_changed' ? ['If base_url was changed by mistake, change it back before a retry'] : []),
     ...(reason === 'outcome_unknown' && doubt !== null ? aboutLookups(doubt) : []),
   ].join('. ');
 }
@@ -81,7 +83,7 @@ export function heldAdvice(reason: string | null, doubt: Doubt | null = null): s
 function operationAdvice(doubt: Doubt | null): string {
   const accepted = 'a person decides: the API has accepted the call, but';
   if (doubt?.search !== 'poll') {
-    return `${accepted} has named no operation that Sluice may poll. A retry sends the call again, which can apply it twice. Look in the API's records first, and put a receipt if the work is done`;
+    return `${accepted} has named no operation that Sluice may poll. If follow.get is wrong, correct it, and a retry polls. Otherwise, a retry sends the call again, which can apply it twice. Look in the API's records first, and put a receipt if the work is done`;
   }
   return `${accepted} its result is unknown${doubt.seen === null ? '' : `: ${doubt.seen}`}. A retry polls again with the current rules, and does not repeat the call. If the API has forgotten the operation, look in its records. Then put a receipt, or cancel the job and submit the call under a new key`;
 }

@@ -9,7 +9,7 @@ import { fn } from '../../db/functions.ts';
 import { hex, orm } from '../../db/orm.ts';
 import { answers, attempts, receipts, reconciliations } from '../../db/schema.ts';
 import type { StoredState } from '../../engine/io/jobs/job-state.ts';
-import { packedExcerptBytes, unpackExcerpt } from '../../engine/io/settle/packed-body.ts';
+import { packedExcerptBytes, unpackExcerpt } from '../../engine/io/jobs/packed-body.ts';
 import { type JobSummary, summaryColumns, summaryJoins } from './job-summary.ts';
 
 export interface StoredJob extends JobSummary {
@@ -19,6 +19,8 @@ export interface StoredJob extends JobSummary {
   readonly body: string | null;
   readonly bodyIsText: boolean;
   readonly bodyIsBase64: boolean;
+  /** The path at which it polls; null: it has no operation. */
+  readonly operationPath: string | null;
   /** The jobs before and after it in its ordering key. */
   readonly previousJobId: string | null;
   readonly nextJobId: string | null;
@@ -28,6 +30,7 @@ export interface StoredJob extends JobSummary {
 export async function readJob(database: Database, tenant: string, jobId: string): Promise<StoredJob | null> {
   const [job] = await database.query<Omit<StoredJob, 'state'> & { readonly state: StoredState }>(
     `select job.headers, job.body, job.body_is_text as "bodyIsText", job.body_is_base64 as "bodyIsBase64", ${summaryColumns},
+            job.operation ->> 'path' as "operationPath",
             ${adjacentJob('<', 'desc')} as "previousJobId", ${adjacentJob('>', 'asc')} as "nextJobId"
        from (select $1::uuid as id) asked ${summaryJoins('asked.id')}
       where job.tenant = $2`,

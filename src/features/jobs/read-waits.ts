@@ -17,6 +17,7 @@ import {
   outcomeUnknownOfRows,
   ownDoubtOfRows,
   reasonOfRows,
+  retryPollsOfRows,
   type StoredState,
   stateOfRows,
 } from '../../engine/io/jobs/job-state.ts';
@@ -84,7 +85,7 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
 async function readSentJob(client: TransactionClient, jobId: string): Promise<SentJob> {
   const [job] = await client.query<SentJob>(
     `select job.method, job.path, job.body, job.body_is_text as "bodyIsText", job.supersede,
-            ${fn}.question_of(job.id, false, ${outcomeUnknownOfRows}) as question,
+            ${fn}.question_of(job.id, false, ${outcomeUnknownOfRows}) as question, ${retryPollsOfRows} as "retryPolls",
             (select a.accepted_status is not null from sluice.attempts a
               where a.job_id = job.id order by a.number desc limit 1) as "operationEnded",
             (${ownDoubtOfRows}) is not distinct from 'unknown' as "outcomeUnknown",

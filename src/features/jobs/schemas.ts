@@ -289,6 +289,12 @@ export const jobSchema = z
       })
       .nullable()
       .describe('Its last attempt that has ended; null: none has'),
+    operation_path: z
+      .string()
+      .optional()
+      .describe(
+        'Where it polls its operation, below `base_url`. An address that is not allowed is in the `error` of its last attempt',
+      ),
     previous_job_id: z.uuid().nullable().describe('The job before it in its ordering key; null: none'),
     next_job_id: z.uuid().nullable().describe('The job after it in its ordering key; null: none'),
     attempts: z.array(attemptSchema).describe('Every call made for it, in order, unless `last_attempts` limits them'),
@@ -318,6 +324,7 @@ export const jobSummarySchema = jobSchema
     body_base64: true,
     attempts: true,
     reconciliations: true,
+    operation_path: true,
     previous_job_id: true,
     next_job_id: true,
   })

@@ -8,7 +8,7 @@ import { fn } from '../../db/functions.ts';
 import { keyRow } from '../../db/key-row.ts';
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
 import { jobRows, reasonOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
-import { packedExcerptBytes, unpackExcerpt } from '../../engine/io/settle/packed-body.ts';
+import { packedExcerptBytes, unpackExcerpt } from '../../engine/io/jobs/packed-body.ts';
 import type { Receipt } from './schemas.ts';
 
 /** When a key expires depends on a setting. */

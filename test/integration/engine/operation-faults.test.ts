@@ -70,14 +70,54 @@ t.test('a new judgement does not take the acceptance of a held job for its succe
   t.equal((await job('a')).state, 'held');
 });
 
-t.test('a late acceptance is no late success', async (t) => {
-  const store = await useOperations(t);
-  await store.add(document('a'));
-  const write = await call(store, accepted);
+/** The worker loses its lease during the call. Returns a function that writes the acceptance. */
+async function freeze(store, result = accepted) {
+  const write = await call(store, result);
   await store.database.query(`update sluice.workers set lease_expires_at = 'epoch'`);
   await reap({ database: store.database, clock: systemClock });
+  await store.database.query(`update sluice.workers set lease_expires_at = 'infinity'`);
+  return write;
+}
+
+const lookups = [{ method: 'POST', path: '/documents', key: '/name', get: '/documents/{key}' }];
+for (const [name, upstream, meanwhile] of [
+  ['is held', {}],
+  ['waits for its repeat', { idempotency_header: 'Key' }],
+  ['waits for its lookup', { lookups }],
+  ['makes its lookup', { lookups }, ({ later, claim }) => later().then(claim)],
+]) {
+  t.test(`a late acceptance is followed if the job ${name}`, async (t) => {
+    const store = await useOperations(t, upstream);
+    await store.add(document('a'));
+    const write = await freeze(store);
+    await meanwhile?.(store);
+    await write();
+    await write();
+    t.hasStrict(await store.job('a'), { state: 'scheduled', reason: 'following', in_doubt: false });
+    t.equal(await store.after(2, task('failed')), 'GET a');
+    t.hasStrict(await store.job('a'), { state: 'failed', attempts_used: 1, in_doubt: false });
+  });
+}
+
+t.test('the late acceptance of a pack is followed by the jobs that have not ended, and after a retry', async (t) => {
+  const store = await useOperations(t, {}, { results: [], unlisted: 'success' });
+  await store.add(...elements('abc'));
+  const write = await freeze(store);
+  await store.act('c', 'cancel');
   await write();
-  t.hasStrict((await store.job('a')).attempts[0].late, { outcome: 'unknown', status: 202 });
+  t.equal(await store.after(2, task('done')), 'GET ab');
+  t.hasStrict(await store.job('c'), { state: 'cancelled', in_doubt: true, retry_polls: true });
+});
+
+t.test('a late acceptance of a job that was sent again is no late success', async (t) => {
+  const store = await useOperations(t, { idempotency_header: 'Key' });
+  await store.add(document('a'));
+  const write = await freeze(store);
+  await store.after(1, lost);
+  await write();
+  const { attempts, operation_path } = await store.job('a');
+  t.hasStrict(attempts[0].late, { outcome: 'unknown', status: 202 });
+  t.equal(operation_path, undefined);
 });
 
 t.test('a failed operation leaves the doubt about an earlier call', async (t) => {

@@ -5,6 +5,8 @@
 
 /** Shortest secret, in characters, that is redacted. */
 export const shortestSecret = 8;
+/** Takes the place of a secret in a text. In a body, it can be longer. */
+export const blot = '*'.repeat(shortestSecret);
 const asterisk = 0x2a;
 const backslash = 0x5c;
 /** The most bytes that a body needs for one byte of a secret: an escape of JSON, such as `\u002B`, in UTF-16. */
@@ -31,7 +33,6 @@ function isPlain(text: string): boolean {
 
 /** @param secrets the result of `longEnough` */
 export function redactText(text: string, secrets: readonly string[]): string {
-  const blot = '*'.repeat(shortestSecret);
   let blotted = text;
   for (const secret of secrets) blotted = blotted.replaceAll(secret, blot);
   if (secrets.length === 0 || !mayHaveEscapes(blotted, secrets)) return blotted;

@@ -4,15 +4,15 @@
  */
 import { createHash } from 'node:crypto';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import { conditionsOf } from '../../model/definitions/rule.ts';
+import { conditionsOf, type Rule } from '../../model/definitions/rule.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
-import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { ClaimedJob, NewOperation } from '../../model/jobs/job.ts';
 import type { CallResult } from '../../model/jobs/outcome.ts';
 import { upstreamOfAccount } from '../credentials/upstream-of-account.ts';
 import { countedStatus, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
 import { findFollowRule } from '../outcome/rules.ts';
 import { type SettleContext, type Settlement, succeeded } from '../outcome/settlement.ts';
-import { findAddress } from './address.ts';
+import { type Caller, findAddress } from './address.ts';
 import { heldForOperation, nextPoll } from './pause.ts';
 
 /** null: no `follow` rule decides about this result. */
@@ -38,25 +38,31 @@ export function decideAcceptance(
   const address = findAddress(get, answer, job, upstreamOfAccount(upstream, job.account));
   if ('problem' in address) {
     const why = `the API has accepted the call, but ${address.problem}`;
-    return { ...accepted, outcome: 'unknown', next: heldForOperation, error: why, unmet: why };
+    // The message is equal for many jobs, so that they form one group.
+    const error = address.refused === undefined ? why : `${why}: ${address.refused}`;
+    return { ...accepted, outcome: 'unknown', next: heldForOperation, error, unmet: why };
   }
   return {
     ...accepted,
     next: nextPoll(rule.follow!, 0, requestedDelayMs(readRetryAfter(answer, upstream, context.nowWallMs))),
     // The end of the operation says what the call has spent.
     charge: 'none',
-    operation: {
-      path: address.path,
-      base: baseDigestOf(job, upstream),
-      get,
-      when: conditionsOf(rule),
-      pack: job.pack?.id ?? null,
-    },
+    operation: newOperation(address.path, rule, job, upstream, job.pack?.id ?? null),
   };
 }
 
-/** A digest, because `base_url` may have a key. */
-export function baseDigestOf({ account }: Pick<ClaimedJob, 'account'>, upstream: Upstream): string {
+export function newOperation(
+  path: string,
+  rule: Rule,
+  job: Caller,
+  upstream: Upstream,
+  pack: string | null,
+): NewOperation {
+  return { path, base: baseDigestOf(job, upstream), get: rule.follow!.get, when: conditionsOf(rule), pack };
+}
+
+/** A digest, because `base_url` may have a key. `fn.is_at_base` compares it. */
+function baseDigestOf({ account }: Pick<ClaimedJob, 'account'>, upstream: Upstream): string {
   return createHash('sha256')
     .update(account?.baseUrl ?? upstream.base_url)
     .digest('base64url')

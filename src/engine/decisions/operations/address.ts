@@ -10,40 +10,50 @@ import { isOnlyValue, valuePattern } from '../../model/definitions/follow.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
+import { firstCharacters } from '../outcome/upstream-message.ts';
 import { targetUrl } from '../requests/target-url.ts';
 
-export type Address = { readonly path: string } | { readonly problem: string };
-type Caller = Pick<ClaimedJob, 'path' | 'account'>;
+/** `refused`: the address that is not allowed, without the parts that may be secret. */
+export type Address = { readonly path: string } | { readonly problem: string; readonly refused?: string };
+type Accepting = Pick<UpstreamAnswer, 'headers' | 'body' | 'uncut'>;
+export type Caller = Pick<ClaimedJob, 'path' | 'account'>;
 
 /** Azure signs its addresses, which then have thousands of characters. */
 const longestAddress = 16_384;
+const longestShown = 300;
 
 /** @param upstream as the job's account sees it */
-export function findAddress(get: string, answer: UpstreamAnswer, job: Caller, upstream: Upstream): Address {
+export function findAddress(get: string, answer: Accepting, job: Caller, upstream: Upstream): Address {
   const values = new Map([...get.matchAll(valuePattern)].map(([whole, name]) => [whole, valueIn(answer, name!)]));
   const missing = [...values.keys()].find((name) => values.get(name) === null);
   if (missing !== undefined) return { problem: `the response has no usable value for ${missing}` };
   const path = isOnlyValue(get)
     ? pathUnderBase(values.get(get)!, job, upstream)
     : get.replace(valuePattern, (name) => values.get(name)!.split('/').map(encodeURIComponent).join('/'));
-  if (path === null) return { problem: `the address in ${get} does not lie under base_url` };
+  if (path === null)
+    return { problem: `the address in ${get} does not lie under base_url`, refused: toShow(values.get(get)!) };
   const problem = pathProblem(path);
-  return problem === null ? { path } : { problem: `the path of the operation ${problem}` };
+  return problem === null ? { path } : { problem: `the path of the operation ${problem}`, refused: toShow(path) };
 }
 
-function valueIn(answer: UpstreamAnswer, name: string): string | null {
+/** Without a query and a user's name and password. */
+function toShow(address: string): string {
+  return firstCharacters(address.replace(/[?#].*/s, '').replace(/(?<=[/\\]{2})[^/]*@/, ''), longestShown);
+}
+
+function valueIn(answer: Accepting, name: string): string | null {
   const value = name.startsWith('/') ? valueInBody(answer, name) : valueOfHeader(answer, name.slice('header:'.length));
   // Only dots or slashes would name a list of operations.
   return value === null || value.length > longestAddress || /^[\s./]*$|\p{Surrogate}/u.test(value) ? null : value;
 }
 
 /** A number keeps its digits. */
-function valueInBody(answer: UpstreamAnswer, pointer: string): string | null {
+function valueInBody(answer: Accepting, pointer: string): string | null {
   const body = answerUtf8(answer.uncut ?? answer.body, contentTypeOf(answer));
   return body && asKey(jsonAt(body, [pointer])?.[0]);
 }
 
-function valueOfHeader({ headers }: UpstreamAnswer, name: string): string | null {
+function valueOfHeader({ headers }: Accepting, name: string): string | null {
   const [value, other] = new Set([headers[name.toLowerCase()]].flat());
   return typeof value === 'string' && other === undefined ? value : null;
 }

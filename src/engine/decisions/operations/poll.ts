@@ -23,13 +23,13 @@ import {
   spendNothing,
 } from '../outcome/settlement.ts';
 import type { PollResult } from '../outcome/step-result.ts';
-import { baseDigestOf } from './accept.ts';
+import { findSuspectPage } from '../outcome/suspect.ts';
 import { heldForOperation, nextPoll } from './pause.ts';
 
 export type Polled = Settlement & PollResult;
 
 /** The rule that has begun the operation, as it is now. It may have moved, and its conditions or its `get` may have changed. */
-function followOf({ get, when }: Operation, { rules }: Upstream): Follow | undefined {
+export function followOf({ get, when }: Pick<Operation, 'get' | 'when'>, { rules }: Upstream): Follow | undefined {
   const alike = rules.filter((rule) => rule.follow !== undefined && isDeepStrictEqual(conditionsOf(rule), when));
   return (alike[0] ?? rules.find(({ follow }) => follow?.get === get))?.follow;
 }
@@ -37,7 +37,7 @@ function followOf({ get, when }: Operation, { rules }: Upstream): Follow | undef
 /** Holds a job whose operation cannot be followed any more. null: the poll may leave. */
 export function refusePoll(job: JobAt<'poll'>, upstream: Upstream): Polled | null {
   const { operation } = job;
-  if (operation.base !== baseDigestOf(job, upstream)) {
+  if (operation.hasMoved) {
     return { ...spendNothing(job, null), next: { kind: 'held', reason: 'upstream_changed' } };
   }
   if (followOf(operation, upstream) === undefined) return withoutRule(job);
@@ -49,9 +49,16 @@ function withoutRule(job: SettledJob, what = 'follow rule'): Polled {
 }
 
 /** null: the response does not say that the operation has ended. */
-export function findEnding(operation: Operation, upstream: Upstream, result: CallResult): Ending | null {
+export function findEnding(
+  operation: Operation,
+  upstream: Upstream,
+  result: CallResult,
+  accept?: string,
+): Ending | null {
   if (result.kind !== 'answered' || result.bodyError !== undefined) return null;
   const { answer } = result;
+  // A proxy can show its page for any address.
+  if (findSuspectPage(answer, accept) !== null) return null;
   const match = applyRules(followOf(operation, upstream)!.rules, answer, { isOfOperation: () => true });
   return match?.isSure && isAboutOperation(match.rule, answer, upstream) ? match.rule.then : null;
 }

@@ -48,7 +48,7 @@ export function findSuspect(answer: Judged, accept?: string): Suspect | null {
   };
 }
 
-function findSuspectPage(answer: Judged, accept: string | undefined): Suspect | null {
+export function findSuspectPage(answer: Judged, accept: string | undefined): Suspect | null {
   const page = answer.status >= 200 && answer.status <= 299 ? findPage(answer) : null;
   if (page === null || (page.trouble === null && !asksOnlyForJson(accept))) return null;
   const message = firstCharacters(page.title || 'an HTML page in place of JSON', longestMessage);

@@ -32,7 +32,8 @@ export function throttle(target: Target, sharing: readonly Target[], call: Call)
   const { delayMs, header } = row.throttle!;
   const isOwn = isOwnThrottle(target, call);
   const isOfPack = canHalve(row);
-  if (isOfPack && (isOwn || isPatientProbe(target, call))) amend(call, halved);
+  // An API may limit the number of open operations, which smaller packs would only raise.
+  if (isOfPack && !call.hasOpenOperations && (isOwn || isPatientProbe(target, call))) amend(call, halved);
   if (isOwn && row.next.kind === 'ready') {
     const next = { kind: 'scheduled', reason: 'throttled', delayMs: aloneMs(call) } as const;
     amend(call, (each) => (each.next.kind === 'ready' ? { ...each, next } : each));

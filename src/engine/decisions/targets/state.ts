@@ -210,6 +210,8 @@ export interface Lease {
   /** These two are read only for refused calls: a job of its ordering key waits behind it, or is among `refused` of the lane's stop. */
   readonly hasJobBehind?: boolean | null;
   readonly isRefusedRecord?: boolean | null;
+  /** Read only for refused packs. */
+  readonly hasOpenOperations?: boolean | null;
   /** Of the job, and of the jobs that it has superseded. Read only for refused calls. */
   readonly firstRefusals: Partial<Record<RefusalKind, Refusal>> | null;
 }

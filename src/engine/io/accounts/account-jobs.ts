@@ -48,7 +48,7 @@ export async function moveAccount(
   );
   if (hasMoved) await client.query(`select ${fn}.forget_address($1, $2)`, key);
   if (hasMoved && locked.length > 0)
-    await client.query(`select ${fn}.hold_sent_jobs(${fn}.lanes_of_account($1, $2))`, key);
+    await client.query(`select ${fn}.hold_sent_jobs(lanes, lanes) from ${fn}.lanes_of_account($1, $2) lanes`, key);
 }
 
 /** Follows the commit: resumes and wakes the lanes. Returns for how many milliseconds calls may start under the old account. */

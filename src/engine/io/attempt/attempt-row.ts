@@ -15,7 +15,7 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob, JobAt, Step } from '../../model/jobs/job.ts';
 import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { packBody } from '../settle/packed-body.ts';
+import { packBody } from '../jobs/packed-body.ts';
 
 export interface EndedCall {
   /** null: no call was made. */
@@ -83,14 +83,14 @@ export function toRow<S extends Step>(
 export async function responseToStore(
   answer: UpstreamAnswer,
   { answers }: Upstream,
-  { next, outcome, rule, unmet }: Settlement,
+  { next, outcome, rule, unmet, code }: Settlement,
   { job, accept }: { readonly job: ClaimedJob; readonly accept: string | undefined },
 ): Promise<ResponseToStore> {
   const headers = headersToKeep(answer, answers);
   if (answers.keep === 'none') return { contentType: null, headers, packed: null, missing: 'none' };
   const type = contentTypeOf(answer).slice(0, longestContentType);
-  // The response that holds a job can be judged again.
-  const isLast = next.kind === 'done' || next.kind === 'held';
+  // The response that holds a job can be judged again, and a corrected `get` reads an acceptance again.
+  const isLast = next.kind === 'done' || next.kind === 'held' || code === 'accepted';
   const isConverted = !isReadAsIs(answer.body, type);
   return {
     contentType: type === 'application/json' ? null : type,

@@ -1,6 +1,6 @@
 /**
  * Asks the database which jobs a worker may start now; sql/claim/claim.sql makes the decision. One statement, and so one
- * round trip and one transaction.
+ * round trip and one transaction, unless a poll needs a new address.
  */
 import { v7 as newId } from 'uuid';
 import { withClient } from '../../../db/connections.ts';
@@ -9,6 +9,8 @@ import { fn } from '../../../db/functions.ts';
 import { queryAlone } from '../../../db/statements.ts';
 import { assignAccounts } from '../../decisions/credentials/claimed-account.ts';
 import type { ClaimedAccount, ClaimedJob } from '../../model/jobs/job.ts';
+import { parseStored } from '../definitions/stored-definitions.ts';
+import { renewAddress } from '../jobs/operation-addresses.ts';
 
 export interface ClaimRequest {
   readonly workerId: string;
@@ -163,7 +165,20 @@ export async function claimJobs(database: Database, request: ClaimRequest): Prom
   if (about === undefined) throw new Error('the claim returned no row about itself');
   const jobs = nestRiders(jobsOf(rows));
   for (const { name, accounts } of about.upstreams ?? []) if (accounts) assignAccounts(jobs, name, accounts);
+  await renewAddresses(database, jobs, about.upstreams ?? []);
   return { ...emptyClaim, ...about, jobs, prefetchId: jobs.some(({ prefetched }) => prefetched) ? claimId : null };
+}
+
+async function renewAddresses(
+  database: Database,
+  jobs: readonly ClaimedJob[],
+  stored: readonly StoredUpstream[],
+): Promise<void> {
+  for (const job of jobs) {
+    if (job.step !== 'poll' || !job.operation.isOutdated) continue;
+    const { definition } = stored.find(({ name }) => name === job.upstream)!;
+    await renewAddress(database, job, parseStored('upstreams', definition));
+  }
 }
 
 /** As `fn.new_claim` reads it. */

@@ -100,7 +100,7 @@ export async function findOrphanedJobs(database: Database, limit: number): Promi
             ${fn}.age_ms(r.failing_since, clock_timestamp()) as "failingAgeMs",
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
             r.its_step as step, j.asks_first and r.its_step <> 'call' as "asksFirst",
-            ${fn}.claimed_operation(j.operation, j.retried_at, clock_timestamp()) as operation,
+            ${fn}.claimed_operation(j, clock_timestamp()) as operation,
             j.path, j.body_is_text as "bodyIsText",
             case when u.definition ? 'lookups' then j.body end as body,
             exists (select 1 from sluice.claims_ahead a where a.id = r.claim_ahead) as "neverCalled",

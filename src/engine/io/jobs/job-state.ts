@@ -34,8 +34,8 @@ export const reasonOfRows = `
 
 /** Whether a retry of the job only polls its operation, by the same rows. */
 export const retryPollsOfRows = `
-  job.operation is not null and (done.state = 'cancelled' and done.replaced_by is null
-                                 or parked.state = 'held' and parked.reason <> 'upstream_changed') is true`;
+  case when job.operation is not null and (done.state = 'cancelled' and done.replaced_by is null or parked.state = 'held')
+       then (select ${fn}.retry_polls(x, parked.reason) from sluice.jobs x where x.id = job.id) else false end`;
 
 /** `outcome_unknown`, by the same rows. */
 export const outcomeUnknownOfRows =

@@ -17,7 +17,7 @@ import { refusalKindOf } from '../../decisions/targets/blame.ts';
 import { type Reaction, react } from '../../decisions/targets/controller.ts';
 import { slotsToOverrun } from '../../decisions/targets/quota.ts';
 import { parseState, writeChanges } from '../../decisions/targets/stored-state.ts';
-import { packBody } from './packed-body.ts';
+import { packBody } from '../jobs/packed-body.ts';
 
 export type { SettleRow };
 

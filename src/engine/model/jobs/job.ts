@@ -71,6 +71,10 @@ export interface NewOperation {
 }
 
 export interface Operation extends NewOperation {
+  /** The job's `base_url` is no longer the one that got the call. */
+  readonly hasMoved?: boolean;
+  /** No rule has both its conditions and its `get` any more. */
+  readonly isOutdated?: boolean;
   /** Since the API accepted the call, or since a person retried the job. */
   readonly ageMs: number;
   /** What the job's `failingAgeMs` is if the operation fails. */

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import { openDatabase } from '../../../../src/db/database.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
-import { packBody } from '../../../../src/engine/io/settle/packed-body.ts';
+import { packBody } from '../../../../src/engine/io/jobs/packed-body.ts';
 import { retryJobs } from '../../../../src/features/failures/retry-jobs.ts';
 import { readReceipts } from '../../../../src/features/receipts/queries.ts';
 import { retentionRound } from '../../../../src/features/retention/retention.ts';

@@ -27,7 +27,7 @@ export function openPoll(job: JobAt<'poll'>, upstream: Upstream): OpenStep {
     readEvents: (sent) => sent,
     async read(ended, context) {
       const { result, accept } = ended;
-      const ending = findEnding(operation, upstream, result);
+      const ending = findEnding(operation, upstream, result, accept);
       if (ending === null || result.kind !== 'answered') {
         const row = toRow(job, upstream, decidePoll(job, upstream, result, context), { ...ended, response: null });
         return forAllJobs(job, { ...row, excerpt: null });

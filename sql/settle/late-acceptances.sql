@@ -1,0 +1,71 @@
+-- A worker that has lost its lease may still report that the API has accepted its call. The job then follows that
+-- operation, unless it has ended or was sent again.
+
+-- A step of a settle, before the leases end. Returns the lanes that the settle must wake.
+create function fn.follow_late_acceptances(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns bigint[]
+language plpgsql as $$
+declare
+  o fn.outcome;
+  v_state text;
+  job fn.waiting_job;
+  lanes bigint[];
+begin
+  for o in
+    select x.* from unnest(p_outcomes) x
+      join sluice.attempts a on a.job_id = any (array[x.job_id]) and a.epoch = x.epoch and a.worker_id = p_worker
+     where x.operation is not null and a.outcome = 'unknown' and a.code is null and a.late_at is null
+       and a.accepted_status is null
+     order by x.job_id
+  loop
+    v_state := (fn.lock_job(o.job_id)).state;
+    continue when v_state in ('succeeded', 'failed', 'expired') or fn.erased_among(array[o.job_id]) is not null;
+    if v_state = 'running' then
+      perform from sluice.running_jobs r where r.job_id = o.job_id and fn.step_of_lease(r) in ('lookup', 'probe')
+          for update;
+      continue when not found;
+    end if;
+    continue when exists (select from sluice.attempts a where a.job_id = o.job_id and a.epoch > o.epoch);
+    perform fn.store_late_acceptance(o);
+    job := fn.take_for_poll(o.job_id, v_state);
+    continue when job.job_id is null;
+    job.eligible_at := p_now + o.delay_ms * interval '1 millisecond';
+    perform fn.park(array[job]);
+    if v_state = 'held' then perform fn.note_change('jobs_retried', array[o.job_id]); end if;
+    lanes := lanes || job.lane_id;
+  end loop;
+  return lanes;
+end $$;
+
+-- Puts the response into the attempt that was given up as unknown.
+create function fn.store_late_acceptance(o fn.outcome) returns void language plpgsql as $$
+begin
+  update sluice.attempts a
+     set code = o.code, status = o.status, rule = o.rule, excerpt = o.excerpt, truncated = coalesce(o.truncated, false),
+         sha256 = decode(o.sha256, 'hex'), content_type = o.content_type, headers = o.headers,
+         sent_at = a.started_at + o.sent_after_ms * interval '1 millisecond'
+   where a.job_id = o.job_id and a.epoch = o.epoch;
+  perform fn.adopt_operations(jsonb_build_object(o.job_id, o.operation));
+end $$;
+
+-- Takes a locked job out of its state, with the ledger of a job that follows. A running search loses its lease. A job
+-- that a person has cancelled or dismissed, or that is blocked, stays: it polls after a retry, or at its turn.
+create function fn.take_for_poll(p_job uuid, p_state text) returns fn.waiting_job language plpgsql as $$
+declare
+  job fn.waiting_job;
+begin
+  if p_state = 'running' then
+    job := fn.take_running(p_job);
+  elsif not exists (select from sluice.parked_jobs p
+                     where p.job_id = p_job and (p.state = 'ready' or p.dismissed_at is not null)) then
+    job := (fn.take_waiting(array[p_job]))[1];
+  end if;
+  if job.job_id is null then return null; end if;
+  -- The sweep has charged an attempt for the call.
+  job.attempts_used := greatest(0, job.attempts_used - 1);
+  job.outcome_unknown := true;
+  job.first_sent_at := coalesce(job.first_sent_at, fn.last_doubt_at(p_job));
+  job.reason := 'following';
+  job.expires_at := null;
+  job.failing_since := null;
+  return job;
+end $$;

@@ -1,0 +1,88 @@
+/**
+ * Derives the address of an operation again from the stored response that accepted its call, so that a corrected `get` repairs the
+ * job. If that response lacks the value, the last address stays.
+ */
+import type { Queryable } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { blot } from '../../decisions/credentials/redact-secrets.ts';
+import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
+import { newOperation } from '../../decisions/operations/accept.ts';
+import { type Caller, findAddress } from '../../decisions/operations/address.ts';
+import { followOf } from '../../decisions/operations/poll.ts';
+import { findFollowRule } from '../../decisions/outcome/rules.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { type JobAt, jobsOfCall, type NewOperation } from '../../model/jobs/job.ts';
+import { readDefinitions } from '../definitions/stored-definitions.ts';
+import { unpackBody } from './packed-body.ts';
+
+/** `fn.acceptance`. */
+interface Acceptance extends Caller {
+  readonly jobId: string;
+  readonly upstream: string;
+  readonly pack: string | null;
+  /** The index that the `follow` rule had then. */
+  readonly rule: number | null;
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly excerpt: string | null;
+  readonly packed: Buffer | null;
+}
+
+/** Gives a leased poll the address of the current `get`, and stores it for all jobs of the poll. Changes the job. */
+export async function renewAddress(database: Queryable, job: JobAt<'poll'>, upstream: Upstream): Promise<void> {
+  const { operation } = job;
+  const get = followOf(operation, upstream)?.get;
+  if (get === undefined || get === operation.get || operation.hasMoved) return;
+  const acceptance = await readAcceptance(database, job.jobId);
+  const path = acceptance && pathOf(get, await answerOf(acceptance), acceptance, upstream);
+  const renewed = { get, path: path ?? operation.path };
+  const jobs = jobsOfCall(job);
+  await database.query(`select ${fn}.renew_addresses($1::uuid[], $2::int[], $3::jsonb)`, [
+    jobs.map(({ jobId }) => jobId),
+    jobs.map(({ epoch }) => epoch),
+    JSON.stringify(renewed),
+  ]);
+  Object.assign(job, { operation: { ...operation, ...renewed } });
+}
+
+/** The operations that the current rules find for jobs whose accepted call has never had an allowed address. */
+export async function findLostOperations(
+  database: Queryable,
+  jobIds: readonly string[],
+): Promise<Map<string, NewOperation>> {
+  const [row] = await database.query<{ ids: string[] }>(`select ${fn}.without_address($1::uuid[]) as ids`, [jobIds]);
+  const found = new Map<string, NewOperation>();
+  const upstreams = new Map<string, Upstream | undefined>();
+  // One at a time, because each body can have megabytes.
+  for (const jobId of row!.ids) {
+    const acceptance = await readAcceptance(database, jobId);
+    if (acceptance === undefined) continue;
+    const { upstream: name, pack } = acceptance;
+    if (!upstreams.has(name)) upstreams.set(name, (await readDefinitions(database, 'upstreams', [name])).get(name));
+    const upstream = upstreams.get(name);
+    if (upstream === undefined) continue;
+    const answer = await answerOf(acceptance);
+    // The conditions of the rule may name a header that was not kept.
+    const rule = upstream.rules[findFollowRule(upstream.rules, answer, answer.status) ?? acceptance.rule ?? -1];
+    const path = rule?.follow && pathOf(rule.follow.get, answer, acceptance, upstream);
+    if (path) found.set(jobId, newOperation(path, rule, acceptance, upstream, pack));
+  }
+  return found;
+}
+
+async function readAcceptance(database: Queryable, jobId: string): Promise<Acceptance | undefined> {
+  const [row] = await database.query<Acceptance>(`select * from ${fn}.acceptance($1::uuid)`, [jobId]);
+  return row && { ...row, account: row.account ?? undefined };
+}
+
+type StoredAnswer = Pick<Acceptance, 'status' | 'headers'> & { readonly body: Buffer };
+
+async function answerOf({ status, headers, excerpt, packed }: Acceptance): Promise<StoredAnswer> {
+  return { status, headers, body: packed === null ? Buffer.from(excerpt ?? '') : await unpackBody(packed) };
+}
+
+/** undefined: the response gives no allowed address, or a secret was redacted from it. */
+function pathOf(get: string, answer: StoredAnswer, caller: Caller, upstream: Upstream): string | undefined {
+  const address = findAddress(get, answer, caller, upstreamOfAccount(upstream, caller.account));
+  return 'problem' in address || address.path.includes(blot) ? undefined : address.path;
+}

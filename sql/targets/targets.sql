@@ -293,14 +293,17 @@ begin
   end if;
   for x in
     select * from jsonb_to_recordset(p -> 'tokens')
-                  t (upstream text, partition_key text, version int, "isDropped" boolean, "isUnproven" boolean, "quietUntilMs" float8)
+                  t (upstream text, partition_key text, version int, "isDropped" boolean, "isUnproven" boolean, "quietUntilMs" float8,
+                     "isNew" boolean)
      order by t.upstream collate "C", t.partition_key collate "C"
   loop
     update sluice.tokens t
        set access_token = case when not x."isDropped" then t.access_token end, quiet_until = to_timestamp(x."quietUntilMs" / 1000),
            replaces_unproven = case when x."isDropped" and t.access_token is not null then t.trial_until is not null
                                     else t.replaces_unproven and x."isUnproven" end,
-           trial_until = case when x."isDropped" or t.access_token is null then 'infinity' when x."isUnproven" then t.trial_until end
+           trial_until = case when x."isDropped" or t.access_token is null then 'infinity'
+                              when x."isUnproven" and not x."isNew" then least(t.trial_until, p_now + fn.token_trial())
+                              when x."isUnproven" then t.trial_until end
      where t.upstream = x.upstream and t.partition_key = x.partition_key and t.version = x.version;
   end loop;
 end $$;

@@ -226,7 +226,7 @@ begin
     v_token.refresh_at := coalesce(v_began + (p_fields ->> 'refreshAfterMs')::float8 * interval '1 millisecond', 'infinity');
     v_token.usable_until := coalesce(v_began + (p_fields ->> 'usableForMs')::float8 * interval '1 millisecond', 'infinity');
     -- A token that waits longer for its first call may have expired, so it is replaced once more.
-    if v_token.trial_until = 'infinity' and not v_token.replaces_unproven then v_token.trial_until := v_now + interval '5 seconds'; end if;
+    if v_token.trial_until = 'infinity' and not v_token.replaces_unproven then v_token.trial_until := v_now + fn.token_trial(); end if;
     select 0, null, null, null, null into v_token.failures, v_token.error_code, v_token.status, v_token.error, v_token.retry_at;
   else
     select v_token.failures + 1, p_fields ->> 'status', p_fields ->> 'error', v_now + (p_fields ->> 'delayMs')::float8 * interval '1 millisecond'
@@ -245,3 +245,8 @@ begin
   perform fn.wake_token_lanes(v_token.upstream, v_token.partition_key);
   return false;
 end $$;
+
+-- For how long a token that may soon expire counts as new, so that its refusal blames the job.
+create function fn.token_trial() returns interval language sql immutable as $$
+  select interval '5 seconds'
+$$;

@@ -107,7 +107,10 @@ export function afterLookup(stop: Stop | null, token: Token | null, call: Call):
       ? { ...resumed(null, call, call.nowMs), suspects: [] }
       : stop;
   }
-  if (!isSuccess(call.row) || stop === null) return stop;
+  if (!isSuccess(call.row)) return stop;
+  // The token works, so a much later refusal may be its end.
+  if (token !== null && !hasOldCredentials(token, call)) token.isNew = false;
+  if (stop === null) return stop;
   if (isProbe(stop, call)) return resumed(stop, call, call.nowMs);
   const isOfQuestions = stop.state === 'resumed' && stop.suspects.length === 0;
   if (token === null || !isOfQuestions || call.admittedMs < stop.at || hasOldCredentials(token, call)) return stop;

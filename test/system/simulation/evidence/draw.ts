@@ -4,7 +4,6 @@
  */
 import { outboundKey } from '../../../../src/engine/decisions/requests/outbound-key.ts';
 import { Dice } from '../dice.ts';
-import { avoidKnownFaults } from './known-faults.ts';
 import type { Act, Api, Fault, Job, Packs, Scenario, Setting } from './scenario.ts';
 
 const questionReplies = [429, 401, 403, 404, 500, 503, 'reset', 'timeout', 'no connection', 'page'] as const;
@@ -30,7 +29,7 @@ export function drawEvidence(seed: number): Scenario {
     outboundKey({ tenant: tenants[shop]!, key: keyPrefix + job, keySource: 'given' });
   const delayS = (api.searchLagS ?? 0) + (api.lateS ?? 0);
   const provesAbsence = delayS === 0 && !has.follow;
-  return avoidKnownFaults({
+  return {
     seed,
     tenants,
     keyPrefix,
@@ -77,7 +76,7 @@ export function drawEvidence(seed: number): Scenario {
         ...dice.maybe(0.5, { frozenS: dice.pick([10, 15.1, 17, 90]) }),
       })),
     }),
-  });
+  };
 }
 
 type Has = Record<'lookups' | 'reconcile' | 'follow' | 'packs' | 'keys' | 'fifo', boolean>;

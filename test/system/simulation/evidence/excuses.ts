@@ -42,8 +42,9 @@ export function isAskedFor(run: Run, { job, call }: ApiRecord, second: Request):
   if (!isPacked(run, job) && second.atS < call.atS + (api.keyTtlS ?? 0)) return false;
   const provesNothing = ({ shows }: Request) =>
     shows === 'unclear' || (shows === 'nothing' && lookups!.absentAfterS === undefined);
-  // The search can begin at the very time of the retry.
-  return !hasLookup(run, job, atS) || searchesOf(run, job, atS - 0.001, second.atS).some(provesNothing);
+  // An edit or a search can follow at the very time of the retry.
+  const beforeS = atS - 0.001;
+  return !hasLookup(run, job, beforeS) || searchesOf(run, job, beforeS, second.atS).some(provesNothing);
 }
 
 /** Whether the API and the definition have left the job's effect open. */

@@ -1,7 +1,6 @@
 /** Compares what the users have read with the API's records and its log. */
 import { isPollOf, type Request } from './api.ts';
 import { isAskedFor, isHidden, mayNeedPerson } from './excuses.ts';
-import { isKnownFault } from './known-faults.ts';
 import {
   callsOf,
   deedsOf,
@@ -29,10 +28,7 @@ export function findComplaints(run: Run): string[] {
   if (run.error) return [run.error];
   const checks = [checkDoubles, checkSuccess, checkDoubt, checkEnd, checkOrder, checkPolls, checkErasure];
   const ofJobs = run.scenario.jobs.flatMap((_, job) =>
-    checks
-      .flatMap((check) => [...check(run, job)])
-      .filter((text) => !isKnownFault(run, job, text))
-      .map((text) => `job ${job} ${text}`),
+    checks.flatMap((check) => [...check(run, job)]).map((text) => `job ${job} ${text}`),
   );
   return [...new Set([...ofJobs, ...checkTraffic(run)])];
 }

@@ -106,7 +106,8 @@ begin
       from (select x.lane_id, array_agg(x.id) as jobs from job x group by x.lane_id offset 0) l
      where not fn.is_paused_or_stopped(l.lane_id)) into waiting;
   if waiting = '{}' then return waiting; end if;
-  update sluice.jobs j set asks_first = true, last_lookup_since = p_now
+  -- A job with a seal would be sent again with its pack.
+  update sluice.jobs j set asks_first = true, last_lookup_since = p_now, sealed_pack = null
    where j.id = any (waiting) and not fn.has_last_lookup(j);
   with job as materialized (
     select j.id, j.lane_id, j.rank, j.seq,

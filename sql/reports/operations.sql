@@ -42,7 +42,7 @@ begin
   if p_reason is distinct from 'operation_unknown' then return null; end if;
   select * into last from sluice.attempts a where a.job_id = p_job order by a.number desc limit 1;
   if p_operation is null then
-    return last.error || '. Correct follow.get, or a retry sends the call again, which can apply it twice';
+    return last.error || '. A retry sends the call again, which can apply it twice, unless you correct follow.get';
   end if;
   return concat('the API has accepted the call, but its result is unknown', ': ' || fn.question_message(last),
                 '. A retry polls again');

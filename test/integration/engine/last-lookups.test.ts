@@ -32,6 +32,15 @@ for (const [cause, undecided] of [
   ['cancelled', 'cancelled'],
   ['expired', 'held'],
 ]) {
+  t.test(`${cause}: the jobs of a sealed pack look for their records, and are not sent again`, async (t) => {
+    const lookups = [{ ...lookup, path: '/bulk/*', key: '/inputs/0/id', record_key: '/ref' }];
+    const { interrupt, repeat, states } = await setup(t, cause, { idempotency_header: 'Key', lookups });
+    await interrupt(...elements('ab'));
+    const requests = await repeat(3, ({ names }) => (names === 'a' ? listing('a') : listing()));
+    t.same(requests, ['GET /orders?ref=a', 'GET /orders?ref=b']);
+    t.same(await states(), { succeeded: 'a', [cause]: 'b' });
+  });
+
   t.test(`${cause}: a record decides, and an absence ends the job without a call`, async (t) => {
     const { interrupt, after, repeat, states, job, status, act } = await setup(t, cause);
     await interrupt(order('a'), order('b'), order('c', { max_attempts: 1 }));

@@ -38,7 +38,7 @@ t.test('failed, dismissed and expired jobs look first if they are in doubt, also
   t.same(await states(), { failed: 'abcd', expired: 'e' });
   await send(`/v1/jobs/${ids.get('b')}/dismiss`);
   for (const [name, id] of ids) await send(`/v1/jobs/${id}/retry`, { fresh_key: name === 'c' });
-  t.same(await after(0, findsAll), [...gets('abc'), 'POST /orders', ...gets('e')]);
+  t.same(await after(0, findsAll), [...gets('abce'), 'POST /orders']);
   t.same(await database.query('select job_id from sluice.repeated_jobs'), []);
 });
 

@@ -222,6 +222,7 @@ t.test('a list tells of each job what its own page does', async (t) => {
       body,
       bodyIsText,
       previousJobId: _p,
+      operationPath: _path,
       nextJobId: _n,
       bodyIsBase64,
       ...job

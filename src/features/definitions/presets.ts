@@ -4,6 +4,7 @@
  */
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { Credentials } from '../../engine/decisions/credentials/schema.ts';
 import type { rateLimitSchema, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
@@ -29,6 +30,7 @@ const burstShare = 0.1;
 
 type Limit = z.input<typeof rateLimitSchema>;
 type Rule = NonNullable<z.input<typeof upstreamSchema>['rules']>[number];
+type Conditions = Pick<Rule, 'status' | 'header' | 'body'>;
 
 const limitsSchema = z.record(z.string(), z.custom<Limit>());
 
@@ -52,8 +54,8 @@ const fileSchema = z.strictObject({
     .optional(),
   /** A cheap GET that the provider documents. `--unattended` makes it the `outage.probe_path` of these upstreams. */
   probe: z.strictObject({ path: z.string(), upstreams: z.array(z.string()), source: z.string() }).optional(),
-  /** The pattern of the `stop` rule for a banned account. More calls could count against an appeal, so `--unattended` adds no tries. */
-  ban: z.string().optional(),
+  /** The responses to a banned account. More calls could count against an appeal, so `--unattended` lets them wait for a person. */
+  bans: z.array(z.custom<Conditions>()).default([]),
   /** A configuration file. Its first upstream takes the ordinary calls. */
   definitions: z.strictObject({
     upstreams: z.record(z.string(), z.custom<z.input<typeof upstreamSchema> & { credentials?: Credentials }>()),
@@ -193,18 +195,16 @@ function bucketFor({ limit, by_partition, upstreams }: Limit): Limit {
 
 /** The preset with upstreams whose jobs outlast an outage without a person. */
 export function forUnattended(preset: Preset): Preset {
-  const { probe, ban, definitions } = preset;
+  const { probe, bans, definitions } = preset;
   const upstreams = Object.entries(definitions.upstreams).map(([name, upstream]) => {
     const retry = { ...upstream.retry, for_s: unattendedSeconds };
-    const rules = upstream.rules?.map((rule) =>
-      needsProbe(rule, ban) ? { ...rule, probe_s: stopProbeSeconds } : rule,
-    );
-    const patient = { ...upstream, retry, ...(rules && { rules }) };
+    const rules = unattendedRules(upstream.rules ?? [], bans);
+    const patient = { ...upstream, retry, ...(rules.length > 0 && { rules }) };
     if (!probe?.upstreams.includes(name)) return [name, patient];
     return [name, { ...patient, outage: { ...upstream.outage, probe_path: probe.path } }];
   });
   const sources = probe === undefined ? preset.sources : [...preset.sources, `${probe.source} (GET ${probe.path})`];
-  const exception = ban === undefined ? '' : `, except after "${ban}"`;
+  const exception = bans.length === 0 ? '' : `, except after ${bans.map(describeBan).join(' or ')}`;
   const caveats = [
     ...preset.caveats,
     `Unattended: a lane that a response has stopped tries again by itself${exception}.`,
@@ -212,9 +212,18 @@ export function forUnattended(preset: Preset): Preset {
   return { ...preset, caveats, sources, definitions: { ...definitions, upstreams: Object.fromEntries(upstreams) } };
 }
 
-function needsProbe({ then, probe_s, body, header }: Rule, ban: string | undefined): boolean {
-  const isBan = Object.values({ ...body, ...header }).some((pattern) => pattern === ban);
-  return then === 'stop' && probe_s === undefined && !isBan;
+/** The bans come first, because a broader rule may match them too. Every other stop ends by itself. */
+function unattendedRules(rules: readonly Rule[], bans: readonly Conditions[]): Rule[] {
+  const stops = bans.map((ban): Rule => ({ ...ban, then: 'stop' }));
+  const others = rules
+    .filter((rule) => !stops.some((stop) => isDeepStrictEqual(stop, rule)))
+    .map((rule) => (rule.then === 'stop' ? { ...rule, probe_s: rule.probe_s ?? stopProbeSeconds } : rule));
+  return [...stops, ...others];
+}
+
+function describeBan({ status, header, body }: Conditions): string {
+  const [value] = Object.values({ ...body, ...header });
+  return value === undefined ? `the status ${status}` : JSON.stringify(value);
 }
 
 function addToEach<T>(definitions: Record<string, T>, fields: NoInfer<Partial<T>>): Record<string, T> {

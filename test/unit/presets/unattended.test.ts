@@ -1,6 +1,9 @@
 /** What `sluice presets NAME --unattended` prints. */
 import t from 'tap';
 import { checkDefinitions } from '../../../src/engine/decisions/definitions/check-definitions.ts';
+import { withoutCredentials } from '../../../src/engine/decisions/definitions/given-credentials.ts';
+import { readAnswer } from '../../../src/engine/decisions/outcome/meaning.ts';
+import { upstreamSchema } from '../../../src/engine/model/definitions/definitions.ts';
 import {
   findPreset,
   forAccounts,
@@ -9,6 +12,7 @@ import {
   listPresets,
   type Preset,
 } from '../../../src/features/definitions/presets.ts';
+import { answerOf, presetCases } from '../../support/preset-cases.ts';
 
 t.test('every form of every preset is a valid file that tries for a day', async (t) => {
   const presets = listPresets().flatMap((each) => [
@@ -33,20 +37,27 @@ t.test('without the flag, no preset has either field, so 1.0.0 can read it', asy
 });
 
 t.test('a stop ends by itself, unless the provider has banned the account', async (t) => {
-  const manual = listPresets()
-    .map(forUnattended)
-    .flatMap(({ name, definitions }) =>
-      Object.values(definitions.upstreams)
-        .flatMap(({ rules = [] }) => rules)
-        .filter(({ then, probe_s }) => then === 'stop' && probe_s === undefined)
-        .map(({ body, header }) => `${name}: ${Object.values({ ...body, ...header })}`),
-    );
-  t.strictSame(manual, [
-    'anthropic: This organization has been disabled*',
-    'github: Sorry. Your account was suspended*',
-    'github: Sorry. Your account was suspended*',
-    'ses: AccountSuspendedException*',
-  ]);
+  const waiting = presetCases().filter((each) => {
+    const definition = forUnattended(findPreset(each.preset)!).definitions.upstreams[each.upstream]!;
+    const upstream = upstreamSchema.parse(withoutCredentials(definition));
+    const { meaning, rule } = readAnswer(answerOf(each), upstream, 0);
+    return meaning === 'stop' && rule !== null && upstream.rules[rule]!.probe_s === undefined;
+  });
+  t.strictSame(
+    waiting.map(({ preset, when }) => `${preset}: ${when}`),
+    [
+      'anthropic: a disabled organization',
+      'anthropic: an organization on hold',
+      'gemini: a suspended project',
+      'github: a suspended account',
+      'openai: a deactivated account',
+      'openai: terminated access',
+      'ses: a suspended account',
+      'shopify: an inactive shop',
+      'shopify: a locked shop',
+      'twilio: an account that is not active',
+    ],
+  );
 });
 
 t.test('only the flag adds a first wait, and a rule keeps its own', async (t) => {

@@ -1,18 +1,18 @@
-/** The rules of docs/reference/following.md, on responses that have the shapes which their providers document. */
+/** The rules of docs/reference/following-apis.md, on responses that have the shapes which their providers document. */
 import t from 'tap';
 import { decideAcceptance } from '../../../src/engine/decisions/operations/accept.ts';
 import { decidePackEnding } from '../../../src/engine/decisions/operations/ending.ts';
 import { findEnding } from '../../../src/engine/decisions/operations/poll.ts';
-import { readAnswer } from '../../../src/engine/decisions/outcome/meaning.ts';
+import { readAnswer, requestedDelayMs } from '../../../src/engine/decisions/outcome/meaning.ts';
 import { claimedJob, upstream } from '../../support/claimed-job.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
 import { response } from '../../support/packed-jobs.ts';
 
-const page = readDocument('docs/reference/following.md');
+const page = readDocument('docs/reference/following-apis.md');
 const context = { random01: 0, nowWallMs: 0 };
 
 function setup(provider, accepting) {
-  const definition = JSON.parse(fences(section(page, `### ${provider}`))[0].text);
+  const definition = JSON.parse(fences(section(page, `## ${provider}`))[0].text);
   const api = upstream({ ...definition, idempotency_header: null });
   const accept = (result) => decideAcceptance(claimedJob(), api, result, context);
   const { operation } = accept(accepting);
@@ -21,7 +21,7 @@ function setup(provider, accepting) {
     operation,
     address: definition.base_url + operation.path,
     call: (result) => (accept(result) ? 'follow' : readAnswer(result.answer, api, 0).meaning),
-    poll: (status, body) => findEnding(operation, api, response(status, body)),
+    poll: (status, body, headers = {}) => findEnding(operation, api, response(status, body, headers)),
   };
 }
 
@@ -34,9 +34,10 @@ t.test('Azure: the body at Azure-AsyncOperation decides, also if there is a Loca
     const { address, poll } = setup('Azure', response(accepting, '', { location, 'azure-asyncoperation': url }));
     t.equal(address, url);
     t.strictSame(
-      ['InProgress', 'Succeeded', 'Failed', 'Canceled'].map((status) => poll(200, { status })),
-      [null, 'success', 'fail', 'fail'],
+      ['InProgress', 'Succeeded', 'succeeded', 'Failed', 'Canceled'].map((status) => poll(200, { status })),
+      [null, 'success', 'success', 'fail', 'fail'],
     );
+    t.strictSame([poll(200, {}), poll(200, ''), poll(200, '{"status":'), poll(400, '')], [null, null, null, null]);
   }
 });
 
@@ -49,6 +50,46 @@ t.test('Azure: the status at Location decides', async (t) => {
     ['fail', 'fail', null, null, null, null],
   );
   t.equal(call(response(201, { name: 'store' }, { location })), 'success');
+});
+
+const resource = (provisioningState) => ({ name: 'store', properties: { provisioningState } });
+const noBody = { 'content-length': '0' };
+
+t.test('Azure: a 200 at Location succeeds only if its body reports no failure or progress', async (t) => {
+  const { poll } = setup('Azure', response(202, '', { location }));
+  for (const [state, ending] of Object.entries({
+    Succeeded: 'success',
+    Failed: 'fail',
+    Canceled: 'fail',
+    Deleting: null,
+  })) {
+    t.equal(poll(200, resource(state)), ending, state);
+    t.equal(poll(200, { status: state }), ending, state);
+  }
+  t.equal(poll(200, '', noBody), 'success');
+  t.equal(poll(202, '', noBody), null);
+  t.equal(poll(202, resource('Succeeded')), null);
+  t.equal(poll(200, { provisioningState: 'Failed' }), null);
+  t.equal(poll(200, { error: { code: 'Refused' } }), null);
+  t.equal(poll(200, '<html><title>Back soon</title></html>', { 'content-type': 'text/html' }), null);
+});
+
+t.test('Azure: without an address, unfinished work holds the job', async (t) => {
+  const { api, call } = setup('Azure', response(202, '', { location }));
+  for (const status of [200, 201]) {
+    t.strictSame(
+      ['Succeeded', 'Failed', 'Canceled', 'Creating', 'Migrating'].map((state) =>
+        call(response(status, resource(state))),
+      ),
+      ['success', 'fail', 'fail', 'hold', 'hold'],
+    );
+  }
+  t.equal(call(response(200, '{"properties":{"provisioningState":"Upd')), 'hold');
+  t.equal(call(response(201, '', noBody)), 'hold');
+  t.equal(call(response(200, '', noBody)), 'success');
+  for (const headers of [{}, { location: 'https://other.example/operations/7' }]) {
+    t.equal(decideAcceptance(claimedJob(), api, response(202, '', headers), context).next.kind, 'held');
+  }
 });
 
 t.test('Google: done and error decide, in a poll or in the first response', async (t) => {
@@ -71,13 +112,16 @@ t.test('Google: done and error decide, in a poll or in the first response', asyn
 t.test('Replicate: each final status ends the prediction', async (t) => {
   const get = 'https://api.replicate.com/v1/predictions/p7';
   const prediction = (status) => ({ id: 'p7', status, error: null, urls: { get, cancel: `${get}/cancel` } });
-  const { address, call, poll } = setup('Replicate', response(201, prediction('starting')));
+  const { api, address, call, poll } = setup('Replicate', response(201, prediction('starting')));
   t.equal(address, get);
   t.strictSame(
     ['starting', 'processing', 'succeeded', 'failed', 'canceled', 'aborted'].map((each) => poll(200, prediction(each))),
     [null, null, 'success', 'fail', 'fail', 'fail'],
   );
+  t.equal(poll(200, { ...prediction('succeeded'), data_removed: false }), 'success');
+  t.equal(poll(200, { ...prediction('succeeded'), data_removed: true }), 'hold');
   t.equal(call(response(200, { results: [prediction('failed')] })), 'success');
+  t.ok(api.timeout_ms > 60_000, 'a call with Prefer: wait ends in time');
 });
 
 t.test('Zendesk: each ticket gets the result with its index, and a failed operation holds its pack', async (t) => {
@@ -87,6 +131,8 @@ t.test('Zendesk: each ticket gets the result with its index, and a failed operat
   t.equal(address, url);
   t.strictSame([poll(200, report('queued')), poll(200, report('working'))], [null, null]);
   t.equal(call(response(201, { ticket: { id: 1 } })), 'success');
+  const full = readAnswer(response(429, { error: 'TooManyJobs' }).answer, api, 0);
+  t.strictSame([full.meaning, requestedDelayMs(full.retryAfter)], ['throttle', 10_000]);
 
   const members = [...'abc'].map((jobId) => claimedJob({ jobId, operation, calls: 1, body: '{"tickets":[{}]}' }));
   const pack = { entry: api.packs[0], members, riders: members.slice(1) };

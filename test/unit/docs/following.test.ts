@@ -1,4 +1,4 @@
-/** The rules of docs/reference/following-apis.md, on responses that have the shapes which their providers document. */
+/** The rules of docs/reference/following-apis.md and of the guide, on responses that have the shapes which their providers document. */
 import t from 'tap';
 import { decideAcceptance } from '../../../src/engine/decisions/operations/accept.ts';
 import { decidePackEnding } from '../../../src/engine/decisions/operations/ending.ts';
@@ -12,7 +12,10 @@ const page = readDocument('docs/reference/following-apis.md');
 const context = { random01: 0, nowWallMs: 0 };
 
 function setup(provider, accepting) {
-  const definition = JSON.parse(fences(section(page, `## ${provider}`))[0].text);
+  return setupWith(JSON.parse(fences(section(page, `## ${provider}`))[0].text), accepting);
+}
+
+function setupWith(definition, accepting) {
   const api = upstream({ ...definition, idempotency_header: null });
   const accept = (result) => decideAcceptance(claimedJob(), api, result, context);
   const { operation } = accept(accepting);
@@ -149,4 +152,21 @@ t.test('Zendesk: each ticket gets the result with its index, and a failed operat
   ];
   t.strictSame(statesAfter(report('completed', results)), ['succeeded', 'failed', 'held']);
   t.strictSame(statesAfter(report('failed')), ['held', 'held', 'held']);
+});
+
+t.test('Meilisearch: a fault of the server is tried again, and a bad document fails', async (t) => {
+  const guide = readDocument('docs/guides/following.md');
+  const quoted = (heading) => JSON.parse(section(guide, heading).match(/(?:-d|--rule) '(.*?)'/s)[1]);
+  const declared = quoted('## Declare the rule');
+  const accepting = response(202, { taskUid: 7 });
+  for (const rules of [declared.rules, [quoted('## Send a table')]]) {
+    const { poll } = setupWith({ ...declared, rules }, accepting);
+    t.strictSame(
+      ['system', 'internal', 'invalid_request'].map((type) => poll(200, { status: 'failed', error: { type } })),
+      ['retry', 'retry', 'fail'],
+    );
+  }
+  const { call } = setupWith(declared, accepting);
+  t.equal(call(response(422, { code: 'no_space_left_on_device', type: 'system' })), 'unavailable');
+  t.equal(call(response(400, { code: 'malformed_payload', type: 'invalid_request' })), 'fail');
 });

@@ -16,6 +16,21 @@ begin
      where (select j.operation from sluice.jobs j where j.id = d.job_id) is not null) x);
 end $$;
 
+-- A poll of the batch whose status hints at a wrong address, among its first jobs that follow. null: there is none.
+create function fn.refused_poll(p_batch uuid) returns json language plpgsql stable set sluice.plan = 'lookups' as $$
+declare
+  k_max_read constant int := 20;
+begin
+  return (
+    select json_build_object('jobId', j.id, 'status', q.status)
+      from (select x.id from sluice.jobs x
+             where x.batch_id = p_batch and case when x.operation is not null then fn.is_following(x.id) end
+             limit k_max_read) j
+     cross join lateral (select * from sluice.reconciliations x where x.job_id = j.id order by x.epoch desc limit 1) q
+     where q.verdict = 'unclear' and q.status in (400, 404, 405, 410, 422)
+     limit 1);
+end $$;
+
 create function fn.has_follow_rules() returns boolean language sql stable as $$
   select exists (select from sluice.upstreams u where u.definition -> 'rules' @> '[{"then": "follow"}]')
 $$;
@@ -42,7 +57,8 @@ begin
   if p_reason is distinct from 'operation_unknown' then return null; end if;
   select * into last from sluice.attempts a where a.job_id = p_job order by a.number desc limit 1;
   if p_operation is null then
-    return last.error || '. A retry sends the call again, which can apply it twice, unless you correct follow.get';
+    return last.error || '. A retry sends the call again, which can apply it twice, '
+        || 'unless the job has retry_polls after you have corrected follow.get';
   end if;
   return concat('the API has accepted the call, but its result is unknown', ': ' || fn.question_message(last),
                 '. A retry polls again');

@@ -48,6 +48,12 @@ export function adviceFor(batch: BatchProgress): string | undefined {
       `A cancel or a replacement has ended ${numberOfJobs(cancelledOrReplaced)} without a success. Poll the batch of each replacing item too.`,
     );
   }
+  if (batch.refusedPoll) {
+    const { jobId, status } = batch.refusedPoll;
+    sentences.push(
+      `The poll of an operation has got a ${status}. If operation_path in GET /v1/jobs/${jobId} is wrong, correct follow.get, and the next polls use it.`,
+    );
+  }
   if (suspects > 0) {
     sentences.push(
       `The API gave a 2xx that reads like an error to ${numberOfJobs(suspects)}. See "suspects" in GET ${path}/failures.`,

@@ -115,3 +115,13 @@ export async function areJobsStuck(database: Database, batchId: string, waiting:
   );
   return row!.isStuck;
 }
+
+export interface RefusedPoll {
+  readonly jobId: string;
+  readonly status: number;
+}
+
+export async function findRefusedPoll(database: Database, batchId: string): Promise<RefusedPoll | null> {
+  const [row] = await database.query<{ poll: RefusedPoll | null }>(`select ${fn}.refused_poll($1) as poll`, [batchId]);
+  return row!.poll;
+}

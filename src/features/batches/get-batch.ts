@@ -24,7 +24,9 @@ import {
   countRepeatedJobs,
   countSupersededJobs,
   countUnreplacedFailures,
+  findRefusedPoll,
   noFailures,
+  type RefusedPoll,
 } from './count-batch-jobs.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
@@ -50,6 +52,8 @@ export interface BatchProgress extends CountedBatch {
   readonly superseded: number;
   /** Jobs that wait for an operation of the API. */
   readonly following: number;
+  /** The last poll of such a job, if the API has refused it. */
+  readonly refusedPoll?: RefusedPoll | null;
   /** When the batch is expected to end; null: it has ended, or the time is unknown. */
   readonly eta: Eta | null;
 }
@@ -87,6 +91,7 @@ export async function getBatch(
     obstacles,
     heldBy,
     following,
+    refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
     callbacks: await readCallbacks(database, tenant, batch.batchId),
     repeated: await countRepeatedJobs(database, batchId),
     superseded: jobs.cancelled === 0 ? 0 : Math.min(jobs.cancelled, await countSupersededJobs(database, batchId)),

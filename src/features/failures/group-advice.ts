@@ -21,6 +21,8 @@ function whatToDo({ state, reason, status, isOvertaken, retryPolls, operationEnd
       return `The API has accepted these calls. ${retryOne} polls for a result again, and repeats no call.`;
     if (reason === 'missing_secret' || reason === 'unknown_account')
       return `Sluice lacks a secret or an account for these calls. Add it, then ${retryOne}. If a job has earlier attempts, first look for its record at the API.`;
+    if (reason === 'upstream_changed')
+      return `If base_url was changed by mistake, change it back first. A retry then polls the calls that the API has accepted. Any other call may have taken effect, so decide each job by itself. ${decideHeldJob}`;
     const call = reason === 'replaced_outcome_unknown' ? 'The call that such a job replaces' : 'The call of such a job';
     return `${call} may have taken effect, so decide each job by itself. ${decideHeldJob}`;
   }

@@ -18,6 +18,8 @@ interface Doubt
   extends Pick<ClaimedJob, 'jobId' | 'upstream' | 'method' | 'supersede' | 'maxAttempts' | 'firstSentAgeMs'> {
   /** Sluice or a rule has refused to repeat the call. */
   readonly wasHeld: boolean;
+  /** The API has surely begun the work, so no setting for lost responses applies. */
+  readonly wasAccepted: boolean;
   /** The API does not know the key of the retry: the job replaces another, or its address or header has changed. */
   readonly hasOtherKey: boolean;
   /** null: no call in doubt was a pack. */
@@ -30,6 +32,7 @@ const doubtsText = `
   select job.id as "jobId", job.upstream, job.method, job.supersede, job.max_attempts as "maxAttempts",
          ${fn}.age_ms(call.first_at, ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
          (parked.reason in ('outcome_unknown', 'operation_unknown') or call.is_held) is true as "wasHeld",
+         job.operation is not null or call.is_accepted is true as "wasAccepted",
          own.replaces or ${fn}.has_moved(job.upstream, job.lane_id, call.first_at) as "hasOtherKey",
          call.is_repeatable as "isPackRepeatable",
          case when not own.replaces and ${ownDoubtOfRows} = 'error' then call.statuses end as statuses
@@ -38,6 +41,7 @@ const doubtsText = `
    cross join lateral (
      select coalesce(min(a.started_at), done.first_sent_at, parked.first_sent_at) as first_at,
             array_agg(a.status) as statuses, bool_or(a.outcome = 'unknown' and a.rule is not null) as is_held,
+            bool_or(a.code = 'accepted') as is_accepted,
             bool_and((select p.is_repeatable from sluice.packs p where p.id = a.pack_id)) as is_repeatable
        from ${fn}.undecided_calls(job.id) a) call
    where ${inDoubtOfRows} and not (${retryPollsOfRows})`;
@@ -63,7 +67,7 @@ export async function findUnsafeRepeats(
 
 function isUnsafe(doubt: Doubt, upstream: Upstream, freshKey: boolean): boolean {
   // Only a retry of the whole pack can keep its key.
-  if (doubt.wasHeld || doubt.isPackRepeatable === false) return true;
+  if (doubt.wasHeld || doubt.wasAccepted || doubt.isPackRepeatable === false) return true;
   // The definition declares these calls safe to repeat. If the API has keys, that may rest on the same key.
   const isDeclared = doubt.statuses?.every((status) => upstream.retry_statuses?.includes(status)) === true;
   if (isDeclared && upstream.idempotency_header === null) return false;

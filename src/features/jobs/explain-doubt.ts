@@ -83,9 +83,9 @@ export function heldAdvice(reason: string | null, doubt: Doubt | null = null): s
 function operationAdvice(doubt: Doubt | null): string {
   const accepted = 'a person decides: the API has accepted the call, but';
   if (doubt?.search !== 'poll') {
-    return `${accepted} has named no operation that Sluice may poll. A retry sends the call again, which can apply it twice, unless you correct follow.get first. Look in the API's records first, and put a receipt if the work is done`;
+    return `${accepted} has named no operation that Sluice may poll. A retry sends the call again, which can apply it twice. If follow.get is wrong, correct it: the job then has retry_polls, unless its accepting response is no longer stored. Otherwise, look in the API's records first, and put a receipt if the work is done`;
   }
-  return `${accepted} its result is unknown${doubt.seen === null ? '' : `: ${doubt.seen}`}. A retry polls again with the current rules, and does not repeat the call. If the API has forgotten the operation, look in its records. Then put a receipt, or cancel the job and submit the call under a new key`;
+  return `${accepted} its result is unknown${doubt.seen === null ? '' : `: ${doubt.seen}`}. A retry polls again with the current rules, and does not repeat the call. If operation_path of the job is wrong, correct follow.get first. If the API has forgotten the operation, look in its records. Then put a receipt, or cancel the job and submit the call under a new key`;
 }
 
 function aboutLookups({ method, seen, hasLookup, mayLookUp, operationEnded }: Doubt): string[] {

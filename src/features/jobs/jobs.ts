@@ -1,8 +1,10 @@
 /** One job with all its details, as a client may see it. The values of its own headers are masked, except harmless ones. */
+
 import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { readStored } from '../../engine/io/definitions/stored-definitions.ts';
+import { hasLostOperation } from '../../engine/io/jobs/operation-addresses.ts';
 import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type Overtaking, withOvertaking } from './overtaken.ts';
@@ -50,6 +52,7 @@ export async function getJob(
   const [marked] = await withOvertaking(database, [job]);
   return {
     ...marked!,
+    retryPolls: job.retryPolls || (await hasLostOperation(database, jobId, job)),
     headers: job.headers === null ? {} : masked(JSON.parse(job.headers) as Record<string, string>),
     maxAttempts: job.maxAttempts ?? upstream?.definition.retry.max_attempts ?? null,
     attempts,

@@ -21,6 +21,7 @@ import {
   type StoredState,
   stateOfRows,
 } from '../../engine/io/jobs/job-state.ts';
+import { hasLostOperation } from '../../engine/io/jobs/operation-addresses.ts';
 import { readLaneObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { type WindowSize, windowSizeJson } from '../../engine/io/windows/account-sizes.ts';
 import { windowStateJson } from '../../engine/io/windows/read-rate-windows.ts';
@@ -39,9 +40,11 @@ export async function readWait(
     if (position === null) return null;
     // A replacement can look for a record before its first call.
     const mayBeInDoubt = upstream !== undefined && position.state !== 'succeeded';
+    const repaired = (await hasLostOperation(client, jobId, position)) && ({ question: 'poll', seen: null } as const);
+    const sent = mayBeInDoubt ? { ...(await readSentJob(client, jobId)), ...repaired } : null;
     return {
       ...position,
-      doubt: mayBeInDoubt ? findDoubt(await readSentJob(client, jobId), position.reason, upstream) : null,
+      doubt: sent && findDoubt(sent, position.reason, upstream!),
       obstacles: (await readLaneObstacles(client, [position.laneId], { jobId, tenant })).obstacles,
       ahead: await readAhead(client, position),
       fifo: queue?.ordering === 'fifo' ? await readOrder(client, jobId, position) : null,

@@ -33,6 +33,23 @@ for (const [name, fields] of Object.entries({
   });
 }
 
+t.test('a redrive counts an accepted call that it would repeat, although on_unknown says resend', async (t) => {
+  const store = await useOperations(t, { on_unknown: 'resend' });
+  await store.begin(document('a'));
+  await store.define({ base_url: 'https://other.example.test' });
+  t.equal((await redrive(store, { dry_run: true })).in_doubt, 1);
+});
+
+t.test('the advice of a batch names a poll that gets a 404', async (t) => {
+  const { begin, after, job, get } = await useOperations(t);
+  await begin(document('a'));
+  const advice = async () => (await get(`/v1/batches/${(await job('a')).batch_id}`)).body.advice;
+  await after(2, task('busy'));
+  t.equal(await advice(), undefined);
+  await after(2, response(404));
+  t.match(await advice(), /got a 404.*correct follow\.get/);
+});
+
 t.test('after base_url was changed and changed back, a redrive polls', async (t) => {
   const store = await useOperations(t);
   await store.begin(document('a'));
@@ -68,7 +85,10 @@ for (const get of ['/tasks/{/missing}', '{/self}']) {
     t.same(await store.states(), { held: 'ab' });
     if (get === '{/self}') t.match((await store.job('a')).attempts[0].error, /: https:\/\/other\.example\.test\/7$/);
     t.equal((await redrive(store, { dry_run: true })).in_doubt, 2);
+    t.equal((await store.job('a')).retry_polls, undefined);
     await store.define(following());
+    t.equal((await store.job('a')).retry_polls, true);
+    t.match((await store.job('a', '/explain')).waiting_on[0].detail, /does not repeat the call/);
     t.equal((await redrive(store)).in_doubt, undefined);
     t.same(await pathsAfter(store, 0), ['/tasks/7']);
     t.same(await store.states(), { succeeded: 'ab' });

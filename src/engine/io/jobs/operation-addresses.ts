@@ -70,6 +70,16 @@ export async function findLostOperations(
   return found;
 }
 
+/** Whether the retry of such a job would find its operation now. */
+export async function hasLostOperation(
+  database: Queryable,
+  jobId: string,
+  { reason }: { readonly reason: string | null },
+): Promise<boolean> {
+  const mayLackAddress = reason === 'operation_unknown' || reason === 'cancelled';
+  return mayLackAddress && (await findLostOperations(database, [jobId])).size > 0;
+}
+
 async function readAcceptance(database: Queryable, jobId: string): Promise<Acceptance | undefined> {
   const [row] = await database.query<Acceptance>(`select * from ${fn}.acceptance($1::uuid)`, [jobId]);
   return row && { ...row, account: row.account ?? undefined };

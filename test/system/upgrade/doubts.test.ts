@@ -3,7 +3,7 @@
  *
  * Each case has its own API, upstream and batch, and two jobs. The API stores the first call of `applied`, and loses the first
  * call of `missed`. It keeps every request waiting until the case answers it or opens the API. So a case can stop a job at any
- * step. Each version has a replica without a worker, and the test starts and ends the workers, so it decides which version acts.
+ * step. If a case answers 202, the API stores both calls, and has a finished task for each. Each version has a replica without a worker, and the test starts and ends the workers, so it decides which version acts.
  */
 import type { ServerResponse } from 'node:http';
 import t, { type Test } from 'tap';
@@ -34,11 +34,15 @@ const proving = { lookups: [{ ...search, absent_after_s: 0 }] };
 const onlyFinding = { lookups: [search] };
 const packs = [{ method: 'POST', path: '/orders', items: '/orders', max_items: 2, unlisted: 'success' }];
 
+const follow = { get: '/tasks/{/ref}', every_s: 1, rules: [{ body: { '/status': 'done' }, then: 'success' }] };
+const following = (more: object = {}) => ({ rules: [{ status: 202, then: 'follow', follow: { ...follow, ...more } }] });
+
 /** For each job: its state, whether it is in doubt, and the number of its records. */
 type Ending = Record<(typeof references)[number], string>;
 const bothOnce: Ending = { applied: 'succeeded 1', missed: 'succeeded 1' };
 const bothHeld: Ending = { applied: 'held in doubt 1', missed: 'held in doubt 0' };
 const bothCancelled: Ending = { applied: 'cancelled in doubt 1', missed: 'cancelled in doubt 0' };
+const bothAcceptedBut = (state: string): Ending => ({ applied: `${state} in doubt 1`, missed: `${state} in doubt 1` });
 const found = (missed: string): Ending => ({ applied: 'succeeded 1', missed: `${missed} 0` });
 
 t.test('jobs in doubt end rightly across an upgrade from 1.2.0', needsCommit(release), async (t) => {
@@ -48,6 +52,8 @@ t.test('jobs in doubt end rightly across an upgrade from 1.2.0', needsCommit(rel
   await t.test('each version sweeps the leases of the other', (t) => sweepEachOther(t, fleet));
   await t.test('1.2.0 claims the jobs that this version has left waiting', (t) => leaveLookupsToOld(t, fleet));
   await t.test('this version retries beside a worker of 1.2.0', (t) => retryBesideOld(t, fleet));
+  await t.test('this version follows the operations of 1.2.0', (t) => followOperationsOfOld(t, fleet));
+  await t.test('1.2.0 follows the operations of this version', (t) => leaveOperationsToOld(t, fleet));
   await t.test('a worker of 1.2.0 keeps new features back', (t) => keepFeaturesBack(t, fleet));
   await fleet.finish();
 });
@@ -164,6 +170,67 @@ async function retryBesideOld(t: Test, fleet: Fleet): Promise<void> {
   await repeated.ends(doubled);
 }
 
+async function followOperationsOfOld(t: Test, fleet: Fleet): Promise<void> {
+  const { old, now } = fleet.apis;
+  const start = (name: string, definition: object = following()) => fleet.startCase(t, `old-${name}`, definition);
+  const [waiting, pack, wrongGet, slash, header, noAddress, cancelled, retriedAtOld] = await Promise.all([
+    start('waiting'),
+    start('pack', { ...following(), packs }),
+    start('wrong-get', following({ get: '/wrong/{/ref}' })),
+    start('slash'),
+    start('header', following({ every_s: 3600 })),
+    start('no-address', following({ get: '/tasks/{/missing}' })),
+    start('cancelled', following({ every_s: 3600 })),
+    start('slash-retried-at-old'),
+  ]);
+  // The first poll of 1.2.0 then holds these jobs.
+  for (const each of [slash, retriedAtOld]) await each.addSlash(following());
+  await Promise.all([slash, header, noAddress, cancelled, retriedAtOld].map((each) => each.answer(202)));
+  await header.define({ ...following(), idempotency_header: 'Key' }, old);
+  await old.cancelJobs({ upstream: cancelled.name });
+  for (const each of [slash, header, noAddress, retriedAtOld]) await each.ends(bothAcceptedBut('held'));
+  await cancelled.ends(bothAcceptedBut('cancelled'));
+  // The guide to upgrades names this double.
+  await retriedAtOld.retry(old);
+  await retriedAtOld.ends({ applied: 'succeeded 2', missed: 'succeeded 2' });
+
+  await fleet.stopWorker(() => Promise.all([waiting, pack, wrongGet].map((each) => each.answer(202))));
+  for (const each of [wrongGet, noAddress]) await each.define(following());
+  for (const each of [slash, header, noAddress, cancelled]) await each.retry(now);
+  await fleet.addWorker('now');
+  for (const each of [waiting, pack, wrongGet, slash, header, noAddress, cancelled]) await each.ends(bothOnce);
+}
+
+async function leaveOperationsToOld(t: Test, fleet: Fleet): Promise<void> {
+  const { old, now } = fleet.apis;
+  const start = (name: string, definition: object = following()) => fleet.startCase(t, `now-${name}`, definition);
+  const [waiting, pack, corrected, noAddress, header, slash] = await Promise.all([
+    start('waiting'),
+    start('pack', { ...following(), packs }),
+    start('corrected', following({ get: '/wrong/{/ref}' })),
+    start('no-address', following({ get: '/tasks/{/missing}' })),
+    start('header'),
+    start('slash'),
+  ]);
+  await Promise.all([corrected, noAddress].map((each) => each.define(following())));
+  await noAddress.answer(202);
+  await corrected.answerAndAwaitSearches(202);
+  await fleet.stopWorker(() =>
+    Promise.all([corrected.answer(200), ...[waiting, pack, header, slash].map((each) => each.answer(202))]),
+  );
+  await noAddress.retry(now);
+  await header.define({ ...following(), idempotency_header: 'Key' });
+  await slash.addSlash(following());
+  const cases = [waiting, pack, corrected, noAddress, header];
+  for (const each of cases) await each.showAt(old);
+  await fleet.addWorker('old');
+  for (const each of cases) await each.ends(bothOnce);
+  await slash.ends(bothAcceptedBut('held'));
+
+  const rules = [...follow.rules, { body: { '/status': 'lost' }, then: 'retry' }];
+  await t.rejects(waiting.define(following({ rules })), { status: 409 }, 'the ending retry is refused');
+}
+
 async function keepFeaturesBack(t: Test, fleet: Fleet): Promise<void> {
   const { now } = fleet.apis;
   const replaced = await fleet.startCase(t, 'replaced', {});
@@ -259,7 +326,7 @@ async function startCase(t: Test, stage: Stage, apis: Apis, name: string, defini
   const newest = () => apis.now ?? apis.old;
   const api = await startOrdersApi(t);
   const common = { idempotency_header: null, outage: null, timeout_ms: 120_000, retry: { base_ms: 1, cap_ms: 10 } };
-  const define = (more: object) => newest().putUpstream(name, api.url, { ...common, ...more });
+  const define = (more: object, at = newest()) => at.putUpstream(name, api.url, { ...common, ...more });
   await define(definition);
   const items = references.map((ref) => ({
     idempotency_key: `${name}-${ref}`,
@@ -294,6 +361,7 @@ async function startCase(t: Test, stage: Stage, apis: Apis, name: string, defini
     name,
     batchId: batch.batch_id,
     define,
+    addSlash: (more: object) => newest().putUpstream(name, `${api.url}/`, { ...common, ...more }),
     answer,
     async answerAndAwaitSearches(status: number) {
       await answer(status);
@@ -363,7 +431,7 @@ async function startCase(t: Test, stage: Stage, apis: Apis, name: string, defini
   };
 }
 
-/** `POST /orders` creates records, and `GET /orders?ref=` finds them. */
+/** `POST /orders` creates records, and `GET /orders?ref=` finds them. `GET /tasks/REF` shows the task of a call. */
 async function startOrdersApi(t: Test) {
   const records: { ref: string }[] = [];
   const called = new Set<string>();
@@ -372,12 +440,16 @@ async function startOrdersApi(t: Test) {
   let isOpen = false;
   const api = await startRecordingApi(t, (response, { method, url, body }) => {
     const isCreate = method === 'POST';
-    const refs: string[] = isCreate ? JSON.parse(body).orders.map(({ ref }) => ref) : [url.split('=')[1]];
+    const refs: string[] = isCreate ? JSON.parse(body).orders.map(({ ref }) => ref) : [url.split(/[=/]/).at(-1)];
     for (const ref of isCreate ? refs : []) {
       if (ref !== 'missed' || called.has(ref)) records.push({ ref });
       called.add(ref);
     }
-    const respond = () => (isCreate ? sendJson(response, 201, {}) : sendJson(response, 200, recordsOf(refs[0]!)));
+    const respond = () => {
+      if (isCreate) return sendJson(response, 201, {});
+      if (url.startsWith('/orders')) return sendJson(response, 200, recordsOf(refs[0]!));
+      return url.startsWith('/tasks/') ? sendJson(response, 200, { status: 'done' }) : sendJson(response, 404, {});
+    };
     if (isOpen) respond();
     else waiting.push({ method, refs, response, respond });
   });
@@ -389,7 +461,10 @@ async function startOrdersApi(t: Test) {
     waitingFor: (method: string) => waiting.filter((each) => each.method === method).flatMap(({ refs }) => refs),
     /** Each response also names the first reference of its request. */
     answer(status: number, body: object) {
-      for (const { response, refs } of takeWaiting()) sendJson(response, status, { ref: refs[0], ...body });
+      for (const { response, refs } of takeWaiting()) {
+        if (status === 202 && refs.includes('missed')) records.push({ ref: 'missed' });
+        sendJson(response, status, { ref: refs[0], ...body });
+      }
     },
     /** From now on, the API works. */
     open() {

@@ -125,7 +125,7 @@ declare
 begin
   with job as materialized (
     select j.id, (p_is_repeatable or j.supersede) is true as is_repeatable, j.key_age_from > last.at as is_released,
-           fn.has_lookup(j, j.lane_id, last.at) as looks
+           fn.has_lookup(j, last.at) as looks
       from sluice.jobs j
      cross join lateral (select max(a.started_at) as at from sluice.attempts a
                           where a.job_id = j.id and fn.may_be_handled(a)) last

@@ -15,16 +15,14 @@ begin
        and (a.target_changed_at > p_since or a.base_url is null and u.target_changed_at > p_since));
 end $$;
 
--- Whether a lane's calls go to another base_url now than at this time. If that is not known, they do.
-create function fn.has_other_address(p_upstream text, p_lane bigint, p_since timestamptz) returns boolean
-language plpgsql stable as $$
+-- Whether a job's calls go to another base_url now than at this time. If that is not known, they do. The lane of an
+-- ended job may be gone.
+create function fn.has_other_address(j sluice.jobs, p_since timestamptz) returns boolean language plpgsql stable as $$
 begin
   return exists (
     select from sluice.upstreams u
-      left join lateral (
-        select x.* from fn.lanes_by_id(array[p_lane]) l, fn.account(p_upstream, nullif(l.partition_key, '')) x
-      ) a on true
-     where u.name = p_upstream
+      left join lateral fn.account(j.upstream, nullif(j.partition_key, '')) a on true
+     where u.name = j.upstream collate "C"
        and (fn.has_left(a.former_addresses, a.target_changed_at, p_since)
             or a.base_url is null
                and fn.has_left(u.former_addresses, u.target_changed_at, greatest(p_since, a.target_changed_at))));

@@ -99,7 +99,7 @@ begin
        when exists (select from fn.older_workers(k_after_1_2)) and not fn.is_cancelled_with_batch(y.j) then false
        when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_longest
        else ((y.j).asks_first or fn.own_doubt(u.id, s.outcome_unknown) = 'unknown')
-            and fn.has_lookup(y.j, (y.j).lane_id, s.first_sent_at)
+            and fn.has_lookup(y.j, s.first_sent_at)
      end)
   select array(
     select unnest(l.jobs)
@@ -116,7 +116,7 @@ begin
   parked as (
     update sluice.parked_jobs p set expires_at = x.check_at from job x where p.job_id = any (array[x.id]))
   -- The mark of its lane may have passed the expired job (sql/claim/spans.sql).
-  update sluice.ready_jobs r set expires_at = x.check_at, written_by = default
+  update sluice.ready_jobs r set expires_at = x.check_at, question_rank = r.rank, written_by = default
     from job x where r.lane_id = any (array[x.lane_id]) and r.rank = x.rank and r.seq = x.seq;
   return waiting;
 end $$;

@@ -65,7 +65,8 @@ begin
   update sluice.jobs j set operation = j.operation || p_renewed where j.id = any (leased);
 end $$;
 
--- The jobs whose last call was accepted at their present base_url, but which have no operation.
+-- The jobs whose last call was accepted at their present base_url, but which have no operation. The retry of a
+-- failed job makes its call.
 create function fn.without_address(p_jobs uuid[]) returns uuid[] language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin
@@ -73,7 +74,9 @@ begin
     select j.id from sluice.jobs j
      cross join lateral (select * from sluice.attempts x where x.job_id = j.id order by x.number desc limit 1) a
      where j.id = any (p_jobs) and j.operation is null
-       and case when a.code = 'accepted' then not fn.has_other_address(j.upstream, j.lane_id, a.started_at) end);
+       and case when a.code = 'accepted'
+                then not fn.has_other_address(j, a.started_at)
+                     and (select d.state from sluice.done_jobs d where d.job_id = j.id) is distinct from 'failed' end);
 end $$;
 
 -- Gives waiting or ended jobs the operations that their last calls have begun. p_operations: `NewOperation` by job.

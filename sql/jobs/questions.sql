@@ -57,19 +57,17 @@ begin
 end $$;
 
 -- Whether a lookup may find the record of a job. A job of a sealed pack is repeated under the key of that pack instead.
-create function fn.may_look_up(j sluice.jobs, p_lane bigint, p_first_sent timestamptz) returns boolean
-language sql stable as $$
-  select j.sealed_pack is null and fn.has_lookup(j, p_lane, p_first_sent)
+create function fn.may_look_up(j sluice.jobs, p_first_sent timestamptz) returns boolean language sql stable as $$
+  select j.sealed_pack is null and fn.has_lookup(j, p_first_sent)
 $$;
 
 -- Whether an entry of `lookups` has the method and the path of a sent job. Only the address that got the call is asked.
-create function fn.has_lookup(j sluice.jobs, p_lane bigint, p_first_sent timestamptz) returns boolean
-language plpgsql stable as $$
+create function fn.has_lookup(j sluice.jobs, p_first_sent timestamptz) returns boolean language plpgsql stable as $$
 declare
   v_lookups jsonb := (select u.definition -> 'lookups' from sluice.upstreams u where u.name = j.upstream collate "C");
 begin
   if p_first_sent is null or fn.pack_entry_of(j, v_lookups) is null then return false; end if;
-  return not fn.has_other_address(j.upstream, p_lane, coalesce(
+  return not fn.has_other_address(j, coalesce(
     (select max(a.started_at) from sluice.attempts a where a.job_id = j.id), p_first_sent));
 end $$;
 

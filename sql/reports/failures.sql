@@ -117,10 +117,8 @@ begin
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u
              where u.name = j.upstream collate "C" and j.max_attempts is null
                and (u.definition #>> '{retry,max_attempts}' is distinct from '1' or a.effect = 'none')),
-           g.is_overtaken,
-           f.reason in ('operation_unknown', 'upstream_changed')
-             and (select fn.retry_polls(x, f.reason) from sluice.jobs x where x.id = j.id),
-           a.accepted_status is not null
+           -- A group with the reason `upstream_changed` mixes jobs with and without an operation.
+           g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f

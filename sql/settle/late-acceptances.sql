@@ -7,6 +7,7 @@ language plpgsql as $$
 declare
   o fn.outcome;
   v_state text;
+  v_is_cancelled boolean;
   job fn.waiting_job;
   lanes bigint[];
 begin
@@ -20,8 +21,9 @@ begin
     v_state := (fn.lock_job(o.job_id)).state;
     continue when v_state in ('succeeded', 'failed', 'expired') or fn.erased_among(array[o.job_id]) is not null;
     if v_state = 'running' then
-      perform from sluice.running_jobs r where r.job_id = o.job_id and fn.step_of_lease(r) in ('lookup', 'probe')
-          for update;
+      select r.is_cancelled into v_is_cancelled from sluice.running_jobs r
+       where r.job_id = o.job_id and fn.step_of_lease(r) in ('lookup', 'probe')
+         for update;
       continue when not found;
     end if;
     continue when exists (select from sluice.attempts a where a.job_id = o.job_id and a.epoch > o.epoch);
@@ -29,7 +31,11 @@ begin
     job := fn.take_for_poll(o.job_id, v_state);
     continue when job.job_id is null;
     job.eligible_at := p_now + o.delay_ms * interval '1 millisecond';
-    perform fn.park(array[job]);
+    if v_state = 'running' and v_is_cancelled then
+      perform fn.end_jobs(array[job], 'cancelled', 'cancelled', p_now);
+    else
+      perform fn.park(array[job]);
+    end if;
     if v_state = 'held' then perform fn.note_change('jobs_retried', array[o.job_id]); end if;
     lanes := lanes || job.lane_id;
   end loop;

@@ -248,7 +248,7 @@ const moveText = `
          from (select coalesce(x.first_sent_at, ${fn}.last_doubt_at(x.job_id), known.inherited_at) as sent_at
                 where not known.polls and (known.was_asking or known.doubt is not null or known.inherited_at is not null)
                offset 0) s
-        where ${fn}.may_look_up(known.job, x.lane_id, s.sent_at)) lookup on true
+        where ${fn}.may_look_up(known.job, s.sent_at)) lookup on true
      cross join lateral (
        select known.doubt is not distinct from 'unknown' as is_unknown,
               known.was_asking and lookup.sent_at is not null as resumes) plan),

@@ -95,7 +95,7 @@ async function readSentJob(client: TransactionClient, jobId: string): Promise<Se
             ${fn}.age_ms(
               ${fn}.key_age_start(job.id, coalesce(running.first_sent_at, parked.first_sent_at, ready.first_sent_at), job.key_age_from),
               ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
-            (select ${fn}.may_look_up(j, j.lane_id, parked.first_sent_at) from sluice.jobs j where j.id = job.id) as "mayLookUp",
+            (select ${fn}.may_look_up(j, parked.first_sent_at) from sluice.jobs j where j.id = job.id) as "mayLookUp",
             (select ${fn}.question_message(a) from sluice.attempts a where a.job_id = job.id order by a.number desc limit 1) as seen
        from (select $1::uuid as id) asked ${jobRows('asked.id')}`,
     [jobId],

@@ -1,7 +1,7 @@
 /** No edit of a definition makes Sluice forget an operation, and a corrected `get` repairs its job. */
 import t from 'tap';
 import { document, following, task, useOperations } from '../../support/operations.ts';
-import { elements, response } from '../../support/packed-jobs.ts';
+import { elements, lost, response } from '../../support/packed-jobs.ts';
 
 const redrive = ({ send }, more = {}) => send('/admin/dead-letter/redrive', { filter: { upstream: 'api' }, ...more });
 const acceptance = response(
@@ -122,4 +122,61 @@ t.test('after the erasure of one job, the database has only the address of its a
   t.same([await tablesWith('private-words'), await tablesWith('/tasks/7')], [[], ['jobs']]);
   await store.define(following({ get: '/jobs/{/id}' }));
   t.same(await pathsAfter(store, 2), ['/tasks/7'], 'the other job keeps the last address');
+});
+
+t.test('a group that has a job without an operation does not promise that its retry only polls', async (t) => {
+  const store = await useOperations(t, { idempotency_header: 'Key' });
+  await store.add(document('a'), document('b'));
+  await store.after(0, ({ names }) => (names === 'a' ? lost : acceptance));
+  await store.define({ base_url: 'https://other.example.test' });
+  await store.define({ idempotency_header: null });
+  const { items } = (await store.app.app.inject(`/v1/batches/${(await store.job('a')).batch_id}/failures`)).json();
+  t.strictSame(
+    items.map(({ jobs, retry_polls }) => [jobs, retry_polls]),
+    [[2, undefined]],
+  );
+});
+
+t.test('explain promises a poll only if the corrected get finds an address in the stored response', async (t) => {
+  const store = await useOperations(t, following({ get: '{header:x-other}' }));
+  await store.add(document('a'));
+  await store.after(0, response(202, { id: 7 }, { 'x-task': '/tasks/7' }));
+  const adviceWith = async (get) => {
+    await store.define(following({ get }));
+    return (await store.job('a', '/explain')).waiting_on[0].detail;
+  };
+  t.notMatch(await adviceWith('{header:x-task}'), /a retry polls/i, 'that header was not stored');
+  t.match(await adviceWith('/tasks/{/id}'), /does not repeat the call/);
+});
+
+t.test('a corrected get asks no other address of an account, also after its lane was removed', async (t) => {
+  const store = await useOperations(t, following({ get: '/tasks/{/missing}' }));
+  const move = async (base_url) => {
+    const request = { method: 'PUT', url: '/admin/upstreams/api/accounts/shop', payload: { base_url } };
+    t.ok((await store.app.app.inject(request)).statusCode < 300);
+  };
+  await move('https://one.example.test');
+  await store.begin(document('a', { partition_key: 'shop' }));
+  await store.act('a', 'cancel');
+  await store.database.query('delete from sluice.lanes');
+  await move('https://two.example.test');
+  await store.define(following());
+  await store.act('a', 'retry');
+  t.equal((await store.job('a')).operation_path, undefined);
+});
+
+t.test('the retry of a job whose record has failed makes the call, also after get was corrected', async (t) => {
+  const rules = [
+    { body: { '/status': 'done' }, then: 'success' },
+    { body: { '/status': 'failed' }, then: 'fail' },
+  ];
+  const lookups = [{ method: 'POST', path: '/documents', key: '/name', get: '/documents/{key}', rules }];
+  const store = await useOperations(t, { lookups, ...following({ get: '/tasks/{/missing}' }) });
+  await store.begin(document('a'));
+  await store.act('a', 'retry');
+  await store.after(0, task('failed', { name: 'a' }));
+  t.same(await store.states(), { failed: 'a' });
+  await store.define(following());
+  await store.act('a', 'retry');
+  t.equal(await store.after(0, acceptance), 'POST a');
 });

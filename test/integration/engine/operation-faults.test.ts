@@ -5,6 +5,7 @@ import { cancelInBatch } from '../../../src/engine/io/jobs/cancel-jobs.ts';
 import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { reap } from '../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../src/system/clock.ts';
+import { databaseNowMs, passTime } from '../../support/counted-clock.ts';
 import { testLogger } from '../../support/log.ts';
 import { accepted, document, follow, following, task, useOperations } from '../../support/operations.ts';
 import { element, elements, lost, response } from '../../support/packed-jobs.ts';
@@ -98,6 +99,29 @@ for (const [name, upstream, meanwhile] of [
     t.hasStrict(await store.job('a'), { state: 'failed', attempts_used: 1, in_doubt: false });
   });
 }
+
+t.test('a late acceptance does not undo a cancel that waits for the end of a lookup', async (t) => {
+  const store = await useOperations(t, { lookups });
+  await store.add(document('a'));
+  const write = await freeze(store);
+  await store.later().then(store.claim);
+  await store.send('/v1/jobs/cancel', { filter: { upstream: 'api' } });
+  await write();
+  t.hasStrict(await store.job('a'), { state: 'cancelled', in_doubt: true, retry_polls: true });
+});
+
+t.test('the last lookup of a ready job goes before older calls', async (t) => {
+  const store = await useOperations(t, { lookups, idempotency_header: 'Key' });
+  await store.add(document('a'), document('b'));
+  await store.after(0, response(400));
+  await store.add(document('c', { expires_at: new Date((await databaseNowMs(store)) + 60_000).toISOString() }));
+  await store.after(0, lost);
+  for (const name of 'ab') await store.act(name, 'retry');
+  await store.later();
+  t.same(await store.names(response(200), 1), ['a']);
+  await passTime(store, 61_000);
+  t.hasStrict(await store.work(response(404), 1), [{ method: 'GET', names: 'c' }]);
+});
 
 t.test('the late acceptance of a pack is followed by the jobs that have not ended, and after a retry', async (t) => {
   const store = await useOperations(t, {}, { results: [], unlisted: 'success' });

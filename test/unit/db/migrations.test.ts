@@ -12,6 +12,9 @@ const breaking = [
   /\bADD COLUMN\b(?!.*\bDEFAULT\b).*\bNOT NULL\b/i,
 ];
 
+/** It gives columns the types that they have. test/system/upgrade/statistics.test.ts runs it beside the previous release. */
+const keepsTypes = /^\d+_no_samples\.sql$/;
+
 function isBreaking(migration: string): boolean {
   if (breaking.some((pattern) => migration.split(';').some((statement) => pattern.test(statement)))) return true;
   const created = [...migration.matchAll(/CREATE TABLE (\S+)/g)].map(([, table]) => table);
@@ -26,7 +29,7 @@ t.test('a migration that an older version could not survive says so in `workers_
   t.same(
     migrations.filter((name) => {
       const text = readFileSync(`drizzle/${name}`, 'utf8');
-      return isBreaking(text) && !text.includes('workers_version');
+      return isBreaking(text) && !text.includes('workers_version') && !keepsTypes.test(name);
     }),
     [],
   );

@@ -9,6 +9,8 @@ import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { newWorker, waitsForALock } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { erasedColumns } from '../../../support/erased-columns.ts';
 import { defaults } from '../../../support/intake.ts';
 import { testLogger } from '../../../support/log.ts';
 import { hasMarker, marker } from '../../../support/marker.ts';
@@ -221,4 +223,16 @@ t.test('the erasure by age does not read erased jobs again', async (t) => {
   await passTime(store, 2 * dayMs);
   t.strictSame((await store.byAge(1)).filter(Boolean), [250, 250, 100]);
   t.strictSame(await store.byAge(1), atRest);
+});
+
+t.test('PostgreSQL takes no samples of a column that an erasure empties', async (t) => {
+  const { database } = await createTestDatabase(t);
+  const withoutSamples = await database.query<{ name: string }>(
+    `select c.relname || '.' || a.attname as name from pg_attribute a join pg_class c on c.oid = a.attrelid
+      where c.relnamespace = 'sluice'::regnamespace and a.attnum > 0 and not a.attisdropped and a.attstattarget = 0`,
+  );
+  const erased = Object.entries(erasedColumns).flatMap(([table, names]) =>
+    names.split(' ').map((name) => `${table}.${name}`),
+  );
+  t.strictSame(withoutSamples.map(({ name }) => name).sort(), erased.sort());
 });

@@ -1,25 +1,12 @@
 /**
  * What an erasure does with each column that can hold text. If a new column can hold a part of a request or of a response, erase it
- * in sql/erasure, and let test/system/real/erasure.test.ts fill it. Otherwise, add it under the reason why it stays.
+ * in sql/erasure, set its statistics to 0 in its migration, and let test/system/real/erasure.test.ts fill it. Otherwise, add it under
+ * the reason why it stays.
  */
 import { getTableConfig, PgTable } from 'drizzle-orm/pg-core';
 import t from 'tap';
 import * as schema from '../../../../src/db/schema.ts';
-
-const erased = {
-  answers: 'body',
-  attempts: 'message excerpt sha256 error content_type headers',
-  batch_files: 'bytes settings',
-  cooldowns: 'header',
-  done_jobs: 'message suspect',
-  jobs: 'path headers body metadata label operation',
-  receipts: 'excerpt sha256 note',
-  reconciliations: 'error excerpt sha256 headers',
-  snapshots: 'body',
-  stops: 'message',
-  stored_items: 'label',
-  targets: 'header memory',
-};
+import { erasedColumns } from '../../../support/erased-columns.ts';
 
 const kept = {
   'keys, ids, and what a caller says about a whole batch': {
@@ -101,7 +88,7 @@ t.test('each column that can hold text is either erased or kept', async (t) => {
         .filter((column) => !withoutText.test(column.getSQLType()) && !keptInEveryTable.includes(column.name))
         .map(({ name }) => `${table}.${name}`),
     );
-  const listed = [erased, ...Object.values(kept)]
+  const listed = [erasedColumns, ...Object.values(kept)]
     .flatMap(Object.entries)
     .flatMap(([table, names]) => names.split(' ').map((name) => `${table}.${name}`));
   t.strictSame(

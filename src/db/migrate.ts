@@ -23,6 +23,7 @@ import { type LockHolder, lockHolders } from './lock-holders.ts';
 import { withOwnClient } from './own-client.ts';
 import { type OldestVersion, OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
 import { begin, queryRows } from './statements.ts';
+import { previousRelease } from './take-over.ts';
 
 /** The relative path is the same in `src` and in `dist`. */
 const migrationsFolder = fileURLToPath(new URL('../../drizzle', import.meta.url));
@@ -194,10 +195,13 @@ const insufficientPrivilege = '42501';
 
 /** Another process may have made some or all of the changes while this one waited. */
 async function bringUpToDate(client: pg.Client, queue: Queue): Promise<void> {
+  const isNew = !(await hasTables(client));
   // Functions that were left when the tables were dropped have lost the parts that use the tables.
-  if (!(await hasTables(client))) await client.query(`DROP SCHEMA IF EXISTS ${fn} CASCADE`);
+  if (isNew) await client.query(`DROP SCHEMA IF EXISTS ${fn} CASCADE`);
   await runMigrations(client, await pendingMigrations(client));
   if (!(await hasFunctions(client))) await installFunctions(client);
+  if (isNew)
+    await client.query(`SELECT ${fn}.take_over($1, $2)`, [previousRelease.programVersion, previousRelease.name]);
   if (!(await hasDefaultQueue(client, queue))) await createDefaultQueue(client, queue);
   for (const { role } of await queryRows<{ role: string }>(client, selectServiceRoles)) {
     for (const grant of grantsFor(role)) await client.query(grant);

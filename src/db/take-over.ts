@@ -20,6 +20,9 @@ export const release1_1: Release = { name: '1.1.0', programVersion: 62 };
 export const release1_2: Release = { name: '1.2.0', programVersion: 72 };
 export const release1_3: Release = { name: '1.3.0', programVersion: 74 };
 
+/** A new database admits this release and later ones, so only the features of the current release need a takeover there. */
+export const previousRelease = release1_2;
+
 interface OlderWorker {
   readonly id: string;
   readonly host: string;
@@ -31,7 +34,7 @@ const retryAfterSeconds = 5;
 
 /**
  * Call it in the transaction that stores the feature. Throws ProblemError `conflict` while an older worker is alive, and
- * `database_unavailable` while a backup keeps it from taking over.
+ * `database_unavailable` while a long transaction keeps it from taking over.
  * @param feature its name in messages
  */
 export async function takeOverFor(client: TransactionClient, feature: string, since: Release): Promise<void> {
@@ -43,7 +46,7 @@ export async function takeOverFor(client: TransactionClient, feature: string, si
       if (codeOf(error) !== lockNotAvailable) throw error;
       throw new ProblemError(
         'database_unavailable',
-        `the first use of ${feature} must lock a table that another session holds, probably a backup. Try again later`,
+        `the first use of ${feature} must lock a table that another session holds, such as a backup or a slow worker. Try again later`,
         { retryAfterSeconds },
       );
     });

@@ -32,6 +32,21 @@ services:
       SLUICE_STRICT:
       # Names of variables that headers of upstreams may use. Add these variables to this list, too.
       SLUICE_SECRETS: ${SLUICE_SECRETS:-}
+      # These too are passed on only if they are set, in the shell or in .env (docs/reference/configuration.md).
+      SLUICE_CALLBACK_SECRET:
+      SLUICE_CELL:
+      SLUICE_CONCURRENCY:
+      SLUICE_ERASE_AFTER_DAYS:
+      SLUICE_INTAKE_PER_MINUTE:
+      SLUICE_KEY_RETENTION_DAYS:
+      SLUICE_LEASE_SECONDS:
+      SLUICE_LIVE_BODY_MIB:
+      SLUICE_LIVE_CALLS:
+      SLUICE_POOL_MAX:
+      SLUICE_RESTORED:
+      SLUICE_RETENTION_DAYS:
+      SLUICE_SHED_DELAY_MS:
+      SLUICE_SHUTDOWN_SECONDS:
       LOG_LEVEL: ${LOG_LEVEL:-info}
     ports: ["127.0.0.1:3000:3000"]
     depends_on:

@@ -116,6 +116,11 @@ export function loadConfig(given: Environment = process.env): Config {
   const { readSecret, filesWrittenMs } = secretReader(secrets, given, warnings);
   const { tracing, warnings: tracingWarnings } = readTracing(env);
   warnings.push(...tracingWarnings);
+  if (found.SLUICE_ERASE_AFTER_DAYS === 0) {
+    warnings.push(
+      'SLUICE_ERASE_AFTER_DAYS: 0 erases each job as soon as it has ended; to keep jobs, remove the variable',
+    );
+  }
   return {
     databaseUrl,
     directUrl,

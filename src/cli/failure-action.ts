@@ -8,7 +8,7 @@ import { batchArguments } from './batch-arguments.ts';
 import { batchCommand } from './batch-command.ts';
 import { overtakenAdvice } from './failure-lines.ts';
 import { beforeRetry } from './held-notes.ts';
-import { inDoubtOption } from './job-filter-options.ts';
+import { filterOption, inDoubtOption } from './job-filter-options.ts';
 import { exitCodes } from './run-client-command.ts';
 import { fullJobId } from './short-ids.ts';
 
@@ -44,6 +44,8 @@ interface ActionOptions extends Filter {
   readonly like?: string;
   readonly pack?: string;
   readonly inDoubt?: boolean;
+  readonly endedSince?: string;
+  readonly endedUntil?: string;
   readonly dryRun?: boolean;
 }
 
@@ -60,31 +62,31 @@ export function failureActionCommand(action: Action): Command {
     .option('--upstream <name>', 'only jobs of this upstream')
     .option('--pack <id>', 'only jobs of this pack; "sluice explain" names the pack of a job')
     .addOption(inDoubtOption())
+    .addOption(filterOption('ended_since'))
+    .addOption(filterOption('ended_until'))
     .option('--dry-run', 'only print the number of jobs');
-  return batchCommand(
-    command,
-    helpOf(action),
-    async ({ client, batchId, signal }, { dryRun = false, like, pack, inDoubt, ...plain }: ActionOptions) => {
-      const others = {
-        ...plain,
-        ...(pack !== undefined && { pack_id: pack }),
-        ...(inDoubt !== undefined && { in_doubt: inDoubt }),
-      };
-      const filter = like === undefined ? others : { ...others, like_job: await fullJobId(client, like, signal) };
-      if (action === 'retry') print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
-      const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal });
-      if ('retried' in result && filter.state === undefined) print(unnamedStates(result), 'stderr');
-      const { skipped } = result;
-      const jobs = 'retried' in result ? result.retried : result.dismissed;
-      const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
-      print(`${jobs} ${jobs === 1 ? 'job' : 'jobs'} ${dryRun ? `to ${action}` : done}${left}`);
-      if ('retried' in result && result.overtaken) print(`Overtaken: ${result.overtaken}. ${overtakenAdvice}`);
-      if ('retried' in result) print(doubtNotes(result), 'stderr');
-      if (action === 'retry' && jobs > 0 && !dryRun)
-        print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
-      return skipped === 0 ? exitCodes.ok : exitCodes.notAll;
-    },
-  );
+  return batchCommand(command, helpOf(action), async ({ client, batchId, signal }, options: ActionOptions) => {
+    const { dryRun = false, like, pack, inDoubt, endedSince, endedUntil, ...plain } = options;
+    const others = {
+      ...plain,
+      ...(pack !== undefined && { pack_id: pack }),
+      ...(inDoubt !== undefined && { in_doubt: inDoubt }),
+      ...(endedSince !== undefined && { ended_since: endedSince }),
+      ...(endedUntil !== undefined && { ended_until: endedUntil }),
+    };
+    const filter = like === undefined ? others : { ...others, like_job: await fullJobId(client, like, signal) };
+    if (action === 'retry') print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
+    const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal });
+    if ('retried' in result && filter.state === undefined) print(unnamedStates(result), 'stderr');
+    const { skipped } = result;
+    const jobs = 'retried' in result ? result.retried : result.dismissed;
+    const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
+    print(`${jobs} ${jobs === 1 ? 'job' : 'jobs'} ${dryRun ? `to ${action}` : done}${left}`);
+    if ('retried' in result && result.overtaken) print(`Overtaken: ${result.overtaken}. ${overtakenAdvice}`);
+    if ('retried' in result) print(doubtNotes(result), 'stderr');
+    if (action === 'retry' && jobs > 0 && !dryRun) print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
+    return skipped === 0 ? exitCodes.ok : exitCodes.notAll;
+  });
 }
 
 /** The warning for a retry without `--state`. A service of an earlier release gives no `by_state`. */

@@ -13,6 +13,8 @@ const filters: Readonly<Record<Exclude<keyof JobsFilter, 'in_doubt'>, readonly [
   status: ['status', 'jobs whose last call got this HTTP status'],
   since: ['time', 'jobs accepted at or after this time, such as 2026-12-01T12:00:00Z'],
   until: ['time', 'jobs accepted before this time'],
+  ended_since: ['time', 'jobs that ended or became held at or after this time'],
+  ended_until: ['time', 'jobs that ended or became held before this time'],
   queue: ['name', 'jobs of this queue'],
   ordering_key: ['key', 'jobs with this ordering key'],
   idempotency_key: ['key', 'jobs with this idempotency key'],
@@ -23,17 +25,22 @@ const filters: Readonly<Record<Exclude<keyof JobsFilter, 'in_doubt'>, readonly [
   short_id: ['id', 'jobs whose id ends with these 8 characters'],
 };
 
+type FilterName = keyof typeof filters;
+
 export function filterOptions(): Option[] {
-  const options = Object.entries(filters).map(([name, [value, help]]) =>
-    new Option(`--${name.replaceAll('_', '-')} <${value}>`, help).argParser((text, previous: unknown) => {
-      if (text.trim() === '') throw new InvalidArgumentError('It must not be empty.');
-      // An unset variable without quotes would swallow the next flag, which may be --dry-run.
-      if (/^--[a-z]/.test(text)) throw new InvalidArgumentError('Its value is missing.');
-      if (previous !== undefined) throw new InvalidArgumentError('Give each filter only once.');
-      return name === 'status' ? integerOption(100, 599)(text) : text;
-    }),
-  );
+  const options = (Object.keys(filters) as FilterName[]).map(filterOption);
   return [...options, inDoubtOption()].map((option) => option.helpGroup('Filters (a job must pass them all):'));
+}
+
+export function filterOption(name: FilterName): Option {
+  const [value, help] = filters[name];
+  return new Option(`--${name.replaceAll('_', '-')} <${value}>`, help).argParser((text, previous: unknown) => {
+    if (text.trim() === '') throw new InvalidArgumentError('It must not be empty.');
+    // An unset variable without quotes would swallow the next flag, which may be --dry-run.
+    if (/^--[a-z]/.test(text)) throw new InvalidArgumentError('Its value is missing.');
+    if (previous !== undefined) throw new InvalidArgumentError('Give each filter only once.');
+    return name === 'status' ? integerOption(100, 599)(text) : text;
+  });
 }
 
 export function inDoubtOption(): Option {

@@ -1453,6 +1453,16 @@ export interface DismissDeadLettersInput {
      */
     pack_id?: string;
     /**
+     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+     * @format date-time
+     */
+    ended_since?: string;
+    /**
+     * Only jobs that ended or became held before this time
+     * @format date-time
+     */
+    ended_until?: string;
+    /**
      * Only jobs whose last response had this HTTP status
      * @min 100
      * @max 999
@@ -2657,7 +2667,7 @@ export interface JobsActionInput {
     path_contains?: string;
     /** Only jobs with this ordering key */
     ordering_key?: string;
-    /** Only jobs whose `metadata` has all members of this object. For a number above 2^53, give it as JSON text */
+    /** Only jobs whose `metadata` has all members of this object, which has at most 4,096 characters as JSON. For a number above 2^53, give it as JSON text */
     metadata?: Partial<Record<string, unknown>> | string;
     /**
      * Only the jobs of this pack, as `pack_id` of an attempt names it
@@ -2674,6 +2684,16 @@ export interface JobsActionInput {
      * @format date-time
      */
     until?: string;
+    /**
+     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+     * @format date-time
+     */
+    ended_since?: string;
+    /**
+     * Only jobs that ended or became held before this time
+     * @format date-time
+     */
+    ended_until?: string;
   };
   /**
    * Only count
@@ -2778,7 +2798,7 @@ export interface JobsErasureInput {
     path_contains?: string;
     /** Only jobs with this ordering key */
     ordering_key?: string;
-    /** Only jobs whose `metadata` has all members of this object. For a number above 2^53, give it as JSON text */
+    /** Only jobs whose `metadata` has all members of this object, which has at most 4,096 characters as JSON. For a number above 2^53, give it as JSON text */
     metadata?: Partial<Record<string, unknown>> | string;
     /**
      * Only the jobs of this pack, as `pack_id` of an attempt names it
@@ -2795,6 +2815,16 @@ export interface JobsErasureInput {
      * @format date-time
      */
     until?: string;
+    /**
+     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+     * @format date-time
+     */
+    ended_since?: string;
+    /**
+     * Only jobs that ended or became held before this time
+     * @format date-time
+     */
+    ended_until?: string;
   };
   /**
    * Only count
@@ -2848,7 +2878,7 @@ export interface JobsRetryInput {
     path_contains?: string;
     /** Only jobs with this ordering key */
     ordering_key?: string;
-    /** Only jobs whose `metadata` has all members of this object. For a number above 2^53, give it as JSON text */
+    /** Only jobs whose `metadata` has all members of this object, which has at most 4,096 characters as JSON. For a number above 2^53, give it as JSON text */
     metadata?: Partial<Record<string, unknown>> | string;
     /**
      * Only the jobs of this pack, as `pack_id` of an attempt names it
@@ -2865,6 +2895,16 @@ export interface JobsRetryInput {
      * @format date-time
      */
     until?: string;
+    /**
+     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+     * @format date-time
+     */
+    ended_since?: string;
+    /**
+     * Only jobs that ended or became held before this time
+     * @format date-time
+     */
+    ended_until?: string;
   };
   /**
    * Only count
@@ -4056,6 +4096,16 @@ export interface RedriveInput {
      * @format uuid
      */
     pack_id?: string;
+    /**
+     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+     * @format date-time
+     */
+    ended_since?: string;
+    /**
+     * Only jobs that ended or became held before this time
+     * @format date-time
+     */
+    ended_until?: string;
     /**
      * Only jobs whose last response had this HTTP status
      * @min 100
@@ -7709,6 +7759,16 @@ export interface ListDeadLettersParams {
    */
   pack_id?: string;
   /**
+   * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+   * @format date-time
+   */
+  ended_since?: string;
+  /**
+   * Only jobs that ended or became held before this time
+   * @format date-time
+   */
+  ended_until?: string;
+  /**
    * Only jobs whose last response had this HTTP status
    * @min 100
    * @max 999
@@ -7769,6 +7829,16 @@ export type RetryBatchPayload = {
     pack_id?: string;
     /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
     in_doubt?: boolean;
+    /**
+     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+     * @format date-time
+     */
+    ended_since?: string;
+    /**
+     * Only jobs that ended or became held before this time
+     * @format date-time
+     */
+    ended_until?: string;
   };
   /**
    * Only count
@@ -7814,6 +7884,16 @@ export type DismissBatchPayload = {
     pack_id?: string;
     /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
     in_doubt?: boolean;
+    /**
+     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+     * @format date-time
+     */
+    ended_since?: string;
+    /**
+     * Only jobs that ended or became held before this time
+     * @format date-time
+     */
+    ended_until?: string;
   };
   /**
    * Only count
@@ -8008,6 +8088,16 @@ export interface ListJobsParams {
    * @format date-time
    */
   until?: string;
+  /**
+   * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
+   * @format date-time
+   */
+  ended_since?: string;
+  /**
+   * Only jobs that ended or became held before this time
+   * @format date-time
+   */
+  ended_until?: string;
 }
 
 /** A page of jobs */

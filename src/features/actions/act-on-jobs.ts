@@ -66,6 +66,13 @@ export interface ActionResult {
   next: Position | null;
 }
 
+interface ActionOptions {
+  readonly from?: Position | undefined;
+  readonly maxPages?: number;
+  /** Gets the counts after each transaction, so that the caller knows them even if a later one fails. */
+  readonly onStep?: (soFar: ActionResult) => void;
+}
+
 const pageSize = 2_000;
 const stepSize = 250;
 
@@ -74,7 +81,7 @@ export async function actOnJobs(
   { database, notifyWorkers }: JobDependencies,
   action: JobAction,
   request: ActionRequest,
-  { from, maxPages = Infinity }: { readonly from?: Position | undefined; readonly maxPages?: number } = {},
+  { from, maxPages = Infinity, onStep }: ActionOptions = {},
 ): Promise<ActionResult> {
   const { tenant, dryRun, narrow } = request;
   const hooks: Partial<JobAction> = dryRun ? {} : action;
@@ -102,6 +109,7 @@ export async function actOnJobs(
       const jobs = selected.slice(at, at + stepSize);
       if (at > 0) await hooks.beforeEachStep?.(run);
       addUp(result, jobs.length, await action.step(run, jobs));
+      onStep?.(result);
       if (!dryRun) notifyWorkers?.();
     }
     const isLast = page.next === null;

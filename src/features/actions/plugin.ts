@@ -2,11 +2,11 @@
 import type { FastifyInstance } from 'fastify';
 import { dismissAction } from '../failures/dismiss-action.ts';
 import { type RetryDependencies, retryAction } from '../failures/retry-action.ts';
-import { actionRoute } from './action-route.ts';
+import { type ActionDependencies, actionRoute } from './action-route.ts';
 import { cancelAction } from './cancel-action.ts';
 import { retryActionSchema } from './schemas.ts';
 
-export async function actionsPlugin(app: FastifyInstance, deps: RetryDependencies): Promise<void> {
+export async function actionsPlugin(app: FastifyInstance, deps: RetryDependencies & ActionDependencies): Promise<void> {
   actionRoute(app, deps, cancelAction, {
     name: 'cancel',
     scope: 'submit',

@@ -3,10 +3,14 @@ import { z } from 'zod';
 import { jobState } from '../../http/schemas.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
 import { retryNotes } from '../failures/schemas.ts';
-import { inDoubtFilter, jobFilters, metadataText } from '../jobs/filter-schemas.ts';
+import { inDoubtFilter, jobFilters, maxMetadataLength, metadataText } from '../jobs/filter-schemas.ts';
 
 const metadataObject = z
   .record(z.string(), z.unknown())
+  .refine(
+    (object) => JSON.stringify(object).length <= maxMetadataLength,
+    `must have at most ${maxMetadataLength} characters as JSON`,
+  )
   .refine(
     (object) => !leavesOf(object).some((leaf) => Number.isInteger(leaf) && !Number.isSafeInteger(leaf)),
     'has a number that loses digits; give the whole object as JSON text',
@@ -20,13 +24,15 @@ const filterFields = {
     .union([metadataObject, metadataText])
     .optional()
     .describe(
-      'Only jobs whose `metadata` has all members of this object. For a number above 2^53, give it as JSON text',
+      'Only jobs whose `metadata` has all members of this object, which has at most 4,096 characters as JSON. For a number above 2^53, give it as JSON text',
     ),
 };
 
 /** A variable that was never set must not select other jobs. */
 function refuseEmptyValues(filter: object, context: z.RefinementCtx): void {
   for (const [name, given] of Object.entries(filter)) {
+    // A text that is too long may also be nested too deeply for the stack.
+    if (context.issues.some(({ path }) => path?.[0] === name)) continue;
     const value = name === 'metadata' && typeof given === 'string' ? parseJson(given) : given;
     if (leavesOf(value).some((leaf) => leaf === '' || typeof leaf === 'object'))
       context.addIssue({ code: 'custom', path: [name], message: 'must not be empty, or have an empty value' });
@@ -67,7 +73,7 @@ export const retryActionSchema = actionRequestSchema
   .meta({
     id: 'JobsRetry',
     description: 'Which jobs to retry',
-    examples: [{ filter: { state: 'failed', partition_key: 'shop-17', since: '2026-12-01T12:00:00Z' } }],
+    examples: [{ filter: { state: 'failed', partition_key: 'shop-17', ended_since: '2026-12-01T12:00:00Z' } }],
   });
 
 export const eraseActionSchema = actionRequestSchema

@@ -1,11 +1,10 @@
 /** Erasure on request. The erasure by age is in `retention/erase-by-age.ts`. */
 import type { FastifyInstance } from 'fastify';
-import { actionRoute } from '../actions/action-route.ts';
+import { type ActionDependencies, actionRoute } from '../actions/action-route.ts';
 import { eraseActionSchema } from '../actions/schemas.ts';
-import type { JobDependencies } from '../jobs/jobs.ts';
 import { eraseAction } from './erase-action.ts';
 
-export async function erasurePlugin(app: FastifyInstance, deps: JobDependencies): Promise<void> {
+export async function erasurePlugin(app: FastifyInstance, deps: ActionDependencies): Promise<void> {
   actionRoute(app, deps, eraseAction, {
     name: 'erase',
     scope: 'erase',

@@ -1,7 +1,7 @@
 /** Schemas for filtering, redriving and dismissing dead letters. */
 import { z } from 'zod';
 import { httpStatusParameter } from '../../http/list-schemas.ts';
-import { inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
+import { endFilters, inDoubtFilter, packIdFilter, toEndFilter } from '../jobs/filter-schemas.ts';
 import type { FailureFilter } from './failures.ts';
 import type { RetryableState } from './retry-jobs.ts';
 import { byStateSchema, likeJob, retryNotes } from './schemas.ts';
@@ -13,6 +13,7 @@ export const deadLetterFilters = {
   queue: z.string().optional().describe('Only jobs of this queue'),
   batch_id: z.uuid().optional().describe('Only jobs that this batch created'),
   pack_id: packIdFilter,
+  ...endFilters,
 };
 
 const byStatus = 'Only jobs whose last response had this HTTP status';
@@ -41,6 +42,7 @@ export function toFailureFilter({ state, reason, upstream, queue, status, ...giv
     packId,
     likeJob,
     inDoubt,
+    ...toEndFilter(given),
     notDismissed: true,
   };
 }

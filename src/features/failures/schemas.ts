@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
-import { inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
+import { endFilters, inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
 import { jobExample, jobSchema } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
 import { asElementRule } from './element-rule.ts';
@@ -204,6 +204,7 @@ export const batchFailureRequestSchema = z
         like_job: likeJob,
         pack_id: packIdFilter,
         in_doubt: inDoubtFilter,
+        ...endFilters,
       })
       .default({})
       .describe('Which failures of the batch; empty: all'),

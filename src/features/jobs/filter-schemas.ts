@@ -6,15 +6,25 @@ import { parseJson } from '../../system/json/json-pointer.ts';
 import { storableTextSchema } from '../../system/storable-text.ts';
 import type { JobFilter } from './job-filter.ts';
 
+/** PostgreSQL parses the filter again for each job that it looks at. */
+export const maxMetadataLength = 4096;
+
 export const metadataText = z
   .string()
-  .max(4096)
+  .max(maxMetadataLength)
   .refine(
     (text) => text.trimStart().startsWith('{') && !!parseJson(text),
     'must be a JSON object, such as {"customer":17}',
   );
 
 const timeParameter = z.iso.datetime({ offset: true, error: 'must be a time such as 2026-12-01T00:00:00Z' }).optional();
+
+export const endFilters = {
+  ended_since: timeParameter.describe(
+    'Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`',
+  ),
+  ended_until: timeParameter.describe('Only jobs that ended or became held before this time'),
+};
 
 export const packIdFilter = z
   .uuid()
@@ -63,6 +73,7 @@ export const jobFilters = {
   pack_id: packIdFilter,
   since: timeParameter.describe('Only jobs created at or after this time, such as `2026-12-01T00:00:00Z`'),
   until: timeParameter.describe('Only jobs created before this time'),
+  ...endFilters,
 };
 
 export function toJobFilter(given: z.output<z.ZodObject<typeof jobFilters>>): JobFilter {
@@ -83,7 +94,16 @@ export function toJobFilter(given: z.output<z.ZodObject<typeof jobFilters>>): Jo
     pathContains: given.path_contains,
     orderingKey: given.ordering_key,
     packId: given.pack_id,
-    since: since === undefined ? undefined : new Date(since),
-    until: until === undefined ? undefined : new Date(until),
+    since: toDate(since),
+    until: toDate(until),
+    ...toEndFilter(given),
   };
+}
+
+export function toEndFilter(given: z.output<z.ZodObject<typeof endFilters>>): JobFilter {
+  return { endedSince: toDate(given.ended_since), endedUntil: toDate(given.ended_until) };
+}
+
+function toDate(time: string | undefined): Date | undefined {
+  return time === undefined ? undefined : new Date(time);
 }

@@ -31,6 +31,9 @@ interface Conditions {
   notDismissed: boolean;
   notErased: boolean;
   acceptedByUs: number;
+  /** Of the time at which a job ended or became held. Other jobs pass neither. */
+  endedSince: Date;
+  endedUntil: Date;
   /** Leaves out the jobs that have ended or become held after this time. */
   restingSinceUs: number;
 }
@@ -50,6 +53,7 @@ export class Values {
   }
 }
 
+const endedAt = `coalesce(done.ended_at, case when parked.state = 'held' then parked.parked_at end)`;
 const statusOfLastCall = `(select a.status from ${lastAttempt})`;
 /** As `fn.failure_groups`: a held job has its status only in its last call. */
 const lastStatus = `coalesce(done.status, case when ${stateOfRows} in ('failed', 'held') then ${statusOfLastCall} end)`;
@@ -70,6 +74,8 @@ export function conditionsOf(filter: JobFilter, values: Values): string {
   add(filter.metadata, (json) => `${fn}.json_contains(job.metadata, ${json})`);
   add(filter.since, (time) => `job.created_at >= ${time}`);
   add(filter.until, (time) => `job.created_at < ${time}`);
+  add(filter.endedSince, (time) => `${endedAt} >= ${time}`);
+  add(filter.endedUntil, (time) => `${endedAt} < ${time}`);
   add(filter.acceptedByUs, (us) => `job.created_at <= ${fn}.at_us(${us})`);
   add(filter.restingSinceUs, (us) => `(coalesce(done.ended_at, parked.parked_at) > ${fn}.at_us(${us})) is not true`);
   add(filter.batchId, (id) => `(job.batch_id = ${id} ${filter.withDuplicates ? `or ${isDuplicateIn(id)}` : ''})`);

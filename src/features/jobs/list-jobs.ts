@@ -19,9 +19,10 @@ const shortIdBounds: WalkBounds = { ...usualBounds, maxLookedAt: 200_000, larges
 const searchBounds: WalkBounds = { ...usualBounds, maxLookedAt: 5_000, largestLook: 2_000 };
 
 function chooseBounds(filter: JobFilter): WalkBounds {
-  const { shortId, lastCallStatus, partitionKey, pathContains, orderingKey, metadata, since, until } = filter;
+  const { shortId, lastCallStatus, partitionKey, pathContains, orderingKey, metadata } = filter;
   if (shortId !== undefined) return shortIdBounds;
-  const searched = lastCallStatus ?? partitionKey ?? pathContains ?? orderingKey ?? metadata ?? since ?? until;
+  const time = filter.since ?? filter.until ?? filter.endedSince ?? filter.endedUntil;
+  const searched = lastCallStatus ?? partitionKey ?? pathContains ?? orderingKey ?? metadata ?? time;
   return searched === undefined ? usualBounds : searchBounds;
 }
 

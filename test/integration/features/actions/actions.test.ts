@@ -1,8 +1,10 @@
 /** Cancel, retry and dismiss by filter. */
 import t from 'tap';
-import { passTime } from '../../../support/counted-clock.ts';
-import { backsOff, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
+import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
+import { hasMarker, marker } from '../../../support/marker.ts';
+import { backsOff, exhausted, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { element, lost, usePackedJobs } from '../../../support/packed-jobs.ts';
+import { strictly } from '../../../support/patterns.ts';
 
 const shop = { partition_key: 'shop' };
 const post = (store, action: string, payload: object | string, headers = {}) =>
@@ -138,4 +140,86 @@ t.test('a cancelled job can return to its sealed pack, which then keeps its key'
   t.strictSame([await store.work(), await store.states()], [[], { held: 'ab' }]);
   await act(store, 'retry', { state: 'held' });
   t.strictSame(await store.work(), calls);
+});
+
+t.test('the time of a failure selects the jobs of an old batch, in each list and each action', async (t) => {
+  const store = await useOrderedJobs(t);
+  const [{ job_id }] = await store.add(...['early', 'during', 'held', 'late', 'waiting'].map((name) => update(name)));
+  const { batch_id } = (await store.get(`/v1/jobs/${job_id}`)).body;
+  await store.claim();
+  const inAnHour = async () => {
+    await passTime(store, 3_600_000);
+    return new Date(await databaseNowMs(store)).toISOString();
+  };
+  await store.settle('early', exhausted);
+  const ended_since = await inAnHour();
+  await passTime(store, 1_000);
+  await store.settle('during', exhausted);
+  await store.settle('held', { ...exhausted, next: { kind: 'held', reason: 'outcome_unknown' } });
+  await store.settle('waiting', { ...backsOff, next: { ...backsOff.next, delayMs: 86_400_000 } });
+  const ended_until = await inAnHour();
+  await passTime(store, 1_000);
+  await store.settle('late', exhausted);
+
+  const period = { ended_since, ended_until };
+  for (const path of ['/v1/jobs', '/admin/dead-letter']) {
+    const listed = async (query: Record<string, string>) =>
+      (await store.get(`${path}?${new URLSearchParams(query)}`)).body.items?.map((job) => job.idempotency_key);
+    t.strictSame(await listed(period), ['held', 'during'], path);
+    t.strictSame(await listed({ ended_since }), ['late', 'held', 'during']);
+    t.strictSame(await listed({ ended_until }), ['held', 'during', 'early']);
+    t.equal((await store.get(`${path}?ended_since=noon`)).status, 400);
+  }
+  for (const url of ['/admin/dead-letter/redrive', `/v1/batches/${batch_id}/retry`]) {
+    const response = await store.app.app.inject({ method: 'POST', url, payload: { filter: period, dry_run: true } });
+    t.strictSame(response.json().by_state, { failed: 1, held: 1 }, url);
+  }
+  t.has(await act(store, 'retry', { state: 'failed', ...period }), { changed: 1 });
+  t.strictSame(await statesOf(store, 'early', 'during', 'late'), ['failed', 'ready', 'failed']);
+});
+
+t.test('a `metadata` filter may have 4,096 characters, as an object and as text', async (t) => {
+  const store = await useOrderedJobs(t);
+  const ofLength = (length: number) => `{"a":"${'x'.repeat(length - 8)}"}`;
+  const nested = (depth: number) => `{"a":${'['.repeat(depth)}1${']'.repeat(depth)}}`;
+  const cancel = (metadata: object | string) => act(store, 'cancel', { metadata });
+  for (const metadata of [ofLength(4_096), JSON.parse(ofLength(4_096)), nested(2_000)])
+    t.has(await cancel(metadata), { changed: 0 });
+  for (const metadata of [ofLength(4_097), JSON.parse(ofLength(4_097)), nested(50_000)])
+    t.match(await cancel(metadata), strictly({ status: 400, detail: /metadata.*4,?096/ }));
+});
+
+t.test('each action that changes jobs logs one line, without the texts of requests', async (t) => {
+  const store = await useOrderedJobs(t);
+  const metadata = { email: marker };
+  await store.add(update(marker, { ...shop, metadata, path: `/${marker}` }));
+  const { id, key } = (
+    await store.app.app.inject({
+      method: 'POST',
+      url: '/admin/api-keys',
+      payload: { name: 'support', scopes: ['submit', 'erase'] },
+    })
+  ).json();
+  const linesBefore = store.app.logLines().length;
+  const filter = { ...shop, metadata, path_contains: marker, idempotency_key: marker };
+  const steps = [['cancel'], ['retry', 'cancelled'], ['cancel'], ['dismiss'], ['erase']] as const;
+  for (const [action, state] of steps) {
+    for (const dry_run of [true, false, false])
+      await post(store, action, { filter: { ...filter, state }, dry_run }, { authorization: `Bearer ${key}` });
+  }
+  const lines = store.app.logLines().slice(linesBefore);
+  const shown = lines.filter(({ level }) => level >= 30);
+  t.strictSame(
+    shown.map(({ action }) => action),
+    steps.map(([action]) => action),
+  );
+  t.hasStrict(shown[0], {
+    key_id: id,
+    tenant: 'default',
+    changed: 1,
+    skipped: 0,
+    by_state: { ready: 1 },
+    filter: { ...shop, metadata: true, path_contains: true, idempotency_key: true },
+  });
+  t.notOk(hasMarker(JSON.stringify(lines)));
 });

@@ -1,5 +1,5 @@
 /** The upgrade removes the samples that PostgreSQL has taken of requests and responses. It needs no superuser for that. */
-// cspell:ignore relfilenode attstorage attrelid attname tablename
+// cspell:ignore relname relnamespace relfilenode attstorage attrelid attname tablename
 import pg from 'pg';
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';

@@ -1,4 +1,5 @@
 /** Erasure on request and by age. test/system/real/erasure.test.ts searches a dump of a whole service. */
+// cspell:ignore relname relnamespace attname attrelid attnum attisdropped attstattarget
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';

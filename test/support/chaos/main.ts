@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { reportLines } from './report.ts';
 import { runChaos } from './run.ts';
 
-const usage = 'npm run chaos -- [--seconds 300] [--seed N] [--replicas 3] [--items 20000]';
+const usage = 'npm run chaos -- [--seconds 300] [--seed N] [--replicas 3] [--items 20000] [--snapshot]';
 
 function wholeNumber(name: string, text: string, [least, most]: readonly [number, number]): number {
   const value = Number(text);
@@ -23,6 +23,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: String(randomInt(1_000_000)) },
     replicas: { type: 'string', default: '3' },
     items: { type: 'string', default: '20000' },
+    snapshot: { type: 'boolean', default: false },
   },
 });
 const seconds = wholeNumber('seconds', values.seconds, [15, 86_400]);
@@ -39,15 +40,15 @@ for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   });
 }
 
-console.log(
-  `Seed ${seed}: npm run chaos -- --seconds ${seconds} --seed ${seed} --replicas ${replicas} --items ${items}\n`,
-);
+const flags = `--seconds ${seconds} --seed ${seed} --replicas ${replicas} --items ${items}`;
+console.log(`Seed ${seed}: npm run chaos -- ${flags}${values.snapshot ? ' --snapshot' : ''}\n`);
 try {
   const report = await runChaos({
     seconds,
     seed,
     replicas,
     items,
+    hasSnapshot: values.snapshot,
     say: (line) => console.log(line),
     signal: interrupt.signal,
   });

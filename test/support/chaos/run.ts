@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { permitMs } from '../../../src/engine/model/windows/rate-window.ts';
 import type { FaultMix } from '../../../src/simulator/answers.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
-import { useOwnPostgres } from '../own-postgres.ts';
+import { type OwnPostgres, useOwnPostgres } from '../own-postgres.ts';
 import { OwnScope } from '../scope.ts';
 import { Stage } from '../stage.ts';
 import { startTcpProxy } from '../tcp-proxy.ts';
@@ -31,6 +31,8 @@ export interface ChaosOptions {
   readonly items: number;
   /** Other tests use the processors too. The jobs must then end within `settleSeconds`, but no faster. */
   readonly sharesMachine?: boolean;
+  /** Another session keeps a snapshot open, as a backup does. */
+  readonly hasSnapshot?: boolean;
   readonly say: (line: string) => void;
   /** Breaks the run off. */
   readonly signal: AbortSignal;
@@ -122,6 +124,8 @@ async function run(options: ChaosOptions, folder: string, scope: OwnScope): Prom
   signal.throwIfAborted();
   sayAt(`${options.replicas} replicas, at most ${limit} calls in any ${periodSeconds} s, ${items} items`);
 
+  if (options.hasSnapshot) void keepSnapshot(postgres, watch.signal);
+
   const runMs = clock.monotonicMs();
   const submitter = new Submitter({
     seed,
@@ -187,6 +191,11 @@ async function run(options: ChaosOptions, folder: string, scope: OwnScope): Prom
     tookMs: endedMs - runMs,
     settledMs,
   };
+}
+
+/** A running statement has a snapshot. A fault of the database ends it, and the next one begins as soon as it can. */
+async function keepSnapshot(postgres: OwnPostgres, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) await postgres.admin(`select pg_sleep_for('1 day')`).catch(() => clock.sleep(100, signal));
 }
 
 function inSeconds(ms: number): string {

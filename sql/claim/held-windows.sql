@@ -1,5 +1,5 @@
--- The rate windows during a claim: it locks them, rolls them to its time, judges their pauses and permits, and stores
--- them. sql/windows has the algorithms.
+-- The rate windows during a claim: it locks them, rolls them to its time, and judges their pauses and permits.
+-- sql/windows has the algorithms.
 
 -- These limits except p_known, in the order of their names.
 create function fn.rules_of(p_limits text[], p_known text[] default '{}') returns sluice.rate_limits[]
@@ -12,7 +12,7 @@ end $$;
 
 -- The windows of these limits, with their rows locked. A window that has admitted nothing yet has no row; charging it
 -- creates one. The window of a limit with the scope `process` is in the memory of the worker. null: another claim holds
--- one of them.
+-- one of them, or has just rewritten it.
 create function fn.hold_windows(p_rules sluice.rate_limits[], p_partition text, p_memory jsonb) returns fn.held_window[]
 language plpgsql as $$
 declare
@@ -27,16 +27,12 @@ begin
       w := jsonb_populate_record(null::sluice.rate_windows, p_memory -> 'buckets' -> r.name::text);
       is_new := w.limit_name is null;
     else
-      select * into w from sluice.rate_windows x where x.limit_name = r.name and x.partition_key = p_partition
+      select * into w from sluice.rate_windows x where x.ctid = (select n.at from fn.find_window(r.name, p_partition) n)
          for no key update skip locked;
       is_new := not found;
       -- No index prevents a second row. Only the holder of this lock creates the row, after it has checked again.
       if is_new and not fn.try_lock_new_window(r.name, p_partition) then return null; end if;
-      if is_new and exists (
-        select from sluice.rate_windows x where x.limit_name = r.name and x.partition_key = p_partition)
-      then
-        return null;
-      end if;
+      if is_new and fn.has_window(r.name, p_partition) then return null; end if;
     end if;
     if is_new then w := fn.window_empty(r, p_partition, fn.clock_us()); end if;
     -- The count of another algorithm is carried over once, so the result must be stored even if no job is admitted.
@@ -129,20 +125,6 @@ begin
     p_held[i].permit_ms := p_permit_ms;
   end loop;
   return p_held;
-end $$;
-
-create function fn.store_window(w sluice.rate_windows, p_is_new boolean default false) returns void
-language plpgsql as $$
-begin
-  if p_is_new then
-    insert into sluice.rate_windows select w.*;
-    return;
-  end if;
-  update sluice.rate_windows x
-     set algorithm = w.algorithm, width_us = w.width_us, horizon_us = w.horizon_us, ring = w.ring,
-         head = w.head, tail = w.tail, used = w.used, anchor_at = w.anchor_at, level = w.level,
-         permit_ms = w.permit_ms, turns = w.turns, full_until = w.full_until, booked_until = w.booked_until
-   where x.limit_name = w.limit_name and x.partition_key = w.partition_key;
 end $$;
 
 -- The number of calls in flight under a limit, or under one of its partitions.

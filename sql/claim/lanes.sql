@@ -82,7 +82,7 @@ begin
       select (select x.id from sluice.lanes x
                where x.group_id = k.group_id and (x.partition_key, x.tenant) >= (k.partition_key, p_tenant)
                  and (x.partition_key, x.tenant) <= (k.partition_key, p_tenant)
-               order by x.partition_key, x.tenant for key share)
+               order by x.partition_key desc, x.tenant desc limit 1 for key share)
         from unnest(p_groups, p_partitions) with ordinality k (group_id, partition_key, nth) order by k.nth);
     if array_position(ids, null) is not null then ids := fn.make_lanes(p_tenant, p_groups, p_partitions, ids); end if;
     if ids is not null then return ids; end if;

@@ -96,11 +96,10 @@ returns table (name text, until timestamptz, "isSure" boolean) language sql stab
      and fn.obeys(fn.is_live(j.tenant), r.name)
    cross join lateral (
      select fn.sized(r, j.partition_key) as rule, coalesce((j.costs ->> r.name)::bigint, j.cost) as cost offset 0) own
-    left join sluice.rate_windows w
-      on w.limit_name = r.name and w.partition_key = case when r.by_partition then j.partition_key else '' end
+    left join fn.find_window(r.name, case when r.by_partition then j.partition_key else '' end) n (at, w) on true
    cross join lateral (
      select case when own.cost > fn.window_largest_cost(own.rule) then 'infinity'
-                 when w.limit_name is not null and (own.rule)."limit" > 0
+                 when n.at is not null and (own.rule)."limit" > 0
                  then fn.opens_at(fn.window_roll(w, own.rule, fn.us_of(p_now)), own.rule, fn.us_of(p_now), own.cost)
             end as until offset 0) x
    where g.queue = j.queue and g.upstream = j.upstream and x.until > p_now

@@ -14,8 +14,9 @@ declare
   closed bigint[];
 begin
   select array_agg(distinct l.group_id), array_agg(l.id) filter (where l.closed_by <> 'cooldown') into groups, closed
-    from (select x.id, x.group_id, x.closed_by from sluice.lanes x
-           where x.id = any (p_lanes) order by x.id for key share) l;
+    from (select distinct u.id from unnest(p_lanes) u (id) order by u.id) named
+   cross join lateral (select x.id, x.group_id, x.closed_by from sluice.lanes x
+                        where x.id between named.id and named.id order by x.id desc limit 1 for key share) l;
   if groups is null then return; end if;
   for i in 1 .. cardinality(groups) loop
     perform fn.share_group(groups[i]);

@@ -223,10 +223,8 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
       from unnest(p_lanes) l join sluice.rate_limits r on r.name = any (l.limits) group by 1, 2)
   select f.* from asked a join sluice.rate_limits r on r.name = a.name
    cross join lateral (select fn.sized(r, coalesce(a.account, '')) as rule offset 0) own
-    -- With old statistics, a plain join reads all windows for each account.
-    left join lateral (select * from sluice.rate_windows y
-                        where r.scope = 'fleet' and y.limit_name = a.name
-                          and y.partition_key = case when r.by_partition then a.account else '' end collate "C" offset 0) w on true
+    left join lateral (select (n.state).* from fn.find_window(a.name, case when r.by_partition then a.account else '' end) n
+                        where r.scope = 'fleet' offset 0) w on true
    cross join lateral (
      select coalesce(fn.is_window_paused(w, own.rule), false) as is_paused,
             case when w.limit_name is not null and (own.rule)."limit" > 0

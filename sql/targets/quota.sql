@@ -112,10 +112,10 @@ declare
 begin
   return exists (
     select from sluice.rate_limits x cross join fn.sized(x, p_partition) r
-      left join sluice.rate_windows w on w.limit_name = x.name and w.partition_key = case when x.by_partition then p_partition else '' end
+      left join fn.find_window(x.name, case when x.by_partition then p_partition else '' end) n (at, w) on true
      where x.name = any (g.shared_limits || g.partition_limits) and fn.obeys(fn.is_live(p_lane_tenant), x.name)
        and (fn.is_window_paused(w, r)
-            or case when w.used >= fn.window_capacity(r)
+            or case when (w).used >= fn.window_capacity(r)
                     then fn.opens_at(fn.window_roll(w, r, now_us), r, now_us, 1) > greatest(p_until, fn.at_us(now_us)) end));
 end $$;
 

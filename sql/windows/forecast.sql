@@ -78,8 +78,8 @@ begin
     p_max_calls::bigint * pack_size, case when p_group.fifo then 1 when pack_size > 1 then k_max_packed_jobs end)));
   foreach rule in array fn.rules_of(fn.obeyed_limits(fn.is_live(p_lane.tenant), p_group.shared_limits || p_group.partition_limits)) loop
     calls := least(calls, rule.max_in_flight);
-    select * into state from sluice.rate_windows w
-     where w.limit_name = rule.name and w.partition_key = case when rule.by_partition then p_lane.partition_key else '' end;
+    select (n.state).* into state
+      from fn.find_window(rule.name, case when rule.by_partition then p_lane.partition_key else '' end) n;
     continue when not found;
     held.rule := fn.sized(rule, p_lane.partition_key);
     held.state := fn.window_roll(state, held.rule, p_then_us);

@@ -23,9 +23,8 @@ begin
              where v_has_margins or e.unused or e.costs is not null) x
      group by 1, 2 having count(x.actual) > 0 or fn.returns_margins(x.name, x.partition_key, p_now) order by 1, 2
   loop
-    select * into stored from sluice.rate_windows x where x.limit_name = charged.name and x.partition_key = charged.partition_key
-       for no key update;
-    continue when not found;
+    stored := fn.lock_window(charged.name, charged.partition_key);
+    continue when stored.limit_name is null;
     corrected := fn.correct_costs(stored, charged.charges);
     released := case when fn.returns_margins(stored, p_now) then fn.release_margins(corrected, charged.charges) else corrected end;
     if released is distinct from stored then perform fn.store_window(released); end if;
@@ -68,8 +67,7 @@ $$;
 
 create function fn.returns_margins(p_limit text, p_partition text, p_now timestamptz) returns boolean language plpgsql stable as $$
 begin
-  return exists (select from sluice.rate_windows w
-                  where w.limit_name = p_limit collate "C" and w.partition_key = p_partition collate "C" and fn.returns_margins(w, p_now));
+  return exists (select from fn.find_window(p_limit, p_partition) n where fn.returns_margins(n.state, p_now));
 end $$;
 
 -- How much earlier than at p_opens a window can have room, because it waits for a recent call that may yet return its margin.

@@ -26,7 +26,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'lane-speed': [laneSpeed, 'table: drain, FIFO, max_in_flight and time to call; needs pgbouncer'],
   'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
   'small-batches': [smallBatches, 'costs, callbacks and retention with 200,000 one-item batches'],
-  'open-snapshot': [openSnapshot, 'blocks of an ordered and a plain event while a snapshot is open'],
+  'open-snapshot': [openSnapshot, 'blocks of a single event beside an open snapshot, and without one'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
 };
@@ -41,7 +41,7 @@ const command = new Command('npm run bench -- load')
   .option('--slots <number>', 'slots of each replica', wholeNumber(1))
   .option('--runs <number>', 'rounds of live-latency (default: 3), or of a table', wholeNumber(1))
   .option('--beside <path>', 'the dist folder of a build that a table compares with (default: none)')
-  .option('--rows <names>', 'rows of a table, with commas between them')
+  .option('--rows <names>', 'rows of a table, or kinds of open-snapshot, with commas between them')
   .option(
     '--seconds <number>',
     'length of a round of everyday-rates (default: 12), lane-speed (1) or idle (300)',

@@ -323,7 +323,8 @@ create type fn.outcome as (
   job_id uuid, epoch int, upstream text,
   next text,              -- done, ready, scheduled or held
   state text, reason text, evidence text, delay_ms float8,
-  longest_ms float8,      -- the job may wait so long for its turn (settle/repeats.sql); null: it takes no turns
+  time_left_ms float8,    -- with the next two: Turn (src/engine/decisions/outcome/settlement.ts); null: no turns
+  key_left_ms float8, longest_ms float8,
   outcome text,           -- null: no attempt is recorded
   charged text, status int, sent_after_ms float8, ended_after_ms float8, retry_after_ms float8, capped boolean,
   excerpt text, truncated boolean, sha256 text, error text,
@@ -366,8 +367,10 @@ create type fn.ended as (
   sent_at timestamptz, ended_at timestamptz,  -- not before the real times, unless `sent_at` is `admitted_at`
   status int,
   is_cancelled boolean,   -- during its call
-  latest_at timestamptz,  -- the job may wait for its turn until then
-  has_recovered boolean,  -- it has succeeded, after it had been failing for more than a moment
+  latest_at timestamptz,  -- the job may wait for its turn until then; null: it takes no turns
+  patient_at timestamptz, -- … but under a short limit or in an outage, only until then; null: not at all
+  is_excused boolean,     -- the call has spent no attempt
+  failed_for interval,    -- of a job that has succeeded after a failure
   asks_first boolean, rides boolean,
   pack_id uuid, seals boolean, pack_cap int
 );

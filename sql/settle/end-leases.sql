@@ -14,14 +14,13 @@ begin
               o.outcome, o.verdict, o.next, o.state, o.reason, o.evidence, o.status, o.delay_ms, o.charged, o.costs,
               o.unused, o.retry_after_ms, o.capped, o.truncated, o.sha256, o.error, o.code, o.excerpt, o.message,
               o.rule, o.content_type, o.headers, o.missing, o.suspect, o.seals, o.pack_cap, o.pack_list,
-              o.has_answer, o.asks_first, fn.next_state_after(r, o) as goes_to, fn.latest_turn(r, o, p_now),
+              o.has_answer, o.asks_first, o.longest_ms, fn.next_state_after(r, o) as goes_to,
+              case when o.time_left_ms is not null then fn.latest_turn(r, o, p_now) end as latest_turn,
               r.calls + (o.outcome is not null)::int as calls,
               r.attempts_used + (o.charged = 'attempt')::int as attempts_used,
               r.throttles + (o.charged = 'throttle')::int as throttles,
-              fn.reconcile_failures_after(r, o) as reconcile_failures,
-              fn.first_sent_after(r, o) as first_sent_at,
-              fn.failing_since_after(r, o) as failing_since,
-              fn.is_unknown_after(r, o) as outcome_unknown,
+              fn.reconcile_failures_after(r, o) as reconcile_failures, fn.first_sent_after(r, o) as first_sent_at,
+              fn.failing_since_after(r, o) as failing_since, fn.is_unknown_after(r, o) as outcome_unknown,
               r.admitted_at + o.sent_after_ms * interval '1 millisecond' as sent_at,
               coalesce(r.admitted_at + o.ended_after_ms * interval '1 millisecond', p_now) as ended_at,
               r.outcome_unknown and o.counts_as_sent as is_repeat),
@@ -48,7 +47,8 @@ begin
       tracked => j.counted, cost => j.cost, charges => j.charges, costs => j.costs, unused => j.unused,
       sent_at => j.sent_at, ended_at => j.ended_at, status => j.status, pack_id => j.pack_id, seals => j.seals,
       pack_cap => j.pack_cap, latest_at => j.latest_turn, is_cancelled => j.is_cancelled and j.goes_to <> 'held',
-      has_recovered => j.state = 'succeeded' and j.failing_since < p_now - interval '30 seconds')), '{}') as ended,
+      patient_at => p_now + j.longest_ms * interval '1 millisecond', is_excused => j.charged <> 'attempt',
+      failed_for => case when j.state = 'succeeded' then p_now - j.failing_since end)), '{}') as ended,
     bool_or(j.verdict is not null or j.asks_first is not null) as has_questions,
     fn.end_jobs(array_agg(fn.new_done_job(
       job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,
@@ -83,7 +83,7 @@ begin
 end $$;
 
 -- The state that a job gets. If the call may have had its effect, and the upstream has moved since, a person must
--- decide. null: a ticket goes into no table (tickets.sql). PostgreSQL inlines this function and the next five.
+-- decide. null: a ticket goes into no table (tickets.sql). PostgreSQL inlines this function and the next four.
 create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns text language sql stable as $$
   select case
     when r.rank = fn.ticket_rank() then null
@@ -96,13 +96,6 @@ create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns
     then 'held'
     else o.next
   end
-$$;
-
--- Until when the job may wait for its turn. It gets a call before it expires.
-create function fn.latest_turn(r sluice.running_jobs, o fn.outcome, p_now timestamptz) returns timestamptz
-language sql stable as $$
-  select case when o.longest_ms is not null then least(
-    p_now + o.longest_ms * interval '1 millisecond', r.expires_at - o.delay_ms / 2 * interval '1 millisecond') end
 $$;
 
 -- How many reconcile calls in a row have given no clear verdict.

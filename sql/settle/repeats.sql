@@ -1,6 +1,7 @@
 -- The budget for repeats. Under `retry.for_s`, a bad job is tried for hours, and must leave the quota to the good ones.
--- Each rate window has a token bucket for the calls of jobs that have spent their attempts. While it has tokens, such a
--- job keeps its usual pause. Otherwise, it waits for its turn.
+-- Each rate window has a token bucket for repeats. While it has tokens, a job keeps its usual pause. Otherwise, it
+-- waits for its turn. A short limit soon has room again, so a job uses its attempts first. A long limit, per hour or
+-- more, stays spent. So its budget books every repeat, and gets back those that succeed.
 --
 -- A budget only moves the time at which a job is due. The claim reads no budget.
 
@@ -8,10 +9,10 @@
 -- `savings`: how much of that time it can save. A budget earns a sixth of its limit, and saves a tenth.
 -- A limit of another size has another budget, because a debt in time means nothing at another rate.
 create function fn.budgets_of(p_lane bigint, p_charges text)
-returns table (id bigint, is_shared boolean, cost interval, savings interval) language sql stable as $$
+returns table (id bigint, is_shared boolean, is_long boolean, cost interval, savings interval) language sql stable as $$
   select hashtextextended(
            concat_ws('/', c.name, r."limit", r.per_seconds, case when c.of_partition then l.partition_key end), 0),
-         not c.of_partition,
+         not c.of_partition, r.per_seconds >= 3600,
          make_interval(secs => 6.0 * r.per_seconds * least(c.cost, r."limit") / r."limit"),
          make_interval(secs => 0.6 * r.per_seconds)
     from fn.lanes_by_id(array[p_lane]) l
@@ -21,28 +22,93 @@ returns table (id bigint, is_shared boolean, cost interval, savings interval) la
    where r."limit" > 0 and c.cost > 0
 $$;
 
--- Gives each call of jobs without attempts its turn. A settle waits for no lock after it has locked a budget.
+-- Until when the job may wait for its turn. It gets a call shortly before its time, its key or its `expires_at` is up.
+-- After that call, it waits only for the end of its time or its key, if that ends the job.
+create function fn.latest_turn(r sluice.running_jobs, o fn.outcome, p_now timestamptz) returns timestamptz
+language plpgsql stable as $$
+declare
+  k_ms constant interval := '1 millisecond';
+  v_since timestamptz := coalesce(r.failing_since, r.admitted_at);
+  v_time_ends timestamptz := p_now + o.time_left_ms * k_ms;
+  v_key_ends timestamptz := p_now + o.key_left_ms * k_ms;
+  v_latest timestamptz := least(
+    'infinity', v_key_ends + interval '1 second', case when o.longest_ms is not null then v_time_ends end);
+  v_end timestamptz;
+begin
+  foreach v_end in array array[v_time_ends, v_key_ends, r.expires_at] loop
+    -- No pause of a job without attempts fits after that call.
+    v_end := v_end - greatest(o.delay_ms / 2 * k_ms, least('450 seconds', (v_end - v_since) / 40));
+    if v_end > p_now then v_latest := least(v_latest, v_end); end if;
+  end loop;
+  return v_latest;
+end $$;
+
+-- Books the repeat of each failed call, and gives it its turn. After it has locked a budget, a settle waits for no lock
+-- but that of a later budget.
 create function fn.take_turns(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   x record;
   v_turn timestamptz;
 begin
   for x in
-    select b.*, c.jobs, c.latest_at, c.calls
-      from (select e.lane_id, max(e.charges) as charges, min(e.latest_at) as latest_at,
+    select b.*, c.*
+      from (select e.lane_id, max(e.charges) as charges, min(e.latest_at) as latest_at, min(e.patient_at) as patient_at,
+                   bool_or(e.is_excused) as is_excused,
                    array_agg(e.job_id) filter (where e.latest_at is not null) as jobs,
                    -- The lookup that comes before the next call costs too.
                    1 + count(*) filter (where e.asks_first) as calls
               from unnest(p_ended) e
              group by e.lane_id, coalesce(e.pack_id, e.job_id)
-            having count(e.latest_at) > 0) c
+            having count(e.latest_at) + count(e.failed_for) > 0) c
      cross join lateral fn.budgets_of(c.lane_id, c.charges) b
-     order by b.id, c.latest_at
+     where b.is_long or c.patient_at is not null
+     order by b.id, c.latest_at nulls first
   loop
-    v_turn := least(x.latest_at, fn.spend_budget(x.id, x.cost * x.calls, x.savings, p_now));
+    if x.jobs is null then
+      -- A success pays for itself and for one failure, so an API that fails at random leaves no debt.
+      update sluice.repeat_budgets b set full_at = b.full_at - 2 * x.cost where b.id = x.id and b.full_at > p_now;
+      continue;
+    end if;
+    v_turn := fn.spend_budget(x.id, x.cost * x.calls, x.savings, p_now);
+    continue when v_turn <= p_now;
+    if x.is_long and not x.is_excused then
+      v_turn := fn.turn_in_debt(x.id, x.cost * x.calls, x.savings, x.jobs[1], x.patient_at is null, v_turn, p_now);
+    else
+      -- An outage spaces its probes itself.
+      v_turn := least(v_turn, coalesce(x.patient_at, p_now));
+    end if;
+    v_turn := least(v_turn, x.latest_at);
     update sluice.parked_jobs p set due_at = v_turn, budget_id = x.id
-     where p.job_id = any (x.jobs) and (p.due_at < v_turn) is true;
+     where p.job_id = any (x.jobs) and (p.due_at <= v_turn) is true;
   end loop;
+end $$;
+
+-- The turns of a long limit are far apart, and a job that has failed may be a good one. So some calls go before their
+-- turn, mostly while the debt is no larger than the savings. They stay booked.
+create function fn.turn_in_debt(
+  p_budget bigint, p_cost interval, p_savings interval, p_job uuid, p_has_attempts boolean, p_turn timestamptz,
+  p_now timestamptz
+) returns timestamptz language plpgsql set sluice.plan = 'no_sorts' as $$
+declare
+  is_small constant boolean := p_turn <= p_now + p_savings;
+  own sluice.parked_jobs := (select p from sluice.parked_jobs p where p.job_id = p_job);
+  ahead sluice.parked_jobs := (
+    select p from sluice.parked_jobs p where p.budget_id = p_budget order by p.due_at limit 1);
+  v_at timestamptz := greatest(own.due_at, p_now + (p_now - least(own.failing_since, ahead.failing_since)) / 4);
+begin
+  -- The API may be down, so one of the waiting jobs keeps asking.
+  if is_small and (ahead.due_at <= v_at + interval '1 minute') is not true then return least(p_turn, v_at); end if;
+  -- Most failures pass, so the first three repeats do not wait.
+  if is_small and p_has_attempts and own.attempts_used <= 3 then return p_now; end if;
+  -- A second call does not queue behind the bad jobs of other lanes, while a reserve lasts. The reserve earns a
+  -- thirtieth of the limit, and the lock of the budget covers it.
+  if own.attempts_used is distinct from 1
+     or exists (select from sluice.parked_jobs p where p.lane_id = own.lane_id and p.budget_id is not null)
+     or exists (select from sluice.repeat_budgets b where b.id = ~ p_budget and b.full_at > p_now + p_savings) then
+    return p_turn;
+  end if;
+  perform fn.spend_budget(~ p_budget, 5 * p_cost, p_savings, p_now);
+  return p_now;
 end $$;
 
 -- Books one more call, and returns when the budget has earned it.
@@ -70,18 +136,32 @@ declare
   -- The end of an outage has many such successes, and a bad job must not answer each with a call.
   k_rest constant interval := '1 minute';
   e fn.ended;
+  v_jobs uuid[];
   has_found boolean := false;
 begin
   foreach e in array p_ended loop
-    continue when e.has_recovered is not true;
+    continue when e.failed_for is null;
+    if e.failed_for > interval '30 seconds' then
+      v_jobs := fn.lock_next_turns(e.lane_id) || array(
+        select y.job_id
+          from fn.budgets_of(e.lane_id, e.charges) b
+         cross join lateral (select z.job_id from sluice.parked_jobs z where z.budget_id = b.id
+                              order by z.due_at limit 4 for no key update skip locked) y);
+    else
+      -- A passing failure says nothing about jobs that have been failing for long. The youngest have the last turns.
+      v_jobs := array(
+        select y.job_id
+          from fn.budgets_of(e.lane_id, e.charges) b
+         cross join lateral (select z.job_id, z.failing_since from sluice.parked_jobs z where z.budget_id = b.id
+                              order by z.due_at desc limit 2 for no key update skip locked) y
+         where b.is_long and y.failing_since > p_now - interval '5 minutes');
+    end if;
+    continue when v_jobs = '{}';
     update sluice.parked_jobs p
-       set budget_id = null, due_at = greatest(least(p.due_at, p_now), fn.due_out_of_turn(p, k_rest))
-     where p.job_id = any (
-       array(select unnest(fn.lock_next_turns(e.lane_id)))
-       || array(select y.job_id
-                  from fn.budgets_of(e.lane_id, e.charges) b
-                 cross join lateral (select z.job_id from sluice.parked_jobs z where z.budget_id = b.id
-                                      order by z.due_at limit 4 for no key update skip locked) y));
+       set budget_id = null,
+           due_at = greatest(least(p.due_at, p_now),
+                             fn.due_out_of_turn(p, least(k_rest, p.parked_at - p.failing_since)))
+     where p.job_id = any (v_jobs);
     has_found := has_found or found;
   end loop;
   return has_found;

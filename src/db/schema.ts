@@ -1104,7 +1104,7 @@ export const parkedJobs = sluice.table(
   ],
 );
 
-/** What jobs without attempts have spent of a rate window (sql/settle/repeats.sql). A full budget needs no row. */
+/** What repeats have spent of a rate window (sql/settle/repeats.sql). A full budget needs no row. */
 export const repeatBudgets = sluice.table('repeat_budgets', {
   /** A hash of the limit, its size and the partition key. */
   id: bigint('id', { mode: 'bigint' }).primaryKey(),

@@ -208,7 +208,7 @@ function scheduledWaits(facts: WaitFacts): Wait[] {
 
 function whyLater({ calls, reason, hasInheritedBackoff, waitsForTurn, doubt }: WaitFacts): string {
   if (waitsForTurn)
-    return 'it has spent its attempts and waits for its turn, because such jobs share about a fifth of each rate limit';
+    return 'its last call has failed, and it waits for its turn, because such jobs share about a fifth of each rate limit';
   if (reason === 'following') {
     const seen = doubt?.seen ? `; its last poll: ${doubt.seen}` : '';
     return `the API has accepted its call and is working on it; Sluice polls for the result${seen}`;

@@ -24,7 +24,7 @@ for (const [limit, expected] of [
     const { add, after, putLimit, states, database } = await setup(t, { outage: null });
     await putLimit('quota', { limit, per: 86_400, upstreams: ['api'] });
     await add(...items('abcdef'));
-    for (const seconds of [0, 100, 200, 4000]) t.equal(await after(seconds, 500), 'abcdef');
+    for (const seconds of [0, 100, 200, 4000]) await after(seconds, 500);
     t.equal(await after(900, 500), expected);
 
     await add(...items('g'));
@@ -34,6 +34,43 @@ for (const [limit, expected] of [
     t.same(await states(), { succeeded: 'abcdefg' }, 'the others follow a job that has recovered');
     await after(3 * 86_400, 200);
     t.equal(await sweepBudgets(database, 10), 1);
+  });
+}
+
+async function countRepeats(t, limit, fields = {}, upstream = {}) {
+  const { add, after, putLimit } = await setup(t, { outage: null, retry: { for_s: 86_400 }, ...upstream });
+  await putLimit('quota', { limit: 20, ...limit, upstreams: ['api'] });
+  await add(...items('abcdefgh', fields));
+  await after(0, 500);
+  return (await after(60, 500)).length;
+}
+
+for (const [name, repeats, ...story] of [
+  ['a limit per hour', 4, { per: 3600 }],
+  ['a limit per calendar day', 4, { algorithm: 'calendar_window', calendar: 'day' }],
+  ['a limit per 59 minutes', 8, { per: 3540 }],
+  ['a limit per hour, with max_attempts of their own', 8, { per: 3600 }, { max_attempts: 5 }],
+  ['a limit per hour, without for_s', 8, { per: 3600 }, {}, { retry: {} }],
+]) {
+  t.test(`under ${name}, ${repeats} of 8 failed jobs make their second call`, async (t) => {
+    t.equal(await countRepeats(t, ...story), repeats);
+  });
+}
+
+for (const [name, upstream, state] of [
+  ['for_s', { retry: { for_s: 3600 } }, 'scheduled'],
+  ['key_ttl_s', { retry: { for_s: 86_400 }, key_ttl_s: 3600 }, 'held'],
+  ['for_s and key_ttl_s', { retry: { for_s: 3600 }, key_ttl_s: 3600 }, 'failed'],
+]) {
+  t.test(`a waiting job with attempts gets one call before the end of ${name}, and is then ${state}`, async (t) => {
+    const { add, after, putLimit, states } = await setup(t, { outage: null, ...upstream });
+    await putLimit('quota', { limit: 20, per: 86_400, upstreams: ['api'] });
+    await add(...items('abcdef'));
+    for (const seconds of [0, 60]) await after(seconds, 500);
+    t.equal(await after(3400, 500), '');
+    t.equal(await after(100, 500), 'abcdef');
+    for (const seconds of [20, 100, 60]) t.equal(await after(seconds, 500), '');
+    t.same(await states(), { [state]: 'abcdef' });
   });
 }
 

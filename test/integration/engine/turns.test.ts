@@ -41,7 +41,7 @@ for (const [name, act] of [
 t.test('a raised limit has no debt from its old size', async (t) => {
   const { after, allow } = await setup(t);
   await allow(100_000);
-  t.equal(await after(21_000), 'a');
+  t.equal(await after(90_000), 'a');
   t.equal(await after(901), 'a');
 });
 

@@ -31,6 +31,7 @@ for (const [name, scenario] of Object.entries({
   'six bad records under 1,000 calls a day delay none of 300 good jobs': cases.sixBadRecords,
   'a bad record in each of ten accounts leaves their shared quota to the good jobs': cases.badRecordInEachAccount,
   'three dead endpoints leave the shared quota to the healthy ones': cases.dyingEndpoints,
+  'the bad jobs of one shop arrive all day, and delay no job of the nine others': cases.brokenShop(1430),
   'bad records in packs delay no good job': cases.badRecordsInPacks,
   'bad records with calls of 20 s delay only their own ordering keys': cases.slowOrderedRecords,
 })) {
@@ -75,6 +76,28 @@ t.test('a good job with one failure does not queue behind the rare probes of six
   const outages = [{ status: 500, fromS: 9000, forS: 0.01 }];
   const { state, calls } = (await run({ ...cases.healingRecords, events, outages, untilS: 9010 })).jobs.at(-1)!;
   t.strictSame([state, calls.length], ['succeeded', 2]);
+});
+
+t.test(
+  '60 bad jobs at once leave room for the good ones of the day, and delay no repeat of another shop',
+  async (t) => {
+    const outages = [{ status: 500, fromS: 7200, forS: 0.01 }];
+    const { jobs, log } = await run({ ...cases.brokenShop(0), outages, untilS: 7210 });
+    const { state, calls } = jobs.find(({ atS }) => atS === 7200)!;
+    t.strictSame([state, calls.length], ['succeeded', 2]);
+    t.ok(log.length < 300 - 110, `${log.length} calls, before 109 more good events`);
+  },
+);
+
+t.test('after ten minutes of 500 under 300 calls a day, nine jobs end within three minutes', async (t) => {
+  const outages = [{ status: 500, fromS: 0, forS: 600 }];
+  const result = await run({ ...cases.brokenShop(0), events: every(0, 9), outages, untilS: 780 });
+  t.equal(countJobs(result, 'succeeded'), 9);
+});
+
+t.test('if 30 % of all calls fail at random, a batch that fits an hourly limit waits for no turn', async (t) => {
+  const result = await run({ ...cases.unreliableApi(300, { limit: 500, per: hourS }), untilS: 30 });
+  t.equal(countJobs(result, 'succeeded'), 300);
 });
 
 t.test('dead endpoints leave a part of a quota that a probe each 15 minutes would use up', async (t) => {

@@ -26,24 +26,24 @@ export function retryOrEnd(
   return next.kind === 'scheduled' && attemptsSpent(job, upstream, 1) ? { ...next, isOvertime: true } : next;
 }
 
-/**
- * After a call that spent an attempt. A job without attempts may wait for as long as it has been failing. Its last call comes so
- * shortly before its time or its key ends that no usual pause fits after it.
- */
+/** After a call that spent an attempt. With `for_s`, the job may have to wait for its turn. */
 export function inTurn(
   job: SettledJob,
   upstream: Upstream,
   { random01, tookMs = 0 }: SettleContext,
   delayMs: number | null,
 ): Next {
-  if (delayMs === null || !isOnlyTimeLeft(job, upstream)) return laterOrNow(delayMs);
+  if (delayMs === null || tryForMs(job, upstream) === 0) return laterOrNow(delayMs);
   const ageMs = (job.failingAgeMs ?? 0) + tookMs;
   // A search makes the repeat safe, however old the key is.
   const keyMs = upstream.reconcile === null && findLookup(job, upstream) === null ? keyLeftMs(job, upstream) : Infinity;
-  const leftMs = Math.min(tryForMs(job, upstream) - ageMs, keyMs - tookMs);
-  // Chance parts the jobs that have failed together, so that one of them finds a recovery early.
-  const longestMs = Math.round(Math.min(ageMs * (1 - random01 / 3), leftMs - delayMs / 2));
-  return { kind: 'scheduled', delayMs, reason: null, longestMs };
+  const turn = {
+    timeLeftMs: tryForMs(job, upstream) - ageMs,
+    keyLeftMs: keyMs === Infinity ? null : keyMs - tookMs,
+    // Chance parts the jobs that have failed together, so that one of them finds a recovery early.
+    longestMs: attemptsSpent(job, upstream, 1) ? Math.round(ageMs * (1 - random01 / 3)) : null,
+  };
+  return { kind: 'scheduled', delayMs, reason: null, turn };
 }
 
 function isOnlyTimeLeft(job: SettledJob, upstream: Upstream): boolean {

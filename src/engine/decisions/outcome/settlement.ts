@@ -21,12 +21,22 @@ export type Next =
       readonly reason: string | null;
       /** Only `for_s` keeps the job from failing. */
       readonly isOvertime?: true;
-      /** If the quota is scarce, the job waits for its turn, up to this time (sql/settle/repeats.sql). */
-      readonly longestMs?: number;
+      /** Absent: the job takes no turns. */
+      readonly turn?: Turn;
     }
   | { readonly kind: 'held'; readonly reason: string }
   /** No call of the lane would succeed, so the lane stops, and the job waits in it. Without `probeSeconds`, it waits for a person. */
   | { readonly kind: 'stopped'; readonly probeSeconds?: number };
+
+/** What bounds a job's wait for its turn (sql/settle/repeats.sql). The times start when the settlement is written. */
+interface Turn {
+  /** Until `for_s` is up. */
+  readonly timeLeftMs: number;
+  /** null: no key can be forgotten. */
+  readonly keyLeftMs: number | null;
+  /** The longest wait under a short limit. null: the job has attempts left, and uses them first. */
+  readonly longestMs: number | null;
+}
 
 /** A throttle, as the cooldown needs it. */
 export interface Throttle {

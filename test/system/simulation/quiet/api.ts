@@ -1,6 +1,7 @@
 /** A model of an API. It sees only the requests, and honours an idempotency key for a day. */
 import type { OutboundRequest } from '../../../../src/engine/decisions/requests/outbound-request.ts';
 import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
+import { Dice } from '../dice.ts';
 import type { Reply } from '../targets/scenario.ts';
 import { dayS, type Outage, probePath, type QuietScenario } from './scenario.ts';
 
@@ -44,7 +45,7 @@ export class Api {
     const bad = events.find(({ bad, healsAtS = Infinity }) => bad !== undefined && atS < healsAtS)?.bad;
     const callMs = isProbe ? quickMs : (this.#scenario.callS ?? quickMs / 1000) * 1000;
     const outage = this.#outageAt(atS, account);
-    const refusal = outage ?? this.#refuseToken(headers.authorization, atS) ?? bad;
+    const refusal = outage ?? this.#refuseToken(headers.authorization, atS) ?? bad ?? this.#failByChance(indexes[0]);
     // An outage that begins during a call loses its response.
     const isCut = refusal === undefined && this.#outageAt(atS + callMs / 1000, account) !== undefined;
     const { status, retryAfterS }: Reply = refusal ?? { status: isCut ? 502 : 200 };
@@ -62,6 +63,14 @@ export class Api {
     return this.#scenario.outages.find(
       ({ fromS, forS, account = of }) => account === of && atS >= fromS && atS < fromS + forS,
     );
+  }
+
+  /** The luck of an event does not depend on the order of the calls, so that two runs can be compared. */
+  #failByChance(event: number | undefined): Reply | undefined {
+    const { seed, failureRate } = this.#scenario;
+    if (failureRate === undefined || event === undefined) return undefined;
+    const calls = this.log.filter((call) => call.event === event).length;
+    return new Dice(seed * 1e7 + event * 100 + calls).next() < failureRate ? { status: 500 } : undefined;
   }
 
   #refuseToken(authorization: string | undefined, atS: number): Reply | undefined {

@@ -23,6 +23,22 @@ export const sixBadRecords: QuietScenario = {
   ),
 };
 
+/** Ten shops share 300 calls a day. The 60 events of one shop get a 500. @param gapS between these events */
+export function brokenShop(gapS: number): QuietScenario {
+  return {
+    ...patient,
+    limit: daily(300),
+    events: inOrder(
+      every(720, 120, (nth) => ({ account: nth % 9 })),
+      every(0, 60, (nth) => ({ atS: 100 + gapS * nth, account: 9, bad: { status: 500 } })),
+    ),
+  };
+}
+
+export function unreliableApi(jobs: number, limit: QuietScenario['limit'] & {}): QuietScenario {
+  return { ...patient, limit, failureRate: 0.3, events: every(0, jobs) };
+}
+
 const arrivals = new Dice(1);
 
 /** The times are random, so that several bad jobs sometimes arrive in a row. */

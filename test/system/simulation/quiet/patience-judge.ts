@@ -5,7 +5,7 @@
 import type { Claims } from '../../../support/claims.ts';
 import { findComplaints, isBehind } from './judge.ts';
 import { type JobResult, type QuietRun, runQuiet } from './run.ts';
-import type { QuietScenario } from './scenario.ts';
+import { hourS, type QuietScenario } from './scenario.ts';
 
 const atOnceS = 5;
 const quicklyS = 300;
@@ -33,7 +33,10 @@ export function findDelays({ scenario, jobs }: QuietRun, control: QuietRun): str
     });
 }
 
-/** No bad job waits longer than it has been failing, and each is tried until its time is up. A dead endpoint gets only probes. */
+/**
+ * No bad job waits longer than it has been failing, unless a long quota is scarce. Each is tried until its time is up. A dead
+ * endpoint gets only probes.
+ */
 export function findNeglect(run: QuietRun): string[] {
   const { scenario, jobs } = run;
   const isUp = (job: JobResult) => !scenario.outages.some(({ account = job.account }) => account === job.account);
@@ -57,8 +60,17 @@ function findLongWaits(run: QuietRun, { event, account, calls }: JobResult): str
     const ageS = Math.round(atS - calls[0]!.atS);
     const waitS = Math.round(calls[nth + 1]!.atS - atS);
     if (waitS <= ageS + backoffS || looksDown(run, account, atS, atS + waitS - backoffS)) return [];
+    if (isQuotaScarce(run, atS + waitS)) return [];
     return [`bad job ${event} waits ${waitS} s after failing for ${ageS} s`];
   });
+}
+
+/** Whether repeats that failed have used a noticeable part of a limit per hour or longer, in the period before this time. */
+function isQuotaScarce({ scenario, jobs }: QuietRun, toS: number): boolean {
+  const { limit = Infinity, per = 0 } = (scenario.limit ?? {}) as { limit?: number; per?: number };
+  const repeats = jobs.flatMap(({ calls }) => calls.slice(1));
+  const failed = repeats.filter(({ atS, isApplied }) => !isApplied && atS <= toS && atS > toS - per);
+  return per >= hourS && failed.length >= limit / 12;
 }
 
 /** While several jobs fail and none succeeds, the API may be down. It is then enough that some job keeps asking. */

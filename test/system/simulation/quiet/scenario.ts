@@ -40,6 +40,8 @@ export interface QuietScenario {
   readonly tokenLifeS?: number;
   /** Each job is one element of a call to a bulk endpoint. One bad element fails the whole call. */
   readonly packSize?: number;
+  /** This share of all calls gets a 500, at random. */
+  readonly failureRate?: number;
   /** An operator pauses the upstream. */
   readonly pause?: { readonly fromS: number; readonly forS: number };
   readonly outages: readonly Outage[];

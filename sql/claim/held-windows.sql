@@ -94,8 +94,11 @@ begin
   for i in 1 .. cardinality(p_held) loop
     r := p_held[i].rule;
     w := p_held[i].state;
-    continue when r.scope = 'process';
-    if fn.is_window_paused(w, r) then return fn.closed_gate('infinity', 'window', r.name); end if;
+    if fn.is_window_paused(w, r) then
+      -- An empty bucket of this worker closes nothing for the others.
+      continue when r.scope = 'process';
+      return fn.closed_gate('infinity', 'window', r.name);
+    end if;
     v_wanted_ms := greatest(p_wanted_ms, fn.bulk_permit_ms(w, r, p_now_us));
     gate.permit_ms := least(gate.permit_ms, fn.window_permit_ms(w, r, p_now_us, v_wanted_ms));
     if r."limit" is not null then gate.ends_us := least(gate.ends_us, fn.window_ends_us(w, r, p_now_us)); end if;

@@ -35,3 +35,15 @@ t.test('a token bucket gives none, because its bound grows with the permit', asy
   const { permits } = await setup(t, { algorithm: 'token_bucket', burst: 10_000 });
   t.same(await permits(3), [40, 40, 40]);
 });
+
+t.test('a call under the bucket of a process has the permit that its window shows', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.putLimit('each', { limit: 10, per: 1, scope: 'process', upstreams: ['api'] });
+  await store.addJobs({ count: 11 });
+  const { jobs } = await store.claim(32);
+  t.same(
+    jobs.map(({ permitMs }) => permitMs),
+    Array(10).fill(40),
+  );
+});

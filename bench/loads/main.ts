@@ -10,6 +10,7 @@ import { wholeNumber } from '../plan.ts';
 import { load } from '../results.ts';
 import { onStage } from '../stage.ts';
 import { statementLibrary } from '../statement-costs.ts';
+import { disk } from './disk.ts';
 import { distantDatabase } from './distant-database.ts';
 import { everydayRates } from './everyday-rates.ts';
 import { idle } from './idle.ts';
@@ -27,6 +28,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
   'small-batches': [smallBatches, 'costs, callbacks and retention with 200,000 one-item batches'],
   'open-snapshot': [openSnapshot, 'blocks of a single event beside an open snapshot, and without one'],
+  disk: [disk, 'bytes of tables and indexes for each ended job'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
 };
@@ -48,7 +50,7 @@ const command = new Command('npm run bench -- load')
     wholeNumber(1),
   )
   .option('--replicas <number>', 'replicas of a table (default: 3; lane-speed: 1)', wholeNumber(1))
-  .option('--jobs <number>', 'jobs of small-batches and open-snapshot', wholeNumber(1), 20_000)
+  .option('--jobs <number>', 'jobs of disk, small-batches and open-snapshot', wholeNumber(1), 20_000)
   .option('--keys <number>', 'records of open-snapshot', wholeNumber(1), 5_000)
   .addHelpText('after', `\nLoads:\n${list.join('\n')}`)
   .showHelpAfterError()

@@ -99,7 +99,7 @@ begin
       continue when r.scope = 'process';
       return fn.closed_gate('infinity', 'window', r.name);
     end if;
-    v_wanted_ms := greatest(p_wanted_ms, fn.bulk_permit_ms(w, r, p_now_us));
+    v_wanted_ms := greatest(p_wanted_ms, fn.bulk_permit_ms(w, r, p_now_us), fn.process_permit_ms(r));
     gate.permit_ms := least(gate.permit_ms, fn.window_permit_ms(w, r, p_now_us, v_wanted_ms));
     if r."limit" is not null then gate.ends_us := least(gate.ends_us, fn.window_ends_us(w, r, p_now_us)); end if;
   end loop;
@@ -112,6 +112,12 @@ create function fn.bulk_permit_ms(w sluice.rate_windows, r sluice.rate_limits, p
 language sql stable as $$
   select case when r.algorithm = 'sliding_window' and r."limit" >= 10000 and w.used between 256 and r."limit" / 2
                and not fn.returns_margins(w, fn.at_us(p_now_us)) then 350::float8 end
+$$;
+
+-- The bucket of a process gets no unused permit back. If its next token came after the connection has closed, a slow
+-- handshake would spend each token. So its permit lasts while a quarter of a token flows in. null: another limit.
+create function fn.process_permit_ms(r sluice.rate_limits) returns float8 language sql immutable as $$
+  select case when r.scope = 'process' and r."limit" > 0 then least(5000, 250::float8 * r.per_seconds / r."limit") end
 $$;
 
 -- When the window has room for this cost; infinity: never.

@@ -1,6 +1,6 @@
 /** A busy window that is far from full gives long permits (sql/claim/held-windows.sql). */
 import t from 'tap';
-import { useClaims } from '../../../support/claims.ts';
+import { newWorker, useClaims } from '../../../support/claims.ts';
 
 /** Each job takes a fifth of the limit, and the clock stands still. */
 async function setup(t, limit = {}) {
@@ -46,4 +46,16 @@ t.test('a call under the bucket of a process has the permit that its window show
     jobs.map(({ permitMs }) => permitMs),
     Array(10).fill(40),
   );
+});
+
+t.test('a slow bucket of a process gives long permits, so that handshakes cannot spend all its tokens', async (t) => {
+  const permits = [];
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.addJobs({ count: 2 });
+  for (const per of [3, 3600]) {
+    await store.putLimit('each', { limit: 1, per, scope: 'process', upstreams: ['api'] });
+    permits.push((await store.claim(1, await newWorker(store.database))).jobs[0]?.permitMs);
+  }
+  t.same(permits, [750, 5000]);
 });

@@ -35,6 +35,8 @@ declare
     'infinity', v_key_ends + interval '1 second', case when o.longest_ms is not null then v_time_ends end);
   v_end timestamptz;
 begin
+  -- No repeat follows a live call.
+  if r.rank = fn.ticket_rank() then return null; end if;
   foreach v_end in array array[v_time_ends, v_key_ends, r.expires_at] loop
     -- No pause of a job without attempts fits after that call.
     v_end := v_end - greatest(o.delay_ms / 2 * k_ms, least('450 seconds', (v_end - v_since) / 40));

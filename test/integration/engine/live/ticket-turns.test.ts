@@ -2,14 +2,17 @@
 import t, { type Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import { fn } from '../../../../src/db/functions.ts';
+import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
 import { postTickets } from '../../../../src/engine/io/live/ticket-store.ts';
+import { KnownUpstreams } from '../../../../src/engine/worker/known-upstreams.ts';
 import { reap } from '../../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
 import { heldUnknown, newWorker, useClaims } from '../../../support/claims.ts';
 import { testLogger } from '../../../support/log.ts';
+import { response } from '../../../support/packed-jobs.ts';
 
 const hourMs = 3_600_000;
 
@@ -169,4 +172,15 @@ t.test('the running ticket of a dead worker vanishes, and is not counted as a fa
   t.strictSame(ended, []);
   for (const table of ['running_jobs', 'ready_jobs', 'parked_jobs', 'done_jobs'])
     t.strictSame(await database.query(`select from sluice.${table}`), [], table);
+});
+
+t.test('a failed live call spends nothing of the budget for repeats, because no repeat follows', async (t) => {
+  const { store, post } = await setup(t, { limit: 100, per: 86_400 }, { retry: { for_s: 86_400 } });
+  const { database, workerId } = store;
+  const tickets = await post(1);
+  const { jobs, upstreams } = await claimJobs(database, { workerId, slots: 0, tickets: () => tickets });
+  const upstream = new KnownUpstreams().read(upstreams).get('api')!;
+  const { next } = decideSettlement(jobs[0]!, upstream, response(500), { random01: 0.5, nowWallMs: 0 });
+  t.same([...(await store.settle(jobs, { next, outcome: 'error', status: 500 }))], tickets);
+  t.same(await database.query('select full_at from sluice.repeat_budgets'), []);
 });

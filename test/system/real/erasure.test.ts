@@ -161,6 +161,8 @@ t.test('a start with SLUICE_ERASE_AFTER_DAYS is refused beside a worker of 1.1.0
   await client.cancelBatch((await client.submit('api', [own('old', '200')])).batch_id);
   await server.run(
     'psql',
+    // As in a database that was upgraded from 1.1.0. A new one admits no such worker.
+    '--command=alter table sluice.workers drop constraint workers_version, add constraint workers_version check (version >= 62)',
     `--command=insert into sluice.workers (id, host, pid, concurrency, lease_expires_at, version, release)
                values (gen_random_uuid(), 'old-host', 1, 1, now() + interval '1 hour', 67, '1.1.0')`,
   );

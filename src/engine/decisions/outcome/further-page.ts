@@ -3,6 +3,7 @@ import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
 import { isEmpty } from './conditions.ts';
 
+// cspell:ignore endofstream hasnext lastevaluatedkey timedout
 /** Names are compared in lower case, and with only their letters. */
 const namesNextPage =
   /^(?:(?:odata)?next(?:page|records|results)?(?:token|cursor|link|url|uri|href|offset|key|marker|number)?|(?:after)?cursor|continuation(?:token)?|continue|lastevaluatedkey)$/;

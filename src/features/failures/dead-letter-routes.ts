@@ -1,11 +1,12 @@
 /** Dead letters: failed and held jobs, listed or grouped by cause, and retried or dismissed in bulk. */
 
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type ActionResult, type JobAction, showCounts } from '../actions/act-on-jobs.ts';
+import { type LogDependencies, withLogLine } from '../actions/action-log.ts';
 import { inDoubtParameter } from '../jobs/filter-schemas.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { listJobs } from '../jobs/lists.ts';
@@ -30,7 +31,7 @@ const path = '/admin/dead-letter';
 const tags = ['dead letters'];
 const access = { scope: 'admin' } as const;
 
-export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependencies): void {
+export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependencies & LogDependencies): void {
   const typed = app.withTypeProvider<ZodTypeProvider>();
 
   typed.get(
@@ -98,9 +99,9 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependenc
         response: { 200: redriveAnswerSchema.describe('The number of affected jobs') },
       },
     },
-    async ({ body, principal }) => {
-      const action = retryAction({ strict: deps.strict, freshKey: body.fresh_key });
-      const done = await act(deps, principal.tenant, action, body);
+    async (request) => {
+      const action = retryAction({ strict: deps.strict, freshKey: request.body.fresh_key });
+      const done = await act(deps, request, 'retry', action);
       return { redriven: done.changed, ...showCounts(done) };
     },
   );
@@ -119,8 +120,8 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependenc
         response: { 200: dismissedSchema.describe('The number of affected jobs') },
       },
     },
-    async ({ body, principal }) => {
-      const { changed, skipped } = await act(deps, principal.tenant, dismissAction, body);
+    async (request) => {
+      const { changed, skipped } = await act(deps, request, 'dismiss', dismissAction);
       return { dismissed: changed, skipped };
     },
   );
@@ -128,18 +129,22 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependenc
 
 /** Throws a ProblemError where an empty filter was not confirmed. */
 async function act(
-  deps: JobDependencies,
-  tenant: string,
+  deps: JobDependencies & LogDependencies,
+  request: FastifyRequest<{ Body: DeadLetterSelection }>,
+  name: string,
   action: JobAction,
-  { filter = {}, job_ids: jobIds, all, dry_run }: DeadLetterSelection,
 ): Promise<ActionResult> {
+  const { filter = {}, job_ids: jobIds, all, dry_run: dryRun } = request.body;
   if (jobIds === undefined && !all && Object.values(filter).every((value) => value === undefined)) {
     throw new ProblemError(
       'empty_filter',
       'an empty filter selects all dead letters; add "all": true if you mean that',
     );
   }
-  const result = await actOnFailures(deps, tenant, { ...filterOf(filter), jobIds }, action, dry_run);
+  const logged = { action: name, filter: jobIds ? { job_ids: true } : filter, dryRun };
+  const result = await withLogLine(deps, request, logged, (onStep) =>
+    actOnFailures(deps, request.principal.tenant, { ...filterOf(filter), jobIds }, action, dryRun, { onStep }),
+  );
   if (jobIds === undefined) return result;
   // Also an id that is no dead letter counts as skipped.
   return { ...result, skipped: new Set(jobIds.map((id) => id.toLowerCase())).size - result.changed };

@@ -61,11 +61,12 @@ export async function actOnFailures(
   { likeJob, ...filter }: FailureFilter,
   action: JobAction,
   dryRun: boolean,
+  options: { onStep?: (soFar: ActionResult) => void } = {},
 ): Promise<ActionResult> {
   const { database } = deps;
   if (filter.withDuplicates) await requireBatch(database, tenant, filter.batchId!);
   const request = { tenant, filter: { ...filter, notDismissed: true }, dryRun };
-  if (likeJob === undefined) return actOnJobs(deps, action, request);
+  if (likeJob === undefined) return actOnJobs(deps, action, request, options);
   // Read the cause only once, because the action changes the example itself.
   const [example] = await readCauses(database, tenant, [likeJob]);
   if (example === undefined) {
@@ -77,7 +78,7 @@ export async function actOnFailures(
     const alike = causes.flatMap(({ jobId, cause }) => (cause === example.cause ? jobId : []));
     return withIds(jobs, alike);
   };
-  return actOnJobs(deps, action, { ...request, narrow });
+  return actOnJobs(deps, action, { ...request, narrow }, options);
 }
 
 /** Dismisses one job. Repeating it is safe. Throws ProblemError `not_found`, and `conflict` with the job's state. */

@@ -1,10 +1,11 @@
 /** Failed and held jobs: for operators as dead letters, and for applications batch by batch. */
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import type { z } from 'zod';
 import { forTenant } from '../../db/database.ts';
 import { batchParameter } from '../../http/schemas.ts';
 import { type ActionResult, type JobAction, showCounts } from '../actions/act-on-jobs.ts';
+import { type LogDependencies, withLogLine } from '../actions/action-log.ts';
 import { adminDeadLetterRoutes } from './dead-letter-routes.ts';
 import { toFailureFilter } from './dead-letter-schemas.ts';
 import { dismissAction } from './dismiss-action.ts';
@@ -22,7 +23,7 @@ import {
 const path = '/v1/batches/:batch_id';
 const tags = ['batches'];
 
-export async function failuresPlugin(app: FastifyInstance, deps: RetryDependencies): Promise<void> {
+export async function failuresPlugin(app: FastifyInstance, deps: RetryDependencies & LogDependencies): Promise<void> {
   adminDeadLetterRoutes(app, deps);
 
   const typed = app.withTypeProvider<ZodTypeProvider>();
@@ -59,14 +60,8 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
         response: { 200: batchRetriedSchema.describe('The number of affected jobs') },
       },
     },
-    async ({ principal, params, body }) => {
-      const done = await actOnBatch(
-        deps,
-        principal.tenant,
-        params.batch_id,
-        retryAction({ strict: deps.strict }),
-        body,
-      );
+    async (request) => {
+      const done = await actOnBatch(deps, request, 'retry', retryAction({ strict: deps.strict }));
       return { retried: done.changed, ...showCounts(done) };
     },
   );
@@ -86,8 +81,8 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
         response: { 200: dismissedSchema.describe('The number of affected jobs') },
       },
     },
-    async ({ principal, params, body }) => {
-      const { changed, skipped } = await actOnBatch(deps, principal.tenant, params.batch_id, dismissAction, body);
+    async (request) => {
+      const { changed, skipped } = await actOnBatch(deps, request, 'dismiss', dismissAction);
       return { dismissed: changed, skipped };
     },
   );
@@ -95,12 +90,15 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
 }
 
 function actOnBatch(
-  deps: RetryDependencies,
-  tenant: string,
-  batchId: string,
+  deps: RetryDependencies & LogDependencies,
+  request: FastifyRequest<{ Params: { batch_id: string }; Body: z.output<typeof batchFailureRequestSchema> }>,
+  name: string,
   action: JobAction,
-  body: z.output<typeof batchFailureRequestSchema>,
 ): Promise<ActionResult> {
-  const filter = { ...toFailureFilter(body?.filter ?? {}), batchId, withDuplicates: true };
-  return actOnFailures(forTenant(deps, tenant), tenant, filter, action, body?.dry_run ?? false);
+  const { principal, params, body } = request;
+  const { filter: given = {}, dry_run: dryRun = false } = body ?? {};
+  const filter = { ...toFailureFilter(given), batchId: params.batch_id, withDuplicates: true };
+  return withLogLine(deps, request, { action: name, filter: { ...given, ...params }, dryRun }, (onStep) =>
+    actOnFailures(forTenant(deps, principal.tenant), principal.tenant, filter, action, dryRun, { onStep }),
+  );
 }

@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { httpStatusParameter } from '../../http/list-schemas.ts';
 import { jobState } from '../../http/schemas.ts';
+import { ProblemError } from '../../system/errors.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
 import { storableTextSchema } from '../../system/storable-text.ts';
 import type { JobFilter } from './job-filter.ts';
@@ -100,8 +101,12 @@ export function toJobFilter(given: z.output<z.ZodObject<typeof jobFilters>>): Jo
   };
 }
 
+/** Throws ProblemError `invalid_request` for swapped times. */
 export function toEndFilter(given: z.output<z.ZodObject<typeof endFilters>>): JobFilter {
-  return { endedSince: toDate(given.ended_since), endedUntil: toDate(given.ended_until) };
+  const [endedSince, endedUntil] = [toDate(given.ended_since), toDate(given.ended_until)];
+  if (endedSince && endedUntil && endedSince > endedUntil)
+    throw new ProblemError('invalid_request', 'ended_since must not be later than ended_until');
+  return { endedSince, endedUntil };
 }
 
 function toDate(time: string | undefined): Date | undefined {

@@ -169,6 +169,8 @@ t.test('the time of a failure selects the jobs of an old batch, in each list and
     t.strictSame(await listed({ ended_since }), ['late', 'held', 'during']);
     t.strictSame(await listed({ ended_until }), ['held', 'during', 'early']);
     t.equal((await store.get(`${path}?ended_since=noon`)).status, 400);
+    const swapped = new URLSearchParams({ ended_since: ended_until, ended_until: ended_since });
+    t.equal((await store.get(`${path}?${swapped}`)).status, 400, 'swapped times');
   }
   for (const url of ['/admin/dead-letter/redrive', `/v1/batches/${batch_id}/retry`]) {
     const response = await store.app.app.inject({ method: 'POST', url, payload: { filter: period, dry_run: true } });
@@ -222,4 +224,27 @@ t.test('each action that changes jobs logs one line, without the texts of reques
     filter: { ...shop, metadata: true, path_contains: true, idempotency_key: true },
   });
   t.notOk(hasMarker(JSON.stringify(lines)));
+});
+
+t.test('the actions on a batch and on dead letters log that line too', async (t) => {
+  const store = await useOrderedJobs(t);
+  const routes = ['batch/retry', 'batch/dismiss', 'dead-letter/redrive', 'dead-letter/dismiss'];
+  for (const route of routes) {
+    const name = route.replaceAll(/\W/g, '');
+    const [{ job_id }] = await store.add(update(name, { ordering_key: name }));
+    const { batch_id } = (await store.get(`/v1/jobs/${job_id}`)).body;
+    await store.claim();
+    await store.settle(name, exhausted);
+    const ofBatch = route.startsWith('batch');
+    const url = ofBatch ? route.replace('batch', `/v1/batches/${batch_id}`) : `/admin/${route}`;
+    const filter = { state: 'failed', ...(!ofBatch && { batch_id }) };
+    const linesBefore = store.app.logLines().length;
+    for (const dry_run of [true, false, false])
+      await store.app.app.inject({ method: 'POST', url, payload: { filter, dry_run } });
+    const lines = store.app.logLines().slice(linesBefore);
+    const logged = lines.filter(({ msg }) => msg === 'action by filter');
+    t.equal(logged.length, 1, route);
+    const action = route.endsWith('dismiss') ? 'dismiss' : 'retry';
+    t.hasStrict(logged[0], { action, tenant: 'default', changed: 1, filter: { state: 'failed', batch_id } });
+  }
 });

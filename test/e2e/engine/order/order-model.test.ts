@@ -18,7 +18,10 @@ interface Job {
   readonly supersede: boolean;
   state: string;
   hasActed?: boolean;
-  isUnknown?: boolean;
+  /** A call got no response. What a later call gets says nothing about that one. */
+  hasLostCall?: boolean;
+  /** It was held as the replacement of a job in doubt, and no person has retried it. */
+  awaitsPerson?: boolean;
   /** A call got no response, and no later call was refused. */
   isInDoubt?: boolean;
   /** A receipt has ended it during its call. */
@@ -152,10 +155,10 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
     };
     const settle = withJob(['running'], async (job) => {
       const [fields, change] = pick([
-        [{}, { state: 'succeeded', hasActed: true, isUnknown: false }],
-        [refused, { state: 'failed', isUnknown: false, isInDoubt: false }],
-        [backsOff, { state: 'ready', hasActed: true, isUnknown: false }],
-        [heldUnknown, { state: 'held', hasActed: true, isUnknown: true, isInDoubt: true }],
+        [{}, { state: 'succeeded', hasActed: true }],
+        [refused, { state: 'failed', isInDoubt: false }],
+        [backsOff, { state: 'ready', hasActed: true }],
+        [heldUnknown, { state: 'held', hasActed: true, hasLostCall: true, isInDoubt: true }],
         [neverLeft, { state: 'ready' }],
       ] as const);
       await restoreClock();
@@ -185,7 +188,8 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
         await restoreClock();
         t.equal(await store.act(job.name, 'retry'), expected);
         await clock.pass(1);
-        if (expected === 'ok') move(Object.assign(job, { isDismissed: false, isRetried: true }), 'ready');
+        if (expected === 'ok')
+          move(Object.assign(job, { isDismissed: false, isRetried: true, awaitsPerson: false }), 'ready');
         seen.add(`retry ${expected}`);
       }),
       withJob(['ready', 'failed', 'cancelled', 'expired'], async (job) => {
@@ -193,17 +197,19 @@ t.test(`each claim, decision and page of results agrees with the model (seed ${s
         t.equal((await store.add(update(name, { replaces: job.name })))[0]!.verdict, expected);
         seen.add(`replacement ${expected}`);
         if (expected === 'rejected') return;
-        const replacement = { name, position: job.position, supersede: false, state: 'ready' };
+        // The correction of a refused job goes at once.
+        const awaitsPerson = Boolean(job.awaitsPerson || (job.hasLostCall && job.state !== 'failed'));
+        const replacement = { name, position: job.position, supersede: false, state: 'ready', awaitsPerson };
         jobs.splice(jobs.indexOf(job) + 1, 0, replacement);
         job.isReplaced = true;
         if (job.state === 'ready') move(job, 'cancelled');
-        if (job.isUnknown) move(replacement, 'held');
+        if (awaitsPerson) move(replacement, 'held');
         supersedeFirst(jobs);
       }),
       withJob(['ready'], async (job) => {
         await restoreClock();
         await store.expire(job.name);
-        move(job, job.isUnknown ? 'held' : 'expired');
+        move(job, job.hasLostCall ? 'held' : 'expired');
         seen.add('expired');
         await claim();
       }),

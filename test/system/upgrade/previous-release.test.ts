@@ -41,8 +41,9 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
   const stage = new Stage(t, { connectionString: ownerUrl }, env);
   const startOld = (roles = 'api,worker') =>
     stage.add({ dist, env: { SLUICE_ROLES: roles }, onLine: (line) => oldLines.push(line) });
+  // A migration may add a column that is null.
   const storedDefinitions = () =>
-    rows(`select to_jsonb(x) from sluice.upstreams x
+    rows(`select jsonb_strip_nulls(to_jsonb(x)) || jsonb_build_object('definition', x.definition) from sluice.upstreams x
           union all select jsonb_strip_nulls(to_jsonb(x)) from sluice.rate_limits x
           union all select to_jsonb(x) from sluice.filed_definitions x order by 1`);
 

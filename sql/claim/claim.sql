@@ -2,7 +2,7 @@
 -- rate windows are committed together with the leases. It skips rows that another claim has locked, and reports that.
 -- It can wait only when it moves due or expired jobs (due.sql).
 --
--- It offers the free slots to the groups that are due (slots.sql). Each offer starts a contest (contest.sql), which
+-- It offers the free slots to the groups that are due (offers.sql). Each offer starts a contest (contest.sql), which
 -- decides whose turn it is. A claim does not read closed or empty lanes, so its cost depends only on the jobs that it
 -- takes. docs/internals/scheduler.md lists the steps, and docs/internals/architecture.md has the lock order and the
 -- idioms.

@@ -1,4 +1,4 @@
--- A job with `supersede` takes the place of the waiting job before it. That happens when it is accepted (join.sql), or
+-- A job with `supersede` takes the place of the waiting job before it. That happens when it is accepted (join-orders.sql), or
 -- later if the job before it is running or the API may still be working on it (heads.sql). The caller has locked the
 -- keys. Claims call these functions too, so they skip jobs that another transaction has locked.
 

@@ -1,4 +1,4 @@
--- What reports say about a job that was sent in a pack (sql/claim/packs.sql).
+-- What reports say about a job that was sent in a pack (sql/claim/7-take/packs.sql).
 
 -- Whether the stored body is only evidence, and the job's answer is null. Such a body is the whole response to a pack,
 -- and can have the results of other jobs. A refusal of the whole call is the answer of each job.

@@ -1,4 +1,4 @@
--- What reports know about the packs that waiting jobs will form. Only a claim forms them (sql/claim/packs.sql).
+-- What reports know about the packs that waiting jobs will form. Only a claim forms them (sql/claim/7-take/packs.sql).
 
 -- The entries of `packs` that apply in a group. null: there are none.
 create function fn.pack_entries_of(g sluice.lane_groups) returns jsonb language plpgsql stable as $$

@@ -1,4 +1,4 @@
--- The obstacles that lie in the workers: their slots (slots.sql), and their buckets for limits with the scope `process`.
+-- The obstacles that lie in the workers: their slots (offers.sql), and their buckets for limits with the scope `process`.
 -- Neither closes a lane, because another worker may have room. So a lane has them only if no live worker can start its next job.
 -- The share of slow lanes (fn.limit_slow_lanes) is not found, because only the worker knows it.
 

@@ -62,7 +62,7 @@ begin
     end if;
     if fn.probes_path(v_target, p_now) and not p_is_live then gate.probes_path := true; end if;
     -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one.
-    -- fn.position_before_probe (sql/claim/probes.sql) chooses the job.
+    -- fn.position_before_probe (sql/claim/7-take/probes.sql) chooses the job.
     if v_target.ramp = 1 and gate.calls <= 1 and v_target.job_id is not null and v_target.kind <> 'host'
        and not p_group.fifo and v_target.memory #> '{wave,isOfPack}' is null then
       gate.probe_excludes := fn.heads_of(array[v_target.job_id]);

@@ -1,4 +1,4 @@
--- What a pack costs (sql/claim/packs.sql): in each window, as much as its most expensive job, or the sum of its jobs.
+-- What a pack costs (sql/claim/7-take/packs.sql): in each window, as much as its most expensive job, or the sum of its jobs.
 
 create function fn.sums_items(r sluice.rate_limits) returns boolean language sql immutable as $$
   select r.per_item is true or r.cost_from is not null

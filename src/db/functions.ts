@@ -19,7 +19,7 @@ const folder = fileURLToPath(new URL('../../sql', import.meta.url));
 const sources = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .map((name) => name.replaceAll('\\', '/'))
   .filter((name) => name.endsWith('.sql'))
-  .sort((a, b) => Number(b === 'types.sql') - Number(a === 'types.sql') || (a < b ? -1 : 1))
+  .sort((a, b) => Number(b === 'basics/types.sql') - Number(a === 'basics/types.sql') || (a < b ? -1 : 1))
   .map((name) => expandPlans(readFileSync(`${folder}/${name}`, 'utf8')))
   .join('\n');
 

@@ -80,7 +80,7 @@ export const upstreams = sluice.table(
     revision: integer('revision').notNull().default(0),
     /** When `base_url` or the idempotency header last changed. An earlier call may have taken effect at the old target. */
     targetChangedAt: instant('target_changed_at'),
-    /** Where its calls went before that (sql/definitions/moves.sql). */
+    /** Where its calls went before that (sql/jobs/moves.sql). */
     formerAddresses: jsonb('former_addresses'),
     updatedAt: instant('updated_at').notNull().default(clock),
   },
@@ -297,7 +297,7 @@ export const cursorKeys = sluice.table('cursor_keys', {
 
 /**
  * Records the transaction and the table of its only row. After a restore from a backup, they no longer match
- * (sql/definitions/restored.sql).
+ * (sql/actions/restored.sql).
  */
 export const origin = sluice.table('origin', {
   onlyRow: boolean('only_row').primaryKey().default(true),
@@ -306,7 +306,7 @@ export const origin = sluice.table('origin', {
   writtenTo: oid('written_to').notNull(),
   /** null: the server does not say. */
   timeline: integer('timeline'),
-  /** Whether commits wait for a standby, so that a failover loses none (sql/windows/failover.sql). null: it is not known. */
+  /** Whether commits wait for a standby, so that a failover loses none (sql/actions/failover.sql). null: it is not known. */
   synchronous: boolean('synchronous'),
   /** When Sluice last noticed a failover that may have lost commits. null: never. */
   failoverAt: instant('failover_at'),
@@ -332,9 +332,9 @@ export const laneGroups = sluice.table(
     processLimits: text('process_limits').array().notNull().default(sql`'{}'`),
     /** Calls in flight are counted, for `max_in_flight` or `rate_headers`. */
     counted: boolean('counted').notNull().default(false),
-    /** No claim reads the group before this time. It is only a hint (sql/claim/wake.sql). */
+    /** No claim reads the group before this time. It is only a hint (sql/lanes/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),
-    /** When it last had a turn in a contest, and after which tenant the next contest begins (sql/claim/contest.sql). */
+    /** When it last had a turn in a contest, and after which tenant the next contest begins (sql/claim/3-contest/contest.sql). */
     servedAt: instant('served_at').notNull().default(longAgo),
     lastTenant: exactText('last_tenant').notNull().default(''),
     /** Never read. Replicas of data format 2 write it when they accept jobs during an upgrade. */
@@ -385,9 +385,9 @@ export const lanes = sluice.table(
     tenant: exactText('tenant').notNull(),
     /** Empty: jobs without a partition key. */
     partitionKey: exactText('partition_key').notNull(),
-    /** Its position among the lanes of its tenant and group (sql/claim/lanes.sql). */
+    /** Its position among the lanes of its tenant and group (sql/lanes/lanes.sql). */
     virtualTime: doublePrecision('virtual_time').notNull().default(0),
-    /** When a closed lane opens. It is only a hint (sql/claim/wake.sql). */
+    /** When a closed lane opens. It is only a hint (sql/lanes/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),
     /** As in `lane_groups`. */
     nextAt: instant('next_at').notNull().default(clock),
@@ -396,13 +396,13 @@ export const lanes = sluice.table(
     closedName: text('closed_name'),
     /** Since when the lane has no due jobs. Written by the claim that found it empty. */
     emptiedAt: instant('emptied_at'),
-    /** Where its ready jobs are, while dead entries make searches long (sql/claim/spans.sql). */
+    /** Where its ready jobs are, while dead entries make searches long (sql/lanes/spans.sql). */
     mark: jsonb('mark'),
     /** Only version 1.1.0 uses these three. */
     fromRank: integer('from_rank'),
     fromSeq: bigint('from_seq', { mode: 'number' }),
     fromUntil: instant('from_until'),
-    /** How long its calls take, in seconds (sql/claim/slow-lanes.sql). null: none has ended. */
+    /** How long its calls take, in seconds (sql/claim/4-visit/slow-lanes.sql). null: none has ended. */
     callS: doublePrecision('call_s'),
   },
   (t) => [
@@ -438,9 +438,9 @@ export const rateWindows = sluice.table(
     paused: boolean('paused').notNull().default(false),
     /** How long the latest permit was valid, in milliseconds. */
     permitMs: integer('permit_ms'),
-    /** The virtual times of the flows that compete for the window (sql/claim/virtual-time.sql). */
+    /** The virtual times of the flows that compete for the window (sql/windows/virtual-time.sql). */
     turns: jsonb('turns'),
-    /** Until then, jobs compete for its room (sql/claim/saved-room.sql). */
+    /** Until then, jobs compete for its room (sql/claim/6-room/saved-room.sql). */
     fullUntil: instant('full_until'),
     /** The latest booked start (sql/windows/book.sql). */
     bookedUntil: instant('booked_until'),
@@ -695,7 +695,7 @@ export const batchCallbacks = sluice.table('batch_callbacks', {
   waitsFor: uuid('waits_for'),
 });
 
-/** Batches that report when their jobs wait for a person (sql/jobs/needed-actions.sql). */
+/** Batches that report when their jobs wait for a person (sql/duties/needed-actions.sql). */
 export const actionCallbacks = sluice.table(
   'action_callbacks',
   {
@@ -838,7 +838,7 @@ export const jobs = sluice.table(
     itemIndex: integer('item_index').notNull().default(-1),
     /** The label of the item that created the job; null: none. */
     label: text('label'),
-    /** The API may have applied this pack, so the job is sent only with it (sql/claim/sealed-packs.sql). null: there is none. */
+    /** The API may have applied this pack, so the job is sent only with it (sql/claim/7-take/sealed-packs.sql). null: there is none. */
     sealedPack: uuid('sealed_pack'),
     /** After a split: the most jobs in its next pack. null: `max_items`. */
     packCap: smallint('pack_cap'),
@@ -846,7 +846,7 @@ export const jobs = sluice.table(
     asksFirst: boolean('asks_first').notNull().default(false),
     /** When a person asked for its call by a retry that looks first, and does not renew the age of its key. */
     callAskedAt: instant('call_asked_at'),
-    /** Since when it waits for a lookup although it will make no further call (sql/jobs/last-lookups.sql). */
+    /** Since when it waits for a lookup although it will make no further call (sql/actions/last-lookups.sql). */
     lastLookupSince: instant('last_lookup_since'),
     /** When the last call in doubt ended among the jobs that it replaces (sql/jobs/doubts.sql). */
     inheritedDoubtAt: instant('inherited_doubt_at'),
@@ -866,7 +866,7 @@ export const jobs = sluice.table(
   ],
 );
 
-/** Jobs that share a call (sql/claim/packs.sql). A claim writes the row. It stays as long as an attempt names it. */
+/** Jobs that share a call (sql/claim/7-take/packs.sql). A claim writes the row. It stays as long as an attempt names it. */
 export const packs = sluice.table('packs', {
   id: uuid('id').primaryKey(),
   /** In the order of their elements. The first one leads, and is charged for the call. */
@@ -984,9 +984,9 @@ export const readyJobs = sluice.table(
     ...ledger(),
     reconcileFailures: reconcileFailures(),
     failingSince: failingSince(),
-    /** Its rank, if its next step is a question, which goes before older calls (sql/claim/search.sql). */
+    /** Its rank, if its next step is a question, which goes before older calls (sql/claim/7-take/search.sql). */
     questionRank: integer('question_rank'),
-    /** The transaction that made it ready (sql/claim/spans.sql). As a default, older versions fill it too. */
+    /** The transaction that made it ready (sql/lanes/spans.sql). As a default, older versions fill it too. */
     writtenBy: xid8('written_by').default(sql`pg_current_xact_id()`),
   },
   (t) => [
@@ -1104,7 +1104,7 @@ export const parkedJobs = sluice.table(
   ],
 );
 
-/** What repeats have spent of a rate window (sql/settle/repeats.sql). A full budget needs no row. */
+/** What repeats have spent of a rate window (sql/windows/repeats.sql). A full budget needs no row. */
 export const repeatBudgets = sluice.table('repeat_budgets', {
   /** A hash of the limit, its size and the partition key. */
   id: bigint('id', { mode: 'bigint' }).primaryKey(),

@@ -1,4 +1,4 @@
-/** Standbys, which matter for rate limits after a failover (sql/windows/failover.sql). */
+/** Standbys, which matter for rate limits after a failover (sql/actions/failover.sql). */
 import type { Database } from './database.ts';
 
 export async function hasStandby(database: Database): Promise<boolean> {

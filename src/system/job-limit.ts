@@ -1,4 +1,4 @@
-/** The names of job limits, which keep the `live_reserve` of their parent free (sql/windows/job-limits.sql). */
+/** The names of job limits, which keep the `live_reserve` of their parent free (sql/definitions/job-limits.sql). */
 
 const suffix = '~jobs';
 

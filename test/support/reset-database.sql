@@ -3,7 +3,7 @@ set search_path = public;
 create schema reuse;
 create table reuse.schema_changes ();
 
--- reuse.restore_rows() gives each table the rows that it has now, and undoes a takeover (sql/upgrades.sql).
+-- reuse.restore_rows() gives each table the rows that it has now, and undoes a takeover (sql/basics/upgrades.sql).
 do $$
 declare
   name regclass;

@@ -1,4 +1,4 @@
-/** Decides how far ahead a worker books starts, and remembers how it fared on the last beat (sql/claim/beat.sql). Pure. */
+/** Decides how far ahead a worker books starts, and remembers how it fared on the last beat (sql/windows/beat.sql). Pure. */
 import type { Beat, Claim } from '../io/claim/claim-jobs.ts';
 
 export const beatMs = 100;

@@ -1,4 +1,4 @@
-/** The levels of the token buckets of this process, for operators. Claims do the counting (sql/claim/held-windows.sql). */
+/** The levels of the token buckets of this process, for operators. Claims do the counting (sql/claim/5-gates/locked-windows.sql). */
 
 import type { ClaimMemory } from '../io/claim/claim-jobs.ts';
 import type { BucketLevel } from './read-workers.ts';

@@ -1,6 +1,6 @@
 /**
  * Measures how the lanes of each upstream use the slots of this worker, so that a claim can share them between its targets
- * (sql/claim/slow-lanes.sql). Slow lanes leave twice the slots that the fast ones use, and at least a quarter. If the fast lanes use them all,
+ * (sql/claim/4-visit/slow-lanes.sql). Slow lanes leave twice the slots that the fast ones use, and at least a quarter. If the fast lanes use them all,
  * their room doubles, until each lane has an equal share of the slots' time.
  */
 import type { Clock } from '../../system/clock.ts';

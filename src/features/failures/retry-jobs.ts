@@ -10,7 +10,7 @@
  *   claim then holds a job whose key the upstream may have forgotten, and a person decides.
  * - A job in doubt makes its lookup first. If that proves nothing, the job goes on as it would have without that lookup.
  * - A job whose call was accepted polls again, unless its `base_url` is another, or the rules find no address for it.
- * - The job keeps the seal of its pack. The claim decides whether that can still be repeated (sql/claim/sealed-packs.sql).
+ * - The job keeps the seal of its pack. The claim decides whether that can still be repeated (sql/claim/7-take/sealed-packs.sql).
  */
 
 import { and, eq, isNull, sql } from 'drizzle-orm';

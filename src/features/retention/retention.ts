@@ -4,7 +4,7 @@
  * A batch is deleted as a whole, when all its jobs ended long enough ago. A round goes from the oldest batch to the newest,
  * in groups of about `max` items. Large batches are divided into pieces of this size. Each step is a short transaction for
  * one piece, and never waits for a job. Indexes used: batches_age, batches_keys_left, receipts_ended, and primary keys.
- * The functions are in sql/jobs/retention.sql.
+ * The functions are in sql/duties/retention.sql.
  */
 
 import { and, gt, lt } from 'drizzle-orm';

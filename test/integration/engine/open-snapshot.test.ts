@@ -1,4 +1,4 @@
-/** Claims while another session keeps a snapshot open, as a backup does (sql/claim/spans.sql). */
+/** Claims while another session keeps a snapshot open, as a backup does (sql/lanes/spans.sql). */
 import pg from 'pg';
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';

@@ -1,4 +1,4 @@
-/** The turn (sql/claim/virtual-time.sql): tenants share by cost, then the lanes of each tenant. */
+/** The turn (sql/windows/virtual-time.sql): tenants share by cost, then the lanes of each tenant. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';

@@ -392,7 +392,7 @@ async function startCase(t: Test, stage: Stage, apis: Apis, name: string, defini
     },
     /** Lets `expires_at` pass while the calls run. */
     expire: () => setExpiry(['jobs', 'running_jobs'], '0', ids),
-    /** Moves the next check of a last lookup (sql/jobs/last-lookups.sql), which comes after 5 to 60 seconds. */
+    /** Moves the next check of a last lookup (sql/actions/last-lookups.sql), which comes after 5 to 60 seconds. */
     async checkIn(interval: string) {
       const jobs = await stage.query(
         'select id from sluice.jobs where id = any ($1) and last_lookup_since is not null',

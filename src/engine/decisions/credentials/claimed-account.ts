@@ -1,4 +1,4 @@
-/** Decides which of the accounts that a claim returns (`fn.accounts_of` in sql/claim/lease.sql) applies to each job. */
+/** Decides which of the accounts that a claim returns (`fn.accounts_of` in sql/claim/8-lease/lease.sql) applies to each job. */
 import { isIsolated } from '../../model/definitions/written-by.ts';
 import type { ClaimedAccount, ClaimedJob } from '../../model/jobs/job.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Predicts the calls that a list of jobs makes, and their costs, if all jobs wait together. It follows the rules of
- * `fn.with_riders` in sql/claim/packs.sql, and assumes that each call finds its windows empty. A claim makes a pack smaller
+ * `fn.with_riders` in sql/claim/7-take/packs.sql, and assumes that each call finds its windows empty. A claim makes a pack smaller
  * if a window that counts items has less room, so there can be more calls.
  */
 import { exactCanonicalJson } from '../../../system/json/canonical-json.ts';

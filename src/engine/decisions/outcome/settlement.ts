@@ -28,7 +28,7 @@ export type Next =
   /** No call of the lane would succeed, so the lane stops, and the job waits in it. Without `probeSeconds`, it waits for a person. */
   | { readonly kind: 'stopped'; readonly probeSeconds?: number };
 
-/** What bounds a job's wait for its turn (sql/settle/repeats.sql). The times start when the settlement is written. */
+/** What bounds a job's wait for its turn (sql/windows/repeats.sql). The times start when the settlement is written. */
 interface Turn {
   /** Until `for_s` is up. */
   readonly timeLeftMs: number;

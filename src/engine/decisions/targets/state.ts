@@ -51,7 +51,7 @@ export interface Target extends TargetKey {
     invited?: { readonly count: number; readonly atMs: number; readonly laneId: number } | undefined;
     /** In an outage, a GET of `probe_path` is the probe until this time, and a job after it. */
     jobProbeMs?: number | undefined;
-    /** Jobs that were to blame for a Retry-After. After a cooldown, claims take other jobs first (sql/claim/probes.sql). */
+    /** Jobs that were to blame for a Retry-After. After a cooldown, claims take other jobs first (sql/claim/7-take/probes.sql). */
     blamed?: readonly { readonly jobId: string; readonly record: string; readonly atMs: number }[] | undefined;
     wave?: Wave | undefined;
     /** When the first throttle since the last success came. */
@@ -203,7 +203,7 @@ export interface Lease {
   readonly throttles: number;
   /** Read only for refused calls: its batch has a name, as the batch of a file has. */
   readonly isOfFile?: boolean | null;
-  /** Read only in an outage: the budget for repeats under each of its limits (sql/settle/repeats.sql). */
+  /** Read only in an outage: the budget for repeats under each of its limits (sql/windows/repeats.sql). */
   readonly probeBudgets?: readonly ProbeBudget[] | null;
   /** Of its ordering key; absent or null: it has none. */
   readonly orderId?: string | null;

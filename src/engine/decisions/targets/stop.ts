@@ -195,7 +195,7 @@ function hasOldCredentials(token: Token | null, { lane, admittedMs, row }: Call)
   );
 }
 
-/** `fn.resume_lanes` in sql/targets/resume.sql writes the same state for a person. */
+/** `fn.resume_lanes` in sql/actions/resume.sql writes the same state for a person. */
 function resumed(stop: Stop | null, call: Call, at: number): Stop {
   const { job_id, status, message } = stop ?? evidenceOf(call);
   const fresh = { state: 'resumed', last_seq: null, later_jobs_pass: false, refused: [], tries: 0 } as const;

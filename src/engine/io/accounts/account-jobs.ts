@@ -1,4 +1,4 @@
-/** The jobs of an account while the account changes. The statements are in sql/definitions/accounts.sql. */
+/** The jobs of an account while the account changes. The statements are in sql/actions/change-account.sql. */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';

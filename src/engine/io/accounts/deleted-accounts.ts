@@ -1,5 +1,5 @@
 /**
- * Remembers that accounts were deleted, because their ended jobs can be retried. A claim reads these rows (sql/claim/lease.sql), so a job
+ * Remembers that accounts were deleted, because their ended jobs can be retried. A claim reads these rows (sql/claim/8-lease/lease.sql), so a job
  * from before the deletion is held instead of using the upstream's address and credentials.
  */
 import type { TransactionClient } from '../../../db/transaction.ts';

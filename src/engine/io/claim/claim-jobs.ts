@@ -38,7 +38,7 @@ export interface ClaimRequest {
   readonly tickets?: () => readonly string[];
 }
 
-/** A claim books the starts until `leadMs` after the next multiple of `lengthMs` (sql/claim/beat.sql). Both together are at most 250. */
+/** A claim books the starts until `leadMs` after the next multiple of `lengthMs` (sql/windows/beat.sql). Both together are at most 250. */
 export interface Beat {
   readonly lengthMs: number;
   readonly leadMs: number;

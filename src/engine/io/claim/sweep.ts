@@ -152,7 +152,7 @@ export async function sweepOrders(database: Database, cursor: SweepCursor, maxRo
   return row!.deleted;
 }
 
-/** Wakes lanes and groups that are closed although a job could start, among the next `maxRows` (sql/claim/stalls.sql). Returns how many. */
+/** Wakes lanes and groups that are closed although a job could start, among the next `maxRows` (sql/duties/stalls.sql). Returns how many. */
 export async function sweepStalls(database: Database, cursor: SweepCursor, maxRows: number): Promise<number> {
   if (cursor.stalls.lane === 0) {
     const [newest] = await orm(database)

@@ -1,5 +1,5 @@
 /**
- * Lane groups. A lane group is a queue at an upstream, with the definitions that apply to it (sql/definitions/lane-groups.sql).
+ * Lane groups. A lane group is a queue at an upstream, with the definitions that apply to it (sql/actions/intake.sql).
  * Finding a group locks its queue and its upstream FOR KEY SHARE, so they cannot be deleted before the transaction
  * ends.
  */

@@ -1,4 +1,4 @@
-/** Finds and creates the lanes of new jobs; see sql/claim/lanes.sql. */
+/** Finds and creates the lanes of new jobs; see sql/lanes/lanes.sql. */
 import { column } from '../../../db/column.ts';
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';

@@ -1,5 +1,5 @@
 /**
- * A replica of 0.1.0 changes or deletes a rate limit without its job limit (sql/windows/job-limits.sql), and leaves the column
+ * A replica of 0.1.0 changes or deletes a rate limit without its job limit (sql/definitions/job-limits.sql), and leaves the column
  * `live_reserve` as it is. This file derives such job limits again. A job limit that is current was written after its parent.
  */
 import type { Database } from '../../../db/database.ts';

@@ -1,4 +1,4 @@
-/** A database that was restored from a backup: no claim returns a job until an operator resumes (sql/definitions/restored.sql). */
+/** A database that was restored from a backup: no claim returns a job until an operator resumes (sql/actions/restored.sql). */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 

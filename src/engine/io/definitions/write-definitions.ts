@@ -94,7 +94,7 @@ async function writeRateLimit(
   }
 }
 
-/** Derives the limit that keeps `live_reserve` free (sql/windows/job-limits.sql). Only its parent reads responses. */
+/** Derives the limit that keeps `live_reserve` free (sql/definitions/job-limits.sql). Only its parent reads responses. */
 export async function writeJobLimit(
   client: TransactionClient,
   parent: string,

@@ -1,4 +1,4 @@
-/** The one statement that tells a process what is due (sql/duties.sql). */
+/** The one statement that tells a process what is due (sql/duties/duties.sql). */
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 

@@ -5,7 +5,7 @@
  * - A job leaves the table of its state only under its row's lock, so it is either claimed or cancelled.
  * - If a cancelled job blocked its lane, by its order or by its cost, the lane continues.
  * - After a batch is cancelled, none of its jobs starts again. Waiting jobs are cancelled here. Jobs that a worker returns
- *   are cancelled by the settle, or get a last lookup (sql/jobs/last-lookups.sql). The settle always sees the mark, because
+ *   are cancelled by the settle, or get a last lookup (sql/actions/last-lookups.sql). The settle always sees the mark, because
  *   marking waits for current settles (`lock_settles`).
  */
 

@@ -1,5 +1,5 @@
 /**
- * Reads and resumes lanes that a response has stopped. The statements are in sql/targets/batch-stops.sql and sql/targets/resume.sql.
+ * Reads and resumes lanes that a response has stopped. The statements are in sql/reports/batch-stops.sql and sql/actions/resume.sql.
  */
 
 import { eq } from 'drizzle-orm';

@@ -1,4 +1,4 @@
-/** Writes and reads tickets, each time with one statement (sql/claim/ticket-store.sql). */
+/** Writes and reads tickets, each time with one statement (sql/live/ticket-store.sql). */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import type { Obstacles } from '../reports/read-obstacles.ts';

@@ -1,6 +1,6 @@
 /**
  * The live calls of one process, from their arrival to their end. Each has a ticket in the database while it waits
- * (sql/claim/tickets.sql). The worker claims and settles tickets as it does jobs, and reports each step to this class.
+ * (sql/basics/tickets.sql). The worker claims and settles tickets as it does jobs, and reports each step to this class.
  *
  * One loop posts, renews and withdraws tickets, one statement at a time. Another loop asks why tickets still wait, and refuses
  * those that cannot start in time. Both run only while calls wait.

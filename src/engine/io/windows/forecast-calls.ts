@@ -1,4 +1,4 @@
-/** Asks the database how many calls its rate windows will admit in the next moments; sql/windows/forecast.sql counts them. */
+/** Asks the database how many calls its rate windows will admit in the next moments; sql/reports/forecast.sql counts them. */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 

@@ -25,7 +25,7 @@ export interface StoredWindow extends WindowName {
   /** null: no row. */
   readonly state: WindowState | null;
   readonly paused: boolean;
-  /** It is a full sliding window, so calls give back their margins (`sql/windows/window-charges.sql`). */
+  /** It is a full sliding window, so calls give back their margins (`sql/settle/window-charges.sql`). */
   readonly returnsMargins: boolean;
   /** How long the latest permit was valid; null: there was none. */
   readonly permitMs: number | null;

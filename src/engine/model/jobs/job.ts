@@ -127,7 +127,7 @@ export interface ClaimedAccount {
   readonly usableUntilMs?: number;
 }
 
-/** The pack that a job leads (sql/claim/packs.sql). */
+/** The pack that a job leads (sql/claim/7-take/packs.sql). */
 export interface ClaimedPack {
   readonly id: string;
   readonly entry: PackEntry;

@@ -50,7 +50,7 @@ export const slidingWindow: WindowAlgorithm = {
     // What exceeds the capacity takes further rounds, each as long as an admission counts.
     const rounds = Math.ceil(need / rule.limit) - 1;
     const last = need - rounds * rule.limit;
-    // The window is full in these rounds, so calls give back their margins (`sql/windows/window-charges.sql`).
+    // The window is full in these rounds, so calls give back their margins (`sql/settle/window-charges.sql`).
     const countsUs =
       callMs === null ? state.horizonUs : rule.per * usPerSecond + Math.min(callMs, rule.slack_ms) * usPerMs;
     const roundUs = (Math.floor(countsUs / state.widthUs) + 1) * state.widthUs;

@@ -1,6 +1,6 @@
 /**
  * Items with an ordering key. The intake locks their keys before any job, stores their jobs as blocked, and then gives them their
- * positions (sql/order/join.sql). A batch without ordering keys and `replaces` sends none of these statements.
+ * positions (sql/actions/join-orders.sql). A batch without ordering keys and `replaces` sends none of these statements.
  */
 
 import { createHash } from 'node:crypto';

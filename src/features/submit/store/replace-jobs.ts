@@ -1,5 +1,5 @@
 /**
- * Items with `replaces`. Each takes the place of an earlier job of the tenant, which is never sent again (sql/jobs/replace.sql).
+ * Items with `replaces`. Each takes the place of an earlier job of the tenant, which is never sent again (sql/actions/replace.sql).
  *
  * The earlier job is locked before the item gets its verdict, and ends in the same transaction that accepts the item. So
  * exactly one of the two is sent. Jobs are locked before keys and lanes, like in a retry.

@@ -25,7 +25,7 @@ export async function forgetConnectionErrors(database: Database): Promise<void> 
   await database.query(`select ${fn}.forget_connection_errors()`, []);
 }
 
-/** Leaves only the jobs of this batch, including the jobs of its duplicates, to the worker. See sql/jobs/other-runs.sql. */
+/** Leaves only the jobs of this batch, including the jobs of its duplicates, to the worker. See sql/actions/other-runs.sql. */
 export async function keepOnlyJobsOf(database: Database, batchId: string): Promise<void> {
   const postpone = `select ${fn}.postpone_other_jobs($1, $2) as jobs`;
   while ((await database.query<{ jobs: number }>(postpone, [batchId, jobsAtOnce]))[0]!.jobs > 0);

@@ -1,4 +1,4 @@
-/** A busy window that is far from full gives long permits (sql/claim/held-windows.sql). */
+/** A busy window that is far from full gives long permits (sql/claim/5-gates/locked-windows.sql). */
 import t from 'tap';
 import { newWorker, useClaims } from '../../../support/claims.ts';
 

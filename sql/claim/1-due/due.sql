@@ -64,7 +64,7 @@ begin
   return found;
 end $$;
 
--- Returns how many jobs were late. sql/jobs/last-lookups.sql decides what becomes of them.
+-- Returns how many jobs were late. sql/actions/last-lookups.sql decides what becomes of them.
 create function fn.expire_jobs(p_now timestamptz, p_max int) returns int language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare

@@ -1,4 +1,4 @@
--- One lane in the turn of its flow (serve.sql): judges the gates that only this lane has, takes its jobs (take.sql),
+-- One lane in the turn of its flow (visit.sql): judges the gates that only this lane has, takes its jobs (take.sql),
 -- and stores the windows of its partition key.
 
 -- Closes the lane if one of its own gates holds the next job. Its row is locked. p_shared: the windows of all lanes.

@@ -110,7 +110,7 @@ create function fn.nothing_served(t fn.turn, s fn.slot_shares) returns fn.flow_r
     left_tickets => 0, blocked => 0, stays_open => false, shares_probes => false, is_over => false)
 $$;
 
--- The result of a turn whose gate is closed. A flow that only a pace or a lock holds back keeps room (held-back.sql).
+-- The result of a turn whose gate is closed. A flow that only a pace or a lock holds back keeps room (spaced-lanes.sql).
 create function fn.skip_turn(p_result fn.flow_result, t fn.turn) returns fn.flow_result language plpgsql as $$
 begin
   p_result.busy := (t.gate).busy;

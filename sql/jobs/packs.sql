@@ -1,4 +1,4 @@
--- What the end of a call means for its pack (sql/claim/packs.sql). The worker has decided it
+-- What the end of a call means for its pack (sql/claim/7-take/packs.sql). The worker has decided it
 -- (src/engine/decisions/packs).
 
 -- Stores seals and the caps of a split, and deletes new packs whose call was never made.

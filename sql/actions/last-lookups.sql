@@ -115,7 +115,7 @@ begin
       from sluice.jobs j where j.id = any (waiting)),
   parked as (
     update sluice.parked_jobs p set expires_at = x.check_at from job x where p.job_id = any (array[x.id]))
-  -- The mark of its lane may have passed the expired job (sql/claim/spans.sql).
+  -- The mark of its lane may have passed the expired job (sql/lanes/spans.sql).
   update sluice.ready_jobs r set expires_at = x.check_at, question_rank = r.rank, written_by = default
     from job x where r.lane_id = any (array[x.lane_id]) and r.rank = x.rank and r.seq = x.seq;
   return waiting;

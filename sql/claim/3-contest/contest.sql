@@ -6,7 +6,7 @@
 -- flows get only the rest. Nothing about this is stored: each contest derives it again, so a cancelled job leaves
 -- nothing behind.
 --
--- This file has the turns. contest-open.sql and contest-close.sql come before and after them, and scan-budget.sql
+-- This file has the turns. open.sql and close.sql come before and after them, and scan-budget.sql
 -- bounds them.
 
 -- p_starts: the slots on offer. p_has_others: other groups are due too.

@@ -3,7 +3,7 @@
 -- How often claims come for lanes that wait, and how long before a start they come at least (beat.sql).
 create type fn.beat as (length_us int, lead_us int);
 
--- Whether a lane, or all lanes of a group, may start a call now, whatever it costs (gate.sql). fn.both combines several
+-- Whether a lane, or all lanes of a group, may start a call now, whatever it costs (gates.sql). fn.both combines several
 -- gates.
 create type fn.gate as (
   calls bigint,           -- the calls that may still start
@@ -42,7 +42,7 @@ create type fn.flow as (
   gate fn.gate            -- why it cannot go on
 );
 
--- A lane that only its order or its pace holds back (held-back.sql).
+-- A lane that only its order or its pace holds back (spaced-lanes.sql).
 create type fn.waiter as (
   flow fn.flow, lane_id bigint, virtual_time float8,
   next_at timestamptz,    -- when its next call can start …
@@ -112,7 +112,7 @@ create type fn.contest as (
   busy boolean, now_us bigint
 );
 
--- The slots that a claim offers to a group (slots.sql).
+-- The slots that a claim offers to a group (offers.sql).
 create type fn.offer as (id int, starts int, weight float8, may_prefetch boolean);
 
 -- A position in the order of a lane.
@@ -178,7 +178,7 @@ create type fn.picked_job as (
   pack_id uuid, pack_size int, rides boolean  -- as in running_jobs; fn.with_riding_picks sets them
 );
 
--- What holds for all lanes in the turn of a flow (serve.sql).
+-- What holds for all lanes in the turn of a flow (visit.sql).
 create type fn.turn as (
   member fn.member, flow fn.flow, gate fn.gate,
   windows fn.held_window[],  -- as they were before the turn

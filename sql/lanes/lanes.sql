@@ -1,6 +1,6 @@
 -- The lanes of a flow take turns by their `virtual_time`, which grows by the cost of their jobs. A lane that was empty
 -- joins at the back, so that new lanes cannot keep an old one waiting. A lane that a gate had closed keeps its time,
--- but is never before the front, unless only its order or its pace held it back (held-back.sql).
+-- but is never before the front, unless only its order or its pace held it back (spaced-lanes.sql).
 --
 -- Several indexes of the lanes begin with the group. So a function that reads its first lanes forbids sorts.
 -- Otherwise a plan from a time of few lanes could take the smallest index, and read all lanes of the group.

@@ -1,27 +1,5 @@
 -- What a change of an account means for its jobs. These functions find its lanes by index, and read no other lane.
 
--- One account, by its key. Without statistics, a join or a further condition could read all accounts of the upstream.
-create function fn.account(p_upstream text, p_partition text) returns setof sluice.accounts language sql stable as $$
-  select * from sluice.accounts a where a.upstream = p_upstream collate "C" and a.partition_key = p_partition collate "C" offset 0
-$$;
-
--- The lanes of a partition key at an upstream, of all queues and tenants.
-create function fn.lanes_of_account(p_upstream text, p_partition text) returns bigint[] language plpgsql stable
-set sluice.plan = 'lookups generic' as $$
-begin
-  return array(select l.id from sluice.lane_groups g
-                cross join lateral (select x.id from sluice.lanes x where x.group_id = g.id and x.partition_key = p_partition offset 0) l
-                where g.upstream = p_upstream);
-end $$;
-
-create function fn.have_jobs(p_lanes bigint[]) returns boolean language plpgsql stable as $$
-begin
-  if p_lanes = '{}' then return false; end if;
-  return exists (select from sluice.ready_jobs j where j.lane_id = any (p_lanes))
-      or exists (select from sluice.parked_jobs j where j.lane_id = any (p_lanes))
-      or exists (select from sluice.running_jobs j where j.lane_id = any (p_lanes));
-end $$;
-
 create function fn.account_has_jobs(p_upstream text, p_partition text) returns boolean language plpgsql stable as $$
 begin
   return fn.have_jobs(fn.lanes_of_account(p_upstream, p_partition));
@@ -88,4 +66,19 @@ begin
   return (select greatest(fn.bookings_last_ms(v_upstreams), max(fn.permits_last_ms(w))) from sluice.lane_groups g
             join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits) and w.partition_key in ('', p_partition)
            where g.upstream = any (v_upstreams));
+end $$;
+
+-- Follows the commit of a change of these sizes of one account. Waits for the claims that may have read the old sizes, and wakes
+-- what they have closed. Returns how long their permits can last, in milliseconds.
+create function fn.outlast_sizes(p_limits text[], p_partition text) returns int language plpgsql
+set sluice.plan = 'lookups generic' as $$
+declare
+  v_groups int[] := fn.groups_under(p_limits);
+begin
+  perform fn.pass_upstreams(array(select distinct g.upstream::text from sluice.lane_groups g where g.id = any (v_groups)));
+  perform fn.wake_lanes(array(
+    select l.id from unnest(v_groups) g (id)
+     cross join lateral (select * from sluice.lanes x where x.group_id = g.id and x.partition_key = p_partition offset 0) l
+     where l.closed_by is distinct from 'empty'));
+  return (select coalesce(max(fn.permits_last_ms(w)), 0) from sluice.rate_windows w where w.limit_name = any (p_limits) and w.partition_key = p_partition);
 end $$;

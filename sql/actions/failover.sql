@@ -39,12 +39,3 @@ begin
              from sluice.rate_limits x cross join fn.all_sizes(x) r
             where r."limit" > 0 and x.scope = 'fleet' and not fn.is_job_limit(x.name) group by x.name order by x.name) y;
 end $$;
-
--- When a window is empty again that is full now.
-create function fn.full_window_ends_us(r sluice.rate_limits, p_now_us bigint) returns bigint language plpgsql immutable as $$
-declare
-  w sluice.rate_windows := fn.window_empty(r, '', p_now_us);
-begin
-  w := fn.window_charge(w, r, p_now_us, fn.window_permit_ms(w, r, p_now_us, 0), fn.window_capacity(r));
-  return fn.window_opens_us(w, r, p_now_us, fn.window_capacity(r));
-end $$;

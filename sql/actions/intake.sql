@@ -61,3 +61,35 @@ begin
     'dependsOnAccounts', depends_on_accounts, 'limits', coalesce(v_limits, '[]'),
     'packs', (fn.packing_of(u, q ->> 'ordering' = 'fifo' is true)).entries);
 end $$;
+
+-- The last step of an intake, for the lanes that have gained jobs.
+create function fn.open_lanes(p_lanes bigint[]) returns void language plpgsql strict as $$
+begin
+  perform fn.wake_lanes(p_lanes);
+  -- Healthy targets have no row.
+  perform fn.invite_probes(p_lanes) from (select from sluice.targets t order by t.name limit 1) t;
+end $$;
+
+-- The ones among these request keys that a batch of the tenant has. Index used: batches_request_key.
+create function fn.stored_request_keys(p_tenant text, p_keys text[]) returns text[] language plpgsql stable as $$
+begin
+  if p_keys = '{}' then return p_keys; end if;
+  return array(
+    select u.key from unnest(p_keys) u (key)
+     where exists (select from sluice.batches b where b.tenant = p_tenant and b.request_key = u.key offset 0));
+end $$;
+
+-- Creates the missing ones of these groups, if their queue and upstream are defined.
+create function fn.make_lane_groups(p_queues text[], p_upstreams text[]) returns void language sql
+set sluice.plan = 'lookups generic' as $$
+  select fn.share_definitions();
+  -- Sorted, to prevent a deadlock between two callers that create the same groups.
+  insert into sluice.lane_groups (queue, upstream, fifo, shared_limits, partition_limits, process_limits, counted, closed_by, closed_name, opens_at)
+  select k.queue, k.upstream, c.*, case when c.paused_by is null then fn.at_us(fn.clock_us()) else 'infinity' end
+    from (select distinct q.name as queue, u.name as upstream from unnest(p_queues, p_upstreams) x (queue, upstream)
+            join sluice.queues q on q.name = x.queue join sluice.upstreams u on u.name = x.upstream) k
+   cross join lateral fn.coverage_of(k.queue, k.upstream) c
+   order by k.queue, k.upstream
+      on conflict (queue, upstream) do nothing;
+  select fn.expect_quota(p_upstreams);
+$$;

@@ -43,11 +43,6 @@ begin
   perform fn.call_off(v_jobs, p_now);
 end $$;
 
-create function fn.is_held(p_job uuid) returns boolean language plpgsql stable as $$
-begin
-  return (select p.state from sluice.parked_jobs p where p.job_id = p_job) is not distinct from 'held';
-end $$;
-
 -- Ends these locked jobs, which are called off, unless they wait for their last lookup. An expired job is held instead
 -- if the outcome of a call is unknown, or if its lookup has not decided.
 create function fn.call_off(p_jobs uuid[], p_now timestamptz) returns void language plpgsql strict as $$

@@ -1,29 +1,5 @@
 -- Replacing jobs: an item with `replaces` takes the position of an earlier job, and that job is never sent again.
 
--- Locks the row that has the state of a job, so that the state stays as it is. state null: the job is gone. A running job
--- is left to its worker.
-create function fn.lock_job(p_job uuid, out state text, out replaced_by uuid) language plpgsql as $$
-declare
-  -- A job changes its state a few times a second at most, and each attempt waits for the transaction that changes it.
-  k_max_looks constant int := 20;
-  j record;
-begin
-  for i in 1 .. k_max_looks loop
-    select d.state, d.replaced_by into state, replaced_by from sluice.done_jobs d where d.job_id = p_job for update;
-    if found then return; end if;
-    select p.state into state from sluice.parked_jobs p where p.job_id = p_job for update;
-    if found then return; end if;
-    select x.lane_id, x.rank, x.seq into j from sluice.jobs x where x.id = p_job;
-    if not found then return; end if;
-    select 'ready' into state from sluice.ready_jobs r
-     where r.lane_id = j.lane_id and r.rank = j.rank and r.seq = j.seq and r.job_id = p_job for update;
-    if found then return; end if;
-    select 'running' into state from sluice.running_jobs r where r.job_id = p_job;
-    if found then return; end if;
-  end loop;
-  raise exception 'the job % moved whenever it was looked for', p_job using errcode = 'serialization_failure';
-end $$;
-
 -- The jobs that have these keys, locked.
 create function fn.lock_replaced(p_tenant text, p_keys text[])
 returns table (key text, "jobId" uuid, state text, "replacedBy" uuid, "isOvertaken" boolean) language plpgsql

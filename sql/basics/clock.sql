@@ -9,3 +9,23 @@ $$;
 create function fn.us_of(t timestamptz) returns bigint language sql immutable parallel safe as $$
   select (extract(epoch from t) * 1000000)::bigint
 $$;
+
+create function fn.ms_of(t timestamptz) returns float8 language sql immutable as $$
+  select fn.us_of(t) / 1000::float8
+$$;
+
+-- In milliseconds. Limited to the range of an int, because a job may wait for months.
+create function fn.wait_ms(p_since timestamptz, p_until timestamptz) returns int language sql immutable as $$
+  select least(2147483647, greatest(0, date_part('epoch', p_until - p_since) * 1000))::int
+$$;
+
+create function fn.age_ms(p_since timestamptz, p_now timestamptz) returns float8 language sql immutable as $$
+  select date_part('epoch', p_now - p_since) * 1000
+$$;
+
+-- Rows store only the last 32 bits of a transaction number. Returns the full number. p_next: the next number to be
+-- assigned.
+create function fn.full_transaction(p_row xid, p_next bigint) returns bigint language sql immutable strict as $$
+  select case when x.n >= p_next then x.n - 4294967296 else x.n end
+    from (select p_next - p_next % 4294967296 + p_row::text::bigint as n) x
+$$;

@@ -40,3 +40,12 @@ begin
 exception when data_exception then
   return false;
 end $$;
+
+-- The number of a group in `used` or `prefetch`.
+create function fn.count_of(p_counts jsonb, p_group int) returns int language sql stable as $$
+  select coalesce((p_counts ->> p_group::text)::int, 0)
+$$;
+
+create function fn.add_count(p_counts jsonb, p_group int, p_added int) returns jsonb language sql stable as $$
+  select p_counts || jsonb_build_object(p_group, fn.count_of(p_counts, p_group) + p_added)
+$$;

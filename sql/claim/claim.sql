@@ -54,12 +54,6 @@ begin
     'endedAtMs', fn.clock_us() / 1000::float8));
 end $$;
 
--- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a
--- contest.
-create function fn.max_groups() returns int language sql immutable as $$
-  select 32
-$$;
-
 -- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
 create function fn.new_claim(p jsonb, p_now timestamptz) returns fn.claim_state language plpgsql stable as $$
 declare
@@ -129,22 +123,3 @@ declare
 begin
   return case when v_at < 'infinity' then fn.us_of(v_at) end;
 end $$;
-
--- The definitions of these upstreams, each with the accounts that the jobs need.
-create function fn.upstreams_of(p_names text[], p_leases fn.leased[]) returns json language plpgsql as $$
-begin
-  if p_names = '{}' then return '[]'; end if;
-  return (
-    select json_agg(fn.stored_upstream(u, (
-             select fn.accounts_of(u.name::text collate "default", p_leases)
-               from sluice.accounts a where a.upstream = u.name limit 1)))
-      from sluice.upstreams u
-     where u.name = any (p_names));
-end $$;
-
--- StoredUpstream (src/engine/io/claim/claim-jobs.ts).
-create function fn.stored_upstream(u sluice.upstreams, p_accounts json default null) returns json
-language sql stable as $$
-  select json_build_object(
-    'name', u.name, 'updatedAt', date_part('epoch', u.updated_at), 'definition', u.definition, 'accounts', p_accounts)
-$$;

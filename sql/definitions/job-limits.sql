@@ -28,8 +28,3 @@ end $$;
 create function fn.share_of(r sluice.rate_limits, p_size int) returns int language sql immutable as $$
   select case when p_size > 0 and fn.is_job_limit(r.name) then greatest(1, floor(p_size * (1 - r.live_reserve::numeric)))::int else p_size end
 $$;
-
--- The highest charge for one job, so that no job is too large for a job limit. null: any.
-create function fn.highest_charge(r sluice.rate_limits) returns bigint language sql immutable as $$
-  select case when fn.is_job_limit(r.name) then fn.window_largest_cost(r) end
-$$;

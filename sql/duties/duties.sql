@@ -24,12 +24,6 @@ begin
     'mark', fn.last_number('sluice.job_seq') + fn.last_number('sluice.new_results_id_seq')));
 end $$;
 
--- 0: the sequence is unused, or the role may not read it. A role can fill an identity column without that privilege.
-create function fn.last_number(p_sequence regclass) returns bigint language sql as $$
-  select coalesce(
-    case when has_sequence_privilege(p_sequence, 'SELECT, USAGE') then pg_sequence_last_value(p_sequence) end, 0)
-$$;
-
 -- 0: overdue. null: never, or so late that the process asks again before.
 create function fn.due_in_ms(p_at timestamptz, p_now timestamptz) returns int language sql immutable as $$
   select case when p_at <= p_now then 0

@@ -2,16 +2,6 @@
 -- for erased jobs only then. So either the writer sees the erasure, or the erasure sees what was written.
 -- A usual settle, and an intake of new jobs, call nothing here.
 
--- The erased ones of these jobs, also if only a receipt is left; null: none.
-create function fn.erased_among(p_jobs uuid[]) returns uuid[] language plpgsql stable
-set sluice.plan = 'lookups' as $$
-begin
-  return (select array_agg(e.id) from (
-    select j.id from sluice.jobs j where j.id = any (p_jobs) and j.erased_at is not null
-    union
-    select r.job_id from sluice.receipts r where r.job_id = any (p_jobs) and r.erased_at is not null) e);
-end $$;
-
 -- The last step of a settle with late or repeated outcomes. The response to a pack is late for a job that a receipt has
 -- ended during the call.
 create function fn.erase_late_outcomes(p_jobs uuid[]) returns void language plpgsql as $$

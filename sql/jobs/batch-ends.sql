@@ -182,8 +182,3 @@ begin
    where e.batch_id = p_batch and e.ends = p_ends returning e.state into v_state;
   update sluice.action_callbacks c set check_at = 'infinity' where c.batch_id = p_batch and v_state = 'reported';
 end $$;
-
--- As `isCallback` in src/engine/model/jobs/callback.ts.
-create function fn.is_callback(p_key_source text, p_key text) returns boolean language sql immutable as $$
-  select p_key_source = 'derived' and p_key like 'sluice-callback-%'
-$$;

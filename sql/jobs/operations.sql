@@ -93,34 +93,3 @@ begin
                where r.lane_id = l.id and r.question_rank is not null order by r.question_rank, r.seq limit 1))
       or exists (select from sluice.running_jobs r where r.lane_id = any (v_lanes) and r.step = 'poll');
 end $$;
-
--- Lets the jobs that wait for the same operation ride with the poll of this one. A job that another transaction has
--- locked joins a later poll.
-create function fn.join_poll(p_pack fn.pack, leader sluice.jobs, p_entry jsonb) returns fn.pack language plpgsql as $$
-declare
-  stored sluice.packs := (select p from sluice.packs p where p.id = (leader.operation ->> 'pack')::uuid);
-  locked uuid[] := array(
-    select m.id from unnest(stored.job_ids) m (id) where m.id <> leader.id and fn.try_lock_waiting(m.id));
-  -- A separate statement, so that it sees the state of each locked job.
-  waiting uuid[] := array(
-    select j.id from sluice.jobs j
-     where j.id = any (locked) and j.operation ->> 'pack' = stored.id::text
-       and coalesce((select p.state = 'scheduled' from sluice.parked_jobs p where p.job_id = j.id), true));
-begin
-  perform fn.make_ready(fn.take_parked(waiting));
-  select coalesce(array_agg(r.ctid) filter (where r.job_id is not null), '{}'), sum(octet_length(j.body)),
-         jsonb_agg(jsonb_build_object(
-           'jobId', m.id, 'body', case when r.job_id is null and m.id <> leader.id then j.body end) order by m.nth)
-    into p_pack.riders, p_pack.bytes, p_pack.members
-    from unnest(stored.job_ids) with ordinality m (id, nth)
-    left join lateral (select * from sluice.jobs x where x.id = m.id offset 0) j on true
-    left join lateral (select x.ctid, x.job_id from sluice.ready_jobs x
-                        where x.lane_id = j.lane_id and x.rank = j.rank and x.seq = j.seq and m.id = any (waiting)
-                       offset 0) r on true;
-  p_pack.id := stored.id;
-  p_pack.job_ids := stored.job_ids;
-  p_pack.entry := p_entry;
-  p_pack.is_sealed := false;
-  p_pack.ends_turn := cardinality(stored.job_ids) > 1;
-  return p_pack;
-end $$;

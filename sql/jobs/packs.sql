@@ -1,18 +1,6 @@
 -- What the end of a call means for its pack (sql/claim/7-take/packs.sql). The worker has decided it
 -- (src/engine/decisions/packs).
 
--- Stores seals and the caps of a split, and deletes new packs whose call was never made.
-create function fn.settle_packs(p_ended fn.ended[]) returns void language plpgsql as $$
-begin
-  update sluice.jobs j
-     set sealed_pack = case when e.seals then e.pack_id when e.seals is null then j.sealed_pack end,
-         pack_cap = coalesce(e.pack_cap, j.pack_cap)
-    from unnest(p_ended) e
-   where j.id = any (array[e.job_id]) and (e.seals is not null or e.pack_cap is not null);
-  perform fn.forget_packs(array_agg(distinct e.pack_id))
-     from unnest(p_ended) e where e.unused and e.pack_id is not null;
-end $$;
-
 -- The size of a refused job passes to the next job of its ordering key, until one succeeds. Otherwise, each new value
 -- of a bad record would spoil a full pack. It waits for no lock, because a lost cap only costs calls.
 create function fn.pass_on_pack_caps(p_from uuid[], p_to uuid[]) returns void language plpgsql as $$
@@ -49,4 +37,32 @@ language sql stable as $$
    where own.job_id = p_job and own.number >= p_first_call and own.pack_size > 1
      and theirs.job_id <> p_job and theirs.started_at = own.started_at
    group by 1
+$$;
+
+-- These jobs, and those that can go only with one of them.
+create function fn.with_sealed_fellows(p_jobs uuid[]) returns uuid[] language plpgsql stable strict as $$
+begin
+  if p_jobs = '{}' then return p_jobs; end if;
+  return p_jobs || array(
+    select fellow.id
+      from sluice.packs p
+      join sluice.jobs fellow on fellow.id = any (p.job_ids) and fellow.sealed_pack = p.id
+     where p.id = any (array(select j.sealed_pack from sluice.jobs j where j.id = any (p_jobs)))
+       and fellow.id <> all (p_jobs));
+end $$;
+
+-- For the retry of a job that was cancelled or has expired in doubt. If its last call was a pack that must not be
+-- repeated, the job gets a seal that names no pack. The claim breaks that seal, and so holds the job by the usual rule.
+create function fn.seal_without_pack(p_job uuid, p_last_call int) returns uuid language sql as $$
+  select gen_random_uuid()
+    from sluice.attempts a
+    join sluice.packs p on p.id = any (array[a.pack_id])
+   where a.job_id = p_job and a.number = p_last_call
+     and not p.is_repeatable and a.outcome <> 'rejected' and fn.may_be_handled(a)
+$$;
+
+-- Whether the stored body is only evidence, and the job's answer is null. Such a body is the whole response to a pack,
+-- and can have the results of other jobs. A refusal of the whole call is the answer of each job.
+create function fn.lacks_answer(a sluice.attempts) returns boolean language sql immutable as $$
+  select (a.pack_id is not null and a.pack_list is null and (a.outcome = 'success' or a.code = 'unlisted')) is true
 $$;

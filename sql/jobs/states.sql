@@ -72,3 +72,16 @@ begin
     from unnest(p_jobs) j where d.job_id = any (array[j.job_id]);
   perform fn.leave_order(array(select j.job_id from unnest(p_jobs) j));
 end $$;
+
+-- These jobs no longer block their keys. The caller has locked the rows of their states, and has written their attempts.
+create function fn.leave_order(p_jobs uuid[]) returns void language plpgsql strict
+set sluice.plan = 'indexes generic' as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+begin
+  with closed as (
+    update sluice.ordered_jobs o set is_open = false where o.job_id = any (p_jobs) returning o.*)
+  insert into sluice.order_checks (order_id, effect_position, due_at)
+  select c.order_id, max(c.position) filter (where fn.may_have_effect(c.job_id)), v_now
+    from closed c group by c.order_id;
+end $$;

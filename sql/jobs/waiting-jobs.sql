@@ -130,3 +130,10 @@ begin
     raise notice 'sluice: jobs held' using detail = to_json(v_held);
   end loop;
 end $$;
+
+-- When a job is due that rests only for this time. A Retry-After still holds.
+create function fn.due_out_of_turn(p sluice.parked_jobs, p_rest interval) returns timestamptz language sql stable as $$
+  select least(p.due_at, p.parked_at + greatest(p_rest, (
+    select a.retry_after_ms * interval '1 millisecond'
+      from sluice.attempts a where a.job_id = p.job_id and a.number = p.calls)))
+$$;

@@ -35,16 +35,6 @@ begin
       order by l.virtual_time desc limit 1));
 end $$;
 
--- A lane that uses the room which the front lane cannot use gets at most two capacities ahead.
-create function fn.advance_lane(l sluice.lanes, p_virtual_cost float8, p_front_time float8, p_windows fn.held_window[])
-returns void language plpgsql as $$
-begin
-  update sluice.lanes x
-     set virtual_time = least(
-       l.virtual_time + p_virtual_cost, p_front_time + p_virtual_cost + 2 * fn.lane_time_unit(p_windows))
-   where x.id = l.id;
-end $$;
-
 -- The tenants with an open lane in this group, beginning after the one that was served last.
 create function fn.open_tenants(g sluice.lane_groups) returns text[] language plpgsql
 set sluice.plan = 'no_sorts' as $$
@@ -115,10 +105,39 @@ begin
   return ids;
 end $$;
 
--- The last step of an intake, for the lanes that have gained jobs.
-create function fn.open_lanes(p_lanes bigint[]) returns void language plpgsql strict as $$
+-- A join with its groups could otherwise read all their lanes, if the statistics are old.
+create function fn.lanes_by_id(p_lanes bigint[]) returns setof sluice.lanes language sql stable as $$
+  select * from sluice.lanes l where l.id = any (p_lanes) offset 0
+$$;
+
+-- The lanes of a partition key at an upstream, of all queues and tenants.
+create function fn.lanes_of_account(p_upstream text, p_partition text) returns bigint[] language plpgsql stable
+set sluice.plan = 'lookups generic' as $$
 begin
-  perform fn.wake_lanes(p_lanes);
-  -- Healthy targets have no row.
-  perform fn.invite_probes(p_lanes) from (select from sluice.targets t order by t.name limit 1) t;
+  return array(select l.id from sluice.lane_groups g
+                cross join lateral (select x.id from sluice.lanes x where x.group_id = g.id and x.partition_key = p_partition offset 0) l
+                where g.upstream = p_upstream);
 end $$;
+
+create function fn.have_jobs(p_lanes bigint[]) returns boolean language plpgsql stable as $$
+begin
+  if p_lanes = '{}' then return false; end if;
+  return exists (select from sluice.ready_jobs j where j.lane_id = any (p_lanes))
+      or exists (select from sluice.parked_jobs j where j.lane_id = any (p_lanes))
+      or exists (select from sluice.running_jobs j where j.lane_id = any (p_lanes));
+end $$;
+
+-- The first open lane of each of these tenants.
+create function fn.front_lanes(p_group int, p_tenants text[]) returns sluice.lanes[] language plpgsql stable
+set sluice.plan = 'no_sorts' as $$
+begin
+  return array(select x.lane from unnest(p_tenants) t (tenant) cross join lateral (
+    select l as lane from sluice.lanes l where l.group_id = p_group and l.tenant = t.tenant and l.closed_by is null
+     order by l.virtual_time, l.id limit 1) x);
+end $$;
+
+-- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a
+-- contest.
+create function fn.max_groups() returns int language sql immutable as $$
+  select 32
+$$;

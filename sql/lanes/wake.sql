@@ -172,3 +172,14 @@ begin
   perform fn.close_group(p_group, fn.closed_gate(coalesce(fn.next_lane_opens(p_group), 'infinity'), 'rest', null));
   return true;
 end $$;
+
+-- Takes the locks that fn.wake_lanes needs for a lane, without waiting. false: another transaction has them. An intake
+-- of 10,000 lanes can have them for a second, and the jobs of other tenants must not wait for that.
+create function fn.try_lock_to_open(p_lane bigint) returns boolean language plpgsql as $$
+declare
+  reason text;
+begin
+  select l.closed_by into reason from sluice.lanes l where l.id = p_lane for key share skip locked;
+  if reason is not null then perform 1 from sluice.lanes l where l.id = p_lane for no key update skip locked; end if;
+  return found;
+end $$;

@@ -11,37 +11,6 @@ begin
     from (select fn.at_us(fn.clock_us()) offset 0) now (at);
 end $$;
 
--- A part of each claim: advances the keys whose checks are due, and notes when the next check is.
-create function fn.check_orders(c fn.claim_state) returns fn.claim_state language plpgsql as $$
-declare
-  k_long_search constant int := 1000;
-  -- Another transaction has locked an ordering key. A small intake takes about this long.
-  k_pause constant interval := interval '10 milliseconds';
-  k_commit_time constant interval := interval '1 second';
-  v_now timestamptz := fn.at_us(fn.clock_us());
-  v_until timestamptz := fn.at_us((c.memory #>> '{recentChecks,untilUs}')::bigint);
-  v_from timestamptz := case when v_until > v_now then fn.at_us((c.memory #>> '{recentChecks,fromUs}')::bigint) end;
-  read_before bigint := fn.checks_read();
-  v_next timestamptz := fn.next_check_at(v_from);
-begin
-  if v_from is null then
-    v_until := case when fn.checks_read() - read_before > k_long_search then v_now + interval '2 seconds' end;
-  end if;
-  if v_next <= v_now then
-    c.has_more := (fn.advance_checked_orders(v_next, v_now)).has_more or c.has_more;
-    v_next := fn.next_check_at(v_next);
-    -- A job that was released can be scheduled.
-    c.retry_at := fn.next_job_time(v_now);
-  end if;
-  c.retry_at := least(c.retry_at, v_until, case when v_next <= v_now then v_now + k_pause else v_next end);
-  c.memory := c.memory - 'recentChecks';
-  if v_until is not null then
-    c.memory := c.memory || jsonb_build_object('recentChecks', jsonb_build_object(
-      'fromUs', fn.us_of(least(v_next - k_pause, v_now - k_commit_time)), 'untilUs', fn.us_of(v_until)));
-  end if;
-  return c;
-end $$;
-
 -- About how many entries of the index this transaction has read. Entries that are known to be dead count only by their
 -- blocks.
 create function fn.checks_read() returns bigint language sql volatile as $$

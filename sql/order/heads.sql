@@ -79,19 +79,6 @@ begin
      where p.state = 'held' and p.dismissed_at is null and p.job_id <> all (p_jobs);
 end $$;
 
--- These jobs no longer block their keys. The caller has locked the rows of their states, and has written their attempts.
-create function fn.leave_order(p_jobs uuid[]) returns void language plpgsql strict
-set sluice.plan = 'indexes generic' as $$
-declare
-  v_now timestamptz := fn.at_us(fn.clock_us());
-begin
-  with closed as (
-    update sluice.ordered_jobs o set is_open = false where o.job_id = any (p_jobs) returning o.*)
-  insert into sluice.order_checks (order_id, effect_position, due_at)
-  select c.order_id, max(c.position) filter (where fn.may_have_effect(c.job_id)), v_now
-    from closed c group by c.order_id;
-end $$;
-
 -- Supersedes outdated heads, releases the blocked jobs that become heads, and returns the lanes to wake; null: it has
 -- released no job. The caller has locked the keys. It waits for no lock. A key that must wait gets a new check.
 create function fn.advance_orders(p_orders uuid[]) returns bigint[] language plpgsql

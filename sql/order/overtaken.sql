@@ -84,3 +84,19 @@ begin
   update sluice.ordering_keys k set effect_position = e.at from effect e
    where k.id = any (array[e.id]) and k.effect_position > e.at;
 end $$;
+
+-- The jobs of these ordering keys that can be in doubt without being overtaken: those at the position of the last
+-- effect, which a replacement shares, and the first open one.
+create function fn.last_doubts_of(p_orders uuid[]) returns uuid[] language plpgsql stable
+set sluice.plan = 'lookups' as $$
+begin
+  return array(
+    select o.job_id
+      from sluice.ordering_keys k
+     cross join lateral fn.last_effect(k) e
+     cross join lateral (
+       select x.job_id from sluice.ordered_jobs x where x.order_id = k.id and x.position = e.at
+        union
+       (select x.job_id from sluice.ordered_jobs x where x.order_id = k.id and x.is_open order by x.position limit 1)) o
+     where k.id = any (p_orders));
+end $$;

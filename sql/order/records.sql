@@ -37,3 +37,33 @@ begin
              'number', 1, 'lastEndedMs', coalesce(own -> e.key -> 'lastEndedMs', e.value -> 'lastEndedMs')))
       from jsonb_each(inherited) e);
 end $$;
+
+-- The first refusal of each kind since the job was accepted, or since a person retried it. A stop counts only if it was the
+-- job's last call: after another response, the credentials have ended again. The probe of a stop does not count.
+-- p_calls: its earlier calls.
+create function fn.first_refusals(p_job uuid, p_calls int) returns jsonb language plpgsql stable as $$
+begin
+  return (
+    select jsonb_object_agg(x.kind, jsonb_build_object(
+             'number', x.number, 'status', case when x.code is distinct from 'unavailable' then x.status end,
+             'wasSent', x.sent_at is not null and x.code is distinct from 'unavailable',
+             'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at),
+             'lastEndedMs', fn.ms_of(x.last_ended_at)))
+      from (select distinct on (k.kind) k.kind, a.*, max(a.ended_at) over (partition by k.kind) as last_ended_at from sluice.attempts a
+             cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
+                                             when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls
+                                                  and fn.attempt_code(a.code, a.error) is distinct from 'stop_probe' then 'stop'
+                                             when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
+             where a.job_id = p_job and k.kind is not null
+               -- The API has worked if it has judged the elements of a pack, or has caused its split.
+               and (k.kind = 'failure' and a.pack_id is not null and a.status < 500
+                    and a.code is distinct from 'unavailable') is not true
+               and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')
+             order by k.kind, a.number) x);
+end $$;
+
+-- The AttemptCode of an attempt, or null. Release 1.0.0 stores no code, and marks a probe only in the sentence. Its attempts
+-- stay in the database after its last replica has stopped.
+create function fn.attempt_code(p_code text, p_error text) returns text language sql immutable as $$
+  select coalesce(p_code, case when p_error like '%(stop_probe)' then 'stop_probe' end)
+$$;

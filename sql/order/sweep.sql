@@ -59,11 +59,3 @@ begin
   deleted := fn.delete_unused_orders(v_orders);
   if is_upgrade or deleted > 0 then last := v_orders[p_max]; end if;
 end $$;
-
--- Whether a job has ended, is dismissed or is deleted.
-create function fn.blocks_nothing(p_job uuid) returns boolean language plpgsql stable strict as $$
-begin
-  return exists (select from sluice.done_jobs d where d.job_id = p_job)
-      or exists (select from sluice.parked_jobs p where p.job_id = p_job and p.dismissed_at is not null)
-      or not exists (select from sluice.jobs j where j.id = p_job);
-end $$;

@@ -1,10 +1,3 @@
--- Rows store only the last 32 bits of a transaction number. Returns the full number. p_next: the next number to be
--- assigned.
-create function fn.full_transaction(p_row xid, p_next bigint) returns bigint language sql immutable strict as $$
-  select case when x.n >= p_next then x.n - 4294967296 else x.n end
-    from (select p_next - p_next % 4294967296 + p_row::text::bigint as n) x
-$$;
-
 -- The columns match `JobEvent` (src/features/batches/read-batch-events.ts).
 create function fn.batch_events(p_batch uuid, p_after int, p_until int, p_xmin bigint)
 returns table (index int, key text, "jobId" uuid, state text, reason text, status smallint, message text, transactions bigint[],

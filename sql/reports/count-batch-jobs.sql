@@ -1,23 +1,6 @@
 -- Counts the jobs of a batch by state. Ready jobs are the rest of the accepted ones, after all others are counted.
 -- `kept`: how many responses are stored. `cut`: how many of these are incomplete. `suspects`: see suspects.sql.
 
--- The first and the last job that a batch created, by id and by seq.
-create function fn.ends_of_batch(p_batch uuid, out first_id uuid, out last_id uuid, out first_seq bigint, out last_seq bigint)
-language plpgsql stable
-set sluice.plan = 'lookups no_bitmaps' as $$
-begin
-  -- jobs_batch orders jobs of a stream by id, and jobs of a JSON batch by item. Both are the order of acceptance.
-  select (array_agg(x.id order by x.id))[1], (array_agg(x.id order by x.id desc))[1],
-         -- A job that supersedes another inherits its seq, so the ends alone do not bound the jobs between them.
-         least(min(x.seq), (select b.inherited_seq from sluice.batches b where b.id = p_batch)),
-         case when bool_or(x.supersede) and count(distinct x.id) > 1 then pg_sequence_last_value('sluice.job_seq') else max(x.seq) end
-    into first_id, last_id, first_seq, last_seq from (
-    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id limit 1) union all
-    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id desc limit 1) union all
-    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index limit 1) union all
-    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index desc limit 1)) x;
-end $$;
-
 -- For small batches. Looks up each job.
 create function fn.count_by_look_up(p_batch uuid)
 returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint)

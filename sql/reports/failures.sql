@@ -1,14 +1,5 @@
 -- Failures: unsuccessful jobs that a person can retry, dismiss or replace.
 
--- The failures of all tenants. In SQL, so that PostgreSQL can plan it as a part of the calling query.
-create function fn.failures() returns setof fn.failure language sql stable as $$
-  select d.job_id, d.state, d.reason, d.status, d.cause, d.ended_at from sluice.done_jobs d
-   where d.state <> 'succeeded' and d.dismissed_at is null
-  union all
-  select p.job_id, p.state, p.reason, null::smallint, p.cause, p.parked_at from sluice.parked_jobs p
-   where p.state = 'held' and p.dismissed_at is null
-$$;
-
 -- The jobs of which items of this batch are duplicates. The index of that verdict has the duplicates of all batches, so
 -- the subquery hides it from the planner. Only a long stream has too many items to read them all.
 create function fn.duplicated_jobs(p_batch uuid) returns table (job_id uuid) language sql stable as $$

@@ -1,11 +1,5 @@
 -- What reports say about a job that was sent in a pack (sql/claim/7-take/packs.sql).
 
--- Whether the stored body is only evidence, and the job's answer is null. Such a body is the whole response to a pack,
--- and can have the results of other jobs. A refusal of the whole call is the answer of each job.
-create function fn.lacks_answer(a sluice.attempts) returns boolean language sql immutable as $$
-  select (a.pack_id is not null and a.pack_list is null and (a.outcome = 'success' or a.code = 'unlisted')) is true
-$$;
-
 -- Why a job is held after its last attempt, if the reason is the seal of its pack. Otherwise null.
 create function fn.seal_message(a sluice.attempts) returns text language plpgsql stable as $$
 begin

@@ -283,3 +283,9 @@ language sql stable as $$
        from (select y from sluice.rate_windows y where y.limit_name = r.name limit 1000) s
       cross join lateral fn.sized(r, (s.y).partition_key) own cross join lateral fn.window_roll(s.y, own, fn.us_of(p_now)) w) x
 $$;
+
+-- 0: the sequence is unused, or the role may not read it. A role can fill an identity column without that privilege.
+create function fn.last_number(p_sequence regclass) returns bigint language sql as $$
+  select coalesce(
+    case when has_sequence_privilege(p_sequence, 'SELECT, USAGE') then pg_sequence_last_value(p_sequence) end, 0)
+$$;

@@ -156,3 +156,35 @@ begin
     perform fn.check_returned(array(select x.job_id from unnest(p_ended) x where x.next <> 'done'));
   end if;
 end $$;
+
+-- Records how long the calls of lanes take: each call of a FIFO lane, the first one of other lanes, and large changes
+-- of a slow lane. It is only an estimate, so it skips lanes that are locked.
+create function fn.note_call_times(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
+begin
+  update sluice.lanes x set call_s = c.call_s
+    from (select l.id, e.call_s
+            from (select y.lane_id, y.group_id, bool_or(y.next <> 'ready') as was_called,
+                         -- The outcome of a call that no other waits for can be written late.
+                         date_part('epoch', max(case when y.tracked or y.sent_at is null then p_now - y.admitted_at
+                                                     else y.ended_at - y.sent_at end)) as call_s
+                    from unnest(p_ended) y
+                   where y.charges is null or y.unused is not true group by 1, 2) e
+            join sluice.lane_groups g on g.id = any (array[e.group_id])
+            join sluice.lanes l on l.id = any (array[e.lane_id])
+           where g.fifo or l.call_s is null and e.was_called
+              or greatest(e.call_s, l.call_s) >= fn.slow_s() and e.call_s not between l.call_s / 2 and l.call_s * 2
+             for no key update of l skip locked) c
+   where x.id = any (array[c.id]);
+end $$;
+
+-- Stores seals and the caps of a split, and deletes new packs whose call was never made.
+create function fn.settle_packs(p_ended fn.ended[]) returns void language plpgsql as $$
+begin
+  update sluice.jobs j
+     set sealed_pack = case when e.seals then e.pack_id when e.seals is null then j.sealed_pack end,
+         pack_cap = coalesce(e.pack_cap, j.pack_cap)
+    from unnest(p_ended) e
+   where j.id = any (array[e.job_id]) and (e.seals is not null or e.pack_cap is not null);
+  perform fn.forget_packs(array_agg(distinct e.pack_id))
+     from unnest(p_ended) e where e.unused and e.pack_id is not null;
+end $$;

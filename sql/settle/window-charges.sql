@@ -31,13 +31,6 @@ begin
   end loop;
 end $$;
 
--- The charges of a lease (fn.charge_marks) as rows. p_cost: the cost in windows for which the charge names none.
-create function fn.read_charges(p_charges text, p_cost int)
-returns table (name text, of_partition boolean, us bigint, cost bigint) language sql immutable as $$
-  select split_part(x, ':', 3), x like 'p:%', split_part(x, ':', 2)::bigint, coalesce(nullif(split_part(x, ':', 4), '')::bigint, p_cost)
-    from string_to_table(p_charges, ',') x
-$$;
-
 -- A permit that was surely not used goes back. If the response says what a call has cost, this replaces the estimate in full.
 create function fn.correct_costs(w sluice.rate_windows, p_charges fn.ended_charge[]) returns sluice.rate_windows language plpgsql as $$
 declare
@@ -58,24 +51,6 @@ begin
 end $$;
 
 -- ---------------------------------------------------------------------------------------------- margins
-
--- The margin of a sliding window costs quota only while jobs wait for its room. A window that was full counts as full for another
--- minute, because a pace just below the limit fills it only while the margins stay in it.
-create function fn.returns_margins(w sluice.rate_windows, p_now timestamptz) returns boolean language sql stable as $$
-  select coalesce(w.algorithm = 'sliding_window' and w.full_until > p_now - interval '1 minute', false)
-$$;
-
-create function fn.returns_margins(p_limit text, p_partition text, p_now timestamptz) returns boolean language plpgsql stable as $$
-begin
-  return exists (select from fn.find_window(p_limit, p_partition) n where fn.returns_margins(n.state, p_now));
-end $$;
-
--- How much earlier than at p_opens a window can have room, because it waits for a recent call that may yet return its margin.
-create function fn.pending_margin_us(w sluice.rate_windows, r sluice.rate_limits, p_now timestamptz, p_opens timestamptz) returns bigint
-language sql immutable as $$
-  select case when r.algorithm = 'sliding_window' and p_opens > fn.at_us(fn.us_of(p_now) + r.per_seconds * 500000::bigint)
-              then (w.permit_ms + r.slack_ms) * 1000::bigint else 0 end
-$$;
 
 -- Whether a window of these leases returns margins. The jobs of one turn have the same charges, so this reads little.
 create function fn.has_margins(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql stable as $$

@@ -29,26 +29,3 @@ begin
   if v_at_us <= p_now_us then v_at_us := (fn.us_of(p_start) - b.lead_us) / b.length_us * b.length_us; end if;
   return least(p_start, fn.at_us(greatest(v_at_us, fn.next_beat_us(b.length_us, p_now_us))));
 end $$;
-
--- Whether the lanes of a group can book without harm to others. p_windows: those that they share.
--- - A booked call counts as in flight, so it would waste the room of `max_in_flight`.
--- - A pace or a small bucket loses the time until a booked start. That is harmless only if all its jobs wait for the
---   same gates: all limits cover just one whole upstream.
-create function fn.may_book(m fn.member, p_windows fn.held_window[]) returns boolean language plpgsql immutable as $$
-declare
-  r sluice.rate_limits;
-  v_loses_time boolean := m.is_paced;
-  v_differ boolean := m.has_targets;
-begin
-  foreach r in array m.partition_rules loop
-    if r.max_in_flight is not null then return false; end if;
-  end loop;
-  for i in 1 .. cardinality(p_windows) loop
-    r := p_windows[i].rule;
-    if r.max_in_flight is not null then return false; end if;
-    v_differ := v_differ or cardinality(r.upstreams) <> 1 or r.queues <> '{}';
-    v_loses_time := v_loses_time
-      or r.algorithm = 'token_bucket' and fn.bucket_size(r) < fn.bucket_inflow(r, 0, 2 * fn.max_booking_us());
-  end loop;
-  return not (v_loses_time and v_differ);
-end $$;

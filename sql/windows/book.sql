@@ -114,3 +114,32 @@ begin
                          else array[p_name] end,
                     case when p_kind = 'host' or p_scope = '' then null when p_scope = ' ' then '' else p_scope end, null);
 end $$;
+
+create function fn.free_room(h fn.held_window) returns bigint language sql immutable as $$
+  select fn.window_room(h.state, h.rule) - h.saved - h.kept
+$$;
+
+-- The margin of a sliding window costs quota only while jobs wait for its room. A window that was full counts as full for another
+-- minute, because a pace just below the limit fills it only while the margins stay in it.
+create function fn.returns_margins(w sluice.rate_windows, p_now timestamptz) returns boolean language sql stable as $$
+  select coalesce(w.algorithm = 'sliding_window' and w.full_until > p_now - interval '1 minute', false)
+$$;
+
+create function fn.returns_margins(p_limit text, p_partition text, p_now timestamptz) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from fn.find_window(p_limit, p_partition) n where fn.returns_margins(n.state, p_now));
+end $$;
+
+-- How much earlier than at p_opens a window can have room, because it waits for a recent call that may yet return its margin.
+create function fn.pending_margin_us(w sluice.rate_windows, r sluice.rate_limits, p_now timestamptz, p_opens timestamptz) returns bigint
+language sql immutable as $$
+  select case when r.algorithm = 'sliding_window' and p_opens > fn.at_us(fn.us_of(p_now) + r.per_seconds * 500000::bigint)
+              then (w.permit_ms + r.slack_ms) * 1000::bigint else 0 end
+$$;
+
+-- The charges of a lease (fn.charge_marks) as rows. p_cost: the cost in windows for which the charge names none.
+create function fn.read_charges(p_charges text, p_cost int)
+returns table (name text, of_partition boolean, us bigint, cost bigint) language sql immutable as $$
+  select split_part(x, ':', 3), x like 'p:%', split_part(x, ':', 2)::bigint, coalesce(nullif(split_part(x, ':', 4), '')::bigint, p_cost)
+    from string_to_table(p_charges, ',') x
+$$;

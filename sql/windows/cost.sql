@@ -135,3 +135,8 @@ begin
 exception when data_exception or program_limit_exceeded then
   return 0;
 end $$;
+
+-- The highest charge for one job, so that no job is too large for a job limit. null: any.
+create function fn.highest_charge(r sluice.rate_limits) returns bigint language sql immutable as $$
+  select case when fn.is_job_limit(r.name) then fn.window_largest_cost(r) end
+$$;

@@ -191,27 +191,3 @@ begin
   return array(select p.job_id from sluice.parked_jobs p where p.lane_id = p_lane and p.budget_id is not null
                 order by p.due_at limit 4 for no key update skip locked);
 end $$;
-
--- When a job is due that rests only for this time. A Retry-After still holds.
-create function fn.due_out_of_turn(p sluice.parked_jobs, p_rest interval) returns timestamptz language sql stable as $$
-  select least(p.due_at, p.parked_at + greatest(p_rest, (
-    select a.retry_after_ms * interval '1 millisecond'
-      from sluice.attempts a where a.job_id = p.job_id and a.number = p.calls)))
-$$;
-
--- `probeBudgets` of a Lease (src/engine/decisions/targets/state.ts). The targets that are down divide a shared limit.
-create function fn.probe_budgets(p_lane bigint, p_charges text) returns json language plpgsql stable strict as $$
-declare
-  v_upstream text := (select t.name from fn.targets_over(array[p_lane]) t where t.outage_since is not null limit 1);
-begin
-  if v_upstream is null then return null; end if;
-  return (
-    select json_agg(json_build_object(
-             'savingsMs', 1000 * date_part('epoch', b.savings),
-             'costMs', 1000 * date_part('epoch', b.cost),
-             'targets', greatest(1, case when b.is_shared then (
-               select count(t.outage_since)
-                 from (select x.outage_since from sluice.targets x
-                        where x.name = v_upstream collate "C" and x.kind = 'upstream' limit 1000) t) end)))
-      from fn.budgets_of(p_lane, p_charges) b);
-end $$;

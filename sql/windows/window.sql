@@ -167,3 +167,23 @@ create function fn.window_give_back(w sluice.rate_windows, r sluice.rate_limits,
 returns sluice.rate_windows language sql immutable as $$
   select fn.window_add(w, r, charged_us, - cost)
 $$;
+
+create function fn.is_window_paused(w sluice.rate_windows, r sluice.rate_limits) returns boolean
+language sql immutable as $$
+  select w.paused or r."limit" = 0
+$$;
+
+-- When the window has room for this cost; infinity: never.
+create function fn.opens_at(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint, p_cost bigint)
+returns timestamptz language sql immutable as $$
+  select coalesce(fn.at_us(fn.window_opens_us(w, r, p_now_us, p_cost)), 'infinity')
+$$;
+
+-- When a window is empty again that is full now.
+create function fn.full_window_ends_us(r sluice.rate_limits, p_now_us bigint) returns bigint language plpgsql immutable as $$
+declare
+  w sluice.rate_windows := fn.window_empty(r, '', p_now_us);
+begin
+  w := fn.window_charge(w, r, p_now_us, fn.window_permit_ms(w, r, p_now_us, 0), fn.window_capacity(r));
+  return fn.window_opens_us(w, r, p_now_us, fn.window_capacity(r));
+end $$;

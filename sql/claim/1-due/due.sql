@@ -1,10 +1,5 @@
 -- Makes scheduled jobs ready when they are due, and ends expired jobs. Each claim first does a part of this work.
 
--- In milliseconds. Limited to the range of an int, because a job may wait for months.
-create function fn.wait_ms(p_since timestamptz, p_until timestamptz) returns int language sql immutable as $$
-  select least(2147483647, greatest(0, date_part('epoch', p_until - p_since) * 1000))::int
-$$;
-
 -- When the next job becomes due, or expires after p_after. null: none does.
 create function fn.next_job_time(p_after timestamptz) returns timestamptz language plpgsql stable as $$
 begin
@@ -53,17 +48,6 @@ begin
   return cardinality(due);
 end $$;
 
--- Takes the locks that fn.wake_lanes needs for a lane, without waiting. false: another transaction has them. An intake
--- of 10,000 lanes can have them for a second, and the jobs of other tenants must not wait for that.
-create function fn.try_lock_to_open(p_lane bigint) returns boolean language plpgsql as $$
-declare
-  reason text;
-begin
-  select l.closed_by into reason from sluice.lanes l where l.id = p_lane for key share skip locked;
-  if reason is not null then perform 1 from sluice.lanes l where l.id = p_lane for no key update skip locked; end if;
-  return found;
-end $$;
-
 -- Returns how many jobs were late. sql/actions/last-lookups.sql decides what becomes of them.
 create function fn.expire_jobs(p_now timestamptz, p_max int) returns int language plpgsql
 set sluice.plan = 'lookups generic' as $$
@@ -75,4 +59,35 @@ begin
                  limit p_max for update skip locked);
   perform fn.call_off(nullif(late, '{}'), p_now);
   return cardinality(late);
+end $$;
+
+-- A part of each claim: advances the keys whose checks are due, and notes when the next check is.
+create function fn.check_orders(c fn.claim_state) returns fn.claim_state language plpgsql as $$
+declare
+  k_long_search constant int := 1000;
+  -- Another transaction has locked an ordering key. A small intake takes about this long.
+  k_pause constant interval := interval '10 milliseconds';
+  k_commit_time constant interval := interval '1 second';
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_until timestamptz := fn.at_us((c.memory #>> '{recentChecks,untilUs}')::bigint);
+  v_from timestamptz := case when v_until > v_now then fn.at_us((c.memory #>> '{recentChecks,fromUs}')::bigint) end;
+  read_before bigint := fn.checks_read();
+  v_next timestamptz := fn.next_check_at(v_from);
+begin
+  if v_from is null then
+    v_until := case when fn.checks_read() - read_before > k_long_search then v_now + interval '2 seconds' end;
+  end if;
+  if v_next <= v_now then
+    c.has_more := (fn.advance_checked_orders(v_next, v_now)).has_more or c.has_more;
+    v_next := fn.next_check_at(v_next);
+    -- A job that was released can be scheduled.
+    c.retry_at := fn.next_job_time(v_now);
+  end if;
+  c.retry_at := least(c.retry_at, v_until, case when v_next <= v_now then v_now + k_pause else v_next end);
+  c.memory := c.memory - 'recentChecks';
+  if v_until is not null then
+    c.memory := c.memory || jsonb_build_object('recentChecks', jsonb_build_object(
+      'fromUs', fn.us_of(least(v_next - k_pause, v_now - k_commit_time)), 'untilUs', fn.us_of(v_until)));
+  end if;
+  return c;
 end $$;

@@ -126,10 +126,6 @@ begin
   return p_claim;
 end $$;
 
-create function fn.add_count(p_counts jsonb, p_group int, p_added int) returns jsonb language sql stable as $$
-  select p_counts || jsonb_build_object(p_group, fn.count_of(p_counts, p_group) + p_added)
-$$;
-
 -- The windows of a group, or of one of its flows. With several flows, each gets a budget, so that no turn takes much of
 -- the capacity.
 create function fn.windows_of(

@@ -279,3 +279,13 @@ begin
   end;
   return p_result;
 end $$;
+
+-- A lane that uses the room which the front lane cannot use gets at most two capacities ahead.
+create function fn.advance_lane(l sluice.lanes, p_virtual_cost float8, p_front_time float8, p_windows fn.held_window[])
+returns void language plpgsql as $$
+begin
+  update sluice.lanes x
+     set virtual_time = least(
+       l.virtual_time + p_virtual_cost, p_front_time + p_virtual_cost + 2 * fn.lane_time_unit(p_windows))
+   where x.id = l.id;
+end $$;

@@ -1,15 +1,6 @@
 -- The rate windows during a claim: it locks them, rolls them to its time, and judges their pauses and permits.
 -- sql/windows has the algorithms.
 
--- These limits except p_known, in the order of their names.
-create function fn.rules_of(p_limits text[], p_known text[] default '{}') returns sluice.rate_limits[]
-language plpgsql as $$
-begin
-  if p_limits = '{}' then return '{}'; end if;
-  return array(
-    select r from sluice.rate_limits r where r.name = any (p_limits) and r.name <> all (p_known) order by r.name);
-end $$;
-
 -- The windows of these limits, with their rows locked. A window that has admitted nothing yet has no row; charging it
 -- creates one. The window of a limit with the scope `process` is in the memory of the worker. null: another claim holds
 -- one of them, or has just rewritten it.
@@ -77,11 +68,6 @@ begin
   return p_held;
 end $$;
 
-create function fn.is_window_paused(w sluice.rate_windows, r sluice.rate_limits) returns boolean
-language sql immutable as $$
-  select w.paused or r."limit" = 0
-$$;
-
 -- Pauses and permits. p_wanted_ms: the permit that the worker needs. The windows must have been rolled to p_now_us.
 create function fn.judge_windows(p_held fn.held_window[], p_now_us bigint, p_wanted_ms float8) returns fn.gate
 language plpgsql as $$
@@ -120,12 +106,6 @@ create function fn.process_permit_ms(r sluice.rate_limits) returns float8 langua
   select case when r.scope = 'process' and r."limit" > 0 then least(5000, 250::float8 * r.per_seconds / r."limit") end
 $$;
 
--- When the window has room for this cost; infinity: never.
-create function fn.opens_at(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint, p_cost bigint)
-returns timestamptz language sql immutable as $$
-  select coalesce(fn.at_us(fn.window_opens_us(w, r, p_now_us, p_cost)), 'infinity')
-$$;
-
 -- The windows, ready to be charged for calls with at most this permit.
 create function fn.with_permit(p_held fn.held_window[], p_permit_ms float8) returns fn.held_window[]
 language plpgsql immutable as $$
@@ -146,4 +126,19 @@ begin
      where ((p_partition is null and p_limit = any (g.shared_limits))
             or (p_partition is not null and p_limit = any (g.partition_limits) and l.partition_key = p_partition))
        and not (fn.is_job_limit(p_limit) and j.rank = fn.ticket_rank()));
+end $$;
+
+-- The rules of the windows that a lane of this group has for its partition key.
+create function fn.partition_rules(m fn.member, l sluice.lanes, p_is_live boolean) returns sluice.rate_limits[]
+language plpgsql stable as $$
+begin
+  if p_is_live then
+    m.partition_rules := array(select r from unnest(m.partition_rules) r where fn.obeys(p_is_live, r.name));
+  end if;
+  if m.has_sizes then
+    for i in 1 .. cardinality(m.partition_rules) loop
+      m.partition_rules[i] := fn.sized(m.partition_rules[i], l.partition_key);
+    end loop;
+  end if;
+  return m.partition_rules;
 end $$;

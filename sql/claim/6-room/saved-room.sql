@@ -2,15 +2,6 @@
 -- nor jobs under only some of its limits can keep it waiting. Later jobs may still use the room that does not delay it
 -- (backfilling). `full_until` of a window says that jobs wait for its room, so claims must look for rivals.
 
--- The reasons for which a lane or a group waits for room in a window.
-create function fn.waits_for_room() returns text[] language sql immutable as $$
-  select array['window', 'saved', 'in_flight']
-$$;
-
-create function fn.free_room(h fn.held_window) returns bigint language sql immutable as $$
-  select fn.window_room(h.state, h.rule) - h.saved - h.kept
-$$;
-
 -- What a job with these costs waits for. Its gate is open if it fits, or waits only for a bucket of this worker.
 create function fn.wait_for_room(
   p_windows fn.held_window[], p_costs bigint[], p_now_us bigint, p_beat fn.beat default null

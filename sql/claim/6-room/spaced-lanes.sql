@@ -2,10 +2,6 @@
 -- window at once, as other lanes can. So lanes that are ahead in the turn leave it the room that it can use before more
 -- room returns. A slow lane keeps little room, and a lane that has had its share keeps none.
 
-create function fn.holds_back(p_closed_by text) returns boolean language sql immutable as $$
-  select p_closed_by in ('fifo', 'pace')
-$$;
-
 create function fn.may_hold_back(m fn.member) returns boolean language sql immutable as $$
   select (m.lane_group).fifo or m.pace_mode is not null
 $$;
@@ -80,15 +76,6 @@ begin
   return p_windows;
 end $$;
 
--- The first open lane of each of these tenants.
-create function fn.front_lanes(p_group int, p_tenants text[]) returns sluice.lanes[] language plpgsql stable
-set sluice.plan = 'no_sorts' as $$
-begin
-  return array(select x.lane from unnest(p_tenants) t (tenant) cross join lateral (
-    select l as lane from sluice.lanes l where l.group_id = p_group and l.tenant = t.tenant and l.closed_by is null
-     order by l.virtual_time, l.id limit 1) x);
-end $$;
-
 -- The window with the room that lane l of flow f leaves to the waiters. It is the most that they would lack at any
 -- moment: what they can use until then, up to their lag, less the room that returns until then.
 create function fn.keep_room(
@@ -140,24 +127,4 @@ begin
   select coalesce(greatest(0, max(x.lack)), 0) into p_window.kept
     from (select ceil(sum(n.room) - 1e-6) - n.returned as lack from need n group by n.nth, n.returned) x;
   return p_window;
-end $$;
-
--- Records how long the calls of lanes take: each call of a FIFO lane, the first one of other lanes, and large changes
--- of a slow lane. It is only an estimate, so it skips lanes that are locked.
-create function fn.note_call_times(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
-begin
-  update sluice.lanes x set call_s = c.call_s
-    from (select l.id, e.call_s
-            from (select y.lane_id, y.group_id, bool_or(y.next <> 'ready') as was_called,
-                         -- The outcome of a call that no other waits for can be written late.
-                         date_part('epoch', max(case when y.tracked or y.sent_at is null then p_now - y.admitted_at
-                                                     else y.ended_at - y.sent_at end)) as call_s
-                    from unnest(p_ended) y
-                   where y.charges is null or y.unused is not true group by 1, 2) e
-            join sluice.lane_groups g on g.id = any (array[e.group_id])
-            join sluice.lanes l on l.id = any (array[e.lane_id])
-           where g.fifo or l.call_s is null and e.was_called
-              or greatest(e.call_s, l.call_s) >= fn.slow_s() and e.call_s not between l.call_s / 2 and l.call_s * 2
-             for no key update of l skip locked) c
-   where x.id = any (array[c.id]);
 end $$;

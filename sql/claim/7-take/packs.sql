@@ -5,49 +5,6 @@
 -- Nothing about packs is stored with a job that waits, except after a seal (sealed-packs.sql) or a split. So a new
 -- entry of `packs` also applies to a backlog. src/engine/decisions/packs makes the call, and reads its results.
 
--- What the definition of an upstream says about the packs of one of its groups. null: it has none.
-create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.packing language sql immutable as $$
-  select case when p_upstream ? 'packs' and not p_is_fifo then row(
-    p_upstream -> 'packs', p_upstream ->> 'idempotency_header' is null and p_upstream ->> 'reconcile' is not null
-  )::fn.packing end
-$$;
-
--- The first entry with the method and the path of a job, as in src/engine/decisions/packs/pack-element.ts. null: there
--- is none.
-create function fn.pack_entry_of(j sluice.jobs, p_entries jsonb) returns jsonb language plpgsql immutable as $$
-begin
-  if j.body_is_text or fn.is_callback(j.key_source, j.idempotency_key) then return null; end if;
-  return (
-    select e.entry from jsonb_array_elements(p_entries) with ordinality e (entry, nth)
-     where e.entry ->> 'method' = j.method
-       and split_part(j.path, '?', 1) ~ ('^' || replace(
-             regexp_replace(e.entry ->> 'path', '[.+^$(){}|\\\[\]]', '\\\&', 'g'), '*', '[^/]*') || '$')
-     order by e.nth limit 1);
-end $$;
-
--- The only element in the array at p_items of a body. null: the body is that of an ordinary call.
-create function fn.pack_element_of(p_body text, p_items text[], p_key text[], p_is_masked boolean default false)
-returns fn.pack_element language plpgsql immutable as $$
-declare
-  body jsonb;
-  items jsonb;
-  v_key jsonb;
-begin
-  body := p_body::jsonb;
-  items := fn.json_at(body, p_items);
-  v_key := fn.json_at(items -> 0, p_key);
-  if jsonb_typeof(items) is distinct from 'array' or items -> 0 is null or items -> 1 is not null
-     or p_key is not null and (jsonb_typeof(v_key) in ('string', 'number')) is not true then
-    return null;
-  end if;
-  return row(
-    v_key #>> '{}', case when p_items = '{}' then '' else (body #- p_items)::text end,
-    octet_length((p_body::json #> array_append(p_items, '0'))::text) + 1)::fn.pack_element;
-exception when data_exception or program_limit_exceeded or feature_not_supported then
-  if p_is_masked then return null; end if;
-  return fn.pack_element_of(fn.mask_refused_escapes(p_body), p_items, p_key, true);
-end $$;
-
 -- Whether a job must be an ordinary call: a reconcile call comes first, or the API may know the job's own key.
 create function fn.shuns_packs(r sluice.ready_jobs, p fn.packing) returns boolean language sql stable as $$
   select r.outcome_unknown and p.reconciles
@@ -103,14 +60,6 @@ begin
   end if;
   return pack;
 end $$;
-
-create function fn.key_path_of(p_entry jsonb) returns text[] language sql immutable as $$
-  select case when p_entry ? 'key' then fn.path_of_pointer(p_entry ->> 'key') end
-$$;
-
-create function fn.hash_of_entry(p_entry jsonb) returns uuid language sql stable as $$
-  select left(encode(sha256(convert_to(p_entry::text, 'UTF8')), 'hex'), 32)::uuid
-$$;
 
 -- Adds the next ready jobs that can share the call of this leader, and locks them. Of the price, it sets only the
 -- costs. The jobs of a split pack stay among themselves, so that they make no other job's pack smaller.
@@ -213,9 +162,33 @@ begin
   return picks;
 end $$;
 
--- ClaimedPack (src/engine/model/jobs/job.ts), without its riders. null: the call is an ordinary one.
-create function fn.claimed_pack(p fn.pack) returns jsonb language sql stable as $$
-  select case when p.id is not null
-              then jsonb_build_object(
-                'id', p.id, 'entry', p.entry, 'isSealed', p.is_sealed, 'costs', p.costs, 'members', p.members) end
-$$;
+-- Lets the jobs that wait for the same operation ride with the poll of this one. A job that another transaction has
+-- locked joins a later poll.
+create function fn.join_poll(p_pack fn.pack, leader sluice.jobs, p_entry jsonb) returns fn.pack language plpgsql as $$
+declare
+  stored sluice.packs := (select p from sluice.packs p where p.id = (leader.operation ->> 'pack')::uuid);
+  locked uuid[] := array(
+    select m.id from unnest(stored.job_ids) m (id) where m.id <> leader.id and fn.try_lock_waiting(m.id));
+  -- A separate statement, so that it sees the state of each locked job.
+  waiting uuid[] := array(
+    select j.id from sluice.jobs j
+     where j.id = any (locked) and j.operation ->> 'pack' = stored.id::text
+       and coalesce((select p.state = 'scheduled' from sluice.parked_jobs p where p.job_id = j.id), true));
+begin
+  perform fn.make_ready(fn.take_parked(waiting));
+  select coalesce(array_agg(r.ctid) filter (where r.job_id is not null), '{}'), sum(octet_length(j.body)),
+         jsonb_agg(jsonb_build_object(
+           'jobId', m.id, 'body', case when r.job_id is null and m.id <> leader.id then j.body end) order by m.nth)
+    into p_pack.riders, p_pack.bytes, p_pack.members
+    from unnest(stored.job_ids) with ordinality m (id, nth)
+    left join lateral (select * from sluice.jobs x where x.id = m.id offset 0) j on true
+    left join lateral (select x.ctid, x.job_id from sluice.ready_jobs x
+                        where x.lane_id = j.lane_id and x.rank = j.rank and x.seq = j.seq and m.id = any (waiting)
+                       offset 0) r on true;
+  p_pack.id := stored.id;
+  p_pack.job_ids := stored.job_ids;
+  p_pack.entry := p_entry;
+  p_pack.is_sealed := false;
+  p_pack.ends_turn := cardinality(stored.job_ids) > 1;
+  return p_pack;
+end $$;

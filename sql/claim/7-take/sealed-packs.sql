@@ -104,18 +104,6 @@ begin
       from sluice.jobs j where j.id = any (p_jobs));
 end $$;
 
--- These jobs, and those that can go only with one of them.
-create function fn.with_sealed_fellows(p_jobs uuid[]) returns uuid[] language plpgsql stable strict as $$
-begin
-  if p_jobs = '{}' then return p_jobs; end if;
-  return p_jobs || array(
-    select fellow.id
-      from sluice.packs p
-      join sluice.jobs fellow on fellow.id = any (p.job_ids) and fellow.sealed_pack = p.id
-     where p.id = any (array(select j.sealed_pack from sluice.jobs j where j.id = any (p_jobs)))
-       and fellow.id <> all (p_jobs));
-end $$;
-
 -- These locked jobs cannot be repeated as they were sent. A job goes on by itself if it is repeatable, or if a person
 -- has retried it while it was held. A lookup comes first, and takes the place of a hold. The others are held.
 create function fn.break_seal(p_jobs uuid[], p_is_repeatable boolean) returns void language plpgsql as $$
@@ -138,13 +126,3 @@ begin
   held := fn.take_waiting(array(select unnest(p_jobs) except select unnest(freed)));
   perform fn.park(held, 'held', 'outcome_unknown', null);
 end $$;
-
--- For the retry of a job that was cancelled or has expired in doubt. If its last call was a pack that must not be
--- repeated, the job gets a seal that names no pack. The claim breaks that seal, and so holds the job by the usual rule.
-create function fn.seal_without_pack(p_job uuid, p_last_call int) returns uuid language sql as $$
-  select gen_random_uuid()
-    from sluice.attempts a
-    join sluice.packs p on p.id = any (array[a.pack_id])
-   where a.job_id = p_job and a.number = p_last_call
-     and not p.is_repeatable and a.outcome <> 'rejected' and fn.may_be_handled(a)
-$$;

@@ -123,3 +123,22 @@ begin
                           where y.upstream = p_upstream and y.partition_key = k.partition_key
                             and y.credentials_version = a.credentials_version offset 0) t on true);
 end $$;
+
+-- The definitions of these upstreams, each with the accounts that the jobs need.
+create function fn.upstreams_of(p_names text[], p_leases fn.leased[]) returns json language plpgsql as $$
+begin
+  if p_names = '{}' then return '[]'; end if;
+  return (
+    select json_agg(fn.stored_upstream(u, (
+             select fn.accounts_of(u.name::text collate "default", p_leases)
+               from sluice.accounts a where a.upstream = u.name limit 1)))
+      from sluice.upstreams u
+     where u.name = any (p_names));
+end $$;
+
+-- ClaimedPack (src/engine/model/jobs/job.ts), without its riders. null: the call is an ordinary one.
+create function fn.claimed_pack(p fn.pack) returns jsonb language sql stable as $$
+  select case when p.id is not null
+              then jsonb_build_object(
+                'id', p.id, 'entry', p.entry, 'isSealed', p.is_sealed, 'costs', p.costs, 'members', p.members) end
+$$;

@@ -1,0 +1,42 @@
+-- How many of a worker's free slots a group may use. A *slot* runs one call at a time. A queue can reserve slots, and
+-- one upstream leaves an eighth of them to the others, so that calls that never end do not take all.
+
+-- The most calls that a group may start now, whatever its share is.
+create function fn.slots_open_to(c fn.claim_state, g sluice.lane_groups) returns int language plpgsql stable as $$
+declare
+  own int := 0;
+  of_upstream int := 0;
+begin
+  if not c.has_reserved and (c.upstream_slots = c.size or c.free = 0) then return c.free; end if;
+  if c.has_reserved then
+    own := coalesce((select r.slots from fn.reserved_slots(c) r where r.queue = g.queue), 0);
+  end if;
+  select coalesce(sum(u.slots), 0) into of_upstream from fn.used_slots(c) u where u.upstream = g.upstream;
+  return least(c.free, own + greatest(0, least(fn.shared_slots(c), c.upstream_slots - of_upstream)));
+end $$;
+
+-- The free slots that no queue has reserved.
+create function fn.shared_slots(c fn.claim_state) returns int language plpgsql stable as $$
+begin
+  if not c.has_reserved then return c.free; end if;
+  return greatest(0, c.free - (select coalesce(sum(r.slots), 0) from fn.reserved_slots(c) r));
+end $$;
+
+-- The reserved slots that queues do not use now.
+create function fn.reserved_slots(c fn.claim_state) returns table (queue text, slots int) language sql stable as $$
+  select q.name::text, greatest(0, (q.definition->>'reserved_slots')::int - (
+           select coalesce(sum(u.slots), 0) from fn.used_slots(c) u where u.queue = q.name))::int
+    from sluice.queues q where (q.definition->>'reserved_slots')::int > 0
+$$;
+
+create function fn.used_slots(c fn.claim_state) returns table (queue text, upstream text, slots int)
+language sql stable as $$
+  select g.queue::text, g.upstream::text, u.value::int
+    from jsonb_each_text(c.used) u join sluice.lane_groups g on g.id = any (array[u.key::int])
+$$;
+
+create function fn.slots_of_one_upstream(p_size int) returns int language plpgsql stable as $$
+begin
+  return case when p_size > 1 and (select u.name from sluice.upstreams u order by u.name offset 1 limit 1) is not null
+              then p_size - greatest(1, p_size / 8) else p_size end;
+end $$;

@@ -1,0 +1,53 @@
+-- A *pack* is one call to a bulk endpoint for many jobs. These functions say whether a job can join one: it must match
+-- an entry in `packs` of its upstream, and its body must have one element. sql/claim/7-take/packs.sql forms the packs.
+
+-- What the definition of an upstream says about the packs of one of its groups. null: it has none.
+create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.packing language sql immutable as $$
+  select case when p_upstream ? 'packs' and not p_is_fifo then row(
+    p_upstream -> 'packs', p_upstream ->> 'idempotency_header' is null and p_upstream ->> 'reconcile' is not null
+  )::fn.packing end
+$$;
+
+-- The first entry with the method and the path of a job, as in src/engine/decisions/packs/pack-element.ts. null: there
+-- is none.
+create function fn.pack_entry_of(j sluice.jobs, p_entries jsonb) returns jsonb language plpgsql immutable as $$
+begin
+  if j.body_is_text or fn.is_callback(j.key_source, j.idempotency_key) then return null; end if;
+  return (
+    select e.entry from jsonb_array_elements(p_entries) with ordinality e (entry, nth)
+     where e.entry ->> 'method' = j.method
+       and split_part(j.path, '?', 1) ~ ('^' || replace(
+             regexp_replace(e.entry ->> 'path', '[.+^$(){}|\\\[\]]', '\\\&', 'g'), '*', '[^/]*') || '$')
+     order by e.nth limit 1);
+end $$;
+
+-- The only element in the array at p_items of a body. null: the body is that of an ordinary call.
+create function fn.pack_element_of(p_body text, p_items text[], p_key text[], p_is_masked boolean default false)
+returns fn.pack_element language plpgsql immutable as $$
+declare
+  body jsonb;
+  items jsonb;
+  v_key jsonb;
+begin
+  body := p_body::jsonb;
+  items := fn.json_at(body, p_items);
+  v_key := fn.json_at(items -> 0, p_key);
+  if jsonb_typeof(items) is distinct from 'array' or items -> 0 is null or items -> 1 is not null
+     or p_key is not null and (jsonb_typeof(v_key) in ('string', 'number')) is not true then
+    return null;
+  end if;
+  return row(
+    v_key #>> '{}', case when p_items = '{}' then '' else (body #- p_items)::text end,
+    octet_length((p_body::json #> array_append(p_items, '0'))::text) + 1)::fn.pack_element;
+exception when data_exception or program_limit_exceeded or feature_not_supported then
+  if p_is_masked then return null; end if;
+  return fn.pack_element_of(fn.mask_refused_escapes(p_body), p_items, p_key, true);
+end $$;
+
+create function fn.key_path_of(p_entry jsonb) returns text[] language sql immutable as $$
+  select case when p_entry ? 'key' then fn.path_of_pointer(p_entry ->> 'key') end
+$$;
+
+create function fn.hash_of_entry(p_entry jsonb) returns uuid language sql stable as $$
+  select left(encode(sha256(convert_to(p_entry::text, 'UTF8')), 'hex'), 32)::uuid
+$$;

@@ -1,0 +1,149 @@
+-- Stores the cooldowns, outages, paces and stops that the controller has decided, in the transaction of the settle.
+-- The parameter `p` has these changes (src/engine/decisions/targets/stored-state.ts).
+
+-- Takes the locks of a settle, each kind in the order of its keys, so that two settles never wait for each other. A change that
+-- claims must obey waits for the claims in progress, so that none admits a call after its commit. p_shared: more upstreams.
+create function fn.lock_for_changes(p jsonb, p_shared text[]) returns void language plpgsql as $$
+declare
+  x record;
+  needs fn.needed_lock[] := array(
+    select row(t.kind, t.name, case t.kind when 'host' then '@' else '' end || t.partition_key,
+               t.holds_calls and (t.kind = 'host' or t.partition_key = ''))::fn.needed_lock
+      from jsonb_to_recordset(p -> 'targets') t (kind text, name text, partition_key text, holds_calls boolean)
+    union all
+    select row('upstream', g.upstream, fn.partition_scope(l.partition_key), false)::fn.needed_lock
+      from jsonb_to_recordset(p -> 'stops') s (lane_id bigint) cross join lateral fn.lanes_by_id(array[s.lane_id]) l
+      join sluice.lane_groups g on g.id = any (array[l.group_id])
+    union all
+    select row('upstream', u, null, false)::fn.needed_lock from unnest(p_shared) u);
+begin
+  for x in select n.name, bool_or(n.is_whole) as is_whole from unnest(needs) n where n.kind <> 'limit' group by 1 order by 1 loop
+    if x.is_whole then perform fn.lock_upstream(x.name); else perform fn.share_upstream(x.name); end if;
+  end loop;
+  perform fn.lock_limits(array(select n.name from unnest(needs) n where n.kind = 'limit' group by 1 order by n.name collate "C"));
+  perform fn.lock_partitions(array(select distinct fn.partition_lock(n.name, n.scope) from unnest(needs) n
+                                    where n.kind <> 'limit' and n.scope is not null order by 1));
+end $$;
+
+-- Whether the rows that these changes replace are still those that the controller has read.
+create function fn.is_unchanged(p jsonb) returns boolean language plpgsql as $$
+begin
+  return not exists (select from jsonb_to_recordset(p -> 'targets') c (kind text, name text, partition_key text, version bigint)
+                      where c.version <> coalesce((select t.version from fn.target(c.kind, c.name, c.partition_key) t), 0))
+     and not exists (select from jsonb_to_recordset(p -> 'stops') c (lane_id bigint, version text)
+                      where c.version is distinct from (select s.xmin::text from sluice.stops s where s.lane_id = c.lane_id));
+end $$;
+
+create function fn.store_targets(p jsonb) returns void language plpgsql as $$
+declare
+  change jsonb;
+  t sluice.targets;
+  old sluice.targets;
+begin
+  for change in select jsonb_array_elements(p -> 'targets') loop
+    t := jsonb_populate_record(null::sluice.targets, change);
+    delete from sluice.targets x where x.name = t.name and x.partition_key = t.partition_key and x.kind = t.kind returning * into old;
+    if old.reason = 'outage' and old.partition_key = '' and (t.until < old.until or fn.invited_lane(old) is not null) then
+      perform fn.wake_after_outage(t.name::text collate "default");
+    end if;
+    -- A change that overwrites a newer one must not shorten its cooldown, or turn it into an outage, which live calls pass.
+    if old.version <> t.version and (old.reason <> 'outage' or old.kind = 'limit')
+       and old.until > (case t.reason when 'outage' then fn.at_us(fn.clock_us()) else t.until end) then t := old;
+    elsif (change ->> 'is_healthy')::boolean then continue; end if;
+    -- Nor may it raise a quota. One call stays, whose response corrects the report.
+    if old.version <> t.version and old.quota_left < t.quota_left then t.quota_left := greatest(1, old.quota_left); end if;
+    t.last_start_at := greatest(t.last_start_at, old.last_start_at);
+    t.version := txid_current();
+    t.changed_at := fn.at_us(fn.clock_us());
+    insert into sluice.targets select t.* on conflict do nothing;
+    if t.until > greatest(old.until, t.changed_at) then perform fn.recall_target(t.kind, t.name, t.partition_key); end if;
+    -- Calls are counted only while a quota is short or a pace limits them. Skips locked rows, because a settle deletes them.
+    update sluice.running_jobs r set counted = true
+     where (change ->> 'begins_count')::boolean and r.job_id = any (array(
+       select j.job_id from sluice.running_jobs j join sluice.lane_groups g on g.id = j.group_id
+        where g.upstream = t.name and not j.counted and j.rides is null for no key update of j skip locked));
+  end loop;
+end $$;
+
+-- What the changes mean for jobs and tokens.
+create function fn.store_verdicts(p jsonb, p_now timestamptz) returns void language plpgsql as $$
+declare
+  x record;
+  v_failed uuid[] := array(select jsonb_array_elements_text(p -> 'failed')::uuid);
+begin
+  for x in
+    select y.job_id, min(y.first_call) as first_call
+      from jsonb_to_recordset(p -> 'refunds') r ("jobId" uuid, "firstCall" int)
+     cross join lateral (select r."jobId" as job_id, r."firstCall" as first_call
+                         union all select * from fn.fellows_since(r."jobId", r."firstCall")) y
+     group by 1 order by 1
+  loop
+    perform fn.give_back_attempts(x.job_id, x.first_call);
+  end loop;
+  if v_failed <> '{}' then
+    -- The refusal of a pack may be the fault of any of its jobs. If it is refused again, it is split.
+    -- The refusal of a question says nothing about the job's call.
+    v_failed := array(
+      select f.id from unnest(v_failed) f (id)
+       where (select a.pack_size > 1 or fn.question_message(a) is not null
+                from sluice.attempts a where a.job_id = f.id order by a.number desc limit 1) is not true);
+    v_failed := fn.end_jobs(fn.take_ready(v_failed), 'failed', 'rejected_by_upstream', p_now);
+    update sluice.done_jobs d
+       set evidence = 'response',
+           (status, message) = (select a.status, a.message from sluice.attempts a where a.job_id = d.job_id order by a.number desc limit 1)
+     where d.job_id = any (v_failed);
+  end if;
+  for x in
+    select * from jsonb_to_recordset(p -> 'tokens')
+                  t (upstream text, partition_key text, version int, "isDropped" boolean, "isUnproven" boolean, "quietUntilMs" float8,
+                     "isNew" boolean)
+     order by t.upstream collate "C", t.partition_key collate "C"
+  loop
+    update sluice.tokens t
+       set access_token = case when not x."isDropped" then t.access_token end, quiet_until = to_timestamp(x."quietUntilMs" / 1000),
+           replaces_unproven = case when x."isDropped" and t.access_token is not null then t.trial_until is not null
+                                    else t.replaces_unproven and x."isUnproven" end,
+           trial_until = case when x."isDropped" or t.access_token is null then 'infinity'
+                              when x."isUnproven" and not x."isNew" then least(t.trial_until, p_now + fn.token_trial())
+                              when x."isUnproven" then t.trial_until end
+     where t.upstream = x.upstream and t.partition_key = x.partition_key and t.version = x.version;
+  end loop;
+end $$;
+
+-- Returns to an unfinished job the attempts that it has spent since this call. It skips a job that another worker is settling:
+-- if that call has failed too, the job gets its refund there.
+create function fn.give_back_attempts(p_job uuid, p_first_call int) returns void language plpgsql as $$
+declare
+  -- A retry by a person has given the earlier ones back.
+  v_since timestamptz := coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity');
+  spent int := (select count(*) from sluice.attempts a
+                 where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt' and a.started_at >= v_since);
+begin
+  if spent = 0 then return; end if;
+  update sluice.running_jobs r set attempts_used = r.attempts_used - spent
+   where r.ctid = (select x.ctid from sluice.running_jobs x where x.job_id = p_job for no key update skip locked);
+  if not found then
+    -- A claim makes due jobs ready without the lock of their target. Such a job is waited for, and then found ready.
+    update sluice.parked_jobs r set attempts_used = r.attempts_used - spent where r.job_id = p_job;
+  end if;
+  if not found then
+    update sluice.ready_jobs r set attempts_used = r.attempts_used - spent
+     where r.ctid = (select x.ctid from sluice.jobs j join sluice.ready_jobs x on x.lane_id = j.lane_id and x.rank = j.rank and x.seq = j.seq
+                      where j.id = p_job for no key update of x skip locked);
+  end if;
+  if found then
+    update sluice.attempts a set charged = 'none'
+     where a.job_id = p_job and a.number >= p_first_call and a.charged = 'attempt' and a.started_at >= v_since;
+  end if;
+end $$;
+
+create function fn.store_stops(p jsonb) returns void language plpgsql as $$
+begin
+  delete from sluice.stops s where s.lane_id = any (array(select (c ->> 'lane_id')::bigint from jsonb_array_elements(p -> 'stops') c));
+  insert into sluice.stops
+  select (jsonb_populate_record(null::sluice.stops, c || case when c ? 'holds' then jsonb_build_object('last_seq', (
+            select max((fn.ends_of_batch(j.batch_id)).last_seq) from jsonb_array_elements_text(c -> 'holds') h
+              join sluice.jobs j on j.id = any (array[h::uuid]))) else '{}' end)).*
+    from jsonb_array_elements(p -> 'stops') c where c ? 'state';
+  perform fn.recall(null, null, (c ->> 'lane_id')::bigint) from jsonb_array_elements(p -> 'stops') c where c ->> 'state' <> 'resumed';
+end $$;

@@ -1,0 +1,115 @@
+-- Reads the state that the controller (src/engine/decisions/targets) needs to decide on cooldowns, outages, paces and
+-- stops. target-changes.sql stores its decisions. A healthy target has no row, so its settles skip the controller.
+
+-- Whether the outcomes of these lanes can change anything, even if no call was refused.
+-- p_quota: more slots than this can overrun a quota that they report. p_has_tokens: a call had an OAuth token.
+create function fn.has_state(p_lanes bigint[], p_quota int, p_has_tokens boolean) returns boolean language plpgsql stable as $$
+begin
+  if exists (select from sluice.stops s where s.lane_id = any (p_lanes)) then return true; end if;
+  -- To begin the search of the rows takes longer than to find that the table is empty.
+  if (select t.name from sluice.targets t order by t.name limit 1) is not null then
+    if exists (select from fn.targets_over(p_lanes)) then return true; end if;
+  end if;
+  if p_quota is not null then
+    if p_quota < (select sum(w.concurrency) from sluice.workers w) then return true; end if;
+  end if;
+  if not p_has_tokens then return false; end if;
+  return exists (select from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
+                   join sluice.tokens t on t.upstream = fn.called_upstream(g.upstream, l.tenant) and t.partition_key = any (array['', l.partition_key])
+                  where t.trial_until is not null);
+end $$;
+
+-- State (src/engine/decisions/targets/state.ts) for these jobs, as far as the worker still has them. p_refused: those that were refused.
+create function fn.read_state(p_worker uuid, p_jobs uuid[], p_refused uuid[]) returns text language plpgsql
+set sluice.plan = 'lookups generic' as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+begin
+  return (
+    with lease as materialized (
+      select r.*, r.job_id = any (p_refused) as is_refused from sluice.running_jobs r where r.job_id = any (p_jobs) and r.worker_id = p_worker),
+    lane as materialized (select array_agg(distinct r.lane_id) as ids, array_agg(r.lane_id) filter (where r.is_refused) as refused from lease r)
+    select json_build_object(
+      'nowMs', fn.ms_of(v_now), 'slots', (select coalesce(sum(w.concurrency), 0) from sluice.workers w),
+      'leases', array(
+        select json_build_object(
+                 'jobId', r.job_id, 'epoch', r.epoch, 'laneId', r.lane_id, 'seq', r.seq, 'admittedMs', fn.ms_of(r.admitted_at), 'calls', r.calls,
+                 'spent', r.attempts_used + r.throttles, 'throttles', r.throttles, 'bookedMs', fn.ms_of(r.booked_for),
+                 'createdMs', case when r.counted or r.is_refused then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
+                 'passesStop', case when r.counted then (select fn.passes_stop(s, r.job_id) from sluice.stops s where s.lane_id = r.lane_id) end,
+                 'maxAttempts', case when r.counted or r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
+                 'isOfFile', case when r.is_refused then (
+                   select b.name is not null
+                     from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id])
+                    where j.id = r.job_id) end,
+                 'probeBudgets', case when r.is_refused or r.probes_path
+                                      then fn.probe_budgets(r.lane_id, r.charged) end,
+                 'hasOpenOperations', case when r.is_refused and r.pack_id is not null and r.rides is null
+                                           then fn.has_open_operations(r.lane_id) end,
+                 'orderId', (k.job).order_id,
+                 'hasJobBehind', case when r.is_refused and (k.job).is_open then fn.has_job_behind(k.job) end,
+                 'isRefusedRecord', case when r.is_refused and (k.job).is_open
+                                         then fn.has_refused_record(r.lane_id, k.job) end,
+                 'firstRefusals', case when r.is_refused then fn.record_refusals(r.job_id, r.calls) end)
+          from lease r left join lateral (select o as job from fn.ordered_job(r.job_id) o) k on true),
+      'lanes', (select fn.lane_states(x.ids, coalesce(x.refused, '{}'), p_jobs, v_now) from lane x),
+      'targets', array(select distinct on (t.name, t.partition_key, t.kind) t from lane x cross join lateral fn.targets_over(x.ids) t)));
+end $$;
+
+-- One query for all lanes, because to start it costs far more than a lane. p_refused: the lanes with a refused call.
+create function fn.lane_states(p_lanes bigint[], p_refused bigint[], p_jobs uuid[], p_now timestamptz) returns json[]
+language plpgsql stable as $$
+begin
+  return array(
+    select json_build_object(
+             'id', l.id, 'upstream', g.upstream, 'scope', r.scope, 'host', r.host, 'isFifo', g.fifo, 'paceMode', fn.pace_mode(u),
+             'maxAttempts', coalesce((u.definition #>> '{retry,max_attempts}')::int, 5),
+             'isPatient', fn.is_patient(u),
+             'limits', array(select json_build_object('kind', 'limit', 'name', x.name, 'partition_key', k,
+                                                      'sharesCooldown', x.shares_cooldown and x.by_partition = (k <> ''))
+                               from sluice.rate_limits x, unnest(array['', fn.partition_scope(l.partition_key)]) k
+                              where x.name = any (g.shared_limits || g.partition_limits)),
+             'statedRate', case when l.id = any (p_refused) or exists (select from fn.target('upstream', g.upstream, r.scope))
+                                then fn.stated_rate(g, r.scope) end,
+             'movedMs', fn.ms_of(greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)),
+             'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at, u.updated_at, case when t.fetched_at <= p_now then t.fetched_at end)),
+             'stop', s.stop, 'stopVersion', s.version,
+             'hasUntried', l.id = any (p_refused) and (fn.is_oauth(a) or fn.is_oauth(own))
+                           and (fn.has_other_job(l.id, coalesce((s.stop).refused, '{}'))
+                                or exists (select from sluice.running_jobs j where j.lane_id = l.id and j.job_id <> all (p_jobs))),
+             'hasUncalled', l.id = any (p_refused)
+                            and exists (select
+                                          from (select * from sluice.ready_jobs j where j.lane_id = l.id
+                                                 order by j.rank, j.seq limit 100) y
+                                         where y.calls = least(y.throttles, 1) and y.failing_since is null),
+             'token', case when t.upstream is not null then
+               json_build_object('upstream', t.upstream, 'partition_key', t.partition_key, 'version', t.version,
+                                 'isFetching', t.lease_id is not null, 'isDropped', t.access_token is null,
+                                 'isNew', coalesce(t.trial_until > p_now, false), 'isUnproven', t.trial_until is not null,
+                                 'quietUntilMs', fn.ms_of(t.quiet_until)) end)
+      from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
+      join sluice.upstreams u on u.name = any (array[g.upstream])
+     cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
+      left join lateral fn.account(fn.called_upstream(g.upstream, l.tenant), nullif(l.partition_key, '')) a on true
+      left join lateral fn.account(fn.called_upstream(g.upstream, l.tenant), '') own on true
+      left join lateral (select * from fn.token_of(fn.called_upstream(g.upstream, l.tenant), l.partition_key)
+                          where fn.is_oauth(a) or fn.is_oauth(own) offset 0) t on true
+      left join lateral (select x as stop, x.xmin::text as version from sluice.stops x where x.lane_id = l.id) s on true);
+end $$;
+
+-- `probeBudgets` of a Lease (src/engine/decisions/targets/state.ts). The targets that are down divide a shared limit.
+create function fn.probe_budgets(p_lane bigint, p_charges text) returns json language plpgsql stable strict as $$
+declare
+  v_upstream text := (select t.name from fn.targets_over(array[p_lane]) t where t.outage_since is not null limit 1);
+begin
+  if v_upstream is null then return null; end if;
+  return (
+    select json_agg(json_build_object(
+             'savingsMs', 1000 * date_part('epoch', b.savings),
+             'costMs', 1000 * date_part('epoch', b.cost),
+             'targets', greatest(1, case when b.is_shared then (
+               select count(t.outage_since)
+                 from (select x.outage_since from sluice.targets x
+                        where x.name = v_upstream collate "C" and x.kind = 'upstream' limit 1000) t) end)))
+      from fn.budgets_of(p_lane, p_charges) b);
+end $$;

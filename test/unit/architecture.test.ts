@@ -125,6 +125,33 @@ const sqlFiles = readdirSync(join(root, 'sql'), { recursive: true, encoding: 'ut
   .filter((name) => name.endsWith('.sql'))
   .map((name) => ({ path: `sql/${name.replaceAll('\\', '/')}`, code: readFileSync(join(root, 'sql', name), 'utf8') }));
 
+/** The folders of `sql/`, from the top. A step of the claim calls only later steps. */
+const sqlOrder = `duties live erasure reports settle
+  claim claim/1-due claim/2-slots claim/3-contest claim/4-visit claim/5-gates claim/6-room claim/7-take claim/8-lease
+  actions targets windows order jobs lanes definitions basics`.split(/\s+/);
+
+t.test('between the folders of sql, calls go down only', async (t) => {
+  const files = sqlFiles.map(({ path, code }) => ({
+    path,
+    code: code.replace(/--.*/g, ''),
+    depth: sqlOrder.indexOf(dirname(path).slice('sql/'.length)),
+  }));
+  const upwards = [];
+  for (const owner of files) {
+    if (owner.depth < 0) t.fail(`the folder of ${owner.path} is not in sqlOrder`);
+    const callers = files.filter(({ depth }) => depth > owner.depth);
+    for (const [, kind, name] of owner.code.matchAll(/^create (function|type) fn\.(\w+)/gm)) {
+      const use = new RegExp(kind === 'type' ? `fn\\.${name}\\b(?!\\()` : `fn\\.${name}\\s*\\(`);
+      upwards.push(...callers.filter(({ code }) => use.test(code)).map(({ path }) => `${path} calls ${name}`));
+    }
+  }
+  // A response can arrive after its job was erased. The settle that stores it must erase it before its commit.
+  t.strictSame(upwards.sort(), [
+    'sql/settle/settle.sql calls erase_late_outcomes',
+    'sql/settle/settle.sql calls erase_outdated_evidence',
+  ]);
+});
+
 t.test('a job enters each table of states through one function', async (t) => {
   const writers = (pattern: string) =>
     [...sqlFiles, ...src].flatMap(({ path, code }) =>

@@ -47,7 +47,7 @@ begin
   perform fn.resume_tokens(p_upstream, case when p_partition is not null then array[p_partition] end);
   perform fn.resume_lanes(fn.stopped_lanes(p_upstream, p_partition));
   perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = p_upstream) || fn.groups_under(v_limits));
-  perform fn.resume_turns(p_upstream, p_partition);
+  perform fn.resume_repeats(p_upstream, p_partition);
 end $$;
 
 -- The stopped lanes of an upstream, or of one partition.
@@ -94,5 +94,5 @@ create function fn.forget_address(p_upstream text, p_account text) returns void 
      and case when p_account is not null then t.kind = 'upstream' and t.partition_key = p_account
               when t.kind = 'host' then t.partition_key = ''
               else not exists (select from fn.account(p_upstream, t.partition_key) a where a.base_url is not null) end;
-  select fn.resume_turns(p_upstream, p_account);
+  select fn.resume_repeats(p_upstream, p_account);
 $$;

@@ -52,7 +52,7 @@ create type fn.waiter as (
 );
 
 -- A rate limit and the state of one of its windows. Its row is locked, or it does not exist yet (is_new).
-create type fn.held_window as (
+create type fn.locked_window as (
   rule sluice.rate_limits, state sluice.rate_windows, is_new boolean, is_changed boolean,
   now_us bigint,          -- the time of `state`
   permit_ms float8,       -- of the calls of this turn, at most
@@ -106,7 +106,7 @@ create type fn.member as (
 );
 
 create type fn.contest as (
-  members fn.member[], windows fn.held_window[], flows fn.flow[],
+  members fn.member[], windows fn.locked_window[], flows fn.flow[],
   times jsonb,            -- the virtual times of the flows, by the names in their `contested`
   left_out int[],         -- groups that are closed, or locked by another transaction
   busy boolean, now_us bigint
@@ -156,7 +156,7 @@ create type fn.pack as (
   bytes bigint,           -- of the claim's memory
   members jsonb,          -- of a poll: as in ClaimedPack
   has_searched boolean,   -- it has read later jobs of the lane
-  ends_turn boolean
+  ends_visit boolean
 );
 
 -- The next jobs of a lane (search.sql).
@@ -179,9 +179,9 @@ create type fn.picked_job as (
 );
 
 -- What holds for all lanes in the turn of a flow (visit.sql).
-create type fn.turn as (
+create type fn.visit as (
   member fn.member, flow fn.flow, gate fn.gate,
-  windows fn.held_window[],  -- as they were before the turn
+  windows fn.locked_window[],  -- as they were before the turn
   wanted_permit_ms float8,   -- the permit that the worker needs
   now_us bigint,
   has_several_lanes boolean,
@@ -190,9 +190,9 @@ create type fn.turn as (
 );
 
 -- What holds for one lane in a turn (serve-lane.sql).
-create type fn.visit as (
+create type fn.judged_lane as (
   gate fn.gate,           -- of the flow and of the lane
-  windows fn.held_window[],  -- of its partition key
+  windows fn.locked_window[],  -- of its partition key
   now_us bigint,          -- the time of these windows
   retry_at timestamptz    -- when a sibling that it has woken can be served
 );
@@ -210,7 +210,7 @@ create type fn.slot_shares as (
 
 -- What a lane may take (take.sql). The arrays have one element per window.
 create type fn.room as (
-  windows fn.held_window[],
+  windows fn.locked_window[],
   free bigint[],          -- for jobs that start now
   budgets bigint[],       -- the most that the lane takes, unless its first job costs more; null: no bound
   jobs int,
@@ -225,7 +225,7 @@ create type fn.room as (
 create type fn.booking as (
   start_us bigint, permit_ms float8,
   is_possible boolean,    -- this claim may book that start
-  is_for_next_turn boolean,  -- if this turn has no slot for the job, another turn could book it
+  is_for_next_visit boolean,  -- if this turn has no slot for the job, another turn could book it
   retry_at timestamptz    -- the job expires, or a fixed window ends, before its start
 );
 
@@ -242,21 +242,21 @@ create type fn.allowance as (
 -- What a turn takes from one lane. Costs have one element per window: first the shared ones, then the lane's.
 create type fn.lane_result as (
   picks fn.picked_job[], costs bigint[],
-  windows fn.held_window[],  -- with these costs charged
+  windows fn.locked_window[],  -- with these costs charged
   can_book boolean,       -- another turn could book the next job
   next_costs bigint[],    -- of the first job that is left; null: none was seen
   virtual_cost float8,    -- what the jobs add to the virtual time of the lane
   bytes bigint, is_drained boolean, is_closed boolean, tracks_in_flight boolean, busy boolean, retry_at timestamptz,
-  is_held_back boolean,   -- its order or its pace has closed it
+  is_spaced boolean,   -- its order or its pace has closed it
   left_tickets int        -- tickets of other workers whose turn it is, and for which `windows` have saved room
 );
 
 -- What a turn takes from a flow.
 create type fn.flow_result as (
-  picks fn.picked_job[], windows fn.held_window[], costs bigint[], bytes bigint, tracks_in_flight boolean,
+  picks fn.picked_job[], windows fn.locked_window[], costs bigint[], bytes bigint, tracks_in_flight boolean,
   has_more boolean,       -- another turn may get more jobs
   busy boolean,
-  visited int,            -- lanes
+  lanes_read int,            -- lanes
   gate fn.gate, retry_at timestamptz,
   emptied bigint[],       -- lanes without a ready job after this turn
   lane_loads jsonb,       -- as in the claim, after this turn
@@ -429,8 +429,8 @@ declare
 begin
   foreach v_type in array array[
     'fn.booking', 'fn.candidate', 'fn.contest', 'fn.done_job', 'fn.ended', 'fn.flow', 'fn.flow_result', 'fn.gate',
-    'fn.held_window', 'fn.lane_result', 'fn.leased', 'fn.mark', 'fn.pack', 'fn.picked_job', 'fn.position', 'fn.room',
-    'fn.slot_shares', 'fn.turn', 'fn.visit', 'fn.waiting_job']::regtype[]
+    'fn.locked_window', 'fn.lane_result', 'fn.leased', 'fn.mark', 'fn.pack', 'fn.picked_job', 'fn.position', 'fn.room',
+    'fn.slot_shares', 'fn.visit', 'fn.judged_lane', 'fn.waiting_job']::regtype[]
   loop
     execute (
       select format(

@@ -65,10 +65,10 @@ end $$;
 -- Whether all gates of the fleet would let the next job of this lane start, if it were its turn.
 create function fn.could_start(l sluice.lanes) returns boolean language plpgsql as $$
 declare
-  m fn.member := fn.hold_group(l.group_id);
+  m fn.member := fn.try_lock_member(l.group_id);
   is_live boolean := fn.is_live(l.tenant);
-  shared fn.held_window[];
-  own fn.held_window[];
+  shared fn.locked_window[];
+  own fn.locked_window[];
   now_us bigint;
   gate fn.gate;
   costs bigint[];
@@ -76,9 +76,9 @@ begin
   -- A change of definitions wakes its groups only after its commit.
   if m.weight is null or fn.was_just_changed(m.lane_group, l.partition_key) then return false; end if;
   if fn.waits_for_token(m.lane_group, l, fn.at_us(fn.clock_us())) then return false; end if;
-  shared := fn.hold_windows(
+  shared := fn.try_lock_windows(
     fn.rules_of(fn.obeyed_limits(is_live, (m.lane_group).shared_limits) || (m.lane_group).process_limits), '', '{}');
-  own := fn.hold_windows(fn.partition_rules(m, l, is_live), l.partition_key, null);
+  own := fn.try_lock_windows(fn.partition_rules(m, l, is_live), l.partition_key, null);
   if shared is null or own is null then return false; end if;
   now_us := fn.clock_us();
   own := fn.count_in_flight(fn.roll_windows(shared || own, now_us));

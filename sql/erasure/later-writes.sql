@@ -27,7 +27,7 @@ begin
 end $$;
 
 -- Whether no item of a batch names an erased job. That then holds until the commit.
-create function fn.hold_for_file(p_tenant text, p_batch uuid) returns boolean language plpgsql
+create function fn.lock_for_file(p_tenant text, p_batch uuid) returns boolean language plpgsql
 set sluice.plan = 'lookups' as $$
 begin
   perform fn.share_erasures(p_tenant);
@@ -36,7 +36,7 @@ begin
 end $$;
 
 -- Whether stops still have all these messages. No erasure then removes one until the commit.
-create function fn.hold_stop_messages(p_tenant text, p_messages text[]) returns boolean language plpgsql as $$
+create function fn.lock_stop_messages(p_tenant text, p_messages text[]) returns boolean language plpgsql as $$
 begin
   perform fn.share_erasures(p_tenant);
   return not exists (select unnest(p_messages) except select s.message from sluice.stops s);

@@ -132,7 +132,7 @@ begin
 end $$;
 
 -- When a job is due that rests only for this time. A Retry-After still holds.
-create function fn.due_out_of_turn(p sluice.parked_jobs, p_rest interval) returns timestamptz language sql stable as $$
+create function fn.due_without_budget(p sluice.parked_jobs, p_rest interval) returns timestamptz language sql stable as $$
   select least(p.due_at, p.parked_at + greatest(p_rest, (
     select a.retry_after_ms * interval '1 millisecond'
       from sluice.attempts a where a.job_id = p.job_id and a.number = p.calls)))

@@ -64,6 +64,6 @@ create function fn.waits_for_room() returns text[] language sql immutable as $$
   select array['window', 'saved', 'in_flight']
 $$;
 
-create function fn.holds_back(p_closed_by text) returns boolean language sql immutable as $$
+create function fn.is_spacing(p_closed_by text) returns boolean language sql immutable as $$
   select p_closed_by in ('fifo', 'pace')
 $$;

@@ -60,7 +60,7 @@ end $$;
 
 -- The ids of these lanes of a tenant, in this order. Creates missing lanes. Locks the others, so that no claim
 -- closes them as empty.
-create function fn.hold_lanes(p_tenant text, p_groups int[], p_partitions text[]) returns bigint[]
+create function fn.lock_or_make_lanes(p_tenant text, p_groups int[], p_partitions text[]) returns bigint[]
 language plpgsql as $$
 declare
   ids bigint[];

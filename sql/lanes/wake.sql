@@ -95,7 +95,7 @@ begin
       from (select l.group_id, l.tenant, array_agg(l.id) as lanes from lane l
              where l.closed_by is not null group by 1, 2) f)
   update sluice.lanes x
-     set virtual_time = case when x.closed_by = 'empty' then f.back when fn.holds_back(x.closed_by) then x.virtual_time
+     set virtual_time = case when x.closed_by = 'empty' then f.back when fn.is_spacing(x.closed_by) then x.virtual_time
                              else greatest(x.virtual_time, coalesce(f.front, f.back)) end,
          opens_at = least(x.opens_at, v_now), closed_by = null, closed_name = null
     from flow f where x.id = any (f.lanes);

@@ -42,7 +42,7 @@ create function fn.add_ticket(p_group int, p_fields jsonb, p_expires timestamptz
 declare
   v_tenant text := fn.live_tenant(p_fields ->> 'tenant', p_fields ->> 'routedFrom');
   v_partition text := coalesce(p_fields ->> 'partitionKey', '');
-  v_lane bigint := (fn.hold_lanes(v_tenant, array[p_group], array[v_partition]))[1];
+  v_lane bigint := (fn.lock_or_make_lanes(v_tenant, array[p_group], array[v_partition]))[1];
   job sluice.jobs;
 begin
   insert into sluice.jobs (

@@ -99,7 +99,7 @@ declare
   successors uuid[];
 begin
   -- The new value may be a correction, so it inherits no more than the longest usual pause.
-  update sluice.parked_jobs p set due_at = fn.due_out_of_turn(p, '15 minutes')
+  update sluice.parked_jobs p set due_at = fn.due_without_budget(p, '15 minutes')
    where p.job_id = any (locked) and (p.budget_id is null) is false;
   -- A separate statement, so that it sees the last call of each locked job.
   taken := fn.take_waiting(array(

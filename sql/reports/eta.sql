@@ -82,7 +82,7 @@ begin
 end $$;
 
 -- The recent speed of these jobs: how many ended, within how many seconds, and how long their last calls took.
-create function fn.pace_of(p_jobs uuid[], p_max int)
+create function fn.recent_speed(p_jobs uuid[], p_max int)
 returns table (ended bigint, seconds float8, call_ms float8) language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin

@@ -64,8 +64,8 @@ end $$;
 create function fn.forecast_lane(p_group sluice.lane_groups, p_lane sluice.lanes, p_then_us bigint, p_max_calls int, out calls int,
   inout promised jsonb) language plpgsql as $$
 declare
-  windows fn.held_window[] := '{}';
-  held fn.held_window;
+  windows fn.locked_window[] := '{}';
+  held fn.locked_window;
   keys text[] := '{}';
   costs bigint[];
   rule sluice.rate_limits;

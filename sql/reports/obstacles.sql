@@ -263,7 +263,7 @@ $$;
 -- The cost of the first job of a lane under one limit. null: it has none.
 create function fn.next_cost(p_lane bigint, r sluice.rate_limits, p_partition_key text) returns bigint language plpgsql stable as $$
 declare
-  h fn.held_window;
+  h fn.locked_window;
 begin
   h.rule := case when r.by_partition and (r.cost_from is not null or fn.is_job_limit(r.name)) then fn.sized(r, p_partition_key) else r end;
   return (fn.next_costs(p_lane, array[h]))[1];

@@ -157,5 +157,5 @@ declare
      where d.state = 'succeeded'
        and l.group_id = (select y.group_id from sluice.lanes y where y.id = (select j.lane_id from sluice.jobs j where j.id = d.job_id)));
 begin
-  return coalesce((select p.call_ms / 1000 from fn.pace_of(v_jobs, k_max) p), l.call_s);
+  return coalesce((select p.call_ms / 1000 from fn.recent_speed(v_jobs, k_max) p), l.call_s);
 end $$;

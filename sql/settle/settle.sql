@@ -25,7 +25,7 @@ declare
   departed uuid[];
   following bigint[];
   has_recovered boolean;
-  takes_turns boolean;
+  has_repeats boolean;
 begin
   -- Cancelling a batch waits for the current settles (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
@@ -50,7 +50,7 @@ begin
   end if;
   ended := fn.end_leases(v_worker, outcomes, v_now);
   select coalesce(array_agg(e.job_id), '{}'), count(e.failed_for) > 0, count(e.latest_at) > 0
-    into settled, has_recovered, takes_turns from unnest(ended) e;
+    into settled, has_recovered, has_repeats from unnest(ended) e;
   if p_changes is not null then
     perform fn.store_verdicts(p_changes, v_now);
     perform fn.store_stops(p_changes);
@@ -68,8 +68,8 @@ begin
   if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
   if late || departed is not null then perform fn.erase_late_outcomes(late || departed); end if;
   needs_claim := fn.check_new_orders(v_now);
-  if takes_turns or has_recovered then perform fn.take_turns(ended, v_now); end if;
-  if has_recovered then needs_claim := fn.end_turns(ended, v_now) or needs_claim; end if;
+  if has_repeats or has_recovered then perform fn.book_repeats(ended, v_now); end if;
+  if has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
   ids := to_json(settled);
 end $$;
 

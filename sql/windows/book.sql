@@ -10,14 +10,14 @@ create function fn.is_bookable(r sluice.rate_limits) returns boolean language sq
 $$;
 
 -- The next room is not for this turn if other jobs wait for it. Nor can it be known after the clock was set back.
-create function fn.can_book(h fn.held_window) returns boolean language plpgsql immutable as $$
+create function fn.can_book(h fn.locked_window) returns boolean language plpgsql immutable as $$
 begin
   return fn.is_bookable(h.rule) and h.saved = 0 and h.is_awaited is null and h.waiters is null and coalesce(cardinality(h.rivals), 0) <= 1
      and ((h.state).anchor_at > fn.at_us(h.now_us)) is not true;
 end $$;
 
 -- The most that a turn can take from a window, if it books up to this time. null: it books nothing.
-create function fn.room_until(h fn.held_window, p_horizon_us bigint) returns bigint language plpgsql immutable as $$
+create function fn.room_until(h fn.locked_window, p_horizon_us bigint) returns bigint language plpgsql immutable as $$
 begin
   if p_horizon_us is null or not fn.can_book(h) then return fn.free_room(h); end if;
   if (h.rule).algorithm = 'token_bucket' then return floor((h.state).level + fn.bucket_inflow(h.rule, h.now_us, p_horizon_us)); end if;
@@ -25,10 +25,10 @@ begin
 end $$;
 
 -- The earliest start, from p_from_us on, at which all windows have room for these costs. null: this turn cannot book it.
-create function fn.next_start_us(p_windows fn.held_window[], p_costs bigint[], p_from_us bigint) returns bigint
+create function fn.next_start_us(p_windows fn.locked_window[], p_costs bigint[], p_from_us bigint) returns bigint
 language plpgsql immutable as $$
 declare
-  h fn.held_window;
+  h fn.locked_window;
 begin
   for i in 1 .. cardinality(p_windows) loop
     h := p_windows[i];
@@ -40,10 +40,10 @@ begin
 end $$;
 
 -- The windows after these calls were admitted. p_start_us null: they start now.
-create function fn.charge(p_windows fn.held_window[], p_start_us bigint, p_costs bigint[], p_calls int) returns fn.held_window[]
+create function fn.charge(p_windows fn.locked_window[], p_start_us bigint, p_costs bigint[], p_calls int) returns fn.locked_window[]
 language plpgsql immutable as $$
 declare
-  h fn.held_window;
+  h fn.locked_window;
 begin
   for i in 1 .. cardinality(p_windows) loop
     h := p_windows[i];
@@ -57,18 +57,18 @@ begin
 end $$;
 
 -- A fixed window opens with the claim, because another lane may start a call before the booked one.
-create function fn.counted_from_us(h fn.held_window, p_start_us bigint) returns bigint language sql immutable as $$
+create function fn.counted_from_us(h fn.locked_window, p_start_us bigint) returns bigint language sql immutable as $$
   select case when (h.rule).algorithm in ('sliding_window', 'token_bucket') then greatest(h.now_us, p_start_us) else h.now_us end
 $$;
 
 -- How a lease records its charge in each window, so that it can be corrected later: `s` (shared) or `p` (of the partition
 -- key), the time of the charge in microseconds, the name of the limit and the cost, as in `s:1790000000000000:stripe:1`.
 -- It leaves out the buckets of the worker, and windows that count no starts.
-create function fn.charge_marks(p_windows fn.held_window[], p_start_us bigint, p_costs bigint[]) returns text
+create function fn.charge_marks(p_windows fn.locked_window[], p_start_us bigint, p_costs bigint[]) returns text
 language plpgsql immutable as $$
 declare
   marks text;
-  h fn.held_window;
+  h fn.locked_window;
   v_from_us bigint;
 begin
   for i in 1 .. cardinality(p_windows) loop
@@ -115,7 +115,7 @@ begin
                     case when p_kind = 'host' or p_scope = '' then null when p_scope = ' ' then '' else p_scope end, null);
 end $$;
 
-create function fn.free_room(h fn.held_window) returns bigint language sql immutable as $$
+create function fn.free_room(h fn.locked_window) returns bigint language sql immutable as $$
   select fn.window_room(h.state, h.rule) - h.saved - h.kept
 $$;
 

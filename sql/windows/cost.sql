@@ -2,7 +2,7 @@
 
 -- A job adds to the virtual time of its lane the largest share that it takes from any window of all lanes, in units of
 -- the smallest such window. Without such a window, it adds 1.
-create function fn.price_of(p_costs bigint[], p_windows fn.held_window[]) returns fn.price language plpgsql as $$
+create function fn.price_of(p_costs bigint[], p_windows fn.locked_window[]) returns fn.price language plpgsql as $$
 declare
   price fn.price := row(p_costs, 1, false);
   unit bigint := fn.lane_time_unit(p_windows);
@@ -16,7 +16,7 @@ begin
   return price;
 end $$;
 
-create function fn.lane_time_unit(p_windows fn.held_window[]) returns bigint language plpgsql immutable as $$
+create function fn.lane_time_unit(p_windows fn.locked_window[]) returns bigint language plpgsql immutable as $$
 declare
   unit bigint;
 begin
@@ -27,7 +27,7 @@ begin
 end $$;
 
 -- The costs of the first job of a lane. null: it has none.
-create function fn.next_costs(p_lane bigint, p_windows fn.held_window[]) returns bigint[] language plpgsql as $$
+create function fn.next_costs(p_lane bigint, p_windows fn.locked_window[]) returns bigint[] language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   j fn.candidate;
@@ -40,7 +40,7 @@ end $$;
 -- For each limit, the cost that the job names applies, then the estimate of the limit, then the `cost` of the job.
 -- Estimates are made when a job is stored (src/engine/decisions/items/estimate-cost.ts), and here for jobs that are older than
 -- the rule.
-create function fn.costs_of(j fn.candidate, p_windows fn.held_window[]) returns bigint[] language plpgsql as $$
+create function fn.costs_of(j fn.candidate, p_windows fn.locked_window[]) returns bigint[] language plpgsql as $$
 declare
   r sluice.rate_limits;
   costs bigint[] := '{}';

@@ -5,7 +5,7 @@ create function fn.sums_items(r sluice.rate_limits) returns boolean language sql
 $$;
 
 -- For each window, whether it counts the sum.
-create function fn.summing_windows(p_windows fn.held_window[]) returns boolean[] language sql immutable as $$
+create function fn.summing_windows(p_windows fn.locked_window[]) returns boolean[] language sql immutable as $$
   select array(select fn.sums_items(h.rule) from unnest(p_windows) h)
 $$;
 
@@ -38,7 +38,7 @@ begin
 end $$;
 
 -- In the form of the `costs` of a job. null: no limit applies.
-create function fn.costs_by_limit(p_costs bigint[], p_windows fn.held_window[]) returns jsonb
+create function fn.costs_by_limit(p_costs bigint[], p_windows fn.locked_window[]) returns jsonb
 language sql stable as $$
   select jsonb_object_agg((h.rule).name, p_costs[h.ordinality])
     from unnest(p_windows) with ordinality h where not fn.is_job_limit((h.rule).name)

@@ -24,7 +24,7 @@ $$;
 
 -- Until when the job may wait for its turn. It gets a call shortly before its time, its key or its `expires_at` is up.
 -- After that call, it waits only for the end of its time or its key, if that ends the job.
-create function fn.latest_turn(r sluice.running_jobs, o fn.outcome, p_now timestamptz) returns timestamptz
+create function fn.latest_repeat(r sluice.running_jobs, o fn.outcome, p_now timestamptz) returns timestamptz
 language plpgsql stable as $$
 declare
   k_ms constant interval := '1 millisecond';
@@ -47,10 +47,10 @@ end $$;
 
 -- Books the repeat of each failed call, and gives it its turn. After it has locked a budget, a settle waits for no lock
 -- but that of a later budget.
-create function fn.take_turns(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
+create function fn.book_repeats(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   x record;
-  v_turn timestamptz;
+  v_due timestamptz;
 begin
   for x in
     select b.*, c.*
@@ -71,35 +71,35 @@ begin
       update sluice.repeat_budgets b set full_at = b.full_at - 2 * x.cost where b.id = x.id and b.full_at > p_now;
       continue;
     end if;
-    v_turn := fn.spend_budget(x.id, x.cost * x.calls, x.savings, p_now);
-    continue when v_turn <= p_now;
+    v_due := fn.spend_budget(x.id, x.cost * x.calls, x.savings, p_now);
+    continue when v_due <= p_now;
     if x.is_long and not x.is_excused then
-      v_turn := fn.turn_in_debt(x.id, x.cost * x.calls, x.savings, x.jobs[1], x.patient_at is null, v_turn, p_now);
+      v_due := fn.repeat_in_debt(x.id, x.cost * x.calls, x.savings, x.jobs[1], x.patient_at is null, v_due, p_now);
     else
       -- An outage spaces its probes itself.
-      v_turn := least(v_turn, coalesce(x.patient_at, p_now));
+      v_due := least(v_due, coalesce(x.patient_at, p_now));
     end if;
-    v_turn := least(v_turn, x.latest_at);
-    update sluice.parked_jobs p set due_at = v_turn, budget_id = x.id
-     where p.job_id = any (x.jobs) and (p.due_at <= v_turn) is true;
+    v_due := least(v_due, x.latest_at);
+    update sluice.parked_jobs p set due_at = v_due, budget_id = x.id
+     where p.job_id = any (x.jobs) and (p.due_at <= v_due) is true;
   end loop;
 end $$;
 
 -- The turns of a long limit are far apart, and a job that has failed may be a good one. So some calls go before their
 -- turn, mostly while the debt is no larger than the savings. They stay booked.
-create function fn.turn_in_debt(
-  p_budget bigint, p_cost interval, p_savings interval, p_job uuid, p_has_attempts boolean, p_turn timestamptz,
+create function fn.repeat_in_debt(
+  p_budget bigint, p_cost interval, p_savings interval, p_job uuid, p_has_attempts boolean, p_due timestamptz,
   p_now timestamptz
 ) returns timestamptz language plpgsql set sluice.plan = 'no_sorts' as $$
 declare
-  is_small constant boolean := p_turn <= p_now + p_savings;
+  is_small constant boolean := p_due <= p_now + p_savings;
   own sluice.parked_jobs := (select p from sluice.parked_jobs p where p.job_id = p_job);
   ahead sluice.parked_jobs := (
     select p from sluice.parked_jobs p where p.budget_id = p_budget order by p.due_at limit 1);
   v_at timestamptz := greatest(own.due_at, p_now + (p_now - least(own.failing_since, ahead.failing_since)) / 4);
 begin
   -- The API may be down, so one of the waiting jobs keeps asking.
-  if is_small and (ahead.due_at <= v_at + interval '1 minute') is not true then return least(p_turn, v_at); end if;
+  if is_small and (ahead.due_at <= v_at + interval '1 minute') is not true then return least(p_due, v_at); end if;
   -- Most failures pass, so the first three repeats do not wait.
   if is_small and p_has_attempts and own.attempts_used <= 3 then return p_now; end if;
   -- A second call does not queue behind the bad jobs of other lanes, while a reserve lasts. The reserve earns a
@@ -107,7 +107,7 @@ begin
   if own.attempts_used is distinct from 1
      or exists (select from sluice.parked_jobs p where p.lane_id = own.lane_id and p.budget_id is not null)
      or exists (select from sluice.repeat_budgets b where b.id = ~ p_budget and b.full_at > p_now + p_savings) then
-    return p_turn;
+    return p_due;
   end if;
   perform fn.spend_budget(~ p_budget, 5 * p_cost, p_savings, p_now);
   return p_now;
@@ -132,7 +132,7 @@ end $$;
 
 -- A job has succeeded after it had been failing, so the cause may be gone. Each such job ends the wait of a few others,
 -- in its lane and under its limits, and so their number grows for as long as they succeed. false: none waits.
-create function fn.end_turns(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql
+create function fn.release_repeats(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql
 set sluice.plan = 'no_sorts' as $$
 declare
   -- The end of an outage has many such successes, and a bad job must not answer each with a call.
@@ -144,7 +144,7 @@ begin
   foreach e in array p_ended loop
     continue when e.failed_for is null;
     if e.failed_for > interval '30 seconds' then
-      v_jobs := fn.lock_next_turns(e.lane_id) || array(
+      v_jobs := fn.lock_next_repeats(e.lane_id) || array(
         select y.job_id
           from fn.budgets_of(e.lane_id, e.charges) b
          cross join lateral (select z.job_id from sluice.parked_jobs z where z.budget_id = b.id
@@ -162,7 +162,7 @@ begin
     update sluice.parked_jobs p
        set budget_id = null,
            due_at = greatest(least(p.due_at, p_now),
-                             fn.due_out_of_turn(p, least(k_rest, p.parked_at - p.failing_since)))
+                             fn.due_without_budget(p, least(k_rest, p.parked_at - p.failing_since)))
      where p.job_id = any (v_jobs);
     has_found := has_found or found;
   end loop;
@@ -170,7 +170,7 @@ begin
 end $$;
 
 -- A person may have removed the cause, so a few jobs of each lane try at once. p_partition null: all partitions.
-create function fn.resume_turns(p_upstream text, p_partition text) returns void language plpgsql
+create function fn.resume_repeats(p_upstream text, p_partition text) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -181,12 +181,12 @@ declare
      where g.upstream = p_upstream) end;
 begin
   update sluice.parked_jobs p
-     set budget_id = null, due_at = greatest(least(p.due_at, v_now), fn.due_out_of_turn(p, '0'))
-   where p.job_id = any (array(select unnest(fn.lock_next_turns(l.id)) from unnest(v_lanes) l (id)));
+     set budget_id = null, due_at = greatest(least(p.due_at, v_now), fn.due_without_budget(p, '0'))
+   where p.job_id = any (array(select unnest(fn.lock_next_repeats(l.id)) from unnest(v_lanes) l (id)));
 end $$;
 
 -- The few jobs of a lane whose turns come first.
-create function fn.lock_next_turns(p_lane bigint) returns uuid[] language plpgsql set sluice.plan = 'no_sorts' as $$
+create function fn.lock_next_repeats(p_lane bigint) returns uuid[] language plpgsql set sluice.plan = 'no_sorts' as $$
 begin
   return array(select p.job_id from sluice.parked_jobs p where p.lane_id = p_lane and p.budget_id is not null
                 order by p.due_at limit 4 for no key update skip locked);

@@ -1,7 +1,7 @@
 /**
  * Lets a migration change a table that the functions of another version use. Some servers, such as PostgreSQL 15.20, refuse to
  * add a column with a default, or to change a type, while the default of a parameter holds the row type of the table.
- * `fn.new_held_window` has such defaults. Replicas of the other version still need these functions, so they are dropped and created
+ * `fn.new_locked_window` has such defaults. Replicas of the other version still need these functions, so they are dropped and created
  * again in the transaction of the migration.
  */
 // cspell:ignore reltype relnamespace relkind typelem typrelid attrelid atttypid regprocedure functiondef proacl proowner

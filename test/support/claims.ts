@@ -154,7 +154,7 @@ async function addJobs(
     const [groupId] = await ensureLaneGroups(client, [{ queue, upstream }]);
     if (groupId == null) throw new Error(`${queue} or ${upstream} is not defined`);
     const [lane] = await client.query<{ id: number }>(
-      `select (${fn}.hold_lanes($3, array[$1::int], array[$2::text]))[1] as id`,
+      `select (${fn}.lock_or_make_lanes($3, array[$1::int], array[$2::text]))[1] as id`,
       [groupId, partitionKey, tenant],
     );
     await client.query(`select ${fn}.wake_lanes(array[$1::bigint])`, [lane!.id]);
@@ -317,7 +317,7 @@ export function duringClaim({ database }: Claims, meanwhile: () => Promise<unkno
   return inTransaction(database, async (client) => {
     await client.query(
       `select ${fn}.serve_flow(m, ${fn}.flow_of(g.id, 'default', 1), '{}', 4, 4, c, ${fn}.clock_us())
-         from sluice.lane_groups g, ${fn}.hold_group(g.id) m, ${fn}.new_claim('{"bytes": 1000000, "permitMs": 40}', now()) c`,
+         from sluice.lane_groups g, ${fn}.try_lock_member(g.id) m, ${fn}.new_claim('{"bytes": 1000000, "permitMs": 40}', now()) c`,
     );
     await meanwhile();
   });

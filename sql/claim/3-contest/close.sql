@@ -4,7 +4,7 @@
 create function fn.close_contest(p_claim fn.claim_state, p_contest fn.contest) returns fn.claim_state
 language plpgsql as $$
 declare
-  v_window fn.held_window;
+  v_window fn.locked_window;
 begin
   foreach v_window in array p_contest.windows loop
     if (v_window.rule).scope = 'process' then

@@ -33,8 +33,8 @@ begin
     exit when nth is null;
     v_flow := v_contest.flows[nth];
     v_member := v_contest.members[v_flow.member];
-    starts := fn.turn_starts(p_claim, v_member, v_flow, p_starts);
-    jobs := starts + fn.turn_prefetch(p_claim, v_member, v_flow, starts);
+    starts := fn.visit_starts(p_claim, v_member, v_flow, p_starts);
+    jobs := starts + fn.visit_prefetch(p_claim, v_member, v_flow, starts);
     -- The flow keeps its turn until the next offer. Live calls do not wait for that, because they have slots of their
     -- own.
     if jobs = 0 and p_starts = 0 then
@@ -53,12 +53,12 @@ begin
       v_member, v_flow, fn.windows_of(v_contest.windows, v_member.lane_group, active, v_flow.is_live),
       case when active = 1 then jobs else least(jobs, greatest(1, quantum)) end, starts, p_claim, v_contest.now_us);
     starts := least(starts, cardinality(v_result.picks));
-    p_claim := fn.lease_turn(p_claim, v_member, v_flow, v_result, starts, v_now);
+    p_claim := fn.lease_visit(p_claim, v_member, v_flow, v_result, starts, v_now);
     -- Lanes that an intake is filling stay open, and the next turn would find the same ones.
     if v_result.emptied <> '{}' and fn.close_empty_lanes(v_result.emptied, v_now) = 0 and v_result.picks = '{}' then
       v_result.has_more := false;
     end if;
-    v_contest := fn.record_turn(v_contest, nth, v_result);
+    v_contest := fn.record_visit(v_contest, nth, v_result);
     if fn.must_spare_lanes(p_claim, v_result) then
       p_claim := fn.spare_lanes(p_claim, v_result, v_now);
       v_contest.flows := fn.stop_scanning(v_contest.flows, nth, v_result, v_now);
@@ -78,14 +78,14 @@ end $$;
 
 -- The slots that a turn may fill. Tickets get their turn without a slot too, so that room is left for the tickets of
 -- other workers. PostgreSQL inlines this function and the next, so they copy no argument.
-create function fn.turn_starts(c fn.claim_state, m fn.member, f fn.flow, p_offered int) returns int
+create function fn.visit_starts(c fn.claim_state, m fn.member, f fn.flow, p_offered int) returns int
 language sql stable as $$
   select case when f.is_live then greatest(1, c.live_slots) else least(p_offered, fn.slots_open_to(c, m.lane_group)) end
 $$;
 
 -- The jobs that a turn may take beyond its slots. They wait for a slot of their group, so the group must have one.
 -- Jobs that can share a call wait in their lane, where more can join them.
-create function fn.turn_prefetch(c fn.claim_state, m fn.member, f fn.flow, p_starts int) returns int
+create function fn.visit_prefetch(c fn.claim_state, m fn.member, f fn.flow, p_starts int) returns int
 language sql stable as $$
   select case when f.is_live or m.tracks_in_flight or m.is_paced or p_starts + fn.count_of(c.used, f.group_id) = 0
                 or (m.packing).entries is not null
@@ -94,7 +94,7 @@ language sql stable as $$
 $$;
 
 -- Leases the jobs of a turn, and returns the claim without what the turn has used. p_starts of these jobs have a slot.
-create function fn.lease_turn(
+create function fn.lease_visit(
   p_claim fn.claim_state, m fn.member, p_flow fn.flow, p_result fn.flow_result, p_starts int, p_now timestamptz
 ) returns fn.claim_state language plpgsql as $$
 declare
@@ -114,7 +114,7 @@ begin
   p_claim.retry_at := least(p_claim.retry_at, p_result.retry_at);
   p_claim.needs_slots := p_claim.needs_slots or p_result.needs_slots;
   p_claim.lane_loads := p_result.lane_loads;
-  p_claim.lanes_left := p_claim.lanes_left - greatest(1, p_result.visited);
+  p_claim.lanes_left := p_claim.lanes_left - greatest(1, p_result.lanes_read);
   p_claim.bytes := p_claim.bytes - p_result.bytes;
   if p_flow.is_live then
     p_claim.live_slots := p_claim.live_slots - p_starts;
@@ -129,11 +129,11 @@ end $$;
 -- The windows of a group, or of one of its flows. With several flows, each gets a budget, so that no turn takes much of
 -- the capacity.
 create function fn.windows_of(
-  p_windows fn.held_window[], g sluice.lane_groups, p_flows int, p_is_live boolean default false
-) returns fn.held_window[] language plpgsql immutable as $$
+  p_windows fn.locked_window[], g sluice.lane_groups, p_flows int, p_is_live boolean default false
+) returns fn.locked_window[] language plpgsql immutable as $$
 declare
-  windows fn.held_window[] := '{}';
-  h fn.held_window;
+  windows fn.locked_window[] := '{}';
+  h fn.locked_window;
 begin
   foreach h in array p_windows loop
     continue when (h.rule).name <> all (g.shared_limits || g.process_limits) or not fn.obeys(p_is_live, (h.rule).name);
@@ -144,14 +144,14 @@ begin
 end $$;
 
 -- Takes over the windows as a turn has left them, and moves the flow back by what it took.
-create function fn.record_turn(p_contest fn.contest, p_nth int, p_result fn.flow_result) returns fn.contest
+create function fn.record_visit(p_contest fn.contest, p_nth int, p_result fn.flow_result) returns fn.contest
 language plpgsql stable as $$
 declare
   v_flow fn.flow := p_contest.flows[p_nth];
   name text;
   share float8;
   rivals fn.flow[];
-  v_window fn.held_window;
+  v_window fn.locked_window;
 begin
   v_flow.is_active := p_result.has_more;
   v_flow.was_served := v_flow.was_served or p_result.picks <> '{}';

@@ -21,7 +21,7 @@ end $$;
 -- The windows in which a flow takes turns: those that lack room. If none does, the fullest one. A paced flow, and a
 -- flow without a window, then takes turns under fn.own_times. The parent stands for a job limit, because it counts
 -- every flow.
-create function fn.contested_windows(m fn.member, p_windows fn.held_window[], p_now timestamptz) returns text[]
+create function fn.contested_windows(m fn.member, p_windows fn.locked_window[], p_now timestamptz) returns text[]
 language plpgsql stable as $$
 begin
   return coalesce(

@@ -11,7 +11,7 @@ declare
   names text[] := '{}';
   v_member fn.member;
   limits text[];
-  held fn.held_window[];
+  new_windows fn.locked_window[];
   locked int[] := '{}';
   rival sluice.lane_groups;
 begin
@@ -19,11 +19,11 @@ begin
     members => '{}', windows => '{}', flows => '{}', times => '{}', left_out => '{}', busy => false);
   for nth in 1 .. fn.max_groups() loop
     exit when nth > cardinality(groups);
-    v_member := fn.hold_group(groups[nth]);
+    v_member := fn.try_lock_member(groups[nth]);
     limits := (v_member.lane_group).shared_limits || (v_member.lane_group).process_limits;
-    held := case when v_member.weight is not null and not (v_member.gate).busy and (v_member.gate).opens_at is null
-                 then fn.hold_windows(fn.rules_of(limits, names), '', p_claim.memory) end;
-    if held is null then
+    new_windows := case when v_member.weight is not null and not (v_member.gate).busy and (v_member.gate).opens_at is null
+                 then fn.try_lock_windows(fn.rules_of(limits, names), '', p_claim.memory) end;
+    if new_windows is null then
       if (v_member.gate).opens_at is null then
         locked := locked || groups[nth];
       else
@@ -32,11 +32,11 @@ begin
       v_contest.left_out := v_contest.left_out || groups[nth];
       continue;
     end if;
-    if p_has_others and nth = 1 and held <> '{}' then held := fn.expect_full(held, v_member, p_claim.size); end if;
-    for v_index in 1 .. cardinality(held) loop
-      names := names || (held[v_index].rule).name::text;
-      if (held[v_index].state).full_until > fn.at_us(fn.clock_us()) then
-        groups := groups || fn.rivals_among(fn.groups_under(array[(held[v_index].rule).name::text]), groups);
+    if p_has_others and nth = 1 and new_windows <> '{}' then new_windows := fn.expect_full(new_windows, v_member, p_claim.size); end if;
+    for v_index in 1 .. cardinality(new_windows) loop
+      names := names || (new_windows[v_index].rule).name::text;
+      if (new_windows[v_index].state).full_until > fn.at_us(fn.clock_us()) then
+        groups := groups || fn.rivals_among(fn.groups_under(array[(new_windows[v_index].rule).name::text]), groups);
       end if;
     end loop;
     if v_member.is_paced then
@@ -44,7 +44,7 @@ begin
         array(select g.id from sluice.lane_groups g where g.upstream = (v_member.lane_group).upstream), groups);
     end if;
     v_contest.members := v_contest.members || v_member;
-    v_contest.windows := v_contest.windows || held;
+    v_contest.windows := v_contest.windows || new_windows;
   end loop;
   v_contest.now_us := fn.clock_us();
   v_contest.windows := fn.roll_windows(v_contest.windows, v_contest.now_us);
@@ -53,7 +53,7 @@ begin
     for rival in select * from sluice.lane_groups x where x.id = any (locked) loop
       v_contest.windows := fn.add_waiters(
         v_contest.windows, rival.shared_limits || rival.process_limits, rival,
-        fn.held_back_lanes(rival.id) || fn.front_lanes(rival.id, fn.open_tenants(rival)), fn.at_us(v_contest.now_us));
+        fn.spaced_lanes(rival.id) || fn.front_lanes(rival.id, fn.open_tenants(rival)), fn.at_us(v_contest.now_us));
     end loop;
   end if;
   return fn.find_flows(v_contest, p_claim.memory);
@@ -71,7 +71,7 @@ begin
      where g.opens_at <= v_now
         or g.opens_at < 'infinity'
            and (g.closed_by = any (fn.waits_for_room() || array['pace'])
-                or g.closed_by = 'rest' and fn.held_back_lanes(g.id) <> '{}')
+                or g.closed_by = 'rest' and fn.spaced_lanes(g.id) <> '{}')
      order by g.served_at, g.id limit fn.max_groups());
 end $$;
 
@@ -79,7 +79,7 @@ create function fn.find_flows(p_contest fn.contest, p_memory jsonb) returns fn.c
 declare
   v_now timestamptz := fn.at_us(p_contest.now_us);
   v_group sluice.lane_groups;
-  windows fn.held_window[];
+  windows fn.locked_window[];
   tenants text[];
   contested text[];
   is_full boolean;
@@ -112,8 +112,8 @@ begin
       p_contest.flows := p_contest.flows || v_flow;
     end loop;
     if contested = '{}' then continue; end if;
-    if windows <> '{}' and fn.may_hold_back(p_contest.members[nth]) then
-      p_contest.windows := fn.add_waiters(p_contest.windows, contested, v_group, fn.held_back_lanes(v_group.id), v_now);
+    if windows <> '{}' and fn.may_space_calls(p_contest.members[nth]) then
+      p_contest.windows := fn.add_waiters(p_contest.windows, contested, v_group, fn.spaced_lanes(v_group.id), v_now);
     end if;
     p_contest.times := p_contest.times || (
       select jsonb_object_agg(n, coalesce(

@@ -13,7 +13,7 @@ returns fn.claim_state language plpgsql immutable as $$
 begin
   if p_result.has_more then p_claim.has_more := true; end if;
   if fn.decides_for_group(p_result, p_now) then
-    p_claim.lanes_left := p_claim.lanes_left + least(4, greatest(1, p_result.visited));
+    p_claim.lanes_left := p_claim.lanes_left + least(4, greatest(1, p_result.lanes_read));
   end if;
   return p_claim;
 end $$;

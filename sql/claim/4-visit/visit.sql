@@ -4,32 +4,32 @@
 -- The gate of the result says why the flow cannot go on. It is open if the flow can, or if only this worker must wait.
 -- p_slots: how many of the jobs get a slot at once.
 create function fn.serve_flow(
-  p_member fn.member, p_flow fn.flow, p_windows fn.held_window[], p_jobs int, p_slots int, p_claim fn.claim_state,
+  p_member fn.member, p_flow fn.flow, p_windows fn.locked_window[], p_jobs int, p_slots int, p_claim fn.claim_state,
   p_now_us bigint
 ) returns fn.flow_result language plpgsql as $$
 declare
-  turn fn.turn := fn.judge_flow(p_member, p_flow, p_windows, p_claim, p_now_us);
+  visit fn.visit := fn.judge_flow(p_member, p_flow, p_windows, p_claim, p_now_us);
   shares fn.slot_shares := fn.slot_shares_of(p_claim, p_member, p_flow);
-  result fn.flow_result := fn.nothing_served(turn, shares);
+  result fn.flow_result := fn.nothing_served(visit, shares);
   allowance fn.allowance;
   max_lanes int;
   lanes sluice.lanes[];
   lane sluice.lanes;
   taken fn.lane_result;
 begin
-  if (turn.gate).busy or (turn.gate).opens_at is not null then return fn.skip_turn(result, turn); end if;
+  if (visit.gate).busy or (visit.gate).opens_at is not null then return fn.skip_visit(result, visit); end if;
   -- All lanes have the same target, so none needs to be read.
   if shares.full_targets is not null and not p_member.has_targets then return result; end if;
-  p_jobs := greatest(1, fn.jobs_with_room(p_windows, least(p_jobs, (turn.gate).calls), (turn.gate).horizon_us));
+  p_jobs := greatest(1, fn.jobs_with_room(p_windows, least(p_jobs, (visit.gate).calls), (visit.gate).horizon_us));
   max_lanes := greatest(fn.max_blocked_lanes(), least(p_jobs, p_claim.lanes_left));
   lanes := fn.lock_first_lanes(p_member.lane_group, p_flow, shares, max_lanes);
   -- Other transactions have locked all lanes.
   if lanes = '{}' and not result.needs_slots then
-    turn.gate := fn.open_gate();
-    turn.gate.busy := true;
-    return fn.skip_turn(result, turn);
+    visit.gate := fn.open_gate();
+    visit.gate.busy := true;
+    return fn.skip_visit(result, visit);
   end if;
-  turn := fn.with_lanes(turn, lanes);
+  visit := fn.with_lanes(visit, lanes);
   result.has_more := cardinality(lanes) = max_lanes;
   allowance.tickets := fn.tickets_to_take(p_claim, p_flow);
   if not p_flow.is_live then allowance.packing := p_member.packing; end if;
@@ -42,7 +42,7 @@ begin
     allowance.bytes := p_claim.bytes - result.bytes;
     allowance.lanes := cardinality(lanes) - nth + 1;
     allowance.lead := lanes[nth + 1].virtual_time - lane.virtual_time;
-    if allowance.jobs < 1 or allowance.bytes <= 0 or nth > 1 and fn.belongs_to_next_turn(lane, result, turn) then
+    if allowance.jobs < 1 or allowance.bytes <= 0 or nth > 1 and fn.belongs_to_next_visit(lane, result, visit) then
       result.has_more := true;
       exit;
     end if;
@@ -52,16 +52,16 @@ begin
       continue when allowance.jobs < 1;
     end if;
 
-    result.visited := nth;
-    taken := fn.serve_lane(turn, lane, result.windows, allowance);
-    result := fn.end_visit(fn.add_taken(result, turn, lane, taken), turn, lane, taken);
+    result.lanes_read := nth;
+    taken := fn.serve_lane(visit, lane, result.windows, allowance);
+    result := fn.leave_lane(fn.add_taken(result, visit, lane, taken), visit, lane, taken);
     if shares.are_in_force and taken.picks <> '{}' then
       shares := fn.use_share(shares, lane, cardinality(taken.picks));
       result.lane_loads := shares.lane_loads;
     end if;
     exit when result.is_over;
   end loop;
-  return fn.end_turn(result, turn);
+  return fn.end_visit(result, visit);
 end $$;
 
 -- Lanes behind this many blocked ones do not get the room that those cannot use.
@@ -71,8 +71,8 @@ $$;
 
 -- Begins a turn with the gate that all lanes of the flow share.
 create function fn.judge_flow(
-  p_member fn.member, p_flow fn.flow, p_windows fn.held_window[], p_claim fn.claim_state, p_now_us bigint
-) returns fn.turn language plpgsql as $$
+  p_member fn.member, p_flow fn.flow, p_windows fn.locked_window[], p_claim fn.claim_state, p_now_us bigint
+) returns fn.visit language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(p_now_us);
   gate fn.gate := p_member.gate;
@@ -97,28 +97,28 @@ begin
   end if;
   if p_member.is_paced then gate := fn.both(gate, fn.judge_pace(p_member, '', v_now, p_claim.permit_ms)); end if;
   gate.tracks_in_flight := gate.tracks_in_flight or p_member.tracks_in_flight;
-  return fn.new_turn(
+  return fn.new_visit(
     member => p_member, flow => p_flow, gate => gate, windows => p_windows, wanted_permit_ms => p_claim.permit_ms,
     now_us => p_now_us);
 end $$;
 
-create function fn.nothing_served(t fn.turn, s fn.slot_shares) returns fn.flow_result language sql immutable as $$
+create function fn.nothing_served(v fn.visit, s fn.slot_shares) returns fn.flow_result language sql immutable as $$
   select fn.new_flow_result(
-    picks => '{}', windows => t.windows, costs => array_fill(0, array[cardinality(t.windows)]), bytes => 0,
-    tracks_in_flight => false, has_more => false, busy => false, visited => 0, gate => fn.open_gate(), emptied => '{}',
+    picks => '{}', windows => v.windows, costs => array_fill(0, array[cardinality(v.windows)]), bytes => 0,
+    tracks_in_flight => false, has_more => false, busy => false, lanes_read => 0, gate => fn.open_gate(), emptied => '{}',
     lane_loads => s.lane_loads, needs_slots => coalesce(s.for_slow < 1, false) or s.full_targets is not null,
     left_tickets => 0, blocked => 0, stays_open => false, shares_probes => false, is_over => false)
 $$;
 
 -- The result of a turn whose gate is closed. A flow that only a pace or a lock holds back keeps room (spaced-lanes.sql).
-create function fn.skip_turn(p_result fn.flow_result, t fn.turn) returns fn.flow_result language plpgsql as $$
+create function fn.skip_visit(p_result fn.flow_result, v fn.visit) returns fn.flow_result language plpgsql as $$
 begin
-  p_result.busy := (t.gate).busy;
-  p_result.gate := t.gate;
-  if (p_result.busy or (t.gate).closed_by = 'pace') and (t.flow).contested <> '{}' then
+  p_result.busy := (v.gate).busy;
+  p_result.gate := v.gate;
+  if (p_result.busy or (v.gate).closed_by = 'pace') and (v.flow).contested <> '{}' then
     p_result.windows := fn.add_waiters(
-      p_result.windows, (t.flow).contested, (t.member).lane_group,
-      fn.front_lanes((t.flow).group_id, array[(t.flow).lane_tenant]), fn.at_us(t.now_us));
+      p_result.windows, (v.flow).contested, (v.member).lane_group,
+      fn.front_lanes((v.flow).group_id, array[(v.flow).lane_tenant]), fn.at_us(v.now_us));
   end if;
   return p_result;
 end $$;
@@ -140,35 +140,35 @@ begin
 end $$;
 
 -- The turn with what it must know about the lanes that it has locked.
-create function fn.with_lanes(p_turn fn.turn, p_lanes sluice.lanes[]) returns fn.turn language plpgsql as $$
+create function fn.with_lanes(p_visit fn.visit, p_lanes sluice.lanes[]) returns fn.visit language plpgsql as $$
 declare
   v_ids bigint[] := '{}';
 begin
   for nth in 1 .. cardinality(p_lanes) loop
     v_ids := v_ids || p_lanes[nth].id;
   end loop;
-  if not (p_turn.member).has_lane_gates and exists (select from sluice.stops s where s.lane_id = any (v_ids)) then
-    p_turn.member.has_lane_gates := true;
+  if not (p_visit.member).has_lane_gates and exists (select from sluice.stops s where s.lane_id = any (v_ids)) then
+    p_visit.member.has_lane_gates := true;
   end if;
-  p_turn.closable := case when (p_turn.member).has_lane_gates then fn.lock_to_close(v_ids) else '{}' end;
-  p_turn.front_time := p_lanes[1].virtual_time;
-  p_turn.has_several_lanes := cardinality(p_lanes) > 1;
+  p_visit.closable := case when (p_visit.member).has_lane_gates then fn.lock_to_close(v_ids) else '{}' end;
+  p_visit.front_time := p_lanes[1].virtual_time;
+  p_visit.has_several_lanes := cardinality(p_lanes) > 1;
   -- Another lane can supply the probe of the whole upstream, but not the probe of a partition.
-  p_turn.gate.probe_needs_other_job := (p_turn.gate).probe_excludes is not null and p_turn.has_several_lanes;
-  return p_turn;
+  p_visit.gate.probe_needs_other_job := (p_visit.gate).probe_excludes is not null and p_visit.has_several_lanes;
+  return p_visit;
 end $$;
 
 -- Whether the lanes before this one have ended the turn. Only the next turn can judge when the paced calls of this
 -- lane start, and how many probes are left for it.
-create function fn.belongs_to_next_turn(l sluice.lanes, r fn.flow_result, t fn.turn) returns boolean
+create function fn.belongs_to_next_visit(l sluice.lanes, r fn.flow_result, v fn.visit) returns boolean
 language sql immutable as $$
   select l.virtual_time > r.next_time
       or fn.is_over_budget(r.windows, r.costs)
-      or (t.gate).starts_at is not null and r.picks <> '{}'
+      or (v.gate).starts_at is not null and r.picks <> '{}'
       or r.shares_probes
 $$;
 
-create function fn.is_over_budget(p_windows fn.held_window[], p_costs bigint[]) returns boolean
+create function fn.is_over_budget(p_windows fn.locked_window[], p_costs bigint[]) returns boolean
 language plpgsql immutable as $$
 begin
   for nth in 1 .. cardinality(p_windows) loop
@@ -178,7 +178,7 @@ begin
 end $$;
 
 -- The result with what one lane has given. A lane that its order, its pace or a lock holds back keeps room.
-create function fn.add_taken(p_result fn.flow_result, t fn.turn, l sluice.lanes, p_taken fn.lane_result)
+create function fn.add_taken(p_result fn.flow_result, v fn.visit, l sluice.lanes, p_taken fn.lane_result)
 returns fn.flow_result language plpgsql as $$
 begin
   p_result.busy := p_result.busy or p_taken.busy;
@@ -189,26 +189,26 @@ begin
     p_result.picks := p_result.picks || p_taken.picks;
     p_result.bytes := p_result.bytes + p_taken.bytes;
     p_result.tracks_in_flight := p_result.tracks_in_flight or p_taken.tracks_in_flight;
-    if (t.member).has_hosts and p_taken.tracks_in_flight then p_result.shares_probes := fn.shares_probes(l.id); end if;
+    if (v.member).has_hosts and p_taken.tracks_in_flight then p_result.shares_probes := fn.shares_probes(l.id); end if;
     for nth in 1 .. cardinality(p_result.costs) loop
       p_result.costs[nth] := p_result.costs[nth] + p_taken.costs[nth];
     end loop;
   end if;
-  if (p_taken.busy or p_taken.is_held_back) and (t.flow).contested <> '{}' then
+  if (p_taken.busy or p_taken.is_spaced) and (v.flow).contested <> '{}' then
     p_result.windows := fn.add_waiters(
-      p_result.windows, (t.flow).contested, (t.member).lane_group,
-      array(select x from sluice.lanes x where x.id = l.id), fn.at_us(t.now_us));
+      p_result.windows, (v.flow).contested, (v.member).lane_group,
+      array(select x from sluice.lanes x where x.id = l.id), fn.at_us(v.now_us));
   end if;
   return p_result;
 end $$;
 
 -- Notes why a lane has given no more jobs, and moves it back by the jobs that it has given.
-create function fn.end_visit(p_result fn.flow_result, t fn.turn, l sluice.lanes, p_taken fn.lane_result)
+create function fn.leave_lane(p_result fn.flow_result, v fn.visit, l sluice.lanes, p_taken fn.lane_result)
 returns fn.flow_result language plpgsql as $$
 begin
   if p_taken.busy or p_taken.is_closed then
     return p_result;
-  elsif p_taken.is_drained and (t.has_several_lanes or p_taken.picks = '{}') then
+  elsif p_taken.is_drained and (v.has_several_lanes or p_taken.picks = '{}') then
     p_result.emptied := p_result.emptied || l.id;
   elsif p_taken.is_drained then
     -- The only lane stays open until a claim finds no job in it, so that it is not closed and opened for each job.
@@ -216,27 +216,27 @@ begin
   elsif p_taken.picks <> '{}' then
     p_result.has_more := true;
     p_result.next_time := least(p_result.next_time, l.virtual_time + p_taken.virtual_cost);
-    if t.has_several_lanes or (t.member).has_lane_gates then
-      perform fn.advance_lane(l, p_taken.virtual_cost, t.front_time, t.windows);
+    if v.has_several_lanes or (v.member).has_lane_gates then
+      perform fn.advance_lane(l, p_taken.virtual_cost, v.front_time, v.windows);
     end if;
   elsif p_taken.left_tickets > 0 then
     -- No gate is stored, because it would close the lane for the workers of these tickets too.
     p_result.stays_open := true;
-    p_result.retry_at := least(p_result.retry_at, fn.recheck_tickets_at(fn.at_us(t.now_us)));
+    p_result.retry_at := least(p_result.retry_at, fn.recheck_tickets_at(fn.at_us(v.now_us)));
   elsif p_taken.next_costs is not null then
-    return fn.block_lane(p_result, t, p_taken.next_costs);
-  elsif (t.gate).probe_needs_other_job or p_taken.retry_at is not null then
+    return fn.block_lane(p_result, v, p_taken.next_costs);
+  elsif (v.gate).probe_needs_other_job or p_taken.retry_at is not null then
     -- The lane has left the probe to another lane, or has only jobs that must wait for a running one.
-    p_result.retry_at := least(p_result.retry_at, fn.recheck_at(fn.at_us(t.now_us)));
+    p_result.retry_at := least(p_result.retry_at, fn.recheck_at(fn.at_us(v.now_us)));
   else
     -- The lane has ended jobs that were too large, or has parked the jobs of a sealed pack.
-    p_result.retry_at := least(p_result.retry_at, fn.at_us(t.now_us));
+    p_result.retry_at := least(p_result.retry_at, fn.at_us(v.now_us));
   end if;
   return p_result;
 end $$;
 
 -- The first job of a lane has these costs, and does not fit into the shared windows. It saves room (saved-room.sql).
-create function fn.block_lane(p_result fn.flow_result, t fn.turn, p_costs bigint[]) returns fn.flow_result
+create function fn.block_lane(p_result fn.flow_result, v fn.visit, p_costs bigint[]) returns fn.flow_result
 language plpgsql as $$
 declare
   wait fn.wait;
@@ -247,8 +247,8 @@ begin
     p_result.is_over := true;
     return p_result;
   end if;
-  wait := fn.wait_for_room(p_result.windows, p_costs, t.now_us, (t.member).beat);
-  p_result.windows := fn.save_room(p_result.windows, p_costs, wait, (t.member).lane_group.served_at, t.now_us);
+  wait := fn.wait_for_room(p_result.windows, p_costs, v.now_us, (v.member).beat);
+  p_result.windows := fn.save_room(p_result.windows, p_costs, wait, (v.member).lane_group.served_at, v.now_us);
   p_result.retry_at := least(p_result.retry_at, wait.retry_at);
   if p_result.blocked = 0 or coalesce((wait.gate).opens_at, '-infinity') < (p_result.gate).opens_at then
     p_result.gate := wait.gate;
@@ -259,29 +259,29 @@ begin
 end $$;
 
 -- Decides whether the flow gets another turn, and what it waits for otherwise.
-create function fn.end_turn(p_result fn.flow_result, t fn.turn) returns fn.flow_result language plpgsql as $$
+create function fn.end_visit(p_result fn.flow_result, v fn.visit) returns fn.flow_result language plpgsql as $$
 begin
   if p_result.picks = '{}' and (p_result.blocked > 0 or p_result.busy or p_result.retry_at is not null) then
     p_result.has_more := false;
   end if;
   -- The next turn of the flow finds these tickets again.
   if p_result.has_more and p_result.left_tickets > 0 then
-    p_result.windows := fn.without_tickets(p_result.windows, t.windows, p_result.left_tickets);
+    p_result.windows := fn.without_tickets(p_result.windows, v.windows, p_result.left_tickets);
     p_result.left_tickets := 0;
   end if;
   p_result.gate := case
     when p_result.has_more or p_result.busy or p_result.stays_open then fn.open_gate()
-    when p_result.retry_at <= fn.at_us(t.now_us) then fn.open_gate()
+    when p_result.retry_at <= fn.at_us(v.now_us) then fn.open_gate()
     when p_result.blocked > 0 then p_result.gate
     when p_result.needs_slots then fn.open_gate()
-    when p_result.retry_at is not null then fn.closed_gate(p_result.retry_at, 'probing', (t.member).lane_group.upstream)
+    when p_result.retry_at is not null then fn.closed_gate(p_result.retry_at, 'probing', (v.member).lane_group.upstream)
     else fn.closed_gate('infinity', 'rest', null)
   end;
   return p_result;
 end $$;
 
 -- A lane that uses the room which the front lane cannot use gets at most two capacities ahead.
-create function fn.advance_lane(l sluice.lanes, p_virtual_cost float8, p_front_time float8, p_windows fn.held_window[])
+create function fn.advance_lane(l sluice.lanes, p_virtual_cost float8, p_front_time float8, p_windows fn.locked_window[])
 returns void language plpgsql as $$
 begin
   update sluice.lanes x

@@ -4,7 +4,7 @@
 
 -- The group, with locks that keep its definitions and cooldowns unchanged until the commit, and with the gate of all
 -- its lanes.
-create function fn.hold_group(p_group int) returns fn.member language plpgsql as $$
+create function fn.try_lock_member(p_group int) returns fn.member language plpgsql as $$
 declare
   v_member fn.member;
   v_group sluice.lane_groups;
@@ -133,7 +133,7 @@ end $$;
 -- - A booked call counts as in flight, so it would waste the room of `max_in_flight`.
 -- - A pace or a small bucket loses the time until a booked start. That is harmless only if all its jobs wait for the
 --   same gates: all limits cover just one whole upstream.
-create function fn.may_book(m fn.member, p_windows fn.held_window[]) returns boolean language plpgsql immutable as $$
+create function fn.may_book(m fn.member, p_windows fn.locked_window[]) returns boolean language plpgsql immutable as $$
 declare
   r sluice.rate_limits;
   v_loses_time boolean := m.is_paced;

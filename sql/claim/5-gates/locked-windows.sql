@@ -4,10 +4,10 @@
 -- The windows of these limits, with their rows locked. A window that has admitted nothing yet has no row; charging it
 -- creates one. The window of a limit with the scope `process` is in the memory of the worker. null: another claim holds
 -- one of them, or has just rewritten it.
-create function fn.hold_windows(p_rules sluice.rate_limits[], p_partition text, p_memory jsonb) returns fn.held_window[]
+create function fn.try_lock_windows(p_rules sluice.rate_limits[], p_partition text, p_memory jsonb) returns fn.locked_window[]
 language plpgsql as $$
 declare
-  held fn.held_window[] := '{}';
+  windows fn.locked_window[] := '{}';
   r sluice.rate_limits;
   w sluice.rate_windows;
   is_new boolean;
@@ -27,49 +27,49 @@ begin
     end if;
     if is_new then w := fn.window_empty(r, p_partition, fn.clock_us()); end if;
     -- The count of another algorithm is carried over once, so the result must be stored even if no job is admitted.
-    held := held || fn.new_held_window(
+    windows := windows || fn.new_locked_window(
       rule => r, state => w, is_new => is_new, is_changed => w.algorithm <> r.algorithm,
       saved => 0, has_woken => false, kept => 0);
   end loop;
-  return held;
+  return windows;
 end $$;
 
 -- The windows with their room for calls in flight. A claim counts after it has tried to lock the lane or the group that
 -- it may close. Otherwise, it would miss a call that ends in between, and that wakes nothing because nothing is closed
 -- yet.
-create function fn.count_in_flight(p_held fn.held_window[]) returns fn.held_window[] language plpgsql as $$
+create function fn.count_in_flight(p_windows fn.locked_window[]) returns fn.locked_window[] language plpgsql as $$
 declare
   r sluice.rate_limits;
 begin
-  for i in 1 .. coalesce(cardinality(p_held), 0) loop
-    r := p_held[i].rule;
+  for i in 1 .. coalesce(cardinality(p_windows), 0) loop
+    r := p_windows[i].rule;
     continue when r.max_in_flight is null;
-    p_held[i].calls_allowed := r.max_in_flight - fn.in_flight(
-      r.name, case when r.by_partition then (p_held[i].state).partition_key end);
+    p_windows[i].calls_allowed := r.max_in_flight - fn.in_flight(
+      r.name, case when r.by_partition then (p_windows[i].state).partition_key end);
   end loop;
-  return p_held;
+  return p_windows;
 end $$;
 
 -- The worker's memory with this bucket. It has the definition too, so that the worker can report its level.
-create function fn.keep_bucket(p_memory jsonb, h fn.held_window) returns jsonb language sql stable as $$
+create function fn.keep_bucket(p_memory jsonb, h fn.locked_window) returns jsonb language sql stable as $$
   select jsonb_set(p_memory, '{buckets}', coalesce(p_memory -> 'buckets', '{}') || jsonb_build_object(
     (h.rule).name, to_jsonb(h.state) || jsonb_build_object(
       'limit', (h.rule)."limit", 'per', (h.rule).per_seconds, 'size', fn.bucket_size(h.rule))))
 $$;
 
 -- The windows at this time.
-create function fn.roll_windows(p_held fn.held_window[], p_now_us bigint) returns fn.held_window[]
+create function fn.roll_windows(p_windows fn.locked_window[], p_now_us bigint) returns fn.locked_window[]
 language plpgsql as $$
 begin
-  for i in 1 .. cardinality(p_held) loop
-    p_held[i].state := fn.window_roll(p_held[i].state, p_held[i].rule, p_now_us);
-    p_held[i].now_us := p_now_us;
+  for i in 1 .. cardinality(p_windows) loop
+    p_windows[i].state := fn.window_roll(p_windows[i].state, p_windows[i].rule, p_now_us);
+    p_windows[i].now_us := p_now_us;
   end loop;
-  return p_held;
+  return p_windows;
 end $$;
 
 -- Pauses and permits. p_wanted_ms: the permit that the worker needs. The windows must have been rolled to p_now_us.
-create function fn.judge_windows(p_held fn.held_window[], p_now_us bigint, p_wanted_ms float8) returns fn.gate
+create function fn.judge_windows(p_windows fn.locked_window[], p_now_us bigint, p_wanted_ms float8) returns fn.gate
 language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
@@ -77,9 +77,9 @@ declare
   w sluice.rate_windows;
   v_wanted_ms float8;
 begin
-  for i in 1 .. cardinality(p_held) loop
-    r := p_held[i].rule;
-    w := p_held[i].state;
+  for i in 1 .. cardinality(p_windows) loop
+    r := p_windows[i].rule;
+    w := p_windows[i].state;
     if fn.is_window_paused(w, r) then
       -- An empty bucket of this worker closes nothing for the others.
       continue when r.scope = 'process';
@@ -107,13 +107,13 @@ create function fn.process_permit_ms(r sluice.rate_limits) returns float8 langua
 $$;
 
 -- The windows, ready to be charged for calls with at most this permit.
-create function fn.with_permit(p_held fn.held_window[], p_permit_ms float8) returns fn.held_window[]
+create function fn.with_permit(p_windows fn.locked_window[], p_permit_ms float8) returns fn.locked_window[]
 language plpgsql immutable as $$
 begin
-  for i in 1 .. cardinality(p_held) loop
-    p_held[i].permit_ms := p_permit_ms;
+  for i in 1 .. cardinality(p_windows) loop
+    p_windows[i].permit_ms := p_permit_ms;
   end loop;
-  return p_held;
+  return p_windows;
 end $$;
 
 -- The number of calls in flight under a limit, or under one of its partitions.

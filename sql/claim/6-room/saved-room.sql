@@ -4,14 +4,14 @@
 
 -- What a job with these costs waits for. Its gate is open if it fits, or waits only for a bucket of this worker.
 create function fn.wait_for_room(
-  p_windows fn.held_window[], p_costs bigint[], p_now_us bigint, p_beat fn.beat default null
+  p_windows fn.locked_window[], p_costs bigint[], p_now_us bigint, p_beat fn.beat default null
 ) returns fn.wait language plpgsql immutable as $$
 declare
   -- The job that saves room may be cancelled or paused at any time, and nothing else reports that.
   k_saved_recheck constant interval := '250 milliseconds';
   v_now timestamptz := fn.at_us(p_now_us);
   wait fn.wait := row(fn.open_gate(), v_now, null, false);
-  v_window fn.held_window;
+  v_window fn.locked_window;
   opens timestamptz;
   gate fn.gate;
   has_bucket boolean := false;
@@ -56,8 +56,8 @@ end $$;
 -- The windows with room saved for a job that waits. A job that waits for a call to end cannot know for how long, so it
 -- saves room only if its group has not been served for a while.
 create function fn.save_room(
-  p_windows fn.held_window[], p_costs bigint[], p_wait fn.wait, p_served_at timestamptz, p_now_us bigint
-) returns fn.held_window[] language plpgsql immutable as $$
+  p_windows fn.locked_window[], p_costs bigint[], p_wait fn.wait, p_served_at timestamptz, p_now_us bigint
+) returns fn.locked_window[] language plpgsql immutable as $$
 declare
   k_patience constant interval := '10 seconds';
   v_now timestamptz := fn.at_us(p_now_us);
@@ -65,7 +65,7 @@ declare
   starts_us bigint;
   room_then bigint;
   reserved text[] := '{}';
-  h fn.held_window;
+  h fn.locked_window;
 begin
   p_windows := fn.note_full(p_windows, p_costs, p_now_us);
   if p_wait.starts_at = 'infinity' or p_wait.needs_call_to_end and not is_overdue then return p_windows; end if;
@@ -92,7 +92,7 @@ begin
 end $$;
 
 -- Whether calls that start now can still take room from this window at p_then_us.
-create function fn.still_counts(h fn.held_window, p_now_us bigint, p_then_us bigint) returns boolean
+create function fn.still_counts(h fn.locked_window, p_now_us bigint, p_then_us bigint) returns boolean
 language plpgsql immutable as $$
 begin
   if (h.rule)."limit" is null then return false; end if;
@@ -102,7 +102,7 @@ end $$;
 
 -- Marks the windows that lack room for these costs. The mark outlasts the wait by a period, because the jobs that
 -- waited then compete for the new room.
-create function fn.note_full(p_windows fn.held_window[], p_costs bigint[], p_now_us bigint) returns fn.held_window[]
+create function fn.note_full(p_windows fn.locked_window[], p_costs bigint[], p_now_us bigint) returns fn.locked_window[]
 language plpgsql immutable as $$
 begin
   for i in 1 .. cardinality(p_windows) loop
@@ -114,7 +114,7 @@ begin
   return p_windows;
 end $$;
 
-create function fn.mark_full(h fn.held_window, p_opens timestamptz) returns fn.held_window
+create function fn.mark_full(h fn.locked_window, p_opens timestamptz) returns fn.locked_window
 language plpgsql immutable as $$
 declare
   v_period interval := greatest(2, (h.rule).per_seconds) * interval '1 second';
@@ -129,13 +129,13 @@ end $$;
 -- Marks the windows that one worker could fill at once with jobs like the next one of this group. Otherwise, the group
 -- that is offered slots first would take all their room. A FIFO or paced group takes room slowly, so it marks its
 -- tightest window early.
-create function fn.expect_full(p_windows fn.held_window[], m fn.member, p_slots int) returns fn.held_window[]
+create function fn.expect_full(p_windows fn.locked_window[], m fn.member, p_slots int) returns fn.locked_window[]
 language plpgsql as $$
 declare
   now_us bigint := fn.clock_us();
   costs bigint[] := fn.next_costs(fn.first_open_lane((m.lane_group).id), p_windows);
   jobs float8[] := '{}';
-  h fn.held_window;
+  h fn.locked_window;
   is_tightest boolean;
 begin
   for i in 1 .. coalesce(cardinality(costs), 0) loop
@@ -144,7 +144,7 @@ begin
   end loop;
   for i in 1 .. cardinality(jobs) loop
     is_tightest := jobs[i] <= all (jobs) and (p_windows[i].rule)."limit" is not null;
-    if jobs[i] < p_slots or fn.may_hold_back(m) and is_tightest then
+    if jobs[i] < p_slots or fn.may_space_calls(m) and is_tightest then
       p_windows[i] := fn.mark_full(p_windows[i], fn.at_us(now_us));
     end if;
   end loop;

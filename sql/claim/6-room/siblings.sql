@@ -7,9 +7,9 @@
 -- Saves room for the siblings whose turn is earlier than that of p_lane, and wakes them.
 -- p_is_paced: the lane's partition has a pace, at which the siblings of the same upstream take turns too.
 create function fn.leave_room_to_siblings(
-  p_window fn.held_window, p_own fn.held_window[], p_flow fn.flow, p_lane sluice.lanes, p_is_paced boolean,
+  p_window fn.locked_window, p_own fn.locked_window[], p_flow fn.flow, p_lane sluice.lanes, p_is_paced boolean,
   p_now_us bigint
-) returns fn.held_window language plpgsql as $$
+) returns fn.locked_window language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(p_now_us);
   v_groups int[] := fn.groups_under(array[(p_window.rule).name::text]);
@@ -68,7 +68,7 @@ begin
 end $$;
 
 -- The siblings of p_lane in these groups that compete for this window.
-create function fn.siblings_of(p_groups int[], p_window fn.held_window, p_flow fn.flow, p_lane sluice.lanes)
+create function fn.siblings_of(p_groups int[], p_window fn.locked_window, p_flow fn.flow, p_lane sluice.lanes)
 returns setof fn.sibling language sql stable as $$
   select x.lane, g.lane_group, x.id, x.group_id,
          fn.obeyed_limits(fn.is_live(x.tenant), g.partition_limits) as partition_limits,
@@ -79,7 +79,7 @@ returns setof fn.sibling language sql stable as $$
    cross join lateral (select y as lane_group, y.* from sluice.lane_groups y where y.id = u.id offset 0) g
    cross join lateral (select y as lane, y.* from sluice.lanes y
                         where y.group_id = g.id and y.partition_key = p_lane.partition_key offset 0) x
-   where x.id <> p_lane.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.holds_back(x.closed_by), true)
+   where x.id <> p_lane.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.is_spacing(x.closed_by), true)
      and coalesce(g.closed_by = any (fn.waits_for_room() || array['rest', 'pace']), true)
      -- Jobs leave no room in a job limit to live calls, and live calls leave none to jobs that have used their share.
      and fn.obeys(fn.is_live(x.tenant), (p_window.rule).name)
@@ -89,7 +89,7 @@ $$;
 
 -- How far a flow is ahead of a sibling that obeys p_limits. All windows that the two share have one order: that of the
 -- widest ones. Otherwise, each could wait for the other in a different window, or three could wait in a circle.
-create function fn.lead_over_sibling(p_own fn.held_window[], p_flow fn.flow, p_sibling fn.flow, p_limits text[])
+create function fn.lead_over_sibling(p_own fn.locked_window[], p_flow fn.flow, p_sibling fn.flow, p_limits text[])
 returns float8 language plpgsql as $$
 begin
   return (
@@ -101,7 +101,7 @@ end $$;
 
 -- Whether a sibling that is closed until these times could miss room that is taken from this window now.
 create function fn.could_need(
-  h fn.held_window, p_now_us bigint, p_lane_opens timestamptz, p_group_opens timestamptz, p_cost bigint
+  h fn.locked_window, p_now_us bigint, p_lane_opens timestamptz, p_group_opens timestamptz, p_cost bigint
 ) returns boolean language plpgsql immutable as $$
 declare
   starts timestamptz := greatest(p_lane_opens, p_group_opens, fn.opens_at(h.state, h.rule, p_now_us, p_cost));
@@ -109,7 +109,7 @@ begin
   return starts <= fn.at_us(p_now_us) or starts < 'infinity' and fn.still_counts(h, p_now_us, fn.us_of(starts));
 end $$;
 
-create function fn.advance_among_siblings(h fn.held_window, f fn.flow, p_cost bigint) returns fn.held_window
+create function fn.advance_among_siblings(h fn.locked_window, f fn.flow, p_cost bigint) returns fn.locked_window
 language plpgsql immutable as $$
 begin
   if cardinality(h.rivals) > 1 then

@@ -2,7 +2,7 @@
 -- window at once, as other lanes can. So lanes that are ahead in the turn leave it the room that it can use before more
 -- room returns. A slow lane keeps little room, and a lane that has had its share keeps none.
 
-create function fn.may_hold_back(m fn.member) returns boolean language sql immutable as $$
+create function fn.may_space_calls(m fn.member) returns boolean language sql immutable as $$
   select (m.lane_group).fifo or m.pace_mode is not null
 $$;
 
@@ -40,7 +40,7 @@ end $$;
 
 -- The lanes of a group that wait for their order or for the pace of their partition. It reads only those that open
 -- first.
-create function fn.held_back_lanes(p_group int) returns sluice.lanes[] language plpgsql stable
+create function fn.spaced_lanes(p_group int) returns sluice.lanes[] language plpgsql stable
 set sluice.plan = 'no_sorts' as $$
 begin
   return array(
@@ -48,14 +48,14 @@ begin
       from (select l as lane from sluice.lanes l
              where l.group_id = p_group and l.closed_by <> 'empty'
              order by l.opens_at limit fn.max_groups() / 2) x
-     where fn.holds_back((x.lane).closed_by));
+     where fn.is_spacing((x.lane).closed_by));
 end $$;
 
 -- The windows with these lanes of a group as waiters, in those that p_contested names. A lane that is open counts too:
 -- its flow waits for a pace, or could not be judged because a settle has locked it.
 create function fn.add_waiters(
-  p_windows fn.held_window[], p_contested text[], g sluice.lane_groups, p_lanes sluice.lanes[], p_now timestamptz
-) returns fn.held_window[] language plpgsql as $$
+  p_windows fn.locked_window[], p_contested text[], g sluice.lane_groups, p_lanes sluice.lanes[], p_now timestamptz
+) returns fn.locked_window[] language plpgsql as $$
 declare
   weight float8 := fn.weight_of((select q.definition from sluice.queues q where q.name = g.queue));
   l sluice.lanes;
@@ -79,8 +79,8 @@ end $$;
 -- The window with the room that lane l of flow f leaves to the waiters. It is the most that they would lack at any
 -- moment: what they can use until then, up to their lag, less the room that returns until then.
 create function fn.keep_room(
-  p_window fn.held_window, p_flow fn.flow, p_lane sluice.lanes, p_unit bigint, p_now_us bigint
-) returns fn.held_window language plpgsql stable as $$
+  p_window fn.locked_window, p_flow fn.flow, p_lane sluice.lanes, p_unit bigint, p_now_us bigint
+) returns fn.locked_window language plpgsql stable as $$
 declare
   capacity bigint := fn.fair_capacity(p_window.rule);
   moments timestamptz[] := '{}';

@@ -33,8 +33,8 @@ begin
 end $$;
 
 -- The windows without the room that they have saved for these tickets since p_before.
-create function fn.without_tickets(p_windows fn.held_window[], p_before fn.held_window[], p_tickets int)
-returns fn.held_window[] language plpgsql immutable as $$
+create function fn.without_tickets(p_windows fn.locked_window[], p_before fn.locked_window[], p_tickets int)
+returns fn.locked_window[] language plpgsql immutable as $$
 begin
   for nth in 1 .. cardinality(p_windows) loop
     p_windows[nth].saved := p_before[nth].saved;

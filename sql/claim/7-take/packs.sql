@@ -20,7 +20,7 @@ create function fn.form_pack(
 declare
   -- Permits age while a claim reads riders. After this time, the next claim goes on.
   k_long_claim constant interval := '25 milliseconds';
-  pack fn.pack := fn.new_pack(price => p_price, bytes => p_job.bytes, ends_turn => false);
+  pack fn.pack := fn.new_pack(price => p_price, bytes => p_job.bytes, ends_visit => false);
   leader sluice.jobs;
   v_entry jsonb;
   v_element fn.pack_element;
@@ -53,9 +53,9 @@ begin
   values (pack.id, pack.job_ids, fn.hash_of_entry(v_entry), leader.supersede or v_entry -> 'repeatable' = 'true',
           pack.costs);
   -- The next jobs that the search has found may be riders now.
-  pack.ends_turn := pack.riders <> '{}';
+  pack.ends_visit := pack.riders <> '{}';
   if pack.has_searched and clock_timestamp() - statement_timestamp() > k_long_claim then
-    pack.ends_turn := true;
+    pack.ends_visit := true;
     pack.bytes := greatest(pack.bytes, p_allowance.bytes);
   end if;
   return pack;
@@ -66,7 +66,7 @@ end $$;
 -- p_room: the most that the call may cost in each window.
 create function fn.with_riders(
   p_pack fn.pack, leader sluice.jobs, p_element fn.pack_element, p_gate fn.gate, p_packing fn.packing,
-  p_windows fn.held_window[], p_room bigint[], p_start timestamptz
+  p_windows fn.locked_window[], p_room bigint[], p_start timestamptz
 ) returns fn.pack language plpgsql as $$
 declare
   -- After so many jobs that are too long or too expensive, the pack counts as full.
@@ -129,7 +129,7 @@ end $$;
 
 -- How long a claim may read riders. A permit lasts half a period at most (fn.window_permit_ms). If a pack took longer
 -- to claim, it would return unsent, and each later claim would form it again. null: there is no permit.
-create function fn.time_for_riders(p_windows fn.held_window[]) returns interval language sql immutable as $$
+create function fn.time_for_riders(p_windows fn.locked_window[]) returns interval language sql immutable as $$
   select min((h.rule).per_seconds) * interval '125 milliseconds' from unnest(p_windows) h
    where (h.rule)."limit" is not null
 $$;
@@ -189,6 +189,6 @@ begin
   p_pack.job_ids := stored.job_ids;
   p_pack.entry := p_entry;
   p_pack.is_sealed := false;
-  p_pack.ends_turn := cardinality(stored.job_ids) > 1;
+  p_pack.ends_visit := cardinality(stored.job_ids) > 1;
   return p_pack;
 end $$;

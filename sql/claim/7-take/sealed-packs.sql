@@ -7,7 +7,7 @@
 
 -- The search up to its first sealed job. If that is the first job, the result has only one candidate, which stands for
 -- the whole pack. It has none if the pack cannot go.
-create function fn.up_to_seal(p_search fn.search, p_packing fn.packing, p_windows fn.held_window[], p_now timestamptz)
+create function fn.up_to_seal(p_search fn.search, p_packing fn.packing, p_windows fn.locked_window[], p_now timestamptz)
 returns fn.search language plpgsql as $$
 declare
   job fn.candidate := p_search.jobs[1];
@@ -31,7 +31,7 @@ end $$;
 
 -- Makes all jobs in the sealed pack of this job ready, and locks them. `riders` of the result also has the leader.
 -- null: the pack cannot go, and the job has been parked or has lost its seal.
-create function fn.gather_pack(p_job fn.candidate, p_packing fn.packing, p_windows fn.held_window[], p_now timestamptz)
+create function fn.gather_pack(p_job fn.candidate, p_packing fn.packing, p_windows fn.locked_window[], p_now timestamptz)
 returns fn.pack language plpgsql as $$
 declare
   stored sluice.packs := (select p from sluice.packs p where p.id = p_job.sealed_pack);
@@ -62,12 +62,12 @@ begin
 end $$;
 
 -- A stored pack whose jobs are all ready, with what it costs in these windows.
-create function fn.priced_pack(p_stored sluice.packs, p_entry jsonb, p_windows fn.held_window[]) returns fn.pack
+create function fn.priced_pack(p_stored sluice.packs, p_entry jsonb, p_windows fn.locked_window[]) returns fn.pack
 language plpgsql stable as $$
 declare
   pack fn.pack := fn.new_pack(
     id => p_stored.id, entry => p_entry, is_sealed => true, job_ids => p_stored.job_ids, riders => '{}', bytes => 0,
-    ends_turn => true);
+    ends_visit => true);
   sums boolean[] := fn.summing_windows(p_windows);
   no_bounds bigint[] := array_fill(4611686018427387904, array[cardinality(p_windows)]);
   costs bigint[] := array_fill(0, array[cardinality(p_windows)]);

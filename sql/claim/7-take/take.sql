@@ -5,7 +5,7 @@
 -- p_windows: all windows of the lane, which the result has with their charges. The loop runs for every job, so it
 -- calls a function only for what most jobs do not need.
 create function fn.take(
-  p_lane sluice.lanes, p_gate fn.gate, p_windows fn.held_window[], p_allowance fn.allowance, p_now_us bigint
+  p_lane sluice.lanes, p_gate fn.gate, p_windows fn.locked_window[], p_allowance fn.allowance, p_now_us bigint
 ) returns fn.lane_result language plpgsql as $$
 declare
   room fn.room := fn.room_of_lane(p_gate, p_windows, p_allowance);
@@ -48,7 +48,7 @@ begin
       booking := fn.next_booking(booking, p_gate, room.windows, job, price.costs, cardinality(picks), p_now_us);
       fits := booking.is_possible and (cardinality(picks) < p_allowance.bookings or p_gate.starts_at is not null);
     end if;
-    fits := fits and fn.is_within_turn(room, p_allowance, cardinality(picks), virtual_cost, bytes, job.bytes)
+    fits := fits and fn.is_within_visit(room, p_allowance, cardinality(picks), virtual_cost, bytes, job.bytes)
         and (picks = '{}' or room.budgets is null
              or fn.is_within_budgets(room.budgets, p_windows, costs, price.costs, virtual_cost < p_allowance.lead));
     exit when fits is not true;
@@ -71,17 +71,17 @@ begin
       probes_path => p_gate.probes_path, pack => pack);
     virtual_cost := virtual_cost + price.virtual_cost;
     bytes := bytes + coalesce(pack.bytes, job.bytes);
-    exit when pack.ends_turn;
+    exit when pack.ends_visit;
   end loop;
   if not is_booking then room.windows := fn.charge_starts_now(room.windows, costs, cardinality(picks)); end if;
   -- The memory of the claim is used up. Otherwise this job would be the first of the next turn.
   if fits is not true and bytes > 0 and bytes + job.bytes > p_allowance.bytes then bytes := p_allowance.bytes; end if;
   return fn.new_lane_result(
     picks => picks, costs => costs, windows => room.windows, virtual_cost => virtual_cost, bytes => bytes,
-    next_costs => case when fits is not true then price.costs end, can_book => booking.is_for_next_turn,
-    is_drained => search.has_all and fits is true and room.left_tickets = 0 and pack.ends_turn is not true,
+    next_costs => case when fits is not true then price.costs end, can_book => booking.is_for_next_visit,
+    is_drained => search.has_all and fits is true and room.left_tickets = 0 and pack.ends_visit is not true,
     left_tickets => room.left_tickets, retry_at => coalesce(booking.retry_at, search.retry_at),
-    tracks_in_flight => p_gate.tracks_in_flight, is_closed => false, busy => false, is_held_back => false);
+    tracks_in_flight => p_gate.tracks_in_flight, is_closed => false, busy => false, is_spaced => false);
 end $$;
 
 -- PostgreSQL inlines this function.
@@ -91,7 +91,7 @@ $$;
 
 -- Whether a lane that has given p_jobs may give one more. It takes its share of the jobs, or more while it is behind
 -- the next lane. The first job may have any size. PostgreSQL inlines this function.
-create function fn.is_within_turn(
+create function fn.is_within_visit(
   room fn.room, a fn.allowance, p_jobs int, p_virtual_cost float8, p_bytes bigint, p_next_bytes int
 ) returns boolean language sql immutable as $$
   select p_jobs < room.jobs and (p_jobs < room.share or p_virtual_cost < a.lead)
@@ -99,7 +99,7 @@ create function fn.is_within_turn(
 $$;
 
 -- What the lane may take, before it has taken a job.
-create function fn.room_of_lane(p_gate fn.gate, p_windows fn.held_window[], p_allowance fn.allowance) returns fn.room
+create function fn.room_of_lane(p_gate fn.gate, p_windows fn.locked_window[], p_allowance fn.allowance) returns fn.room
 language plpgsql immutable as $$
 declare
   room fn.room := fn.new_room(
@@ -107,7 +107,7 @@ declare
     share => ceil(p_allowance.jobs::float8 / p_allowance.lanes)::int);
   wanted bigint := least(p_allowance.jobs, p_gate.calls, room.share + coalesce(p_allowance.lead, 0));
   budgets bigint[] := '{}';
-  h fn.held_window;
+  h fn.locked_window;
 begin
   room.jobs := fn.jobs_with_room(p_windows, wanted, p_gate.horizon_us);
   foreach h in array p_windows loop
@@ -128,10 +128,10 @@ begin
 end $$;
 
 -- The most of p_jobs that these windows can admit until this horizon.
-create function fn.jobs_with_room(p_windows fn.held_window[], p_jobs bigint, p_horizon_us bigint) returns bigint
+create function fn.jobs_with_room(p_windows fn.locked_window[], p_jobs bigint, p_horizon_us bigint) returns bigint
 language plpgsql immutable as $$
 declare
-  h fn.held_window;
+  h fn.locked_window;
 begin
   foreach h in array p_windows loop
     p_jobs := least(p_jobs, h.calls_allowed);
@@ -141,14 +141,14 @@ begin
 end $$;
 
 -- The jobs that start now are charged all together.
-create function fn.charge_starts_now(p_windows fn.held_window[], p_costs bigint[], p_jobs int) returns fn.held_window[]
+create function fn.charge_starts_now(p_windows fn.locked_window[], p_costs bigint[], p_jobs int) returns fn.locked_window[]
 language sql immutable as $$
   select case when p_jobs = 0 then p_windows else fn.charge(p_windows, null, p_costs, p_jobs) end
 $$;
 
 -- When this job can start, after the job that p_last has booked. p_picked: how many jobs the lane has given.
 create function fn.next_booking(
-  p_last fn.booking, p_gate fn.gate, p_windows fn.held_window[], p_job fn.candidate, p_costs bigint[], p_picked int,
+  p_last fn.booking, p_gate fn.gate, p_windows fn.locked_window[], p_job fn.candidate, p_costs bigint[], p_picked int,
   p_now_us bigint
 ) returns fn.booking language plpgsql immutable as $$
 declare
@@ -160,14 +160,14 @@ declare
 begin
   return fn.new_booking(
     start_us => start_us, permit_ms => fn.booked_permit_ms(p_gate, start_us, p_now_us), is_possible => is_possible,
-    is_for_next_turn => is_possible and p_picked > 0,
+    is_for_next_visit => is_possible and p_picked > 0,
     retry_at => case when from_us >= ends_us then fn.at_us(ends_us) end);
 end $$;
 
 -- Whether one more job keeps the lane within its budgets. A lane that is behind the next may use the budgets
 -- of its flow.
 create function fn.is_within_budgets(
-  p_budgets bigint[], p_windows fn.held_window[], p_taken bigint[], p_costs bigint[], p_is_behind boolean
+  p_budgets bigint[], p_windows fn.locked_window[], p_taken bigint[], p_costs bigint[], p_is_behind boolean
 ) returns boolean language plpgsql immutable as $$
 begin
   for nth in 1 .. cardinality(p_budgets) loop

@@ -89,7 +89,7 @@ async function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left
             (select coalesce(sum(l.running), 0)::int * $5 from l) as running,
             json_build_object('callsPerJob', (select greatest(1, (sum(l.calls) + $6) / (sum(l.jobs) + $6)) from l), 'callMs', p.call_ms,
                               'perSecond', case when p.ended >= $7 and p.seconds > 0 then p.ended * $5 / p.seconds end) as observed
-       from s cross join lateral ${fn}.pace_of(s.ids, $4) p`,
+       from s cross join lateral ${fn}.recent_speed(s.ids, $4) p`,
     [
       ...('ids' in jobs ? [null, jobs.ids] : [jobs.batchId, []]),
       maxItems,

@@ -22,7 +22,7 @@ import { doneJobs, jobs as jobsTable, idempotencyKeys as keys, parkedJobs } from
 import type { TransactionClient } from '../../db/transaction.ts';
 import { fingerprint } from '../../engine/decisions/items/idempotency.ts';
 import { ensureLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
-import { holdLanes } from '../../engine/io/definitions/lanes.ts';
+import { lockOrMakeLanes } from '../../engine/io/definitions/lanes.ts';
 import { findLostOperations } from '../../engine/io/jobs/operation-addresses.ts';
 import { findOvertaken, lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
 import { inDecision } from '../../engine/io/jobs/person-decision.ts';
@@ -111,7 +111,7 @@ export async function lanesToReturnTo(
 ): Promise<Map<string, number>> {
   const defined = await inDefinedGroups(client, jobs, outcomes);
   const going = defined.length === 0 ? [] : await withTheirKeys(client, tenant, defined, outcomes);
-  const laneIds = await holdLanes(client, tenant, going);
+  const laneIds = await lockOrMakeLanes(client, tenant, going);
   return new Map(going.map(({ id }, at) => [id, laneIds[at]!]));
 }
 

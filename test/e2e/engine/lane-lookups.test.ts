@@ -18,7 +18,7 @@ const lookupsByIndex = {
     'first_open_lane(g.id)',
   ],
   lanes_closed_turn: [`back_time(g.id, 'default')`],
-  lanes_closed_until: ['next_lane_opens(g.id)', 'held_back_lanes(g.id)', 'open_due_lanes(g.id, now())'],
+  lanes_closed_until: ['next_lane_opens(g.id)', 'spaced_lanes(g.id)', 'open_due_lanes(g.id, now())'],
 };
 
 for (const [index, lookups] of Object.entries(lookupsByIndex)) {

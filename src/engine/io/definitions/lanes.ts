@@ -14,7 +14,7 @@ export interface LaneKey {
  * The ids of these lanes, in the same order. Creates missing lanes, and locks all until the transaction ends, so that no
  * claim closes them as empty in the meantime.
  */
-export async function holdLanes(
+export async function lockOrMakeLanes(
   client: TransactionClient,
   tenant: string,
   lanes: ReadonlyArray<LaneKey | null>,
@@ -22,7 +22,7 @@ export async function holdLanes(
   const { values, idsOf } = askForLanes(lanes);
   if (lanes.every((lane) => lane === null)) return idsOf([]);
   const [row] = await client.query<{ ids: number[] }>(
-    `select to_json(${fn}.hold_lanes($1, $2::int[], $3::text[])) as ids`,
+    `select to_json(${fn}.lock_or_make_lanes($1, $2::int[], $3::text[])) as ids`,
     [tenant, ...values],
     'hold-lanes',
   );
@@ -30,7 +30,7 @@ export async function holdLanes(
 }
 
 export interface LanesRequest {
-  /** The last two arguments of `fn.hold_lanes`. They name each lane once. */
+  /** The last two arguments of `fn.lock_or_make_lanes`. They name each lane once. */
   readonly values: readonly [groups: unknown, partitions: unknown];
   /** Turns the result of that function into an id for each lane that was asked for. */
   idsOf(found: readonly number[]): Array<number | null>;

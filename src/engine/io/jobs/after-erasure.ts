@@ -13,7 +13,7 @@ export async function eraseLateItems(
 
 /** false: an item of the batch names an erased job. */
 export async function mayStoreFile(client: TransactionClient, tenant: string, batchId: string): Promise<boolean> {
-  return (await client.query(`select where ${fn}.hold_for_file($1, $2)`, [tenant, batchId])).length > 0;
+  return (await client.query(`select where ${fn}.lock_for_file($1, $2)`, [tenant, batchId])).length > 0;
 }
 
 /** false: a stop has lost one of these messages since it was read. */
@@ -23,5 +23,5 @@ export async function mayQuoteStops(
   messages: readonly string[],
 ): Promise<boolean> {
   if (messages.length === 0) return true;
-  return (await client.query(`select where ${fn}.hold_stop_messages($1, $2)`, [tenant, messages])).length > 0;
+  return (await client.query(`select where ${fn}.lock_stop_messages($1, $2)`, [tenant, messages])).length > 0;
 }

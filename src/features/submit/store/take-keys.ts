@@ -32,7 +32,7 @@ export interface TakenKeys {
 
 /**
  * Takes the keys of all acceptable items for new jobs. No other transaction can take them before this one ends.
- * @param lanes of the items, as for `holdLanes`
+ * @param lanes of the items, as for `lockOrMakeLanes`
  */
 export async function takeKeys(
   client: TransactionClient,
@@ -85,7 +85,7 @@ async function insertNewKeys(
          from unnest($2::text[], $4::uuid[]) with ordinality u (key, job_id, nth)
         where ${isInIntake}
            on conflict (tenant, key) do nothing returning 1)
-     select count(*)::int as taken, to_json(${fn}.hold_lanes($1, $5::int[], $6::text[])) as lanes from taken`,
+     select count(*)::int as taken, to_json(${fn}.lock_or_make_lanes($1, $5::int[], $6::text[])) as lanes from taken`,
     [tenant, textArray(keys), Buffer.from(fingerprints.join(''), 'hex'), uuidArray(jobIds), ...lanes.values],
     'take-keys',
   );

@@ -33,7 +33,7 @@ for (const pace of ['auto', 'even']) {
         );
         const [claim] = await database.query(
           `select to_json(t)::text as target, p.per_second, p.pace_status, ${fn}.paced_in_flight(t) as max_in_flight
-             from sluice.targets t, sluice.lane_groups g, ${fn}.pace_of(${fn}.hold_group(g.id), '', $1) p`,
+             from sluice.targets t, sluice.lane_groups g, ${fn}.pace_of(${fn}.try_lock_member(g.id), '', $1) p`,
           [new Date(nowMs)],
         );
         const controller = paceOf(parseState(claim.target), pace === 'even', statedRate, nowMs);

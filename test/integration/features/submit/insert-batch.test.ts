@@ -4,7 +4,7 @@ import type { Database } from '../../../../src/db/database.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { ensureLaneGroups } from '../../../../src/engine/io/definitions/lane-groups.ts';
-import { holdLanes } from '../../../../src/engine/io/definitions/lanes.ts';
+import { lockOrMakeLanes } from '../../../../src/engine/io/definitions/lanes.ts';
 import { readBatchItems } from '../../../../src/features/batches/read-items.ts';
 import { type ListedJob, listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import type { JobPage } from '../../../../src/features/jobs/walk-jobs.ts';
@@ -345,7 +345,7 @@ t.test('until the commit no claim can mark the lane empty; it can be claimed fro
   await verdictsOf(intake.database, numbered(1));
   await inTransaction(intake.database, async (client) => {
     const [groupId] = await ensureLaneGroups(client, [{ queue: 'default', upstream: 'api' }]);
-    const [laneId] = await holdLanes(client, 'default', [{ groupId: groupId!, partitionKey: '' }]);
+    const [laneId] = await lockOrMakeLanes(client, 'default', [{ groupId: groupId!, partitionKey: '' }]);
     const asEmpty = await intake.database.query('select id from sluice.lanes where id = $1 for update skip locked', [
       laneId,
     ]);

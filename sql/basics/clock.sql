@@ -1,3 +1,5 @@
+-- The database's clock, and conversions of times and transaction numbers.
+
 -- The database's clock in microseconds since 1970. Tests set it by `sluice.now_us`.
 create function fn.clock_us() returns bigint language sql volatile parallel safe as $$
   select coalesce(nullif(current_setting('sluice.now_us', true), '')::bigint,
@@ -14,7 +16,7 @@ create function fn.ms_of(t timestamptz) returns float8 language sql immutable as
   select fn.us_of(t) / 1000::float8
 $$;
 
--- In milliseconds. Limited to the range of an int, because a job may wait for months.
+-- The time from p_since to p_until. Limited to the range of an int, because a job may wait for months.
 create function fn.wait_ms(p_since timestamptz, p_until timestamptz) returns int language sql immutable as $$
   select least(2147483647, greatest(0, date_part('epoch', p_until - p_since) * 1000))::int
 $$;

@@ -1,4 +1,4 @@
--- Reads the JSON of a job's body as src/system/json/json-spans.ts does, where PostgreSQL's own rules differ.
+-- Functions for JSON. They read a job's body as src/system/json/json-spans.ts does, where PostgreSQL's rules differ.
 
 create function fn.path_of_pointer(p_pointer text) returns text[] language sql immutable as $$
   select array(select replace(replace(x, '~1', '/'), '~0', '~') from unnest((string_to_array(p_pointer, '/'))[2:]) x)
@@ -16,8 +16,8 @@ begin
   return p_json;
 end $$;
 
--- PostgreSQL refuses the escapes of NUL and of lone surrogates, and may refuse any beyond ASCII unless its encoding is
--- UTF8. This writes them with % for the backslash, so the text keeps its length and still differs from other texts.
+-- jsonb refuses the escapes of NUL and of lone surrogates, and may refuse any beyond ASCII unless the encoding is UTF8.
+-- This turns \u0000 into %u0000, for example, so the text keeps its length and still differs from other texts.
 create function fn.mask_refused_escapes(p_json text) returns text language plpgsql immutable as $$
 declare
   -- Stands for a backslash that stays. No JSON text has this character.
@@ -41,7 +41,7 @@ exception when data_exception then
   return false;
 end $$;
 
--- The number of a group in `used` or `prefetch`.
+-- Reads one of the counters that a claim keeps by the id of a lane group, such as {"7": 3}. A missing counter is 0.
 create function fn.count_of(p_counts jsonb, p_group int) returns int language sql stable as $$
   select coalesce((p_counts ->> p_group::text)::int, 0)
 $$;

@@ -1,16 +1,17 @@
--- Advisory locks, in the order in which transactions take them. docs/internals/architecture.md has that order with the row locks.
+-- A name for each advisory lock. docs/internals/architecture.md has the order in which transactions must take them.
+-- `lock_` takes a lock exclusively, `share_` takes it shared, and `try_` returns false instead of waiting.
 --
--- Claims only try to take them, shared, so a claim never waits. A transaction that changes the basis of claims takes the same
--- lock alone: it waits for the current claims, and later claims see the change.
--- Functions that the claim calls are in PL/pgSQL if PostgreSQL cannot inline them. It would plan SQL functions again in each
--- transaction. Replicas of 1.0.0 and ac26aa64 use the same numbers.
+-- A claim (which leases jobs to a worker) only tries these locks. A transaction that changes a rule for claims takes
+-- the same lock exclusively: it waits for the current claims, and later claims see the change.
+-- Functions that the claim calls are in PL/pgSQL if PostgreSQL cannot inline them, or each transaction would plan them
+-- again. The numbers must stay, because replicas of earlier releases use them too.
 
 -- Changes of definitions take place one at a time. Only changes wait for this lock.
 create function fn.lock_changes() returns void language sql as $$
   select pg_advisory_xact_lock(7305008)
 $$;
 
--- Held by each settle.
+-- Taken by each settle, the transaction that stores the outcomes of calls.
 create function fn.share_settles() returns void language plpgsql as $$
 begin
   perform pg_advisory_xact_lock_shared(7305005);
@@ -21,7 +22,7 @@ create function fn.lock_settles() returns void language sql as $$
   select pg_advisory_xact_lock(7305005)
 $$;
 
--- Held while an application creates an account. It covers the key at all upstreams (fn.is_key_of_others).
+-- Taken to create an application's account. It covers the key at all upstreams (fn.is_key_of_others).
 create function fn.lock_account_key(p_partition text) returns void language sql as $$
   select pg_advisory_xact_lock(7305012, hashtext(p_partition))
 $$;
@@ -41,7 +42,7 @@ begin
   perform pg_advisory_xact_lock(7305002, hashtext(p_upstream));
 end $$;
 
--- Waits for the current claims at these upstreams. It holds one lock at a time, so it cannot cause a deadlock.
+-- Waits for the current claims at these upstreams. It releases each lock at once, so it cannot cause a deadlock.
 create function fn.pass_upstreams(p_upstreams text[]) returns void language plpgsql as $$
 begin
   perform pg_advisory_lock(7305002, hashtext(u)), pg_advisory_unlock(7305002, hashtext(u)) from unnest(p_upstreams) u;
@@ -59,7 +60,7 @@ begin
   end loop;
 end $$;
 
--- The lock of one partition of an upstream. Partitions share 1,024 locks, which bounds how many a transaction can hold.
+-- The lock of one partition (account) of an upstream. Partitions share 1,024 locks, which bounds a transaction's locks.
 create function fn.partition_lock(p_upstream text, p_scope text) returns int language sql immutable as $$
   select hashtext(p_upstream) # (hashtext(p_scope) & 1023)
 $$;
@@ -68,7 +69,7 @@ create function fn.try_share_partition(p_upstream text, p_scope text) returns bo
   select pg_try_advisory_xact_lock_shared(7305011, fn.partition_lock(p_upstream, p_scope))
 $$;
 
--- Held while targets or stops change. p_locks: in ascending order.
+-- Taken to change a partition's cooldown, outage or pace, or to stop its lanes. p_locks: in ascending order.
 create function fn.lock_partitions(p_locks int[]) returns void language plpgsql as $$
 begin
   for i in 1 .. cardinality(p_locks) loop
@@ -76,42 +77,42 @@ begin
   end loop;
 end $$;
 
--- Held by the one claim that counts the probes of a target, or gives out the starts of its pace.
+-- Lets one claim at a time count the test calls to a failing API or account, or give out its paced start times.
 create function fn.try_lock_target(p_kind text, p_name text, p_scope text) returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305010, hashtext(p_kind || p_name || chr(10) || p_scope))
 $$;
 
--- Held while lane groups are created, and while a person moves jobs.
+-- Taken to create lane groups, and when a person changes the state of jobs.
 create function fn.share_definitions() returns void language sql as $$
   select pg_advisory_xact_lock_shared(7305001)
 $$;
 
--- Held while a change of definitions updates lane groups or moves jobs. Migrations take it too (migrate.ts).
+-- Taken when a change of definitions updates lane groups or moves jobs. Migrations take it too (migrate.ts).
 create function fn.lock_definitions() returns void language sql as $$
   select pg_advisory_xact_lock(7305001)
 $$;
 
--- Held by the one check for the ends of batches (sql/jobs/batch-ends.sql).
+-- Lets one check for the ends of batches run at a time (sql/jobs/batch-ends.sql).
 create function fn.try_lock_end_checks() returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305020)
 $$;
 
--- Held while ends are recorded, because that check locks the same rows in any order.
+-- Taken to record the end of a batch, because that check locks the same rows in any order.
 create function fn.share_end_checks() returns void language sql as $$
   select pg_advisory_xact_lock_shared(7305020)
 $$;
 
--- Held by a transaction that leaves no note for that check.
+-- Taken by a transaction that ends jobs without noting them for that check (fn.note_change).
 create function fn.try_share_end_checks() returns boolean language sql as $$
   select pg_try_advisory_xact_lock_shared(7305020)
 $$;
 
--- Held while the row of a window is created.
+-- Taken to create the row of a rate window.
 create function fn.try_lock_new_window(p_limit text, p_partition text) returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305006, hashtext(p_limit || chr(10) || p_partition))
 $$;
 
--- Held while lanes of a group are opened, so that no claim closes the group at the same moment.
+-- Taken to open lanes of a group, so that no claim closes the group at the same moment (sql/lanes/wake.sql).
 create function fn.share_group(p_group int) returns void language plpgsql as $$
 begin
   perform pg_advisory_xact_lock_shared(7305007, p_group);
@@ -121,22 +122,22 @@ create function fn.try_lock_group(p_group int) returns boolean language sql as $
   select pg_try_advisory_xact_lock(7305007, p_group)
 $$;
 
--- Held while results get their positions, or are deleted.
+-- Taken to number or delete entries in the feed of results.
 create function fn.lock_results() returns void language sql as $$
   select pg_advisory_xact_lock(7305025)
 $$;
 
--- Held by the process that takes a snapshot.
+-- Lets one process at a time compute the overview's figures (sql/reports/snapshot.sql).
 create function fn.try_lock_snapshot() returns boolean language sql as $$
   select pg_try_advisory_xact_lock(7305009)
 $$;
 
--- Held by an erasure, before any other lock, so that no snapshot brings an erased message back.
+-- Taken by an erasure, before any other lock, so that no snapshot brings an erased message back.
 create function fn.lock_snapshot() returns void language sql as $$
   select pg_advisory_xact_lock(7305009)
 $$;
 
--- Held while a label, a file or a callback is stored that an erasure may have to remove (sql/erasure/later-writes.sql).
+-- Taken to store a label, a file or a callback that an erasure may have to remove (sql/erasure/later-writes.sql).
 create function fn.share_erasures(p_tenant text) returns void language sql as $$
   select pg_advisory_xact_lock_shared(7305030, hashtext(p_tenant))
 $$;

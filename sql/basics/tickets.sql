@@ -1,15 +1,14 @@
--- Tickets: how live calls take their turn. A ticket is a job without a request, which stays in the process of its
--- caller (src/engine/io/live/tickets.ts). The tickets of all processes wait in one lane, beside the lane of the
--- tenant's jobs.
+-- A live call goes through the gateway while its caller waits. To share the rate limits with jobs, it queues as a
+-- *ticket*: a job without a request. The request stays in the process that received it, so only that process claims the
+-- ticket. These functions tell tickets from jobs; sql/live/ticket-store.sql stores them.
 --
--- A claim names the tickets of its process, and takes no others. It leaves the room for the others (other-tickets.sql).
--- A ticket is ready, running or in no table of states: it is never parked and never done. A ready ticket expires within
--- seconds unless its process renews it. To repeat a call, the process posts the ticket again, and the ticket keeps its
--- `seq`.
+-- Tickets wait in lanes (waiting lines) of their own, under a made-up tenant: `acme/live` for the tenant `acme`. A
+-- ticket is never parked or done. A ready ticket expires within seconds unless its process renews it. To repeat a call,
+-- the process posts the ticket again, and the ticket keeps its position (`seq`).
 
 -- The `tenant` of tickets and of their lanes. No real tenant has a slash, so no list of jobs shows a ticket.
--- A routed call waits in a group of the upstream that counts it, but has the credentials of p_routed_from, so it needs
--- another lane.
+-- A *routed* call names the upstream p_routed_from in its URL and uses its credentials, but counts against the limits
+-- of another upstream. So it needs a separate lane there, such as `acme/github/live`.
 create function fn.live_tenant(p_tenant text, p_routed_from text) returns text language sql immutable as $$
   select p_tenant || coalesce('/' || p_routed_from, '') || '/live'
 $$;
@@ -33,7 +32,7 @@ create function fn.tenant_of(p_lane_tenant text) returns text language sql immut
   select split_part(p_lane_tenant, '/', 1)
 $$;
 
--- No priority gives this rank, so it marks a ticket in the tables of states.
+-- A job's rank is its negated priority. No priority gives this rank, so it identifies a ticket.
 create function fn.ticket_rank() returns int language sql immutable as $$
   select 1000000
 $$;

@@ -1,6 +1,6 @@
--- Versions of the program that share this database.
+-- During a rolling upgrade, several versions of Sluice share the database. This file finds and shuts out older ones.
 
--- Whether a replica of another version has run lately. Each version marks its functions once an hour.
+-- Whether a replica of another version has run lately. Each version renews its `used_at` once an hour.
 create function fn.is_upgrading() returns boolean language sql stable as $$
   select count(*) > 1 from sluice.function_schemas s where s.used_at > now() - interval '3 hours'
 $$;
@@ -14,7 +14,7 @@ $$;
 
 -- Refuses programs below p_version from now on (src/db/program-version.ts), unless a worker of such a program is alive. Returns
 -- those workers. It runs as the owner, because the role of a service may not change a table.
--- Claims queue behind the request for the lock, and a backup holds the table for hours. So it waits only briefly.
+-- Claims queue behind the request for the lock, and a backup locks the table for hours. So it waits only briefly.
 create function fn.take_over(p_version int, p_release text) returns table (id uuid, host text, release text)
 language plpgsql security definer set search_path = pg_catalog, pg_temp set lock_timeout = '500ms' as $$
 begin

@@ -1,6 +1,6 @@
 -- Reads what admins have defined: upstreams, queues, rate limits and accounts. sql/actions applies their changes.
 
--- Of an upstream or a queue.
+-- p_definition: of an upstream or a queue.
 create function fn.is_paused(p_definition jsonb) returns boolean language sql immutable as $$
   select (p_definition ->> 'paused')::boolean
 $$;
@@ -10,7 +10,7 @@ create function fn.weight_of(p_queue jsonb) returns float8 language sql immutabl
   select greatest(1e-9, coalesce((p_queue ->> 'weight')::float8, 1))
 $$;
 
--- StoredUpstream (src/engine/io/claim/claim-jobs.ts).
+-- An upstream as the worker receives it: `StoredUpstream` in src/engine/io/claim/claim-jobs.ts.
 create function fn.stored_upstream(u sluice.upstreams, p_accounts json default null) returns json
 language sql stable as $$
   select json_build_object(
@@ -22,7 +22,7 @@ create function fn.account(p_upstream text, p_partition text) returns setof slui
   select * from sluice.accounts a where a.upstream = p_upstream collate "C" and a.partition_key = p_partition collate "C" offset 0
 $$;
 
--- These limits except p_known, in the order of their names.
+-- The rows of these rate limits, except those in p_known, in the order of their names.
 create function fn.rules_of(p_limits text[], p_known text[] default '{}') returns sluice.rate_limits[]
 language plpgsql as $$
 begin
@@ -31,7 +31,7 @@ begin
     select r from sluice.rate_limits r where r.name = any (p_limits) and r.name <> all (p_known) order by r.name);
 end $$;
 
--- The upstreams that have a route to this one. The intake turns bitmap scans off, but a GIN index has no others.
+-- The upstreams that route calls to this one. The intake turns bitmap scans off, but the GIN index needs one.
 create function fn.route_sources(p_upstream text) returns text[] language plpgsql stable
 set sluice.plan = 'indexes generic bitmaps' as $$
 begin
@@ -39,8 +39,8 @@ begin
                 where u.definition -> 'routes' @> jsonb_build_array(jsonb_build_object('upstream', p_upstream)));
 end $$;
 
--- What the definitions say about a queue at an upstream, as one row. Returns a set, so that PostgreSQL can plan it as a
--- part of the calling query.
+-- The order, limits and pause that apply to a queue at an upstream. `counted`: its calls in flight must be counted. The
+-- one row is returned as a set, so that PostgreSQL can inline the function.
 create function fn.coverage_of(p_queue text, p_upstream text)
 returns table (fifo boolean, shared_limits text[], partition_limits text[], process_limits text[], counted boolean, paused_by text, paused_name text)
 language sql stable as $$
@@ -63,7 +63,7 @@ language sql stable as $$
    group by p.by, p.name
 $$;
 
--- The groups that any of these limits covers.
+-- The lane groups (each is one queue at one upstream) to which any of these limits applies.
 create function fn.groups_under(p_limits text[]) returns int[] language plpgsql stable as $$
 declare
   v_upstreams text[] := array(select unnest(l.upstreams) from sluice.rate_limits l where l.name = any (p_limits));

@@ -1,7 +1,8 @@
--- A limit with `live_reserve` has a job limit: a second, smaller row of rate_limits, named NAME~jobs, which only jobs obey.
--- No definition can have such a name. src/engine/io/definitions/write-definitions.ts writes both rows together.
--- A job limit has its own windows. Its costs, its virtual times and the sizes of accounts come from its parent.
--- So a new reserve can take one period to become free: jobs may already have used the parent's room.
+-- `live_reserve` keeps a part of a rate limit free for live calls, whose callers wait at the gateway. It is stored as a
+-- *job limit*: a second, smaller row of rate_limits that only jobs obey. If `api` allows 100 calls and reserves 0.2,
+-- `api~jobs` allows 80. No definition can have such a name. write-definitions.ts writes both rows together.
+-- A job limit counts in its own windows, but takes costs, fair shares and the sizes of accounts from its parent, `api`.
+-- A new reserve can take one period to become free, because jobs may already have used the parent's room.
 
 -- As in src/system/job-limit.ts.
 create function fn.is_job_limit(p_limit text) returns boolean language sql immutable as $$
@@ -13,7 +14,7 @@ create function fn.parent_limit(p_limit text) returns text language sql immutabl
   select split_part(p_limit, '~', 1)
 $$;
 
--- Whether a lane obeys this limit of its group.
+-- Live calls ignore job limits. Jobs obey all limits.
 create function fn.obeys(p_is_live boolean, p_limit text) returns boolean language sql immutable as $$
   select (fn.is_job_limit(p_limit) and p_is_live) is not true
 $$;

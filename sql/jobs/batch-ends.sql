@@ -1,7 +1,9 @@
--- Finds the ends of batches with a callback. Such a batch waits for one unfinished job, and is checked when that job ends.
+-- Detects the end of a batch with a callback, for src/features/submit/store/callback-rows.ts. Instead of counting jobs,
+-- the batch's row in `batch_ends` is `waiting` for one unfinished job. When that job ends, the row is `due`. A *check*
+-- then picks another job, or finds none and sets `ended`. With the callback, the row is deleted or becomes `reported`.
 --
--- A transaction that can end a batch only appends to `batch_changes`, so it waits for no lock. One check runs at a time. It first
--- takes the committed changes, and then chooses jobs. If a job ends while it is chosen, a later check therefore finds its change.
+-- A transaction that can end a batch only appends to `batch_changes`, so it waits for no lock. One check runs at a
+-- time. It consumes those changes before it picks jobs, so a later check notices a job that ends meanwhile.
 
 -- Runs in the transaction that stores the batch. No other transaction sees its new jobs yet, so it can wait for one at once.
 create function fn.watch_batch(p_batch uuid, p_upstream text, p_path text, p_events text[]) returns void language plpgsql as $$
@@ -16,8 +18,8 @@ begin
   end if;
 end $$;
 
--- Writes nothing while no batch is watched. A batch with a duplicate of these jobs may be stored before this transaction commits,
--- so the lock keeps checks away until then.
+-- Notes a change for the next check, unless no batch is watched. A watched batch with a duplicate of these jobs may
+-- still be stored before this transaction commits, so the lock then keeps checks away until the commit.
 create function fn.note_change(p_kind text, p_ids uuid[]) returns void language plpgsql strict as $$
 begin
   if not fn.watches_batches() then
@@ -150,10 +152,10 @@ begin
       (select e.batch_id, e.checked_at from sluice.batch_ends e
         where e.state = 'ended' and e.checked_at <= v_now order by e.checked_at desc limit p_max)),
     next as (
-      select b.id, b.total, row_number() over (partition by b.tenant order by c.checked_at) as turn
-        from candidate c cross join lateral (select * from sluice.batches x where x.id = c.batch_id offset 0) b order by turn limit p_max),
+      select b.id, b.total, row_number() over (partition by b.tenant order by c.checked_at) as nth
+        from candidate c cross join lateral (select * from sluice.batches x where x.id = c.batch_id offset 0) b order by nth limit p_max),
     taken as (
-      select e.batch_id from (select n.id, sum(n.total) over (order by n.turn, n.id) - n.total as items_before from next n) n
+      select e.batch_id from (select n.id, sum(n.total) over (order by n.nth, n.id) - n.total as items_before from next n) n
        cross join lateral (select * from sluice.batch_ends x where x.batch_id = n.id offset 0 for no key update skip locked) e
        where n.items_before < p_max_items and e.state = 'ended' and e.checked_at <= v_now),
     reserved as (

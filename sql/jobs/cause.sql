@@ -1,5 +1,6 @@
--- The cause of a failure: its message without the values that differ from job to job. The names of fields stay, because
--- "email is missing" and "name is missing" need different fixes. A cause is computed once and stored, so a group and its retry agree.
+-- Groups failed jobs by their *cause*: the error message without the values that differ from job to job. "User 17 not
+-- found" and "User 52 not found" have one cause. Names of fields stay, because "email is missing" and "name is missing"
+-- need different fixes. The cause is stored with the job, so a report and a retry by cause select the same jobs.
 
 -- The cause as a number. It is equal if tenant, upstream, reason, status and the message without its values are equal.
 create function fn.cause(p_job uuid, p_reason text, p_status int, p_message text) returns bigint language plpgsql stable as $$

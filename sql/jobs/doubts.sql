@@ -1,13 +1,13 @@
--- The one definition of doubt: a call may have taken effect, and nothing has decided it. A cancel, an expiry, a
--- dismissal, a retry, the refusal of a later call and a changed definition decide nothing. The retry, the cancel, the
--- expiry, a replacement and the reports ask here.
+-- A job is *in doubt* if one of its calls may have taken effect, as after a timeout, and no evidence has decided that.
+-- A cancel, an expiry, a dismissal, a retry, the refusal of a later call and a changed definition are no evidence.
+-- Retries, cancels, expiry, replacements and reports all use this definition.
 --
--- It is derived from the attempts and questions, because every release writes those, and a success writes nothing more.
--- `outcome_unknown` in the row of a state is the worker's note for the job's next step. Here it is only one more cause.
+-- Doubt is derived from `attempts` and `reconciliations` (the GETs that asked the API about a call), because every
+-- release writes those, and a success needs no further write. The worker's flag `outcome_unknown` also counts.
 
--- The calls of a job that got no usable response, or a 5xx other than 503 that no rule explains. A later search that
--- proves an absence or finds a failed record decides such a call, and so does the job's own element in the response to
--- a repeat of its pack.
+-- The calls of a job that got no usable response, or a 5xx other than 503 that no rule explains. Such a call is decided
+-- if a later *lookup* (a GET for the record that the call would create) finds no record or a failed one. A bulk call
+-- (pack) is also decided if the response to its repeat lists the job.
 create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts language sql stable as $$
   select a.*
     from sluice.attempts a
@@ -20,10 +20,9 @@ create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts lan
            limit 1) is null
 $$;
 
--- The doubt about the own calls of a job that has not succeeded. null: there is none. `error`: each undecided call has
--- got a 5xx after which Sluice may repeat it. `unknown`: some call has no usable response, or a 5xx after which a
--- search must come first.
--- p_is_noted: `outcome_unknown`. It also covers an operation without a result, and a search at a changed address.
+-- The doubt about the own calls of a job that has not succeeded. null: none. `error`: each undecided call got a 5xx
+-- that Sluice may repeat. `unknown`: some call got no usable response, or a 5xx that needs a lookup first.
+-- p_is_noted: `outcome_unknown`. It also covers an operation without a result, and a lookup at a changed address.
 create function fn.own_doubt(p_job uuid, p_is_noted boolean) returns text language plpgsql stable as $$
 begin
   if p_is_noted then return 'unknown'; end if;
@@ -32,8 +31,8 @@ begin
             from fn.undecided_calls(p_job) a);
 end $$;
 
--- When the last call in doubt ended among the jobs that this one replaces. null: there is none. To supersede a job is
--- not to replace it. Release 1.2.0 does not store the time, so this also reads the replaced jobs.
+-- When the last call in doubt ended among the jobs that this one replaces; null: none. Superseded jobs do not count.
+-- Release 1.2.0 does not store the time, so this also reads the replaced jobs.
 create function fn.inherited_doubt_at(p_job uuid) returns timestamptz language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin

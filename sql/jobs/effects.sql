@@ -1,7 +1,8 @@
--- What the calls of a job may have done at the API. These answers are derived from the attempts each time, so a new
--- judgement of a response corrects them.
+-- What the calls of a job may have done at the API, which decides whether it is safe to send the job again. The effect
+-- is derived from `attempts` each time, so it follows when changed rules judge a stored response anew.
 
--- The Effect of a call (src/engine/decisions/outcome/effect.ts). A refusal that spends nothing is a stop.
+-- The `Effect` of a call, whose values src/engine/decisions/outcome/effect.ts explains. A rejection that spends no
+-- attempt, such as a 401, was about the account and not the job, so its effect is `none`.
 create function fn.effect_of(a sluice.attempts) returns text language sql immutable as $$
   select case
     when a.code = 'unconfirmed' then 'in_doubt'
@@ -14,9 +15,13 @@ create function fn.effect_of(a sluice.attempts) returns text language sql immuta
   end
 $$;
 
--- Whether the API may know the key of this call.
+-- Whether the API may know the idempotency key of this call.
 create function fn.may_be_handled(a sluice.attempts) returns boolean language sql immutable as $$
   select fn.effect_of(a) not in ('none', 'turned_away')
+$$;
+
+create function fn.may_have_acted(a sluice.attempts) returns boolean language sql immutable as $$
+  select fn.effect_of(a) in ('applied', 'in_doubt')
 $$;
 
 -- Whether a job has succeeded, or the API may have handled one of its calls without refusing it.
@@ -26,11 +31,7 @@ begin
       or exists (select from sluice.attempts a where a.job_id = p_job and fn.may_have_acted(a));
 end $$;
 
-create function fn.may_have_acted(a sluice.attempts) returns boolean language sql immutable as $$
-  select fn.effect_of(a) in ('applied', 'in_doubt')
-$$;
-
--- Whether a call since this time, which was no pack, may have had its effect.
+-- Whether a call for this job alone (no bulk call) may have taken effect since this time.
 create function fn.has_own_effect(p_job uuid, p_since timestamptz) returns boolean language plpgsql stable as $$
 begin
   return exists (select from sluice.attempts a
@@ -66,8 +67,8 @@ begin
                       where x.status / 100 in (2, 4) and x.status not in (409, 429));
 end $$;
 
--- When the age of a job's key begins: at the first call that the API may have handled, or when a person decided later
--- to send it again. null: there was no such call.
+-- Since when the API may know a job's idempotency key, for `key_ttl_s`: the first call that it may have handled, or a
+-- person's later decision to send the job again (p_decided). null: there was no such call.
 create function fn.key_age_start(p_job uuid, p_first_sent timestamptz, p_decided timestamptz) returns timestamptz
 language plpgsql stable as $$
 declare

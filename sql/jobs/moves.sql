@@ -1,8 +1,8 @@
--- An upstream or an account *moves* if its base_url or its idempotency header changes. The new target knows nothing of
--- earlier calls. A mistake is often undone, so each row also keeps its former addresses.
+-- An upstream or an account *moves* if its base_url or its idempotency header changes (`target_changed_at`). The new
+-- server knows nothing of earlier calls, so it cannot detect a repeat or say whether a call took effect. A mistaken
+-- move is often undone, so each row keeps its `former_addresses`: after A → B → A, Sluice can ask about a call to A.
 
--- Whether the base_url or the idempotency header of a lane's calls has changed since. An account can have its own
--- base_url.
+-- Whether a lane's account has moved since p_since, or its upstream, unless the account has its own base_url.
 create function fn.has_moved(p_upstream text, p_lane bigint, p_since timestamptz) returns boolean
 language plpgsql stable as $$
 begin
@@ -15,8 +15,7 @@ begin
        and (a.target_changed_at > p_since or a.base_url is null and u.target_changed_at > p_since));
 end $$;
 
--- Whether a job's calls go to another base_url now than at this time. If that is not known, they do. The lane of an
--- ended job may be gone.
+-- Whether a job's base_url differs from that at p_since; true if unknown. It reads no lane, which may be deleted.
 create function fn.has_other_address(j sluice.jobs, p_since timestamptz) returns boolean language plpgsql stable as $$
 begin
   return exists (
@@ -28,7 +27,8 @@ begin
                and fn.has_left(u.former_addresses, u.target_changed_at, greatest(p_since, a.target_changed_at))));
 end $$;
 
--- Release 1.2.0 moves a row without a note in p_former, whose last period then ends before p_moved.
+-- Whether a row, last moved at p_moved, has left its address of p_since and has not returned. Release 1.2.0 moves a row
+-- without updating p_former, so that list counts only if its last period ends at p_moved.
 create function fn.has_left(p_former jsonb, p_moved timestamptz, p_since timestamptz) returns boolean
 language sql stable as $$
   select p_moved > p_since is true and not exists (
@@ -37,7 +37,7 @@ language sql stable as $$
        and (p_former -> -1 ->> 'until')::timestamptz = p_moved)
 $$;
 
--- Adds the period that a move ends. It has a digest, because an address may contain a key.
+-- Appends the period that a move from p_from to p_to ends. It stores a digest, because an address may contain a secret.
 create function fn.with_former_address(p_former jsonb, p_since timestamptz, p_until timestamptz, p_from text, p_to text)
 returns jsonb language plpgsql stable as $$
 declare

@@ -1,5 +1,6 @@
--- Where a job polls its operation (operations.sql). The worker derives the address from the accepting response, which
--- the attempt of the call has until the operation ends (src/engine/io/jobs/operation-addresses.ts).
+-- An API may accept a call, as with a 202, and finish the work later. The job then polls that *operation*
+-- (operations.sql). The worker derives the URL from the accepting response and the rule's `follow.get`. With this file,
+-- src/engine/io/jobs/operation-addresses.ts derives it again from the stored response after the definition changes.
 
 -- Whether the job's base_url is the one that got its accepted call. A slash at the end is no change.
 create function fn.is_at_base(j sluice.jobs) returns boolean language plpgsql stable as $$
@@ -16,15 +17,15 @@ begin
            = translate(left(encode(sha256(convert_to(form, 'UTF8')), 'base64'), 16), '+/', '-_'));
 end $$;
 
--- Whether the retry of a job that is held or has ended for this reason only polls. If the base_url is another, the poll
--- of a cancelled job holds it, so that a person decides about a new call.
+-- Whether a person's retry resumes the polls instead of sending the call again. p_reason: why the job ended or is held.
+-- After a change of base_url, a cancelled job still polls and is then held, so that a person decides about a new call.
 create function fn.retry_polls(j sluice.jobs, p_reason text) returns boolean language sql stable as $$
   select case when j.operation is null then false
               when p_reason = 'upstream_changed' then fn.is_at_base(j)
               else true end
 $$;
 
--- Whether the rule of an operation may have another `get` now.
+-- Whether the upstream no longer has the rule and the `follow.get` from which this operation got its URL.
 create function fn.is_outdated(p_operation jsonb, p_upstream text) returns boolean language plpgsql stable as $$
 begin
   return not exists (
@@ -33,7 +34,7 @@ begin
        and r - '{then,follow,retry_after,retry_after_ms}'::text[] = p_operation -> 'when');
 end $$;
 
--- `Acceptance` (operation-addresses.ts). No row: the response is erased, or is not that of the job's last call.
+-- The stored accepting response, as an `Acceptance`. No row: it is erased, or the job's last call was not accepted.
 create function fn.acceptance(p_job uuid)
 returns table ("jobId" uuid, upstream text, path text, account json, pack uuid, rule int, status int, headers jsonb,
                excerpt text, packed bytea)
@@ -53,7 +54,7 @@ begin
      where j.id = p_job and a.code = 'accepted' and a.is_erased is null;
 end $$;
 
--- Stores a new `get` and `path` with the jobs of a poll, as far as they still have this lease.
+-- Stores a new `get` and `path` in the operations of these jobs, if they are still leased under these epochs.
 create function fn.renew_addresses(p_jobs uuid[], p_epochs int[], p_renewed jsonb) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
@@ -65,8 +66,8 @@ begin
   update sluice.jobs j set operation = j.operation || p_renewed where j.id = any (leased);
 end $$;
 
--- The jobs whose last call was accepted at their present base_url, but which have no operation. The retry of a
--- failed job makes its call.
+-- The jobs whose last call was accepted at their present base_url, but which have no operation to poll. Failed jobs are
+-- left out, because their retry sends the call again.
 create function fn.without_address(p_jobs uuid[]) returns uuid[] language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin
@@ -80,7 +81,7 @@ begin
 end $$;
 
 -- Gives waiting or ended jobs the operations that their last calls have begun. p_operations: `NewOperation` by job.
--- The end of the operation says what the call has spent.
+-- The call spends no attempt for now; the end of the operation decides that.
 create function fn.adopt_operations(p_operations jsonb) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 begin

@@ -1,33 +1,12 @@
--- Work that ends after the response (src/engine/decisions/operations). A job with an `operation` has `asks_first`, so
--- each of its leases is a poll. Meanwhile it neither expires nor counts as failing.
+-- An API may accept a call, as with a 202, and finish the work later. The job then *follows* that *operation*: each of
+-- its leases is a poll instead of a call, and it neither expires nor counts as failing. This file stores and reads
+-- `jobs.operation`; src/engine/decisions/operations decides what a response means.
 --
 -- The response that ends the operation replaces the accepting one in the attempt of the call. So answers, receipts,
 -- effects and erasure need no case for it.
 
--- Whether the job waits for its operation. For a newer job and for the cancel of its batch, it then counts as running.
--- Volatile, so that it sees the job as it is after the caller's lock.
-create function fn.is_following(p_job uuid) returns boolean language plpgsql as $$
-begin
-  if (select j.operation from sluice.jobs j where j.id = p_job) is null then return false; end if;
-  return (select true from sluice.done_jobs d where d.job_id = p_job) is null
-     and (select p.state from sluice.parked_jobs p where p.job_id = p_job) is distinct from 'held';
-end $$;
-
--- `Operation` (src/engine/model/jobs/job.ts). PostgreSQL inlines this function.
-create function fn.claimed_operation(j sluice.jobs, p_now timestamptz) returns jsonb language sql stable as $$
-  select case when j.operation is not null then j.operation || jsonb_build_object(
-    'ageMs', fn.age_ms(greatest((j.operation ->> 'acceptedAt')::timestamptz, j.retried_at), p_now),
-    'failingAgeMs', fn.age_ms(fn.failing_before(j.operation, j.retried_at), p_now),
-    'hasMoved', not fn.is_at_base(j), 'isOutdated', fn.is_outdated(j.operation, j.upstream)) end
-$$;
-
--- Since when the job has been failing, if its operation fails too.
-create function fn.failing_before(p jsonb, p_retried timestamptz) returns timestamptz language sql stable as $$
-  select greatest(coalesce(p ->> 'failingSince', p ->> 'acceptedAt')::timestamptz, p_retried)
-$$;
-
--- The first step of a settle in which operations begin or end. Returns the jobs that have left the packs of the ended
--- ones, because those responses may quote an erased job. null: none has.
+-- Stores the operations that these outcomes begin (`operation`) or end (`concludes`), as the first step of fn.settle.
+-- Returns the other jobs of their bulk calls (packs), because a final response may quote an erased one; null: none.
 create function fn.settle_operations(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns uuid[]
 language plpgsql as $$
 declare
@@ -71,6 +50,28 @@ begin
     select unnest(p.job_ids) from sluice.packs p where p.id = any (v_packs)
     except select o.job_id from unnest(own) o), '{}');
 end $$;
+
+-- Whether the job waits for its operation. For a newer job and for the cancel of its batch, it then counts as running.
+-- Volatile, so that it sees the job as it is after the caller's lock.
+create function fn.is_following(p_job uuid) returns boolean language plpgsql as $$
+begin
+  if (select j.operation from sluice.jobs j where j.id = p_job) is null then return false; end if;
+  return (select true from sluice.done_jobs d where d.job_id = p_job) is null
+     and (select p.state from sluice.parked_jobs p where p.job_id = p_job) is distinct from 'held';
+end $$;
+
+-- The `Operation` that a claim gives to the worker (src/engine/model/jobs/job.ts). PostgreSQL inlines this function.
+create function fn.claimed_operation(j sluice.jobs, p_now timestamptz) returns jsonb language sql stable as $$
+  select case when j.operation is not null then j.operation || jsonb_build_object(
+    'ageMs', fn.age_ms(greatest((j.operation ->> 'acceptedAt')::timestamptz, j.retried_at), p_now),
+    'failingAgeMs', fn.age_ms(fn.failing_before(j.operation, j.retried_at), p_now),
+    'hasMoved', not fn.is_at_base(j), 'isOutdated', fn.is_outdated(j.operation, j.upstream)) end
+$$;
+
+-- Since when the job has been failing, if its operation fails too.
+create function fn.failing_before(p jsonb, p_retried timestamptz) returns timestamptz language sql stable as $$
+  select greatest(coalesce(p ->> 'failingSince', p ->> 'acceptedAt')::timestamptz, p_retried)
+$$;
 
 -- Whether a job of this lane, or of another lane with its upstream and partition key, waits for its operation.
 create function fn.has_open_operations(p_lane bigint) returns boolean language plpgsql stable as $$

@@ -1,15 +1,15 @@
 -- A *pack* is one call to a bulk endpoint for many jobs. These functions say whether a job can join one: it must match
--- an entry in `packs` of its upstream, and its body must have one element. sql/claim/7-take/packs.sql forms the packs.
+-- an *entry* in the list `packs` of its upstream, and the array in its body must have exactly one *element*, as in
+-- {"records": [{"id": 7}]}. sql/claim/7-take/packs.sql forms the packs.
 
--- What the definition of an upstream says about the packs of one of its groups. null: it has none.
+-- An upstream's settings for packs. null: it has none, or the queue is FIFO.
 create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.packing language sql immutable as $$
   select case when p_upstream ? 'packs' and not p_is_fifo then row(
     p_upstream -> 'packs', p_upstream ->> 'idempotency_header' is null and p_upstream ->> 'reconcile' is not null
   )::fn.packing end
 $$;
 
--- The first entry with the method and the path of a job, as in src/engine/decisions/packs/pack-element.ts. null: there
--- is none.
+-- The first entry that matches a job's method and path, or null. As in src/engine/decisions/packs/pack-element.ts.
 create function fn.pack_entry_of(j sluice.jobs, p_entries jsonb) returns jsonb language plpgsql immutable as $$
 begin
   if j.body_is_text or fn.is_callback(j.key_source, j.idempotency_key) then return null; end if;
@@ -21,7 +21,7 @@ begin
      order by e.nth limit 1);
 end $$;
 
--- The only element in the array at p_items of a body. null: the body is that of an ordinary call.
+-- The only element in the array at the path p_items, with its id at p_key. null: the body cannot join a pack.
 create function fn.pack_element_of(p_body text, p_items text[], p_key text[], p_is_masked boolean default false)
 returns fn.pack_element language plpgsql immutable as $$
 declare

@@ -1,8 +1,44 @@
--- What the end of a call means for its pack (sql/claim/7-take/packs.sql). The worker has decided it
--- (src/engine/decisions/packs).
+-- A *pack* is one call to a bulk endpoint for many jobs, which are each other's *fellows*. Settles, retries and
+-- retention use these functions after such a call. A pack that the API may have applied is *sealed*: its jobs have its
+-- id in `sealed_pack`, and may only be sent again together (sql/claim/7-take/sealed-packs.sql).
 
--- The size of a refused job passes to the next job of its ordering key, until one succeeds. Otherwise, each new value
--- of a bad record would spoil a full pack. It waits for no lock, because a lost cap only costs calls.
+-- The other jobs in the packs of a job's calls from this number on, each with the number of its first such call.
+create function fn.fellows_since(p_job uuid, p_first_call int) returns table (job_id uuid, first_call int)
+language sql stable as $$
+  select theirs.job_id, min(theirs.number)
+    from sluice.attempts own
+    join sluice.packs p on p.id = any (array[own.pack_id])
+    join sluice.attempts theirs on theirs.job_id = any (p.job_ids) and theirs.pack_id = p.id
+   where own.job_id = p_job and own.number >= p_first_call and own.pack_size > 1
+     and theirs.job_id <> p_job and theirs.started_at = own.started_at
+   group by 1
+$$;
+
+-- These jobs, and the other jobs of their sealed packs.
+create function fn.with_sealed_fellows(p_jobs uuid[]) returns uuid[] language plpgsql stable strict as $$
+begin
+  if p_jobs = '{}' then return p_jobs; end if;
+  return p_jobs || array(
+    select fellow.id
+      from sluice.packs p
+      join sluice.jobs fellow on fellow.id = any (p.job_ids) and fellow.sealed_pack = p.id
+     where p.id = any (array(select j.sealed_pack from sluice.jobs j where j.id = any (p_jobs)))
+       and fellow.id <> all (p_jobs));
+end $$;
+
+-- The `sealed_pack` for the retry of a cancelled or expired job whose last call may have taken effect. If that call was
+-- a pack that must not be repeated, this is the id of no pack. The claim cannot rebuild it, and so holds the job.
+create function fn.seal_without_pack(p_job uuid, p_last_call int) returns uuid language sql as $$
+  select gen_random_uuid()
+    from sluice.attempts a
+    join sluice.packs p on p.id = any (array[a.pack_id])
+   where a.job_id = p_job and a.number = p_last_call
+     and not p.is_repeatable and a.outcome <> 'rejected' and fn.may_be_handled(a)
+$$;
+
+-- A refused pack is split, and `pack_cap` limits the next pack of each job. This copies the cap to the next job of the
+-- same ordering key, until one succeeds. Otherwise, each new value of a bad record would spoil a full pack. It waits
+-- for no lock, because a lost cap only costs calls.
 create function fn.pass_on_pack_caps(p_from uuid[], p_to uuid[]) returns void language plpgsql as $$
 declare
   heir record;
@@ -26,40 +62,6 @@ begin
    where p.id = any (p_packs)
      and (select true from sluice.attempts a where a.job_id = any (p.job_ids) and a.pack_id = p.id limit 1) is null;
 end $$;
-
--- The other jobs in the packs of a job's calls from this number on, each with the number of its first such call.
-create function fn.fellows_since(p_job uuid, p_first_call int) returns table (job_id uuid, first_call int)
-language sql stable as $$
-  select theirs.job_id, min(theirs.number)
-    from sluice.attempts own
-    join sluice.packs p on p.id = any (array[own.pack_id])
-    join sluice.attempts theirs on theirs.job_id = any (p.job_ids) and theirs.pack_id = p.id
-   where own.job_id = p_job and own.number >= p_first_call and own.pack_size > 1
-     and theirs.job_id <> p_job and theirs.started_at = own.started_at
-   group by 1
-$$;
-
--- These jobs, and those that can go only with one of them.
-create function fn.with_sealed_fellows(p_jobs uuid[]) returns uuid[] language plpgsql stable strict as $$
-begin
-  if p_jobs = '{}' then return p_jobs; end if;
-  return p_jobs || array(
-    select fellow.id
-      from sluice.packs p
-      join sluice.jobs fellow on fellow.id = any (p.job_ids) and fellow.sealed_pack = p.id
-     where p.id = any (array(select j.sealed_pack from sluice.jobs j where j.id = any (p_jobs)))
-       and fellow.id <> all (p_jobs));
-end $$;
-
--- For the retry of a job that was cancelled or has expired in doubt. If its last call was a pack that must not be
--- repeated, the job gets a seal that names no pack. The claim breaks that seal, and so holds the job by the usual rule.
-create function fn.seal_without_pack(p_job uuid, p_last_call int) returns uuid language sql as $$
-  select gen_random_uuid()
-    from sluice.attempts a
-    join sluice.packs p on p.id = any (array[a.pack_id])
-   where a.job_id = p_job and a.number = p_last_call
-     and not p.is_repeatable and a.outcome <> 'rejected' and fn.may_be_handled(a)
-$$;
 
 -- Whether the stored body is only evidence, and the job's answer is null. Such a body is the whole response to a pack,
 -- and can have the results of other jobs. A refusal of the whole call is the answer of each job.

@@ -1,8 +1,41 @@
--- What the database knows of the questions about a job (steps.sql). A job with `asks_first` never makes its own call,
--- so it costs 1 and joins no pack. A settle, a retry, a broken seal and a last lookup write that column.
+-- Stores and reads *questions*: GETs that a job sends instead of its call. A *lookup* asks whether a lost call took
+-- effect, by finding the record that it would have created. A *poll* asks whether the API has finished accepted work
+-- (an operation). The table `reconciliations` has both. `jobs.asks_first` says that the job's next lease is a question,
+-- which costs 1 and joins no new bulk call (pack). `epoch` grows with each lease, so it orders calls and questions.
 
--- `LastCall` (src/engine/model/jobs/job.ts). A replacement that has made no call has that of the job that it replaces.
--- null: there is none.
+-- A step of fn.settle: stores the responses to questions, and which jobs send a question next.
+create function fn.record_questions(p_ended fn.ended[], p_outcomes fn.outcome[]) returns void language plpgsql as $$
+begin
+  insert into sluice.reconciliations (
+    job_id, epoch, started_at, sent_at, at, status, verdict, error, cost, excerpt, truncated, sha256, headers)
+  select e.job_id, e.epoch, e.admitted_at, case when e.rides is null then e.sent_at end, e.ended_at, o.status,
+         o.verdict, case when o.concludes is null then o.error end,
+         (select 1 from sluice.jobs x where x.id = e.job_id and x.asks_first), answer.*
+    from unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+    left join lateral (
+      select o.excerpt, o.truncated, decode(o.sha256, 'hex'), o.headers
+       where o.has_answer and o.concludes is null) answer on true
+   -- One poll serves a whole pack. While the operation runs, only the first job stores it (the others have `rides`).
+   where o.verdict is not null and (e.rides and o.reason = 'following') is not true;
+  update sluice.jobs x set asks_first = o.asks_first
+    from unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+   where o.asks_first is not null and x.id = any (array[o.job_id]);
+  -- The lookup was unclear but lets the job go on, so the call counts as an ordinary error again.
+  update sluice.attempts a set code = null
+    from unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+   where o.verdict = 'unclear' and not o.asks_first and a.job_id = any (array[o.job_id]) and a.code = 'unconfirmed';
+  -- A found record replaces the failed one that an earlier lookup has stored.
+  delete from sluice.answers b
+   using unnest(p_outcomes) o
+    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
+   where o.verdict in ('applied', 'failed') and b.job_id = any (array[o.job_id]) and b.number = fn.number_of_question();
+end $$;
+
+-- The call that a lookup asks about, as `LastCall` (src/engine/model/jobs/job.ts); null: none. A replacement without a
+-- call inherits that of the replaced job. p_decided: when a person last decided to send it again.
 create function fn.last_call(p_job uuid, p_decided timestamptz, p_now timestamptz) returns json
 language plpgsql stable as $$
 begin
@@ -22,9 +55,9 @@ begin
      where j.id = p_job and last.ended_at is not null);
 end $$;
 
--- Whether the API has reported a failed record or operation for the job, or for a job that it replaces. A refusal
--- leaves no record, unless it is a 2xx, a declined payment or a response that needs a rule.
--- p_epoch: of the job's last call. If the operation of that call has left a doubt, the record may end it.
+-- Whether a failed call or operation of the job, or of a job that it replaces, may have left a record that a lookup
+-- could mistake for the last call's. A refusal leaves none, unless it is a 2xx, a declined payment or matched a rule.
+-- p_epoch: of the job's last call. An operation of that call with an unknown result does not count.
 create function fn.follows_failure(p_job uuid, p_epoch int) returns boolean language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin
@@ -46,7 +79,7 @@ begin
              where q.job_id = c.job_id and q.verdict = 'failed' limit 1));
 end $$;
 
--- What the last question after this call has seen, if it left the doubt. Otherwise null.
+-- The error of the last question after this call, which says why the call's effect is still unknown; null: none.
 create function fn.question_message(a sluice.attempts) returns text language plpgsql stable as $$
 begin
   return (select q.error
@@ -56,7 +89,7 @@ begin
            limit 1);
 end $$;
 
--- Whether a lookup may find the record of a job. A job of a sealed pack is repeated under the key of that pack instead.
+-- Whether a job may use a lookup. With `sealed_pack`, its whole pack is repeated under the same key instead.
 create function fn.may_look_up(j sluice.jobs, p_first_sent timestamptz) returns boolean language sql stable as $$
   select j.sealed_pack is null and fn.has_lookup(j, p_first_sent)
 $$;
@@ -92,34 +125,3 @@ returns table (
     order by q.epoch desc
     limit 1)
 $$;
-
--- A step of a settle: stores what the questions have seen, and which jobs ask next.
-create function fn.record_questions(p_ended fn.ended[], p_outcomes fn.outcome[]) returns void language plpgsql as $$
-begin
-  insert into sluice.reconciliations (
-    job_id, epoch, started_at, sent_at, at, status, verdict, error, cost, excerpt, truncated, sha256, headers)
-  select e.job_id, e.epoch, e.admitted_at, case when e.rides is null then e.sent_at end, e.ended_at, o.status,
-         o.verdict, case when o.concludes is null then o.error end,
-         (select 1 from sluice.jobs x where x.id = e.job_id and x.asks_first), answer.*
-    from unnest(p_outcomes) o
-    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
-    left join lateral (
-      select o.excerpt, o.truncated, decode(o.sha256, 'hex'), o.headers
-       where o.has_answer and o.concludes is null) answer on true
-   -- The many polls of a large pack are stored once.
-   where o.verdict is not null and (e.rides and o.reason = 'following') is not true;
-  update sluice.jobs x set asks_first = o.asks_first
-    from unnest(p_outcomes) o
-    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
-   where o.asks_first is not null and x.id = any (array[o.job_id]);
-  -- The search lets the job go on, so the error of its call counts as what it said.
-  update sluice.attempts a set code = null
-    from unnest(p_outcomes) o
-    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
-   where o.verdict = 'unclear' and not o.asks_first and a.job_id = any (array[o.job_id]) and a.code = 'unconfirmed';
-  -- A record takes the place of the failed one that an earlier lookup has found.
-  delete from sluice.answers b
-   using unnest(p_outcomes) o
-    join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
-   where o.verdict in ('applied', 'failed') and b.job_id = any (array[o.job_id]) and b.number = fn.number_of_question();
-end $$;

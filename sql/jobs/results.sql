@@ -1,8 +1,9 @@
--- The feed of results. An entry names a job and the time of its result; the job's own rows have the rest.
+-- The feed from which clients read which jobs have ended or are held (src/features/results). A cursor is an entry's
+-- position and its random *tag* (the column `mark`), so a cursor from before a restore fits no newer entry.
 --
--- A transaction that ends jobs only notes them in `new_results`. Transactions commit in any order, so a reader could pass a number
--- that is not committed yet. Therefore a short step of its own gives positions to the committed notes, under one lock.
--- Readers and retention run that step. It waits for no transaction that ends jobs.
+-- Transactions commit in any order, so a reader of a plain sequence could pass a number that is not committed yet.
+-- Therefore a transaction that ends jobs only *notes* them in `new_results`. Readers and retention then call
+-- fn.number_results, which gives positions to the committed notes under one lock, and waits for no such transaction.
 
 -- Called by states.sql, which stores the returned id of the first note with the jobs. Their entries from earlier notes are outdated.
 create function fn.note_results(p_jobs uuid[], p_at timestamptz) returns bigint language plpgsql strict as $$
@@ -74,8 +75,8 @@ begin
   else
     entries := array(select r from sluice.results r where r.tenant = p_tenant and r.position > v_after order by r.position limit p_max);
   end if;
-  return json_build_object('entries', entries, 'deletedPosition', feed.deleted_position, 'startMark', fn.mark_at(feed, v_after),
-                           'end', json_build_object('position', feed.last_position, 'mark', fn.mark_at(feed, feed.last_position)));
+  return json_build_object('entries', entries, 'deletedPosition', feed.deleted_position, 'startMark', fn.tag_at(feed, v_after),
+                           'end', json_build_object('position', feed.last_position, 'mark', fn.tag_at(feed, feed.last_position)));
 end $$;
 
 -- `FeedNews` (src/features/results/queries.ts), from one snapshot. The positions are near the end, so few entries are read.
@@ -86,21 +87,21 @@ declare
   v_after bigint := (select min(p) from unnest(p_positions) p);
 begin
   return json_build_object(
-    'marks', (select json_object_agg(p, fn.mark_at(feed, p)) from unnest(p_positions) p),
+    'marks', (select json_object_agg(p, fn.tag_at(feed, p)) from unnest(p_positions) p),
     'groups', array(select json_build_object('upstream', r.upstream, 'queue', r.queue, 'position', max(r.position))
                       from sluice.results r where r.tenant = p_tenant and r.position > v_after group by r.upstream, r.queue),
-    'end', json_build_object('position', feed.last_position, 'mark', fn.mark_at(feed, feed.last_position)));
+    'end', json_build_object('position', feed.last_position, 'mark', fn.tag_at(feed, feed.last_position)));
 end $$;
 
--- Whether a result waits for its position, or one of these points is not the end of its tenant's feed.
-create function fn.has_result_news(p_tenants text[], p_positions bigint[], p_marks bigint[]) returns boolean
+-- Whether a result waits for its position, or one of these cursors is not the end of its tenant's feed.
+create function fn.has_result_news(p_tenants text[], p_positions bigint[], p_tags bigint[]) returns boolean
 language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
 begin
   return (select n.id from sluice.new_results n order by n.id limit 1) is not null or exists (
-    select from unnest(p_tenants, p_positions, p_marks) p (tenant, position, mark)
+    select from unnest(p_tenants, p_positions, p_tags) p (tenant, position, tag)
      cross join lateral (select coalesce((select f from sluice.result_feeds f where f.tenant = p.tenant collate "C"),
                                          fn.empty_feed(p.tenant)) as feed offset 0) x
-     where (x.feed).last_position <> p.position or fn.mark_at(x.feed, p.position) is distinct from p.mark);
+     where (x.feed).last_position <> p.position or fn.tag_at(x.feed, p.position) is distinct from p.tag);
 end $$;
 
 create function fn.empty_feed(p_tenant text) returns sluice.result_feeds language sql immutable as $$
@@ -108,7 +109,7 @@ create function fn.empty_feed(p_tenant text) returns sluice.result_feeds languag
 $$;
 
 -- null: the feed has no such position.
-create function fn.mark_at(p_feed sluice.result_feeds, p_position bigint) returns bigint language plpgsql stable as $$
+create function fn.tag_at(p_feed sluice.result_feeds, p_position bigint) returns bigint language plpgsql stable as $$
 begin
   if p_position = p_feed.deleted_position then return p_feed.deleted_mark; end if;
   return (select r.mark from sluice.results r where r.tenant = p_feed.tenant and r.position = p_position);

@@ -1,11 +1,12 @@
--- The only functions that make a job ready, park it or end it. Only fn.lease makes it running. A rule that holds for every job
--- that enters a state belongs here, and test/unit/architecture.test.ts checks that no statement goes around these functions.
+-- The only functions that make a job ready, park it or end it; each state has its own table. Only fn.lease makes a job
+-- running. A rule for every job that enters a state belongs here; test/unit/architecture.test.ts allows no way around.
 --
--- The caller has created the jobs, or has deleted their last state, in the same transaction. It also wakes their lanes, because
--- it must lock all its lanes in one order. A null counter of a waiting job means 0. The functions are strict, so the null
--- that array_agg returns for no rows costs no call.
+-- The caller has created the jobs, or deleted their last state, in the same transaction. It also calls fn.wake_lanes,
+-- so that claims notice the jobs, because it must lock all its lanes in one order. A null counter means 0.
+-- The functions are strict, so the null that array_agg returns for no rows costs no call.
 
--- Returns the lanes that have gained a job; null: none.
+-- Returns the lanes (waiting lines) that have gained a job; null: none. `question_rank` lets a job go before older ones
+-- if its next request only asks the API about an earlier call (`asks_first`, questions.sql).
 create function fn.make_ready(p_jobs fn.waiting_job[]) returns bigint[] language plpgsql strict as $$
 declare
   lanes bigint[];
@@ -24,8 +25,8 @@ begin
   return lanes;
 end $$;
 
--- A job is `scheduled` until its `eligible_at`. Without that time, it is `held` until a person decides. A blocked job is
--- `ready` (sql/order/heads.sql).
+-- Stores jobs that no claim may take yet. A job is `scheduled` until its `eligible_at`, or without that time `held`
+-- until a person decides. A job that is blocked behind another with its ordering key shows as `ready`.
 create function fn.park(p_jobs fn.waiting_job[]) returns void language plpgsql strict as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -73,7 +74,8 @@ begin
   perform fn.leave_order(array(select j.job_id from unnest(p_jobs) j));
 end $$;
 
--- These jobs no longer block their keys. The caller has locked the rows of their states, and has written their attempts.
+-- These jobs no longer block their ordering keys. The row in `order_checks` will release the next job of each key
+-- (sql/order/checks.sql). The caller has locked the rows of their states, and has written their attempts.
 create function fn.leave_order(p_jobs uuid[]) returns void language plpgsql strict
 set sluice.plan = 'indexes generic' as $$
 declare

@@ -1,5 +1,7 @@
--- The step of a lease says what the lease is for: `Step` in src/engine/model/jobs/job.ts. The claim decides it and
--- stores it, because the definition may change before the lease ends.
+-- The *step* says what a worker must send for a leased job (`Step` in src/engine/model/jobs/job.ts): its own `call`, a
+-- `pack` (one bulk call for many jobs), a `lookup` (did a lost call take effect?), a `poll` (is accepted work done?), a
+-- `probe` (is the API up again?) or a `live` call of the gateway. The claim decides the step and stores it, because the
+-- definition may change before the lease ends.
 
 -- PostgreSQL inlines this function, so the first call of a job reads nothing. A replacement that looks for the record
 -- of the replaced job has made no call, but has `p_first_sent`.
@@ -15,8 +17,8 @@ create function fn.step_of(
     case when p_pack is null then 'call' else 'pack' end)
 $$;
 
--- The question that takes the place of a job's next call: `poll`, `lookup` or null. `reconcile` also searches if a
--- repeat would be safe.
+-- What a job must ask instead of making its call: `poll`, `lookup` or null. `asks_first` says that a lookup is due. An
+-- upstream with `reconcile` gets a lookup after each unknown outcome, even if a repeat would be safe.
 create function fn.question_of(p_job uuid, p_is_packed boolean, p_outcome_unknown boolean) returns text
 language plpgsql stable as $$
 begin
@@ -32,7 +34,7 @@ begin
 end $$;
 
 -- Releases up to 1.2.0 store no step. Their lease counts as a lookup only if that is sure, because a call that counts
--- as a lookup leaves no attempt. 1.1.0 leaves `asks_first` set when its search ends the doubt.
+-- as a lookup leaves no attempt. 1.1.0 leaves `asks_first` set after a lookup has decided the outcome.
 create function fn.step_of_lease(r sluice.running_jobs) returns text language plpgsql stable as $$
 declare
   v_step text := coalesce(

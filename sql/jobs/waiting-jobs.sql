@@ -1,6 +1,6 @@
--- Jobs that wait are in one of two tables: ready_jobs, or parked_jobs (scheduled, held and blocked jobs). These functions take them
--- out of there, and pass them on to states.sql. In between, a job is a value of the type fn.waiting_job. Jobs that
--- have ended are left alone.
+-- Changes the state of waiting jobs without a call, as for a cancel or an expiry. A `take_` function deletes their rows
+-- from `ready_jobs` or `parked_jobs` (scheduled, held for a person, or blocked by an ordering key), and returns them as
+-- values. The caller must pass these to fn.park, fn.end_jobs or fn.make_ready (states.sql) in the same transaction.
 
 -- Parked jobs first, in a statement of their own: a job that falls due meanwhile is waited for, and then found ready.
 create function fn.take_waiting(p_jobs uuid[]) returns fn.waiting_job[] language plpgsql as $$
@@ -43,7 +43,7 @@ begin
   return coalesce(taken, '{}');
 end $$;
 
--- Ends the lease of a running job without its worker, whose outcome then moves nothing.
+-- Takes a running job from its worker, whose outcome then no longer changes the job's state.
 create function fn.take_running(p_job uuid) returns fn.waiting_job language plpgsql as $$
 declare
   r sluice.running_jobs;
@@ -70,7 +70,7 @@ begin
   return found;
 end $$;
 
--- Parks jobs alike: `scheduled` until p_due, `held` until a person decides, or `ready` but blocked. A held job does not expire.
+-- Parks all jobs as `scheduled` until p_due, as `held`, or as `ready` but blocked. A held job does not expire.
 create function fn.park(p_jobs fn.waiting_job[], p_state text, p_reason text, p_due timestamptz) returns void language plpgsql as $$
 declare
   parked fn.waiting_job[];
@@ -86,7 +86,7 @@ begin
   perform fn.park(parked);
 end $$;
 
--- Ends jobs alike, without a call. Returns their ids. Tickets just vanish (tickets.sql).
+-- Ends all jobs in one state, and returns their ids. The stand-ins of live calls just vanish (sql/basics/tickets.sql).
 create function fn.end_jobs(p_jobs fn.waiting_job[], p_state text, p_reason text, p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   ids uuid[] := array(select j.job_id from unnest(p_jobs) j where j.rank <> fn.ticket_rank());
@@ -99,7 +99,7 @@ begin
   return ids;
 end $$;
 
--- Wakes the lanes of jobs that no claim will take now, because their next jobs may be able to start.
+-- Lets claims read the lanes (waiting lines) of these removed jobs again, because the next jobs may be able to start.
 create function fn.wake_lanes_of(p_jobs fn.waiting_job[]) returns void language plpgsql as $$
 begin
   perform fn.wake_lanes(array(select distinct j.lane_id from unnest(p_jobs) j));
@@ -131,7 +131,7 @@ begin
   end loop;
 end $$;
 
--- When a job is due that rests only for this time. A Retry-After still holds.
+-- The due time of a job if its wait for the retry budget (repeats.sql) is cut to p_rest. A Retry-After still applies.
 create function fn.due_without_budget(p sluice.parked_jobs, p_rest interval) returns timestamptz language sql stable as $$
   select least(p.due_at, p.parked_at + greatest(p_rest, (
     select a.retry_after_ms * interval '1 millisecond'

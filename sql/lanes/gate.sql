@@ -1,5 +1,6 @@
--- A *gate* says whether a lane may start a call now, and if not, why and until when. Each reason to wait returns one
--- (sql/claim/5-gates), and a closed lane or group stores it (wake.sql). This file makes gates and combines them.
+-- A *gate* is a verdict on a lane (the jobs of one tenant, queue, upstream and account): how many calls may start now,
+-- or else why none may, and until when. A claim gets a gate from each rule, such as a cooldown or a pace, and combines
+-- them (sql/claim/5-gates). sql/basics/types.sql explains the fields. wake.sql stores a closed gate with its lane.
 
 create function fn.open_gate() returns fn.gate language sql immutable as $$
   select fn.new_gate(
@@ -13,6 +14,7 @@ create function fn.closed_gate(p_until timestamptz, p_by text, p_name text) retu
     probe_needs_other_job => false, probe_any_position => false, busy => false)
 $$;
 
+-- No call may start, because another transaction has locked what decides.
 create function fn.busy_gate() returns fn.gate language sql immutable as $$
   select fn.new_gate(
     calls => 0, tracks_in_flight => false, probe_needs_other_job => false, probe_any_position => false, busy => true)
@@ -33,7 +35,7 @@ begin
   a.tracks_in_flight := a.tracks_in_flight or b.tracks_in_flight;
   a.is_probe := a.is_probe or b.is_probe;
   a.risks_one_job := a.risks_one_job or b.risks_one_job;
-  -- A stop has checked that its lane has another job. That need not hold for the job that a cooldown excludes.
+  -- If gate b needs another job for its test call, it has checked only that its own exclusions leave one.
   if b.probe_needs_other_job or a.probe_excludes is null then a.probe_excludes := b.probe_excludes; end if;
   a.probe_needs_other_job := a.probe_needs_other_job or b.probe_needs_other_job;
   a.probe_any_position := a.probe_any_position or b.probe_any_position;
@@ -48,22 +50,23 @@ begin
   return a;
 end $$;
 
--- When to check again what usually causes a wake-up before then, such as the end of a running call.
+-- A fallback time for a wait that usually ends with a wake-up, such as the wait for a running call.
 create function fn.recheck_at(p_now timestamptz) returns timestamptz language sql stable as $$
   select p_now + interval '100 milliseconds'
 $$;
 
--- The latest end of a closure while another transaction wakes the same lane or group, because that wake-up may be lost.
+-- How long a claim may close a lane or its group while another transaction wakes it, since that wake-up may be lost.
 -- Under a limit on calls in flight, this is usually a settle that frees room with its commit.
 create function fn.recheck_after_waker(p_gate fn.gate, p_now timestamptz) returns timestamptz language sql stable as $$
   select case when p_gate.closed_by = 'in_flight' then p_now + interval '4 milliseconds' else fn.recheck_at(p_now) end
 $$;
 
--- The reasons for which a lane or a group waits for room in a window.
+-- The values of `closed_by` that mean a full rate limit. `saved`: its room is reserved for another job.
 create function fn.waits_for_room() returns text[] language sql immutable as $$
   select array['window', 'saved', 'in_flight']
 $$;
 
+-- Whether a closed lane is only *spaced*: delayed by its FIFO order or its pace.
 create function fn.is_spacing(p_closed_by text) returns boolean language sql immutable as $$
   select p_closed_by in ('fifo', 'pace')
 $$;

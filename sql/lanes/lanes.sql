@@ -1,8 +1,9 @@
--- The lanes of a flow take turns by their `virtual_time`, which grows by the cost of their jobs. A lane that was empty
--- joins at the back, so that new lanes cannot keep an old one waiting. A lane that a gate had closed keeps its time,
--- but is never before the front, unless only its order or its pace held it back (spaced-lanes.sql).
+-- Creates lanes for the intake, and reads them in their fair order for the claim. A *lane* is the jobs of one tenant,
+-- queue, upstream and account. A *group* is the lanes of one queue at one upstream. Claims serve only *open* lanes,
+-- whose `closed_by` is null (wake.sql). Among a tenant's lanes in a group, the lowest `virtual_time` is the front and
+-- goes next. That time grows by the cost of each claimed job. A new lane joins at the back.
 --
--- Several indexes of the lanes begin with the group. So a function that reads its first lanes forbids sorts.
+-- Several indexes of `lanes` begin with the group. So a function that reads a group's first lanes forbids sorts.
 -- Otherwise a plan from a time of few lanes could take the smallest index, and read all lanes of the group.
 
 -- The front lane of the first tenant of a group. null: no lane is open.
@@ -13,7 +14,16 @@ begin
            order by l.tenant, l.virtual_time limit 1);
 end $$;
 
--- The lowest time of the open lanes of a flow. null: none is open.
+-- The first open lane of each of these tenants.
+create function fn.front_lanes(p_group int, p_tenants text[]) returns sluice.lanes[] language plpgsql stable
+set sluice.plan = 'no_sorts' as $$
+begin
+  return array(select x.lane from unnest(p_tenants) t (tenant) cross join lateral (
+    select l as lane from sluice.lanes l where l.group_id = p_group and l.tenant = t.tenant and l.closed_by is null
+     order by l.virtual_time, l.id limit 1) x);
+end $$;
+
+-- null: the tenant has no open lane in this group.
 create function fn.front_time(p_group int, p_tenant text) returns float8 language plpgsql stable
 set sluice.plan = 'no_sorts' as $$
 begin
@@ -22,7 +32,7 @@ begin
            order by l.virtual_time limit 1);
 end $$;
 
--- The highest time of the lanes of a flow that have jobs.
+-- Includes closed lanes, unless they are empty.
 create function fn.back_time(p_group int, p_tenant text) returns float8 language plpgsql stable
 set sluice.plan = 'no_sorts' as $$
 begin
@@ -57,6 +67,11 @@ begin
   end loop;
   return tenants;
 end $$;
+
+-- Bounds the work of a claim: it reads and compares at most this many groups, and this many tenants in each.
+create function fn.max_groups() returns int language sql immutable as $$
+  select 32
+$$;
 
 -- The ids of these lanes of a tenant, in this order. Creates missing lanes. Locks the others, so that no claim
 -- closes them as empty.
@@ -105,7 +120,7 @@ begin
   return ids;
 end $$;
 
--- A join with its groups could otherwise read all their lanes, if the statistics are old.
+-- Reads lanes by key. With old statistics, a plain join with their groups could read all lanes of those groups.
 create function fn.lanes_by_id(p_lanes bigint[]) returns setof sluice.lanes language sql stable as $$
   select * from sluice.lanes l where l.id = any (p_lanes) offset 0
 $$;
@@ -126,18 +141,3 @@ begin
       or exists (select from sluice.parked_jobs j where j.lane_id = any (p_lanes))
       or exists (select from sluice.running_jobs j where j.lane_id = any (p_lanes));
 end $$;
-
--- The first open lane of each of these tenants.
-create function fn.front_lanes(p_group int, p_tenants text[]) returns sluice.lanes[] language plpgsql stable
-set sluice.plan = 'no_sorts' as $$
-begin
-  return array(select x.lane from unnest(p_tenants) t (tenant) cross join lateral (
-    select l as lane from sluice.lanes l where l.group_id = p_group and l.tenant = t.tenant and l.closed_by is null
-     order by l.virtual_time, l.id limit 1) x);
-end $$;
-
--- The most groups that a claim reads as due, and that meet in one contest. Also the most tenants of a group in a
--- contest.
-create function fn.max_groups() returns int language sql immutable as $$
-  select 32
-$$;

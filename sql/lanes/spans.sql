@@ -1,14 +1,13 @@
--- Where the ready jobs of a lane are in their index.
+-- Reads the ready jobs of a lane (one waiting line, ordered by `rank` and `seq`) without scanning dead index entries.
 --
--- While another session keeps a snapshot open, as a backup does, the entries of jobs that have left stay in the index,
--- and each search reads them. Such a lane gets a *mark*: the spans of positions in which one claim saw jobs, and the
--- transactions that this claim could not see. Each job lies in these spans, or one of those transactions has written
--- it. So a mark hides no job, wherever a job returns to and however late its transaction commits.
---
+-- While another session keeps a snapshot open, as a backup does, vacuum cannot remove the entries of claimed jobs. A
+-- claim that meets many stores a *mark* on the lane: the *spans* (ranges of positions) in which it saw jobs, and the
+-- transactions that it could not see. If jobs 1 to 9,000 of 10,000 are gone, the span is 9,001 to 10,000. Readers widen
+-- the spans to the jobs that those transactions wrote, so a mark hides no job that returns or commits late.
 -- The functions that read are stable, so that the spans and the jobs come from one snapshot.
 
--- Only a claim renews a mark, so a closed lane can have any number of jobs that its mark has not seen. From so many on,
--- other readers ignore the mark.
+-- Only a claim renews a mark, so a lane that must wait can gain any number of jobs that its mark has not seen. From
+-- this number on, other readers ignore the mark.
 create function fn.max_unseen() returns int language sql immutable as $$
   select 2000
 $$;
@@ -49,8 +48,8 @@ create function fn.span_from(p_rank int default -2147483648) returns fn.span lan
   select row(row(p_rank, 0), row(2147483647, 0))::fn.span
 $$;
 
--- In their order. No two have a rank in common. The numbers of transactions mean nothing to another server, so a mark
--- holds only until a restart.
+-- The spans to read, in order; no two share a rank. Without a valid mark, one span covers the lane. Transaction numbers
+-- mean nothing to another server, so a mark is valid only until a restart.
 create function fn.spans_by_mark(p_lane bigint, p_mark jsonb, p_max_unseen int default null) returns fn.span[]
 language sql stable as $$
   select case when (p_mark ->> 'server_start')::timestamptz = pg_postmaster_start_time()
@@ -58,7 +57,7 @@ language sql stable as $$
               else array[fn.span_from()] end
 $$;
 
--- The spans of a mark, widened to hold the jobs that were written since.
+-- The spans of a mark, widened to contain the jobs that were written since.
 create function fn.with_unseen_jobs(p_lane bigint, p_mark jsonb, p_max_unseen int) returns fn.span[]
 language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps no_sorts' as $$
 declare
@@ -94,13 +93,13 @@ create function fn.entries_read() returns bigint language sql volatile as $$
        + pg_stat_get_xact_tuples_returned('sluice.ready_jobs_written'::regclass)
 $$;
 
--- A search that finds so many jobs is long if it reads more entries. Each new mark leaves a dead row of the lane.
+-- A search that finds p_jobs jobs is *long* above this many entries. It is high, as each new mark leaves a dead row.
 create function fn.max_entries(p_jobs int) returns int language sql immutable as $$
   select 200 + 4 * p_jobs
 $$;
 
--- Follows a long search, which asked for p_max jobs. A search flags the dead entries that no snapshot needs. So if a
--- second search is short, the lane needs no mark.
+-- The claim calls this after a long search for p_max jobs. That search has flagged the dead entries that no snapshot
+-- needs. So if a second search is short, the lane needs no mark.
 create function fn.renew_mark(l sluice.lanes, p_max int) returns void language plpgsql as $$
 declare
   v_before bigint := fn.entries_read();
@@ -113,7 +112,7 @@ begin
   end if;
 end $$;
 
--- It has one span for each rank, so that an urgent job does not lead a search through the dead entries of other ranks.
+-- Builds a mark with one span for each rank, so that no search crosses the dead entries between two ranks.
 create function fn.current_mark(l sluice.lanes) returns fn.mark language plpgsql stable as $$
 declare
   -- Each search reads all spans, and a lane can have thousands of ranks.

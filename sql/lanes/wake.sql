@@ -1,11 +1,11 @@
--- Closing and waking lanes and groups. `closed_by` and `opens_at` are only hints that keep claims from reading what
--- cannot start. The gates decide, so it is always safe to wake. Three events need a wake-up, and each has one function:
---   the jobs of a lane change (fn.wake_lanes), a call frees room (fn.wake_rivals), the rules change (fn.wake_all).
+-- Keeps claims from reading jobs that cannot start. A claim *closes* a lane (the jobs of one tenant, queue, upstream
+-- and account) or a group (all lanes of a queue at an upstream): it stores the reason in `closed_by`, and the end in
+-- `opens_at`. To *wake* is to open it early. That is always safe, because each claim checks the limits again.
+-- Wake when a lane's jobs change (fn.wake_lanes), a call frees room (fn.wake_rivals) or the rules change (fn.wake_all).
 --
--- A claim must not close what another transaction wakes at the same moment. So a waker holds its lanes FOR KEY SHARE
--- and shares the lock of their groups. A claim closes for longer than a moment only with the opposite locks, taken
--- before it decides.
--- stalls.sql looks for wake-ups that were lost all the same.
+-- A claim must not close what another transaction is waking. So a waker locks its lanes FOR KEY SHARE and shares the
+-- lock of their groups. A claim closes for longer than a moment only if it got the conflicting locks before it decided.
+-- sql/duties/stalls.sql finds wake-ups that were lost all the same.
 
 create function fn.wake_lanes(p_lanes bigint[]) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
@@ -25,8 +25,7 @@ begin
   perform fn.wake_groups(groups);
 end $$;
 
--- Calls of these lanes have freed room or lowered the calls in flight. Wakes the lanes and the groups that may have
--- waited for it.
+-- Calls of these lanes have freed room in a limit. Wakes the lanes and groups that may have waited for that room.
 create function fn.wake_rivals(p_lanes bigint[]) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
@@ -81,7 +80,9 @@ begin
         for no key update skip locked));
 end $$;
 
--- Opens closed lanes, and gives them their virtual times (lanes.sql).
+-- Opens closed lanes, and sets their position in the fair order (lanes.sql). A lane that was empty joins at the back,
+-- so it cannot keep older lanes waiting. Other lanes keep their virtual time, but do not pass the front unless only
+-- their FIFO order or pace has delayed them.
 create function fn.reopen_lanes(p_lanes bigint[]) returns void language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -120,9 +121,18 @@ begin
            order by l.opens_at limit 1);
 end $$;
 
--- ---------------------------------------------------------------------------------------------- closing
+-- Takes the locks that fn.wake_lanes needs for a lane, without waiting. false: another transaction has them. An intake
+-- of 10,000 lanes can have them for a second, and the jobs of other tenants must not wait for that.
+create function fn.try_lock_to_open(p_lane bigint) returns boolean language plpgsql as $$
+declare
+  reason text;
+begin
+  select l.closed_by into reason from sluice.lanes l where l.id = p_lane for key share skip locked;
+  if reason is not null then perform 1 from sluice.lanes l where l.id = p_lane for no key update skip locked; end if;
+  return found;
+end $$;
 
--- The lanes among these that no transaction is waking. None can begin to until the commit.
+-- Locks and returns the lanes among these that no other transaction is waking.
 create function fn.lock_to_close(p_lanes bigint[]) returns bigint[] language plpgsql as $$
 begin
   return array(select l.id from sluice.lanes l where l.id = any (p_lanes) for update skip locked);
@@ -151,7 +161,7 @@ begin
   return closed;
 end $$;
 
--- Only a change of definitions begins or ends a pause, and it may have been committed since the claim read the group.
+-- Never begins or ends a pause: a change of definitions does that, and may have committed since the claim's read.
 create function fn.close_group(p_group int, p_gate fn.gate) returns void language plpgsql as $$
 begin
   update sluice.lane_groups x
@@ -163,7 +173,7 @@ begin
                     for no key update skip locked);
 end $$;
 
--- Puts a group without an open lane to rest until its next lane opens. Returns whether it did.
+-- Closes a group without an open lane, with the reason `rest`, until its next lane opens. Returns whether it did.
 create function fn.rest_group(p_group int) returns boolean language plpgsql as $$
 begin
   if not fn.try_lock_group(p_group) then return false; end if;
@@ -171,15 +181,4 @@ begin
   if fn.first_open_lane(p_group) is not null then return false; end if;
   perform fn.close_group(p_group, fn.closed_gate(coalesce(fn.next_lane_opens(p_group), 'infinity'), 'rest', null));
   return true;
-end $$;
-
--- Takes the locks that fn.wake_lanes needs for a lane, without waiting. false: another transaction has them. An intake
--- of 10,000 lanes can have them for a second, and the jobs of other tenants must not wait for that.
-create function fn.try_lock_to_open(p_lane bigint) returns boolean language plpgsql as $$
-declare
-  reason text;
-begin
-  select l.closed_by into reason from sluice.lanes l where l.id = p_lane for key share skip locked;
-  if reason is not null then perform 1 from sluice.lanes l where l.id = p_lane for no key update skip locked; end if;
-  return found;
 end $$;

@@ -1,28 +1,11 @@
--- A check asks to advance an ordering key, at once or at a time (heads.sql). A transaction leaves one if a job ends or
--- returns, or if the next job must wait. A settle does its own checks if their keys are free, and claims do the others.
---
--- While another session keeps a snapshot open, vacuum cannot remove the checks that were done, and each search reads
--- all of them. So after a long search, a worker reads only recent checks for two seconds. The checks of a slow
--- transaction wait for its next full search.
+-- Jobs with the same ordering key run one at a time (heads.sql). A *check* is a row in `order_checks` that says "see at
+-- `due_at` whether this key's next job can start". A transaction that ends or returns a job leaves one, so it need not
+-- wait for the key's lock. fn.settle runs its own checks if their keys are not locked, and claims run the others.
 
 create function fn.ask_for_checks(p_orders uuid[]) returns void language plpgsql strict as $$
 begin
   insert into sluice.order_checks (order_id, due_at) select distinct unnest(p_orders), now.at
     from (select fn.at_us(fn.clock_us()) offset 0) now (at);
-end $$;
-
--- About how many entries of the index this transaction has read. Entries that are known to be dead count only by their
--- blocks.
-create function fn.checks_read() returns bigint language sql volatile as $$
-  select pg_stat_get_xact_tuples_returned('sluice.order_checks_due'::regclass)
-       + 100 * pg_stat_get_xact_blocks_fetched('sluice.order_checks_due'::regclass)
-$$;
-
--- p_from null: of all checks.
-create function fn.next_check_at(p_from timestamptz) returns timestamptz language plpgsql stable as $$
-begin
-  return (select c.due_at from sluice.order_checks c
-           where c.due_at >= coalesce(p_from, '-infinity') order by c.due_at limit 1);
 end $$;
 
 -- The last step of a settle that began at p_since. Returns whether a claim must follow.
@@ -35,7 +18,7 @@ begin
   return fn.next_check_at(p_since) is not null;
 end $$;
 
--- Skips locked keys. `has_more`: there is more to do at once.
+-- Runs the checks that are due in this period, and skips locked keys. `has_more`: there is more to do at once.
 create function fn.advance_checked_orders(
   p_from timestamptz, p_until timestamptz, out has_released boolean, out has_more boolean
 ) language plpgsql set sluice.plan = 'no_bitmaps' as $$
@@ -52,3 +35,18 @@ begin
   has_released := v_lanes is not null;
   has_more := has_released and cardinality(v_orders) = k_max;
 end $$;
+
+-- When the first check from p_from on is due. p_from null: the first of all.
+create function fn.next_check_at(p_from timestamptz) returns timestamptz language plpgsql stable as $$
+begin
+  return (select c.due_at from sluice.order_checks c
+           where c.due_at >= coalesce(p_from, '-infinity') order by c.due_at limit 1);
+end $$;
+
+-- About how many entries of the index this transaction has read; entries flagged as dead count only by their blocks.
+-- While another session keeps a snapshot open, deleted checks stay in the index. If this number is high, a worker reads
+-- only recent checks for two seconds (sql/claim/1-due/due.sql), and the checks of a slow transaction wait that long.
+create function fn.checks_read() returns bigint language sql volatile as $$
+  select pg_stat_get_xact_tuples_returned('sluice.order_checks_due'::regclass)
+       + 100 * pg_stat_get_xact_blocks_fetched('sluice.order_checks_due'::regclass)
+$$;

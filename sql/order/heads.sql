@@ -1,86 +1,12 @@
--- Jobs with the same ordering key run one at a time. Only the *head* of a key can be claimed. The other open jobs are *blocked*:
--- they are parked in the state `ready`, without a time, so no claim reads them. A job is *open* until it ends or is dismissed.
+-- Runs the jobs with the same ordering key (an "order" in names) one at a time. A job is *open* until it ends or is
+-- dismissed. Only one open job of a key, its *head*, can be claimed. The others are *blocked*: they wait in
+-- `parked_jobs` with the state `ready` and no due time, until fn.advance_orders *releases* them.
 --
--- The row of a key guards its head and the positions of its jobs. Intakes and decisions lock it before any job. A settle must not
--- wait for them, so a job that ends leaves a check (checks.sql), which releases the job behind it when the key is free.
+-- The row of a key guards its head and the positions of its jobs. Intakes and manual actions lock it before any job. A
+-- worker must not wait for them, so a job that ends only leaves a *check*: a request to advance its key (checks.sql).
 
--- Creates the missing ones of these keys, and locks all in one pass.
-create function fn.lock_orders(p_orders uuid[]) returns void language plpgsql as $$
-begin
-  if p_orders = '{}' then return; end if;
-  perform fn.share_definitions();
-  insert into sluice.ordering_keys (id) select distinct u.id from unnest(p_orders) u (id) order by u.id
-      on conflict (id) do update set head = null where false;
-end $$;
-
-create function fn.orders_of(p_jobs uuid[]) returns uuid[] language plpgsql stable set sluice.plan = 'indexes' as $$
-begin
-  return array(select distinct o.order_id from sluice.ordered_jobs o where o.job_id = any (p_jobs));
-end $$;
-
--- In SQL, so that PostgreSQL can plan it as a part of the calling query.
-create function fn.ordered_job(p_job uuid) returns setof sluice.ordered_jobs language sql stable as $$
-  select * from sluice.ordered_jobs o where o.job_id = p_job offset 0
-$$;
-
--- The job that is the head, or should become it. null: the key has no open job.
--- A head stays the head, also if an earlier job becomes held during its call, or if a receipt ends it during its call.
-create function fn.next_head(k sluice.ordering_keys) returns uuid language plpgsql stable as $$
-begin
-  return coalesce(
-    (select o.job_id from fn.ordered_job(k.head) o where o.is_open or o.called_by is not null and fn.is_calling(o)),
-    (select o.job_id from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1));
-end $$;
-
--- Whether the call can still be running during which a receipt has ended this job.
-create function fn.is_calling(o sluice.ordered_jobs) returns boolean language plpgsql stable as $$
-declare
-  v_now timestamptz := fn.at_us(fn.clock_us());
-begin
-  return o.call_ends_by > v_now
-     and exists (select from sluice.workers w where w.id = o.called_by and w.lease_expires_at > v_now);
-end $$;
-
--- Keeps the key of a running job blocked after the job has ended, until its worker reports the call or is gone.
-create function fn.block_during_call(r sluice.running_jobs) returns void language plpgsql as $$
-declare
-  -- A claimed call can wait for its slot, and its outcome for a settle.
-  k_margin constant interval := interval '1 minute';
-begin
-  update sluice.ordered_jobs o
-     set called_by = r.worker_id,
-         call_ends_by = coalesce(r.booked_for, r.admitted_at) + k_margin + interval '1 millisecond' * (
-           select coalesce(j.timeout_ms, (select (u.definition ->> 'timeout_ms')::int
-                                            from sluice.upstreams u where u.name = j.upstream))
-             from sluice.jobs j where j.id = r.job_id)
-   where o.job_id = r.job_id;
-end $$;
-
--- The worker's calls of these jobs have ended, although it no longer has the jobs.
-create function fn.unblock_after_calls(p_worker uuid, p_jobs uuid[]) returns void language plpgsql as $$
-declare
-  v_orders uuid[];
-begin
-  with freed as (
-    update sluice.ordered_jobs o set called_by = null, call_ends_by = null
-     where o.job_id = any (p_jobs) and o.called_by = p_worker returning o.order_id)
-  select array_agg(f.order_id) into v_orders from freed f;
-  perform fn.ask_for_checks(v_orders);
-end $$;
-
--- The held jobs that block the ordering keys of these jobs.
-create function fn.held_ahead(p_jobs uuid[]) returns setof sluice.parked_jobs language plpgsql stable as $$
-begin
-  return query
-    select p.* from (select fn.next_head(k) as job_id from sluice.ordering_keys k
-                      where k.id = any (array(select o.order_id from sluice.ordered_jobs o where o.job_id = any (p_jobs) and o.is_open))
-                     offset 0) head
-     cross join lateral (select * from sluice.parked_jobs x where x.job_id = head.job_id offset 0) p
-     where p.state = 'held' and p.dismissed_at is null and p.job_id <> all (p_jobs);
-end $$;
-
--- Supersedes outdated heads, releases the blocked jobs that become heads, and returns the lanes to wake; null: it has
--- released no job. The caller has locked the keys. It waits for no lock. A key that must wait gets a new check.
+-- Releases the next job of each key, after cancelling heads that a newer value supersedes. Returns the lanes to wake;
+-- null: no job was released. The caller has locked the keys. It waits for no lock, and leaves a new check instead.
 create function fn.advance_orders(p_orders uuid[]) returns bigint[] language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -133,8 +59,7 @@ begin
   return lanes || fn.advance_orders(fn.orders_of(outdated));
 end $$;
 
--- What to do with a key: supersede its first job, or release it, and when to look again. It locks the rows that this
--- step needs.
+-- Decides for one key which job to release or supersede, and when to check again. Locks the rows that this needs.
 create function fn.next_step(
   k sluice.ordering_keys, p_retrying sluice.bulk_retries[], p_now timestamptz,
   out releases uuid, out supersedes uuid, out check_at timestamptz
@@ -153,12 +78,12 @@ begin
     return;
   end if;
   v_successor := fn.successor_of(head);
-  -- A running head asks for a check if it returns.
+  -- A running head is not superseded. If its call does not end it, the settle leaves a new check.
   if v_successor is not null and not exists (select from sluice.running_jobs r where r.job_id = v_job) then
     check_at := p_now;
     if not fn.try_lock_to_supersede(v_job, v_successor) then return; end if;
     check_at := nullif(greatest(fn.doubt_ends_at(v_job), p_now), p_now);
-    -- The settle of each poll asks for a check too.
+    -- Nor is a head that polls for accepted work. Each poll leaves a check too.
     if check_at is null and not fn.is_following(v_job) then
       supersedes := v_job;
       return;
@@ -173,4 +98,79 @@ begin
   else
     check_at := p_now;
   end if;
+end $$;
+
+-- The job that is the head, or should become it. null: the key has no open job.
+-- A head stays the head, also if an earlier job becomes held during its call, or if a receipt ends it during its call.
+create function fn.next_head(k sluice.ordering_keys) returns uuid language plpgsql stable as $$
+begin
+  return coalesce(
+    (select o.job_id from fn.ordered_job(k.head) o where o.is_open or o.called_by is not null and fn.is_calling(o)),
+    (select o.job_id from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1));
+end $$;
+
+-- Creates the missing keys, and locks all in one pass: `do update … where false` locks a row without writing it.
+create function fn.lock_orders(p_orders uuid[]) returns void language plpgsql as $$
+begin
+  if p_orders = '{}' then return; end if;
+  perform fn.share_definitions();
+  insert into sluice.ordering_keys (id) select distinct u.id from unnest(p_orders) u (id) order by u.id
+      on conflict (id) do update set head = null where false;
+end $$;
+
+create function fn.orders_of(p_jobs uuid[]) returns uuid[] language plpgsql stable set sluice.plan = 'indexes' as $$
+begin
+  return array(select distinct o.order_id from sluice.ordered_jobs o where o.job_id = any (p_jobs));
+end $$;
+
+-- In SQL, so that PostgreSQL can plan it as a part of the calling query.
+create function fn.ordered_job(p_job uuid) returns setof sluice.ordered_jobs language sql stable as $$
+  select * from sluice.ordered_jobs o where o.job_id = p_job offset 0
+$$;
+
+-- A receipt (a reported result) can end a job during its call. Returns whether that call may still be running.
+create function fn.is_calling(o sluice.ordered_jobs) returns boolean language plpgsql stable as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+begin
+  return o.call_ends_by > v_now
+     and exists (select from sluice.workers w where w.id = o.called_by and w.lease_expires_at > v_now);
+end $$;
+
+-- Keeps the key of a running job blocked after the job has ended, until its worker reports the call or is gone.
+create function fn.block_during_call(r sluice.running_jobs) returns void language plpgsql as $$
+declare
+  -- A claimed call can wait for its slot, and its outcome for a settle.
+  k_margin constant interval := interval '1 minute';
+begin
+  update sluice.ordered_jobs o
+     set called_by = r.worker_id,
+         call_ends_by = coalesce(r.booked_for, r.admitted_at) + k_margin + interval '1 millisecond' * (
+           select coalesce(j.timeout_ms, (select (u.definition ->> 'timeout_ms')::int
+                                            from sluice.upstreams u where u.name = j.upstream))
+             from sluice.jobs j where j.id = r.job_id)
+   where o.job_id = r.job_id;
+end $$;
+
+-- Ends that block: the worker has reported the calls of these jobs.
+create function fn.unblock_after_calls(p_worker uuid, p_jobs uuid[]) returns void language plpgsql as $$
+declare
+  v_orders uuid[];
+begin
+  with freed as (
+    update sluice.ordered_jobs o set called_by = null, call_ends_by = null
+     where o.job_id = any (p_jobs) and o.called_by = p_worker returning o.order_id)
+  select array_agg(f.order_id) into v_orders from freed f;
+  perform fn.ask_for_checks(v_orders);
+end $$;
+
+-- The held jobs that block the ordering keys of these jobs.
+create function fn.held_ahead(p_jobs uuid[]) returns setof sluice.parked_jobs language plpgsql stable as $$
+begin
+  return query
+    select p.* from (select fn.next_head(k) as job_id from sluice.ordering_keys k
+                      where k.id = any (array(select o.order_id from sluice.ordered_jobs o where o.job_id = any (p_jobs) and o.is_open))
+                     offset 0) head
+     cross join lateral (select * from sluice.parked_jobs x where x.job_id = head.job_id offset 0) p
+     where p.state = 'held' and p.dismissed_at is null and p.job_id <> all (p_jobs);
 end $$;

@@ -1,31 +1,9 @@
--- An old call must never follow a newer one. So a job is *overtaken*, and is not sent again, if a later job of its key
--- is claimed or may have had an effect (sql/jobs/effects.sql).
+-- Keeps a retry from overwriting newer data. If update 1 of a record fails and update 2 succeeds, update 1 must not be
+-- sent again. A job is *overtaken* if a later job of its ordering key is running or may have had an effect.
 --
--- A key has a mark, `effect_position`. No job after it has had an effect, except for the head. The search for the last
--- effect begins there, so it reads no backlog. A new judgement can leave the mark too high, which only costs time.
-
--- The last job of a key that may have had an effect, apart from an open head. `job_id` is null if retention has deleted
--- that job. `at` is its position, or 0 if there is none.
-create function fn.last_effect(k sluice.ordering_keys, out job_id uuid, out at bigint) language plpgsql stable as $$
-declare
-  v_mark bigint;
-  v_deleted bigint;
-begin
-  select greatest(k.effect_position, max(c.effect_position)), greatest(k.deleted_position, max(c.deleted_position))
-    into v_mark, v_deleted
-    from sluice.order_checks c where c.order_id = k.id;
-  -- Release 1.0.0 does not record what it deletes.
-  if not exists (select from sluice.ordered_jobs o where o.order_id = k.id and o.position = v_mark) then
-    v_deleted := v_mark;
-  end if;
-  select o.job_id, o.position into job_id, at
-    from (select * from sluice.ordered_jobs x
-           where x.order_id = k.id and x.position between v_deleted and v_mark
-           order by x.position desc offset 0) o
-   where fn.may_have_effect(o.job_id)
-   limit 1;
-  at := coalesce(at, v_deleted);
-end $$;
+-- A key's `effect_position` is an upper bound: no later job has had an effect, except for the *head*, the one job that
+-- may run now. The search for the last effect goes back from there, so it reads no backlog. Newer bounds wait in
+-- `order_checks`. If changed rules turn a success into a refusal, the bound is too high, which only costs time.
 
 -- The overtaken ones of these jobs, each with the last job that has overtaken it; null: retention has deleted that job.
 -- `is_outdated`: that job has succeeded, and could have superseded this one.
@@ -72,8 +50,31 @@ begin
   return before_running || array(select x.job_id from fn.overtaken(p_jobs) x);
 end $$;
 
--- Lowers the marks that are too high. The caller has locked the keys. It is one statement, so that it leaves the check
--- of a job that ends meanwhile.
+-- The last job of a key that may have had an effect, apart from an open head. `job_id` is null if retention has deleted
+-- that job. `at` is its position, or 0 if there is none.
+create function fn.last_effect(k sluice.ordering_keys, out job_id uuid, out at bigint) language plpgsql stable as $$
+declare
+  v_bound bigint;
+  v_deleted bigint;
+begin
+  select greatest(k.effect_position, max(c.effect_position)), greatest(k.deleted_position, max(c.deleted_position))
+    into v_bound, v_deleted
+    from sluice.order_checks c where c.order_id = k.id;
+  -- Release 1.0.0 does not record what it deletes.
+  if not exists (select from sluice.ordered_jobs o where o.order_id = k.id and o.position = v_bound) then
+    v_deleted := v_bound;
+  end if;
+  select o.job_id, o.position into job_id, at
+    from (select * from sluice.ordered_jobs x
+           where x.order_id = k.id and x.position between v_deleted and v_bound
+           order by x.position desc offset 0) o
+   where fn.may_have_effect(o.job_id)
+   limit 1;
+  at := coalesce(at, v_deleted);
+end $$;
+
+-- Lowers each `effect_position` that is too high. The caller has locked the keys. It is one statement, so that it does
+-- not lower the bound of a job that ends meanwhile.
 create function fn.correct_marks(p_orders uuid[]) returns void language plpgsql as $$
 begin
   with effect as materialized (
@@ -85,8 +86,8 @@ begin
    where k.id = any (array[e.id]) and k.effect_position > e.at;
 end $$;
 
--- The jobs of these ordering keys that can be in doubt without being overtaken: those at the position of the last
--- effect, which a replacement shares, and the first open one.
+-- The jobs of these keys whose outcome can be unknown without their being overtaken: the jobs at the position of the
+-- last effect (a replacement shares it), and the first unfinished job.
 create function fn.last_doubts_of(p_orders uuid[]) returns uuid[] language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin

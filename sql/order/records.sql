@@ -1,5 +1,51 @@
--- A record is what an ordering key names. A job without one is a record of its own. For blame, stops and probes, the
--- jobs of one record are one job, so that a job which supersedes another cannot hide its refusals.
+-- To tell a bad job from a failing API, Sluice asks which jobs the API has refused before. The jobs with one ordering
+-- key change the same *record*, and count as one job here. Otherwise each new update of a bad record would look like
+-- one more healthy job that fails. A job without an ordering key is a record of its own.
+
+-- fn.first_refusals of a job, merged with the earlier refusals of the jobs that it has superseded, unless a person has
+-- retried it. An inherited refusal gets `number` 1, because an outage gives back only the job's own attempts.
+create function fn.record_refusals(p_job uuid, p_calls int) returns jsonb language plpgsql stable as $$
+declare
+  own jsonb := case when p_calls > 0 then fn.first_refusals(p_job, p_calls) end;
+  inherited jsonb := (select o.refusals from fn.ordered_job(p_job) o);
+begin
+  if inherited is null or exists (select from sluice.jobs j where j.id = p_job and j.retried_at is not null) then
+    return own;
+  end if;
+  return coalesce(own, '{}') || (
+    select jsonb_object_agg(e.key, e.value || jsonb_build_object(
+             'number', 1, 'lastEndedMs', coalesce(own -> e.key -> 'lastEndedMs', e.value -> 'lastEndedMs')))
+      from jsonb_each(inherited) e);
+end $$;
+
+-- The first `throttle`, `failure` and `stop` of a job since its intake, or since a person retried it. A stop is a
+-- refusal of the whole account, such as a 401. It counts only as the job's last call (number p_calls), because any
+-- later response has ended that stop. A call that only tested a stopped account (`stop_probe`) does not count.
+create function fn.first_refusals(p_job uuid, p_calls int) returns jsonb language plpgsql stable as $$
+begin
+  return (
+    select jsonb_object_agg(x.kind, jsonb_build_object(
+             'number', x.number, 'status', case when x.code is distinct from 'unavailable' then x.status end,
+             'wasSent', x.sent_at is not null and x.code is distinct from 'unavailable',
+             'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at),
+             'lastEndedMs', fn.ms_of(x.last_ended_at)))
+      from (select distinct on (k.kind) k.kind, a.*, max(a.ended_at) over (partition by k.kind) as last_ended_at from sluice.attempts a
+             cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
+                                             when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls
+                                                  and fn.attempt_code(a.code, a.error) is distinct from 'stop_probe' then 'stop'
+                                             when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
+             where a.job_id = p_job and k.kind is not null
+               -- A bulk call that failed with a status below 500 shows that the API works.
+               and (k.kind = 'failure' and a.pack_id is not null and a.status < 500
+                    and a.code is distinct from 'unavailable') is not true
+               and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')
+             order by k.kind, a.number) x);
+end $$;
+
+-- The `AttemptCode` of an attempt, or null. Attempts that release 1.0.0 stored have it only in their error text.
+create function fn.attempt_code(p_code text, p_error text) returns text language sql immutable as $$
+  select coalesce(p_code, case when p_error like '%(stop_probe)' then 'stop_probe' end)
+$$;
 
 -- For each of these jobs, the job of its record that a claim can take now. Without one, the job itself.
 create function fn.heads_of(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
@@ -21,49 +67,3 @@ begin
            order by x.position
            limit 1) is not null;
 end $$;
-
--- fn.first_refusals of a job, and of the jobs that it has superseded. Those come first, but an outage gives back only
--- the job's own attempts. After a person's retry, they no longer count.
-create function fn.record_refusals(p_job uuid, p_calls int) returns jsonb language plpgsql stable as $$
-declare
-  own jsonb := case when p_calls > 0 then fn.first_refusals(p_job, p_calls) end;
-  inherited jsonb := (select o.refusals from fn.ordered_job(p_job) o);
-begin
-  if inherited is null or exists (select from sluice.jobs j where j.id = p_job and j.retried_at is not null) then
-    return own;
-  end if;
-  return coalesce(own, '{}') || (
-    select jsonb_object_agg(e.key, e.value || jsonb_build_object(
-             'number', 1, 'lastEndedMs', coalesce(own -> e.key -> 'lastEndedMs', e.value -> 'lastEndedMs')))
-      from jsonb_each(inherited) e);
-end $$;
-
--- The first refusal of each kind since the job was accepted, or since a person retried it. A stop counts only if it was the
--- job's last call: after another response, the credentials have ended again. The probe of a stop does not count.
--- p_calls: its earlier calls.
-create function fn.first_refusals(p_job uuid, p_calls int) returns jsonb language plpgsql stable as $$
-begin
-  return (
-    select jsonb_object_agg(x.kind, jsonb_build_object(
-             'number', x.number, 'status', case when x.code is distinct from 'unavailable' then x.status end,
-             'wasSent', x.sent_at is not null and x.code is distinct from 'unavailable',
-             'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at),
-             'lastEndedMs', fn.ms_of(x.last_ended_at)))
-      from (select distinct on (k.kind) k.kind, a.*, max(a.ended_at) over (partition by k.kind) as last_ended_at from sluice.attempts a
-             cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
-                                             when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls
-                                                  and fn.attempt_code(a.code, a.error) is distinct from 'stop_probe' then 'stop'
-                                             when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
-             where a.job_id = p_job and k.kind is not null
-               -- The API has worked if it has judged the elements of a pack, or has caused its split.
-               and (k.kind = 'failure' and a.pack_id is not null and a.status < 500
-                    and a.code is distinct from 'unavailable') is not true
-               and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')
-             order by k.kind, a.number) x);
-end $$;
-
--- The AttemptCode of an attempt, or null. Release 1.0.0 stores no code, and marks a probe only in the sentence. Its attempts
--- stay in the database after its last replica has stopped.
-create function fn.attempt_code(p_code text, p_error text) returns text language sql immutable as $$
-  select coalesce(p_code, case when p_error like '%(stop_probe)' then 'stop_probe' end)
-$$;

@@ -1,15 +1,9 @@
--- Jobs that return to an old position of their ordering key: by a retry, as a replacement, or because they are held
--- after a new judgement. A job that is overtaken is not sent again (overtaken.sql).
+-- Puts a job back at its old position among the jobs of its ordering key: after a retry, as a replacement, or because
+-- changed rules hold it for a person. A later job may be the key's *head* by then, the one job that may run. That job
+-- must be *blocked* again (heads.sql). If it may already have had an effect, the old job is not sent (overtaken.sql).
 
--- The head of the job's key, if it is open and comes after the job.
-create function fn.later_head(o sluice.ordered_jobs) returns uuid language plpgsql stable as $$
-begin
-  return (select h.job_id from sluice.ordering_keys k cross join lateral fn.ordered_job(k.head) h
-           where k.id = o.order_id and h.is_open and h.position > o.position);
-end $$;
-
--- Opens these waiting jobs at their positions. They, and the waiting heads that come after them, are blocked unless they are held.
--- The next claim finds the new heads. The caller has locked the keys.
+-- Puts these waiting jobs back, and blocks them and the waiting heads after them; held jobs stay held. The next claim
+-- chooses the new heads. The caller has locked the keys.
 create function fn.return_to_order(p_jobs uuid[]) returns void language plpgsql strict
 set sluice.plan = 'lookups' as $$
 declare
@@ -22,7 +16,7 @@ begin
    cross join lateral fn.lock_job(x.id) l
    where l.state in ('ready', 'scheduled', 'held');
   if v_jobs is null then return; end if;
-  -- This records the effects of a job that is no longer the head, and asks for the check.
+  -- Records the effects of the former heads, and asks the next claim to advance the keys.
   perform fn.leave_order(v_jobs);
   update sluice.ordered_jobs o set is_open = true, not_before = null where o.job_id = any (v_jobs);
   update sluice.ordering_keys k set head = null from unnest(v_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
@@ -34,8 +28,15 @@ begin
   perform fn.wake_lanes_of(taken);
 end $$;
 
--- Whether a bulk retry may still return an earlier job of the key (src/features/failures/keep-order.ts). This blocked
--- job would overtake it. Behind a long run of jobs without an effect, it waits too, so that the search stays short.
+-- The head of the job's key, if it is unfinished and comes after the job.
+create function fn.later_head(o sluice.ordered_jobs) returns uuid language plpgsql stable as $$
+begin
+  return (select h.job_id from sluice.ordering_keys k cross join lateral fn.ordered_job(k.head) h
+           where k.id = o.order_id and h.is_open and h.position > o.position);
+end $$;
+
+-- Whether job o must stay blocked, because a running bulk retry may still return an earlier job of its key
+-- (src/features/failures/keep-order.ts). Also true behind over k_max jobs without an effect, to keep the search short.
 create function fn.awaits_retry(k sluice.ordering_keys, o sluice.ordered_jobs, p_retrying sluice.bulk_retries[])
 returns boolean language plpgsql stable as $$
 declare

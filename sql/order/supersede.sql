@@ -1,6 +1,88 @@
--- A job with `supersede` takes the place of the waiting job before it. That happens when it is accepted (join-orders.sql), or
--- later if the job before it is running or the API may still be working on it (heads.sql). The caller has locked the
--- keys. Claims call these functions too, so they skip jobs that another transaction has locked.
+-- The newest value wins: a job with `supersede` cancels the waiting job before it in its ordering key. If "price = 5"
+-- still waits when "price = 6" arrives, only 6 is sent. The intake does this (sql/actions/join-orders.sql). If the API
+-- may still be working on the older job, the newer one is *blocked* behind that *head*, and heads.sql does it later.
+-- The caller has locked the keys. Claims call these functions too, so they skip jobs that others have locked.
+
+-- Ends the waiting ones of these jobs in favour of the jobs behind them, unless the API may still apply them. A
+-- superseded job is stored like a replaced one, so it is no failure and cannot be retried.
+create function fn.supersede_jobs(p_jobs uuid[]) returns void language plpgsql strict as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  locked uuid[] := array(select u.id from unnest(p_jobs) u (id) where fn.try_lock_waiting(u.id));
+  taken fn.waiting_job[];
+  link record;
+  oldest fn.waiting_job;
+  superseded uuid[];
+  successors uuid[];
+begin
+  -- The new value may be a correction, so it inherits no more than the longest usual pause.
+  update sluice.parked_jobs p set due_at = fn.due_without_budget(p, '15 minutes')
+   where p.job_id = any (locked) and (p.budget_id is null) is false;
+  -- A separate statement, so that it sees the last call of each locked job.
+  taken := fn.take_waiting(array(
+    select u.id from unnest(locked) u (id)
+     where (fn.doubt_ends_at(u.id) > v_now) is not true and not fn.is_following(u.id)));
+  if taken = '{}' then return; end if;
+  -- A batch can have a run of values for one record. The last job of the run inherits from the first.
+  for link in
+    select t as job, o.not_before, n.job_id as successor,
+           lead(t.job_id) over (order by o.order_id, o.position) as next_taken
+      from unnest(taken) t cross join lateral fn.ordered_job(t.job_id) o
+     cross join lateral (select x.job_id from sluice.ordered_jobs x
+                          where x.order_id = o.order_id and x.position > o.position and x.is_open
+                          order by x.position limit 1) n
+     order by o.order_id, o.position
+  loop
+    if oldest.job_id is null then
+      oldest := link.job;
+      -- A backoff is inherited, but a `run_at` is not.
+      select coalesce(nullif(oldest.eligible_at, j.run_at), nullif(link.not_before, j.run_at)) into oldest.eligible_at
+        from sluice.jobs j where j.id = oldest.job_id;
+    end if;
+    superseded := superseded || (link.job).job_id;
+    successors := successors || link.successor;
+    continue when link.successor = link.next_taken;
+    perform fn.inherit(link.successor, oldest);
+    oldest := null;
+  end loop;
+  perform fn.end_jobs(taken, 'cancelled', 'superseded', v_now);
+  update sluice.done_jobs d set dismissed_at = v_now, replaced_by = u.successor
+    from unnest(superseded, successors) u (job_id, successor) where d.job_id = any (array[u.job_id]);
+  -- For fn.ends_of_batch, which reads the job of the first item anyway.
+  update sluice.batches b set inherited_seq = least(b.inherited_seq, s.seq)
+    from (select j.batch_id, min(j.seq) as seq from unnest(successors) u (id)
+           cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
+           where j.item_index <> 0 group by j.batch_id) s
+   where b.id = any (array[s.batch_id]);
+end $$;
+
+-- Gives a blocked job the queue position, backoff, spent attempts and refusals of the job that it supersedes, but
+-- leaves it one attempt. A `stop` (such as a 401) is not inherited, because new credentials or a new body may cure it.
+create function fn.inherit(p_job uuid, p_from fn.waiting_job) returns void language plpgsql as $$
+declare
+  v_max_attempts int;
+  is_for_later boolean;
+  v_refusals jsonb;
+begin
+  update sluice.jobs j set seq = p_from.seq where j.id = p_job
+  returning coalesce(j.max_attempts, (select (u.definition #>> '{retry,max_attempts}')::int
+                                        from sluice.upstreams u where u.name = j.upstream)),
+            j.run_at > fn.at_us(fn.clock_us())
+       into v_max_attempts, is_for_later;
+  update sluice.parked_jobs p
+     set seq = p_from.seq, throttles = p_from.throttles,
+         attempts_used = least(p_from.attempts_used, v_max_attempts - 1),
+         failing_since = case when is_for_later is not true then p_from.failing_since end
+   where p.job_id = p_job;
+  if p_from.throttles > 0 or p_from.failing_since is not null then
+    v_refusals := nullif(fn.record_refusals(p_from.job_id, p_from.calls) - 'stop', '{}');
+  end if;
+  if p_from.eligible_at is not null or v_refusals is not null then
+    update sluice.ordered_jobs o
+       set not_before = coalesce(p_from.eligible_at, o.not_before), refusals = v_refusals
+     where o.job_id = p_job;
+  end if;
+end $$;
 
 create function fn.can_supersede(newer sluice.jobs, older sluice.jobs) returns boolean language sql immutable as $$
   select newer.supersede and older.supersede
@@ -8,7 +90,7 @@ create function fn.can_supersede(newer sluice.jobs, older sluice.jobs) returns b
      and coalesce(older.headers, '{}')::jsonb = coalesce(newer.headers, '{}')::jsonb
 $$;
 
--- The jobs directly before these new ones that set the same value, in whatever state; null: none.
+-- The jobs directly before these new ones that they can supersede, in whatever state; null: none.
 create function fn.outdated_by(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
 begin
   return (
@@ -84,85 +166,4 @@ begin
   perform fn.ask_for_checks(array_agg(o.order_id))
      from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
     where (select j.supersede from sluice.jobs j where j.id = o.job_id);
-end $$;
-
--- Ends the waiting ones of these jobs in favour of the jobs behind them, unless the API may still apply them. A
--- superseded job is stored like a replaced one, so it is no failure and cannot be retried.
-create function fn.supersede_jobs(p_jobs uuid[]) returns void language plpgsql strict as $$
-declare
-  v_now timestamptz := fn.at_us(fn.clock_us());
-  locked uuid[] := array(select u.id from unnest(p_jobs) u (id) where fn.try_lock_waiting(u.id));
-  taken fn.waiting_job[];
-  link record;
-  oldest fn.waiting_job;
-  superseded uuid[];
-  successors uuid[];
-begin
-  -- The new value may be a correction, so it inherits no more than the longest usual pause.
-  update sluice.parked_jobs p set due_at = fn.due_without_budget(p, '15 minutes')
-   where p.job_id = any (locked) and (p.budget_id is null) is false;
-  -- A separate statement, so that it sees the last call of each locked job.
-  taken := fn.take_waiting(array(
-    select u.id from unnest(locked) u (id)
-     where (fn.doubt_ends_at(u.id) > v_now) is not true and not fn.is_following(u.id)));
-  if taken = '{}' then return; end if;
-  -- A batch can have a run of values for one record. The last job of the run inherits from the first.
-  for link in
-    select t as job, o.not_before, n.job_id as successor,
-           lead(t.job_id) over (order by o.order_id, o.position) as next_taken
-      from unnest(taken) t cross join lateral fn.ordered_job(t.job_id) o
-     cross join lateral (select x.job_id from sluice.ordered_jobs x
-                          where x.order_id = o.order_id and x.position > o.position and x.is_open
-                          order by x.position limit 1) n
-     order by o.order_id, o.position
-  loop
-    if oldest.job_id is null then
-      oldest := link.job;
-      -- A backoff is inherited, but a `run_at` is not.
-      select coalesce(nullif(oldest.eligible_at, j.run_at), nullif(link.not_before, j.run_at)) into oldest.eligible_at
-        from sluice.jobs j where j.id = oldest.job_id;
-    end if;
-    superseded := superseded || (link.job).job_id;
-    successors := successors || link.successor;
-    continue when link.successor = link.next_taken;
-    perform fn.inherit(link.successor, oldest);
-    oldest := null;
-  end loop;
-  perform fn.end_jobs(taken, 'cancelled', 'superseded', v_now);
-  update sluice.done_jobs d set dismissed_at = v_now, replaced_by = u.successor
-    from unnest(superseded, successors) u (job_id, successor) where d.job_id = any (array[u.job_id]);
-  -- For fn.ends_of_batch, which reads the job of the first item anyway.
-  update sluice.batches b set inherited_seq = least(b.inherited_seq, s.seq)
-    from (select j.batch_id, min(j.seq) as seq from unnest(successors) u (id)
-           cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
-           where j.item_index <> 0 group by j.batch_id) s
-   where b.id = any (array[s.batch_id]);
-end $$;
-
--- Gives a blocked job the position in the lane, the backoff, the spent budgets and the refusals of another job, but
--- leaves it one attempt. Its own credentials or body may cure a stop, so it inherits none.
-create function fn.inherit(p_job uuid, p_from fn.waiting_job) returns void language plpgsql as $$
-declare
-  v_max_attempts int;
-  is_for_later boolean;
-  v_refusals jsonb;
-begin
-  update sluice.jobs j set seq = p_from.seq where j.id = p_job
-  returning coalesce(j.max_attempts, (select (u.definition #>> '{retry,max_attempts}')::int
-                                        from sluice.upstreams u where u.name = j.upstream)),
-            j.run_at > fn.at_us(fn.clock_us())
-       into v_max_attempts, is_for_later;
-  update sluice.parked_jobs p
-     set seq = p_from.seq, throttles = p_from.throttles,
-         attempts_used = least(p_from.attempts_used, v_max_attempts - 1),
-         failing_since = case when is_for_later is not true then p_from.failing_since end
-   where p.job_id = p_job;
-  if p_from.throttles > 0 or p_from.failing_since is not null then
-    v_refusals := nullif(fn.record_refusals(p_from.job_id, p_from.calls) - 'stop', '{}');
-  end if;
-  if p_from.eligible_at is not null or v_refusals is not null then
-    update sluice.ordered_jobs o
-       set not_before = coalesce(p_from.eligible_at, o.not_before), refusals = v_refusals
-     where o.job_id = p_job;
-  end if;
 end $$;

@@ -1,39 +1,5 @@
--- Deletes ordering keys without jobs, and repairs keys after replicas of ac26aa64, which do not know them.
-
--- Comes before the deletion of these jobs. If an earlier job stays, its key remembers that it is overtaken.
-create function fn.forget_ordered_jobs(p_jobs uuid[]) returns void language plpgsql strict as $$
-declare
-  v_orders uuid[];
-  v_effects bigint[];
-begin
-  with gone as (
-    delete from sluice.ordered_jobs o where o.job_id = any (p_jobs) returning o.*)
-  select array_agg(x.order_id), array_agg(x.effect) into v_orders, v_effects
-    from (select g.order_id, max(g.position) filter (where fn.may_have_effect(g.job_id)) as effect
-            from gone g group by g.order_id) x;
-  insert into sluice.order_checks (order_id, deleted_position)
-  select u.id, u.effect from unnest(v_orders, v_effects) u (id, effect)
-   where (select true from sluice.ordered_jobs o where o.order_id = u.id and o.position < u.effect limit 1);
-  perform fn.delete_unused_orders(v_orders);
-end $$;
-
--- Returns about how many.
-create function fn.delete_unused_orders(p_orders uuid[]) returns int language plpgsql strict as $$
-declare
-  unused uuid[] := array(select k.id from sluice.ordering_keys k where k.id = any (p_orders) and not fn.has_ordered_jobs(k.id)
-                            for update skip locked);
-begin
-  -- A separate statement, so that it sees jobs that were committed before the lock.
-  with gone as (
-    delete from sluice.ordering_keys k where k.id = any (unused) and not fn.has_ordered_jobs(k.id) returning k.id)
-  delete from sluice.order_checks c using gone g where c.order_id = any (array[g.id]);
-  return cardinality(unused);
-end $$;
-
-create function fn.has_ordered_jobs(p_order uuid) returns boolean language plpgsql stable as $$
-begin
-  return exists (select from sluice.ordered_jobs o where o.order_id = p_order);
-end $$;
+-- Deletes ordering keys ("orders") without jobs, for retention and src/engine/io/claim/sweep.ts. During an upgrade, it
+-- also unblocks keys whose job was ended by a replica of ac26aa64, an early version without ordering keys.
 
 -- Looks at the p_max keys after p_after. `last`: where to continue; null: at the start.
 -- Only an upgrade needs a walk through all keys. Otherwise the walk begins with a random sample, and continues while it deletes keys.
@@ -58,4 +24,40 @@ begin
        for update skip locked));
   deleted := fn.delete_unused_orders(v_orders);
   if is_upgrade or deleted > 0 then last := v_orders[p_max]; end if;
+end $$;
+
+-- Retention calls this before it deletes these jobs. If an earlier job stays, its key remembers the position of the
+-- last deleted job that may have had an effect, so that the earlier job is not sent again (overtaken.sql).
+create function fn.forget_ordered_jobs(p_jobs uuid[]) returns void language plpgsql strict as $$
+declare
+  v_orders uuid[];
+  v_effects bigint[];
+begin
+  with gone as (
+    delete from sluice.ordered_jobs o where o.job_id = any (p_jobs) returning o.*)
+  select array_agg(x.order_id), array_agg(x.effect) into v_orders, v_effects
+    from (select g.order_id, max(g.position) filter (where fn.may_have_effect(g.job_id)) as effect
+            from gone g group by g.order_id) x;
+  insert into sluice.order_checks (order_id, deleted_position)
+  select u.id, u.effect from unnest(v_orders, v_effects) u (id, effect)
+   where (select true from sluice.ordered_jobs o where o.order_id = u.id and o.position < u.effect limit 1);
+  perform fn.delete_unused_orders(v_orders);
+end $$;
+
+-- Deletes the keys among these that have no jobs. Returns about how many.
+create function fn.delete_unused_orders(p_orders uuid[]) returns int language plpgsql strict as $$
+declare
+  unused uuid[] := array(select k.id from sluice.ordering_keys k where k.id = any (p_orders) and not fn.has_ordered_jobs(k.id)
+                            for update skip locked);
+begin
+  -- A separate statement, so that it sees jobs that were committed before the lock.
+  with gone as (
+    delete from sluice.ordering_keys k where k.id = any (unused) and not fn.has_ordered_jobs(k.id) returning k.id)
+  delete from sluice.order_checks c using gone g where c.order_id = any (array[g.id]);
+  return cardinality(unused);
+end $$;
+
+create function fn.has_ordered_jobs(p_order uuid) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.ordered_jobs o where o.order_id = p_order);
 end $$;
